@@ -29,6 +29,8 @@ options:
 
 The commands of the shell: `starlings shell --help`, or `help` at its prompt.
 RUST_LOG sets what is logged to standard error [error].
+The status is 2 for wrong options, and 1 if the node does not start. With --eval and no
+prompt, it is 1 too if a command fails.
 ";
 
 /// What the command line asks for.

@@ -75,7 +75,7 @@ fn shell(args: Args) -> ExitCode {
     // An actor that blocks its thread must not keep the program from ending.
     runtime.shutdown_background();
     match ended {
-        Ok(()) => ExitCode::SUCCESS,
+        Ok(status) => status,
         Err(error) => {
             complain(error);
             ExitCode::FAILURE
@@ -111,7 +111,7 @@ fn names(host: &str) -> ExitCode {
     }
 }
 
-async fn run(args: Args) -> Result<(), Box<dyn Error>> {
+async fn run(args: Args) -> Result<ExitCode, Box<dyn Error>> {
     let node = start(&args).await?;
     let session = Session::start(node.clone(), args.hidden).await?;
     let input = Input::start(!args.json);
@@ -127,13 +127,20 @@ async fn run(args: Args) -> Result<(), Box<dyn Error>> {
     }
     let terminate = signal(SignalKind::terminate())?;
     let interrupt = signal(SignalKind::interrupt())?;
-    let mut shell = Shell { session, input, output, n, terminate, interrupt };
+    let mut shell = Shell { session, input, output, n, succeeded: 0, terminate, interrupt };
     // An error means that nobody reads the output, so the node still has to shut down in order.
-    let _ = shell.serve(args.eval.as_deref().unwrap_or_default()).await;
+    let eval = args.eval.as_deref();
+    let goes_on = matches!(shell.eval(eval.unwrap_or_default()).await, Ok(Some(())));
+    if goes_on {
+        let _ = shell.serve().await;
+    }
+    // A person at the prompt has seen each answer, as has a program that only talks through pipes.
+    let is_script = eval.is_some() && !(goes_on && shell.input.is_terminal());
+    let has_failed = is_script && shell.succeeded < shell.n;
     // Dropped first, so that the terminal is restored before the node shuts down.
     drop(shell);
     node.shutdown().await;
-    Ok(())
+    Ok(if has_failed { ExitCode::FAILURE } else { ExitCode::SUCCESS })
 }
 
 async fn start(args: &Args) -> Result<Node, Box<dyn Error>> {
@@ -163,17 +170,24 @@ struct Shell {
     output: Output,
     /// The number of commands so far.
     n: u64,
+    /// How many of them have come to their end without an error, and were answered.
+    succeeded: u64,
     terminate: Signal,
     interrupt: Signal,
 }
 
 impl Shell {
-    async fn serve(&mut self, eval: &str) -> std::io::Result<()> {
+    /// Runs the commands of `--eval`. Returns `None` if one of them was the last one.
+    async fn eval(&mut self, eval: &str) -> std::io::Result<Option<()>> {
         for command in words::split_commands(eval) {
             if self.command(command.as_bytes()).await?.is_none() {
-                return Ok(());
+                return Ok(None);
             }
         }
+        Ok(Some(()))
+    }
+
+    async fn serve(&mut self) -> std::io::Result<()> {
         loop {
             let prompt = format!("{}({})> ", self.session.node.name(), self.n + 1);
             let interrupted = interrupted(&mut self.interrupt, !self.input.is_terminal());
@@ -220,6 +234,7 @@ impl Shell {
         };
         let note = std::str::from_utf8(line).ok().and_then(|line| self.session.note(line));
         self.output.answer(self.n, &outcome, note)?;
+        self.succeeded += u64::from(outcome.is_ok());
         Ok((!self.session.quits).then_some(()))
     }
 }

@@ -40,6 +40,7 @@ mod order;
 mod pipes;
 mod released;
 mod scopes;
+mod scripts;
 mod seed;
 mod service;
 mod services;

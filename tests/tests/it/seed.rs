@@ -47,7 +47,7 @@ fn people_read_plain_lines() {
     assert_eq!(lines[3..5], ["null", "true"], "{printed}");
     assert!(lines[5].starts_with("error BadCommand: "), "{printed}");
     assert_eq!(lines[6], "true");
-    assert!(ended.status.success());
+    assert_eq!(ended.status.code(), Some(1), "one of them has failed");
 }
 
 #[test]
