@@ -117,3 +117,19 @@ fn two_processes_with_one_name_are_warned_of_at_both_ends() {
     assert_eq!(reason["message"], "a later process has the name of this node");
     first.says(&["node down", "peer=a@localhost", "a later process has the name of this node"]);
 }
+
+/// Sequence: the process that read the log has ended, so each write of a line fails.
+#[test]
+fn a_log_without_a_reader_ends_no_actor() {
+    let (reader, log) = std::io::pipe().unwrap();
+    drop(reader);
+    let mut a = Shell::start_logged("a@localhost", &[], COOKIE, ("debug", log.into()));
+    let mut b = Shell::start("b@localhost");
+    b.connect(&a);
+    let counter = b.text("spawn counter 3 on a@localhost");
+    b.ok(&format!("monitor {counter}"));
+    b.ok(&format!("kill {counter}"));
+    assert_eq!(b.event("Down")["reason"]["kind"], "Killed");
+    assert_eq!(a.ok("nodes")[0], "b@localhost");
+    a.quit();
+}
