@@ -12,7 +12,7 @@ use syn::Ident;
 use crate::parse::{Actor, Function, Kind, Method};
 
 pub(crate) fn actor(actor: &Actor) -> TokenStream {
-    let block = &actor.block;
+    let block = crate::shadowed::with_warnings(actor);
     let message = message(actor);
     let methods = methods(actor);
     let behaviour = behaviour(actor);

@@ -12,6 +12,7 @@
 mod expand;
 mod function;
 mod parse;
+mod shadowed;
 
 use proc_macro::TokenStream;
 
@@ -30,6 +31,8 @@ use proc_macro::TokenStream;
 ///     async fn terminate(&mut self, reason: &ExitReason)   runs last
 /// }
 /// ```
+///
+/// Of two `#[info]` methods for one type only the first runs; the second gets a warning of the lint `deprecated`.
 ///
 /// The error of `init` or of a method is any that has a `Display`: `anyhow::Result<Self>` and `Result<(), String>`
 /// do. An `ExitReason` is the reason of the end as it is, and any other error is one by its text.

@@ -1,0 +1,44 @@
+//! Warns of an `#[info]` method that never runs, since an earlier one takes the same type.
+//!
+//! A macro can neither warn nor see through aliases. So the compiler is given a method call for each pair of
+//! types, which resolves to a deprecated method only if both are the same.
+
+use proc_macro2::TokenStream;
+use quote::quote;
+use syn::Ident;
+
+use crate::parse::{Actor, Function};
+
+/// The block of the actor, followed by what makes the compiler warn.
+pub(crate) fn with_warnings(actor: &Actor) -> TokenStream {
+    let (block, warnings) = (&actor.block, warnings(&actor.infos));
+    quote!(#block #warnings)
+}
+
+fn warnings(infos: &[Function]) -> Option<TokenStream> {
+    let events = || infos.iter().filter_map(|info| Some((&info.ident, info.arguments().next()?.1)));
+    let mut calls = Vec::new();
+    for (index, (name, later)) in events().enumerate() {
+        let method = Ident::new("second_info", name.span());
+        // Of two methods with one name, `#[cfg]` leaves one.
+        for (_, earlier) in events().take(index).filter(|(other, _)| *other != name) {
+            calls.push(quote!(__Events::<#earlier, #later>([], []).#method();));
+        }
+    }
+    calls.first()?;
+    Some(quote! {
+        #[allow(dead_code, reason = "only the compiler looks at it")]
+        const _: fn() = || {
+            struct __Events<A, B>([A; 0], [B; 0]);
+            impl<A> __Events<A, A> {
+                #[deprecated = "this #[info] method never runs: an earlier one takes the same type"]
+                fn second_info(&self) {}
+            }
+            trait __Differ {
+                fn second_info(&self) {}
+            }
+            impl<A, B> __Differ for __Events<A, B> {}
+            #(#calls)*
+        };
+    })
+}

@@ -1,0 +1,50 @@
+//! What the macro warns of. This file compiles only if each expected warning is given, and no other.
+
+#![deny(deprecated, unfulfilled_lint_expectations)]
+
+use starlings_runtime::{Actor, Down, Exit, TaskDone, actor};
+
+type Gone = Down;
+
+macro_rules! watcher {
+    ($first:ty, $second:ty) => {
+        use super::*;
+
+        pub(super) struct Watcher;
+
+        #[actor(crate = starlings_runtime)]
+        impl Watcher {
+            fn init() -> Self {
+                Self
+            }
+            #[info]
+            fn first(&mut self, _: $first) {}
+            #[info]
+            fn between(&mut self, _: Exit) {}
+            #[info]
+            fn second(&mut self, _: $second) {}
+        }
+    };
+}
+
+#[expect(deprecated, reason = "the second never runs")]
+mod same {
+    watcher!(Down, Down);
+}
+
+#[expect(deprecated, reason = "the second never runs")]
+mod alias {
+    watcher!(Down, Gone);
+}
+
+mod different {
+    watcher!(TaskDone<u8>, TaskDone<u16>);
+}
+
+#[test]
+fn a_second_info_for_one_type_is_a_warning_and_no_error() {
+    fn is_actor<A: Actor>() {}
+    is_actor::<same::Watcher>();
+    is_actor::<alias::Watcher>();
+    is_actor::<different::Watcher>();
+}
