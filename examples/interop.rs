@@ -20,6 +20,7 @@ enum Job {
     Jam,
 }
 
+#[cfg_attr(feature = "async-trait", ractor::async_trait)]
 impl Actor for Printer {
     type Msg = Job;
     type State = Vec<String>;

@@ -31,6 +31,9 @@
 //! names, groups and registry are not used: they belong to the process, and not to a node. Messages of such
 //! an actor do not travel to other nodes, but its pid can be linked, monitored and killed from them. The
 //! queue of the ractor actor has no bound, and this module sets none.
+//!
+//! A program that uses ractor with its feature `async-trait` needs the feature `async-trait` of Starlings too.
+//! Each `impl ractor::Actor` of the program then has `#[ractor::async_trait]`.
 
 mod keeper;
 mod watched;
@@ -73,6 +76,7 @@ pub use ::ractor;
 ///
 /// struct Printer;
 ///
+/// # #[cfg_attr(feature = "async-trait", interop::ractor::async_trait)]
 /// impl Actor for Printer {
 ///     type Msg = String;
 ///     type State = usize;

@@ -64,6 +64,7 @@ struct Keeper {
     panicked: Panicked,
 }
 
+#[cfg_attr(feature = "async-trait", ractor::async_trait)]
 impl Actor for Keeper {
     type Msg = ();
     type State = ();

@@ -54,6 +54,7 @@ impl Drop for Note<'_> {
     }
 }
 
+#[cfg_attr(feature = "async-trait", ractor::async_trait)]
 impl<T: Actor> Actor for Watched<T> {
     type Msg = T::Msg;
     type State = T::State;

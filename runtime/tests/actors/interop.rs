@@ -214,6 +214,7 @@ async fn an_actor_that_runs_already_is_adopted() {
 /// A ractor supervisor that outlives its child.
 struct Boss(Arc<AtomicBool>);
 
+#[cfg_attr(feature = "async-trait", ractor::async_trait)]
 impl Actor for Boss {
     type Msg = ();
     type State = ();

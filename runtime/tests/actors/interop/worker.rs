@@ -33,6 +33,7 @@ pub(crate) enum Start {
     Hang,
 }
 
+#[cfg_attr(feature = "async-trait", starlings_runtime::interop::ractor::async_trait)]
 impl Actor for Worker {
     type Msg = Message;
     type State = u64;
