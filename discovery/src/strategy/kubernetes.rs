@@ -16,7 +16,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use rustls::crypto::ring::default_provider;
+use rustls::crypto::{CryptoProvider, ring};
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject;
 use rustls::{ClientConfig, RootCertStore};
@@ -305,9 +305,14 @@ fn trusting(authorities: &str) -> Result<ClientConfig, LookError> {
     if roots.is_empty() {
         return Err(LookError("there is no certificate in ca.crt".to_owned()));
     }
-    let config = ClientConfig::builder_with_provider(Arc::new(default_provider()));
+    let config = ClientConfig::builder_with_provider(provider());
     let config = config.with_safe_default_protocol_versions().map_err(LookError::of)?;
     Ok(config.with_root_certificates(roots).with_no_client_auth())
+}
+
+#[expect(deprecated, reason = "ring has no post-quantum key exchange: D31 in docs/decisions.md")]
+fn provider() -> Arc<CryptoProvider> {
+    Arc::new(ring::default_provider())
 }
 
 /// A text as a part of a path or a query.

@@ -6,8 +6,8 @@
 //!     Binding      what a certificate has to prove of its node: credentials/binding.rs
 //! ```
 //!
-//! Both ends show a certificate. Only TLS 1.3 is spoken: both ends are Starlings nodes, so nothing older is
-//! needed, and TLS 1.3 has no renegotiation, no CBC and no key exchange without forward secrecy. Connections
+//! Both ends show a certificate. Only TLS 1.3 is spoken, also with a reverse proxy at the other end of
+//! `wss://`: it has no renegotiation, no CBC and no key exchange without forward secrecy. Connections
 //! are never resumed: sessions live long, and a resumed connection would trust a certificate that is no
 //! longer trusted. The crypto provider is named, so that rustls does not panic in a program whose
 //! dependencies have another one.
@@ -21,7 +21,7 @@ use std::sync::Arc;
 use parking_lot::RwLock;
 use rustls::client::Resumption;
 use rustls::crypto::CryptoProvider;
-use rustls::crypto::ring::default_provider;
+use rustls::crypto::ring::{self, kx_group};
 use rustls::pki_types::pem::{self, PemObject};
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
 use rustls::server::{NoServerSessionStorage, WebPkiClientVerifier};
@@ -173,7 +173,7 @@ impl Loaded {
             added.map_err(|error| file(authorities, error.to_string()))?;
         }
         let roots = Arc::new(roots);
-        let provider = Arc::new(default_provider());
+        let provider = provider();
         let unusable = |error: rustls::Error| CredentialsError::Unusable(error.to_string());
         Ok(Self {
             certificate: own,
@@ -197,6 +197,14 @@ pub(super) fn channel<E: Display>(
     export(&mut channel, b"EXPORTER-Channel-Binding")
         .map_err(|error| io::Error::other(error.to_string()))?;
     Ok(channel)
+}
+
+/// The algorithms of ring. X25519 comes first: rustls begins with P-384, which is slower, and each lane of a
+/// session has a handshake of its own.
+#[expect(deprecated, reason = "ring has no post-quantum key exchange: D31 in docs/decisions.md")]
+pub(super) fn provider() -> Arc<CryptoProvider> {
+    let kx_groups = vec![kx_group::X25519, kx_group::SECP256R1, kx_group::SECP384R1];
+    Arc::new(CryptoProvider { kx_groups, ..ring::default_provider() })
 }
 
 fn server(

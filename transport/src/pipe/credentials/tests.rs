@@ -133,3 +133,8 @@ fn a_key_that_everybody_can_read_is_noticed() {
         assert_eq!(is_public(&a.key), everybody, "{mode:o}");
     }
 }
+
+#[test]
+fn handshakes_begin_with_x25519() {
+    assert_eq!(super::provider().kx_groups[0].name(), rustls::NamedGroup::X25519);
+}
