@@ -51,6 +51,10 @@ fn status(code: u16, message: &str) -> Value {
 
 impl Api {
     async fn start() -> Arc<Self> {
+        Self::speaking(&rustls::version::TLS13).await
+    }
+
+    async fn speaking(version: &'static rustls::SupportedProtocolVersion) -> Arc<Self> {
         let mut params = CertificateParams::default();
         params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
         let key = KeyPair::generate().unwrap();
@@ -60,7 +64,7 @@ impl Api {
         let own = CertificateParams::new(vec!["127.0.0.1".to_owned()]).unwrap();
         let own = own.signed_by(&key, &issuer).unwrap();
         let config = ServerConfig::builder_with_provider(provider());
-        let config = config.with_safe_default_protocol_versions().unwrap().with_no_client_auth();
+        let config = config.with_protocol_versions(&[version]).unwrap().with_no_client_auth();
         let key = PrivateKeyDer::try_from(key.serialize_der()).unwrap();
         let config = config.with_single_cert(vec![own.der().clone()], key).unwrap();
 
@@ -375,4 +379,11 @@ fn recorded_answers_are_understood() {
         let serving = slices.places(Some(3)).unwrap();
         assert_eq!(addresses(serving), wanted.into_iter().collect());
     }
+}
+
+#[tokio::test]
+async fn a_server_with_tls_1_2_at_most_is_asked() {
+    let api = Api::speaking(&rustls::version::TLS12).await;
+    api.set("a", pod("10.0.0.1"));
+    until(&api.strategy("app=shop:4040"), &["10.0.0.1:4040"]).await;
 }
