@@ -138,6 +138,9 @@ struct Heard {
 struct Listening {
     v4: (UdpSocket, Vec<Ipv4Addr>),
     v6: Option<(UdpSocket, Vec<u32>)>,
+    /// Linux lets a socket join on 20 interfaces (`igmp_max_memberships`), and gives it the datagrams of all on
+    /// which any socket has joined. These hold the further ones, and are never read.
+    holders: Vec<Socket>,
     group: SocketAddrV4,
     heard: BTreeMap<NodeId, Heard>,
     number: u64,
@@ -148,6 +151,15 @@ struct Listening {
 fn socket(domain: Domain, place: SocketAddr) -> io::Result<UdpSocket> {
     let socket = Socket::new(domain, Type::DGRAM, Some(Protocol::UDP))?;
     socket.set_reuse_address(true)?;
+    // These systems let two sockets have one port of all addresses only so.
+    #[cfg(any(
+        target_vendor = "apple",
+        target_os = "dragonfly",
+        target_os = "freebsd",
+        target_os = "netbsd",
+        target_os = "openbsd"
+    ))]
+    socket.set_reuse_port(true)?;
     if domain == Domain::IPV6 {
         socket.set_only_v6(true)?;
     }
@@ -163,8 +175,8 @@ impl Listening {
         // A machine may have no IPv6 at all.
         let any = SocketAddr::new(Ipv6Addr::UNSPECIFIED.into(), group.port());
         let v6 = socket(Domain::IPV6, any).ok().map(|socket| (socket, Vec::new()));
-        let (heard, number, answered) = Default::default();
-        let mut listening = Self { v4, v6, group, heard, number, answered };
+        let (holders, heard, number, answered) = Default::default();
+        let mut listening = Self { v4, v6, holders, group, heard, number, answered };
         listening.join()?;
         Ok(listening)
     }
@@ -172,12 +184,14 @@ impl Listening {
     /// Joins the groups on the interfaces that there are now.
     fn join(&mut self) -> io::Result<()> {
         let (v4, v6) = interfaces()?;
-        let is_joined = |joined: io::Result<()>| {
-            joined.map_or_else(|error| error.kind() == io::ErrorKind::AddrInUse, |()| true)
+        let (socket, group, mut holders) = (&self.v4.0, self.group.ip(), Vec::new());
+        let join = |ip: &Ipv4Addr| {
+            is_joined(socket.join_multicast_v4(*group, *ip))
+                || hold(&mut holders, group, ip).is_ok()
         };
-        let (socket, group) = (&self.v4.0, self.group.ip());
-        let v4 = v4.into_iter().filter(|ip| is_joined(socket.join_multicast_v4(*group, *ip)));
-        self.v4.1 = v4.collect();
+        self.v4.1 = v4.into_iter().filter(join).collect();
+        // New ones, since an interface that is gone keeps its place in a socket. The old ones hold until here.
+        self.holders = holders;
         if let Some((socket, joined)) = &mut self.v6 {
             let join = |at: &u32| is_joined(socket.join_multicast_v6(&GROUP_6, *at));
             *joined = v6.into_iter().filter(join).collect();
@@ -273,6 +287,20 @@ impl Listening {
         self.heard.insert(node, Heard { incarnation, number, address, at: Instant::now() });
         is_news
     }
+}
+
+fn is_joined(joined: io::Result<()>) -> bool {
+    joined.map_or_else(|error| error.kind() == io::ErrorKind::AddrInUse, |()| true)
+}
+
+/// Joins a group on an interface by the last of these sockets, or by a further one.
+fn hold(holders: &mut Vec<Socket>, group: &Ipv4Addr, interface: &Ipv4Addr) -> io::Result<()> {
+    if !holders.last().is_some_and(|last| is_joined(last.join_multicast_v4(group, interface))) {
+        let further = Socket::new(Domain::IPV4, Type::DGRAM, Some(Protocol::UDP))?;
+        further.join_multicast_v4(group, interface)?;
+        holders.push(further);
+    }
+    Ok(())
 }
 
 /// The address of a node that listens on all interfaces is its port at the host that its datagram came from; `None` if

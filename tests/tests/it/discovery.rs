@@ -248,3 +248,25 @@ fn nodes_in_containers_become_one_mesh() {
         third.until("nodes", &json!(["n1@shop", "n2@shop"]));
     }
 }
+
+/// Sequence: two hosts have 45 networks of containers each, and the network between them comes last.
+#[test]
+fn multicast_is_heard_on_more_than_twenty_interfaces() {
+    let name = |at| format!("starlings-{}-many-{at}", std::process::id());
+    let hosts = Containers(vec![name(0), name(1)]);
+    if let Err(why) = hosts.0.iter().try_for_each(|host| ip(&format!("netns add {host}"))) {
+        return eprintln!("SKIPPED: no network namespaces here: {why}");
+    }
+    let run = |at: usize, words: &str| ip(&format!("-n {} {words}", name(at))).unwrap();
+    for (at, net) in (0..2).flat_map(|at| (0..45).map(move |net| (at, net))) {
+        run(at, &format!("link add a{net} up type veth peer name b{net}"));
+        run(at, &format!("address add 10.{at}.{net}.1/24 dev a{net}"));
+    }
+    run(0, &format!("link add last type veth peer name last netns {}", name(1)));
+    let [mut first, _second] = [0, 1].map(|at| {
+        run(at, &format!("address add 10.214.0.{}/24 dev last", at + 1));
+        run(at, "link set last up");
+        hosts.node(at, &["--discover", "multicast:"])
+    });
+    first.until("nodes", &json!(["n1@shop"]));
+}
