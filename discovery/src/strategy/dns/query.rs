@@ -113,6 +113,7 @@ impl Question {
 
     async fn services(&self, resolver: &TokioResolver) -> Result<Found, LookError> {
         let found = resolver.srv_lookup(&*self.name).await.map_err(LookError::of)?;
+        let hosts_file = tokio::fs::read_to_string("/etc/hosts").await.unwrap_or_default();
         let (mut places, mut asked) = (Vec::new(), JoinSet::new());
         for record in found.answers().iter().take(PLACES_MAX) {
             let RData::SRV(service) = &record.data else { continue };
@@ -124,7 +125,8 @@ impl Question {
             }
             if self.server.is_none() {
                 // The name stays, for certificates.
-                places.push(Place { address: format!("{host}:{port}"), node: None });
+                let dot = if is_absolute(&host, &hosts_file) { "." } else { "" };
+                places.push(Place { address: format!("{host}{dot}:{port}"), node: None });
             } else {
                 // The system may not know the name.
                 let resolver = resolver.clone();
@@ -155,6 +157,12 @@ impl Question {
     }
 }
 
+/// Whether the target of a record keeps its last dot, without which the system may try its search domains first. A
+/// single label needs those, and with the dot a name is not found in the file of hosts.
+fn is_absolute(host: &str, hosts_file: &str) -> bool {
+    host.contains('.') && !hosts_file.split_whitespace().any(|name| name.eq_ignore_ascii_case(host))
+}
+
 async fn addresses(resolver: &TokioResolver, name: &str, port: u16) -> Result<Found, LookError> {
     let found = resolver.lookup_ip(name).await.map_err(LookError::of)?;
     let places = found.iter().map(|ip| Place::at(ip, port)).collect();
@@ -183,5 +191,20 @@ impl Strategy for DnsQuery {
     /// As long as the records are valid.
     fn interval(&self) -> Duration {
         *self.again_after.lock()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn targets_that_only_the_system_can_find_stay_relative() {
+        for (host, is_absolute) in [("h1.shop.test", true), ("h1", false), ("H2.shop.test", false)]
+        {
+            assert_eq!(
+                super::is_absolute(host, "10.0.0.2\th2.shop.test h2\n"),
+                is_absolute,
+                "{host}"
+            );
+        }
     }
 }

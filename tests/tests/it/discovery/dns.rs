@@ -149,6 +149,7 @@ async fn answers_of_all_kinds_are_read() {
 }
 
 /// Goal: SRV records are read from the servers of the system, also if there are so many that the answer is truncated.
+/// Their targets are not looked for in the search domains.
 #[test]
 fn the_servers_of_the_system_are_asked() {
     if !Dnsmasq::is_here() {
@@ -164,7 +165,8 @@ fn the_servers_of_the_system_are_asked() {
             tempfile::Builder::new().prefix(&name).rand_bytes(0).tempdir_in("/etc/netns")
         });
         let written = folder.and_then(|folder| {
-            fs::write(folder.path().join("resolv.conf"), "nameserver 127.0.0.1\n")?;
+            let as_in_a_pod = "nameserver 127.0.0.1\nsearch other.test\noptions ndots:5\n";
+            fs::write(folder.path().join("resolv.conf"), as_in_a_pod)?;
             Ok(folder)
         });
         written.map_err(|error| error.to_string())
@@ -180,9 +182,10 @@ fn the_servers_of_the_system_are_asked() {
     };
     let all = 1..=60;
     let hosts = all.clone().map(|at| format!("127.0.0.{at} h{at}.shop.test\n"));
+    let hosts = hosts.chain(["127.0.0.99 h60.shop.test.other.test\n".to_owned()]);
     let records = all.map(|at| format!("--srv-host=_shop._tcp.test,h{at}.shop.test,4040"));
     let (hosts, records): (String, Vec<_>) = (hosts.collect(), records.collect());
-    let records: Vec<_> = records.iter().map(String::as_str).collect();
+    let records: Vec<_> = records.iter().map(String::as_str).chain(["--local=/test/"]).collect();
     let dnsmasq = within(Path::new("dnsmasq"));
     let _dns = Dnsmasq::start_by(dnsmasq, "127.0.0.1:53".to_owned(), &hosts, &records);
     let node = |name: &str, options: &[&str]| {
@@ -192,5 +195,5 @@ fn the_servers_of_the_system_are_asked() {
     let mut b = node("b@shop", &["--discover", "dns:_shop._tcp.test"]);
     a.until("nodes", &json!(["b@shop"]));
     let known = b.ok("discovery");
-    assert_eq!(known[0]["nodes"]["a@shop"], "h60.shop.test:4040", "{known}");
+    assert_eq!(known[0]["nodes"]["a@shop"], "h60.shop.test.:4040", "{known}");
 }

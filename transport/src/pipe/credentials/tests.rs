@@ -136,5 +136,12 @@ fn a_key_that_everybody_can_read_is_noticed() {
 
 #[test]
 fn handshakes_begin_with_x25519() {
-    assert_eq!(super::provider().kx_groups[0].name(), rustls::NamedGroup::X25519);
+    assert_eq!(provider().kx_groups[0].name(), rustls::NamedGroup::X25519);
+}
+
+/// Goal: the target of an SRV record fits the certificate of its host.
+#[test]
+fn an_absolute_name_fits_a_certificate() {
+    let made = rcgen::generate_simple_self_signed(["h1.shop.test".to_owned()]).unwrap();
+    assert!(has_host(made.cert.der(), "h1.shop.test.:4040"));
 }
