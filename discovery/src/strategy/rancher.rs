@@ -14,6 +14,8 @@ use crate::proto::places::Place;
 const SERVER: (&str, u16) = ("rancher-metadata", 80);
 
 /// The nodes in the containers of the service that this container belongs to.
+///
+/// For Rancher 1. Rancher 2 has no metadata service: use [`Kubernetes`](crate::Kubernetes) there.
 #[derive(Debug, Clone)]
 pub struct Rancher {
     port: u16,
