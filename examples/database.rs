@@ -45,7 +45,8 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
     until(SOON, async || there.contains("tea")).await?;
     println!("{} has it from the other node: {:?}", b.name(), there.get::<u32>("tea")?);
 
-    // First the database, then the cache.
+    // First the database, which may refuse, then the cache.
+    assert!(ask(&socket, "SET tea").await.is_err());
     ask(&socket, "SET tea 8").await?;
     here.remove("tea");
     until(SOON, async || !there.contains("tea")).await?;
@@ -68,7 +69,12 @@ async fn ask(socket: &Path, command: &str) -> std::io::Result<String> {
     let (mut redis, mut reply) = (UnixStream::connect(socket).await?, String::new());
     redis.write_all(format!("{command}\r\nQUIT\r\n").as_bytes()).await?;
     redis.read_to_string(&mut reply).await?;
-    Ok(reply.lines().nth(1).unwrap_or_default().to_owned())
+    let mut lines = reply.lines();
+    match lines.next().unwrap_or_default().split_at_checked(1) {
+        Some(("+", status)) => Ok(status.to_owned()),
+        Some(("$", len)) if len != "-1" => Ok(lines.next().unwrap_or_default().to_owned()),
+        _ => Err(std::io::Error::other(format!("{command}: {reply:?}"))),
+    }
 }
 
 async fn start(name: &str) -> Result<Node, starlings::StartNodeError> {
