@@ -7,6 +7,8 @@
 //! The loss of a node costs the same however many facts it had: its [`Home`] is marked as gone, which readers
 //! look at, and the facts are removed in slices afterwards.
 
+mod weights;
+
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::RangeBounds;
 use std::sync::Arc;
@@ -23,10 +25,19 @@ use super::holding::Holding;
 use super::readers::Have;
 use super::reading::{ACK_WAIT, Reading};
 use super::{Input, Output};
+use weights::Weights;
 
 /// Most facts that one node owns. Further ones are refused at the node, and ignored when a peer sends them. 4 Mi:
 /// a bound against faults, not a quota.
 pub const FACTS_MAX: usize = 1 << 22;
+
+/// Most that the facts of one node weigh which have more than 128 bytes each. Bytes, as they are sent. Further ones
+/// are refused at the node. 256 MiB: some 65,000 with the longest metadata, of which each peer holds a copy.
+pub const FACTS_BYTES_MAX: usize = 256 << 20;
+
+/// The same for a copy, which leaves further ones out. Twice as much: a copy that catches up holds old values
+/// beside the new facts that have taken their room at the owner.
+const COPY_BYTES_MAX: usize = 2 * FACTS_BYTES_MAX;
 
 /// Facts of a lost node that are removed at once. Count. 256 take a fraction of a millisecond, for which others that
 /// use the service wait.
@@ -72,9 +83,9 @@ impl Home {
     }
 }
 
-/// The node owns [`FACTS_MAX`] facts already; nothing was changed.
+/// The node owns [`FACTS_MAX`] facts already, or they would exceed [`FACTS_BYTES_MAX`]; nothing was changed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-#[error("the node owns {FACTS_MAX} facts already")]
+#[error("the node owns {FACTS_MAX} facts already, or they would exceed {} MiB", FACTS_BYTES_MAX >> 20)]
 pub struct Full;
 
 /// A fact of another node is new, different or gone.
@@ -96,6 +107,7 @@ pub type Outbox<K, V> = Vec<Output<Changed<K, V>>>;
 pub struct Facts<K, V> {
     me: Arc<Home>,
     own: Feed<K, V>,
+    weights: Weights<K>,
     /// The nodes that share facts with this one; at most one life of each name.
     copies: BTreeMap<NodeInstance, Copy<K>>,
     /// Nodes whose first changes came before it was known that they run the service.
@@ -112,6 +124,25 @@ struct Copy<K> {
     home: Arc<Home>,
     reading: Reading,
     keys: BTreeSet<K>,
+    weights: Weights<K>,
+}
+
+impl<K: Ord + Clone + Serialize> Copy<K> {
+    /// Notes a fact; `false` if there is no room for it.
+    fn insert(&mut self, key: &K, value: &impl Serialize) -> bool {
+        let fits = (self.keys.len() < FACTS_MAX || self.keys.contains(key))
+            && self.weights.set(key, value, COPY_BYTES_MAX);
+        if fits {
+            self.keys.insert(key.clone());
+        }
+        fits
+    }
+
+    /// Forgets a fact; `false` if it was not there.
+    fn remove(&mut self, key: &K) -> bool {
+        self.weights.remove(key);
+        self.keys.remove(key)
+    }
 }
 
 impl<K, V> Facts<K, V>
@@ -122,8 +153,8 @@ where
     /// A node that owns nothing and knows nobody. `me` is any pid of it.
     #[must_use]
     pub fn new(me: AnyPid) -> Self {
-        let (own, copies, early, gone) = Default::default();
-        Self { me: Home::new(me), own, copies, early, gone, slice_at: Duration::ZERO }
+        let (own, weights, copies, early, gone) = Default::default();
+        Self { me: Home::new(me), own, weights, copies, early, gone, slice_at: Duration::ZERO }
     }
 
     /// This node.
@@ -145,6 +176,11 @@ where
     pub fn put(&mut self, key: K, value: Option<V>) -> Result<bool, Full> {
         if self.own.len() >= FACTS_MAX && value.is_some() && self.own.get(&key).is_none() {
             return Err(Full);
+        }
+        match &value {
+            Some(value) if !self.weights.set(&key, value, FACTS_BYTES_MAX) => return Err(Full),
+            Some(_) => {}
+            None => self.weights.remove(&key),
         }
         Ok(self.own.put(key, value))
     }
@@ -262,7 +298,8 @@ where
         lives.iter().for_each(|life| self.on_down(life));
         let (home, mut reading) = (Home::new(home.clone()), Reading::default());
         reading.ask_at(if is_early { now } else { now + ACK_WAIT });
-        self.copies.insert(peer.clone(), Copy { home, reading, keys: BTreeSet::new() });
+        let (keys, weights) = Default::default();
+        self.copies.insert(peer.clone(), Copy { home, reading, keys, weights });
         self.own.add_reader(peer.clone());
     }
 
@@ -323,22 +360,21 @@ where
             let before = std::mem::replace(&mut copy.home, home);
             before.is_gone.store(true, Ordering::Release);
             self.gone.push_back((before, std::mem::take(&mut copy.keys)));
+            copy.weights = Weights::default();
         }
-        if changes.skipped > 0 {
-            let why =
-                "some facts are of a later build, or above a limit of this one: they are left out";
-            outbox.push(Output::refusal(from, &Message { is_required: false, ..*message }, why));
-        }
-        for (key, value) in changes.items {
-            let is_news = match &value {
-                Some(_) if copy.keys.contains(&key) => true,
-                Some(_) => copy.keys.len() < FACTS_MAX && copy.keys.insert(key.clone()),
-                None => copy.keys.remove(&key),
-            };
-            if is_news {
+        let mut skipped = changes.skipped;
+        for (key, mut value) in changes.items {
+            // A fact without room counts as removed: its earlier value is not true any more.
+            skipped += usize::from(value.take_if(|value| !copy.insert(&key, value)).is_some());
+            if value.is_some() || copy.remove(&key) {
                 let home = Arc::clone(&copy.home);
                 outbox.push(Output::Event(Changed { home, key, value }));
             }
+        }
+        if skipped > 0 {
+            let why =
+                "some facts are of a later build, or above a limit of this one: they are left out";
+            outbox.push(Output::refusal(from, &Message { is_required: false, ..*message }, why));
         }
         true
     }

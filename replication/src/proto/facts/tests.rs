@@ -1,8 +1,11 @@
 use std::time::Duration;
 
+use bytes::Bytes;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
 use starlings_runtime::{AnyPid, Incarnation, NodeInstance};
 
-use super::{Changed, Facts, Outbox, SLICE};
+use super::{COPY_BYTES_MAX, Changed, FACTS_BYTES_MAX, Facts, Full, Outbox, SLICE};
 use crate::proto::batch;
 use crate::proto::{Input, Output};
 
@@ -13,13 +16,16 @@ fn home(node: &str) -> AnyPid {
     AnyPid::unbound(NodeInstance { node, incarnation: Incarnation(1) }, 0)
 }
 
-fn up(facts: &mut Facts<u32, u32>, node: &str) {
+fn up<V: PartialEq + Serialize + DeserializeOwned>(facts: &mut Facts<u32, V>, node: &str) {
     facts.handle(NOW, &Input::Up { home: home(node), version: 1 }, &mut Vec::new());
 }
 
 /// What a node has to send at this moment is received by another one. Returns how many messages that were, and the
 /// keys that have changed there.
-fn pass(from: &mut Facts<u32, u32>, to: &mut Facts<u32, u32>) -> (usize, Vec<u32>) {
+fn pass<V: PartialEq + Serialize + DeserializeOwned>(
+    from: &mut Facts<u32, V>,
+    to: &mut Facts<u32, V>,
+) -> (usize, Vec<u32>) {
     let (mut outbox, mut changes): (Outbox<_, _>, Outbox<_, _>) = Default::default();
     from.handle(NOW, &Input::Elapsed, &mut outbox);
     let (me, mut count) = (from.me().instance().clone(), 0);
@@ -30,7 +36,7 @@ fn pass(from: &mut Facts<u32, u32>, to: &mut Facts<u32, u32>) -> (usize, Vec<u32
             to.handle(NOW, &Input::Received { from: &me, message }, &mut changes);
         }
     }
-    let key = |output: Output<Changed<u32, u32>>| output.event::<()>().ok().map(|it| it.key);
+    let key = |output: Output<Changed<u32, V>>| output.event::<()>().ok().map(|it| it.key);
     (count, changes.into_iter().filter_map(key).collect())
 }
 
@@ -88,4 +94,46 @@ fn facts_of_a_lost_node_go_at_once_for_readers_and_in_slices_for_the_service() {
         slices.push(outbox.len());
     }
     assert_eq!(slices, [SLICE, 1]);
+}
+
+/// A value of which 32 fill a node, with their keys and lengths.
+fn large() -> Option<Bytes> {
+    Some(vec![0; FACTS_BYTES_MAX / 32 - 5].into())
+}
+
+#[test]
+fn a_node_that_is_full_of_bytes_refuses_large_facts_until_there_is_room() {
+    let (mut a, large) = (Facts::new(home("a@h")), large());
+    let of = |len| Some(Bytes::from(vec![0; len]));
+    (0..32_u32).for_each(|key| assert_eq!(a.put(key, large.clone()), Ok(true)));
+    assert_eq!(a.put(32, of(127)), Err(Full));
+    assert_eq!(a.put(32, of(126)), Ok(true), "a small one");
+    assert_eq!(a.put(32, of(127)), Err(Full), "that would grow");
+    assert_eq!(a.own().get(&32), of(126).as_ref());
+    assert_eq!(a.put(0, large.clone()), Ok(false), "in place of itself");
+    for (key, less) in [(0, None), (1, of(1))] {
+        assert_eq!(a.put(40 + key, large.clone()), Err(Full));
+        a.put(key, less).unwrap();
+        assert_eq!(a.put(40 + key, large.clone()), Ok(true));
+    }
+}
+
+/// Sequence: a peer that knows no bound publishes too much, and takes some of it back.
+#[test]
+fn a_copy_leaves_out_what_is_beyond_its_bytes() {
+    let (mut a, mut b, large) = (Facts::new(home("a@h")), Facts::new(home("b@h")), large());
+    up(&mut a, "b@h");
+    up(&mut b, "a@h");
+    let mut is_held = |key, value| {
+        a.own.put(key, value);
+        pass(&mut a, &mut b);
+        pass(&mut b, &mut a);
+        b.keys_of(home("a@h").instance(), key..=key).count() == 1
+    };
+    let room = u32::try_from(32 * (COPY_BYTES_MAX / FACTS_BYTES_MAX)).unwrap();
+    assert!((0..room).all(|key| is_held(key, large.clone())));
+    assert!(is_held(room, Some(Bytes::new())));
+    assert!(!is_held(room, large.clone()), "nor does its earlier value stay");
+    assert!(!is_held(0, None));
+    assert!(is_held(room + 1, large));
 }
