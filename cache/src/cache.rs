@@ -31,7 +31,7 @@ use serde::de::DeserializeOwned;
 use starlings_registry::KeyError;
 use starlings_replication::proto::subscriptions::TooMany;
 use starlings_replication::{Closed, Driver, Service, Services, Shell, until_ready};
-use starlings_runtime::{AnyPid, ExitReason, Form, Node, NodeId, decode_kept, encode_kept};
+use starlings_runtime::{AnyPid, ExitReason, Form, Node, NodeId, Plain, decode_kept, encode_kept};
 use tokio::sync::Notify;
 
 use crate::proto::entry::Entry;
@@ -82,7 +82,7 @@ pub enum CacheError {
     #[error(transparent)]
     Refused(#[from] PutError),
     /// The value does not encode, or what is stored is not of the type asked for.
-    #[error("bad value: {0}")]
+    #[error("bad value: {}", Plain(.0))]
     BadValue(String),
     /// The key of a group is refused. Caches do not give this.
     #[error(transparent)]
@@ -91,7 +91,7 @@ pub enum CacheError {
     #[error("no such actor")]
     NoProc,
     /// The file of the cache cannot be used. It is unchanged.
-    #[error("{path}: {why}")]
+    #[error("{}: {}", Plain(path), Plain(why))]
     Storage {
         /// The file.
         path: String,

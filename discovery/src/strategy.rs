@@ -5,7 +5,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use starlings_runtime::{BoxFuture, NodeInstance};
+use starlings_runtime::{BoxFuture, NodeInstance, Plain};
 use starlings_transport::{Seal, text};
 
 use crate::mapper::Mapper;
@@ -81,7 +81,7 @@ pub trait Strategy: Send + Sync + fmt::Debug + 'static {
 
 /// Why a strategy could not find out where nodes are.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("{0}")]
+#[error("{}", Plain(.0))]
 pub struct LookError(pub String);
 
 impl LookError {

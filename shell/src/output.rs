@@ -82,10 +82,7 @@ fn for_people(answer: &Answer) -> String {
         return text.clone();
     }
     match answer.value.as_str() {
-        Some(text) if text.parse::<PidText>().is_ok() => format!(
-            "{text}
-"
-        ),
+        Some(text) if text.parse::<PidText>().is_ok() => format!("{}\n", Plain(text)),
         Some(_) | None => broken(&answer.value),
     }
 }

@@ -4,6 +4,7 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
+use starlings_runtime::Plain;
 use tokio::io::AsyncWriteExt;
 use tokio::time::{Instant, interval_at, sleep, timeout_at};
 
@@ -96,7 +97,7 @@ async fn accept<R: Receiver>(hub: Arc<Hub<R>>, connection: Connection, place: Ar
         }
         Ok(Err(error)) if has_left(&error) => {
             hub.refusals.add_silently();
-            tracing::debug!(remote, %error, "dialler left");
+            tracing::debug!(remote, error = %Plain(&error), "dialler left");
         }
         Ok(Err(error)) => hub.refusals.add("it does not follow the protocol", &remote, &error),
         Err(_) => hub.refusals.add(SILENT, &remote, &SILENT),

@@ -188,7 +188,7 @@ impl<R: Receiver> Membership<R> {
                 Output::Send { to, bytes } => names.send(&self.socket, to, bytes),
                 Output::Up { member, address } => {
                     tracing::info!(peer = %member.node, %address, "member up");
-                    self.hub.hear(&member.node, address.to_string());
+                    self.hub.hear(&member.node, address.as_str().to_owned());
                 }
                 Output::Suspected { member, accuser } => {
                     tracing::debug!(peer = %member.node, %accuser, "member suspected");

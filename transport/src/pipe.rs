@@ -19,7 +19,7 @@ use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use starlings_runtime::{BoxFuture, NodeId};
+use starlings_runtime::{BoxFuture, NodeId, Plain};
 use tokio::io::{AsyncRead, AsyncWrite};
 
 use crate::refusals::Refusals;
@@ -249,13 +249,13 @@ impl fmt::Debug for Connection {
 #[derive(Debug, thiserror::Error)]
 pub enum DialError {
     /// The text is not an address, or its host is not known.
-    #[error("it cannot be resolved: {0}")]
+    #[error("it cannot be resolved: {}", Plain(.0))]
     BadAddress(String),
     /// Nothing answers at the address.
     #[error(transparent)]
     Unreachable(#[from] io::Error),
     /// The handshake of the pipe failed: the other end speaks another protocol, or one end does not trust the
     /// other.
-    #[error("{0}")]
+    #[error("{}", Plain(.0))]
     Handshake(String),
 }

@@ -2,6 +2,7 @@
 
 use std::any::Any;
 use std::collections::BTreeMap;
+use std::error::Error;
 use std::fmt;
 use std::future::Future;
 use std::sync::Arc;
@@ -12,7 +13,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tokio::sync::watch;
 
-use starlings_runtime::encode_kept;
+use starlings_runtime::{Plain, encode_kept};
 
 use super::{Cache, CacheEntry, CacheError};
 use crate::proto::Load;
@@ -28,15 +29,38 @@ pub(super) struct Loads(Mutex<BTreeMap<String, (Load, watch::Receiver<Outcome>)>
 type Outcome = Option<Result<CacheEntry, Arc<dyn Any + Send + Sync>>>;
 
 /// Why a value was not read and not loaded.
-#[derive(Debug, Clone, thiserror::Error)]
+#[derive(Debug, Clone)]
 #[non_exhaustive]
 pub enum LoadError<E> {
     /// The load failed. All who waited for it get the same error; the next caller loads again.
-    #[error("the value was not loaded: {0}")]
     Load(Arc<E>),
     /// The cache did not take the value, or has one of another type.
-    #[error(transparent)]
-    Cache(#[from] CacheError),
+    Cache(CacheError),
+}
+
+// Not derived: thiserror infers no bound for a field within `Plain`.
+impl<E: fmt::Display> fmt::Display for LoadError<E> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Load(error) => write!(f, "the value was not loaded: {}", Plain(error)),
+            Self::Cache(error) => error.fmt(f),
+        }
+    }
+}
+
+impl<E: fmt::Debug + fmt::Display> Error for LoadError<E> {
+    fn source(&self) -> Option<&(dyn Error + 'static)> {
+        match self {
+            Self::Load(_) => None,
+            Self::Cache(error) => error.source(),
+        }
+    }
+}
+
+impl<E> From<CacheError> for LoadError<E> {
+    fn from(error: CacheError) -> Self {
+        Self::Cache(error)
+    }
 }
 
 /// The one who loads. If it is dropped, another caller takes over.

@@ -13,7 +13,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use starlings_runtime::{
-    Backoff, CallError, ChildError, Cx, ExitReason, Node, Pid, Shutdown, StartChildError,
+    Backoff, CallError, ChildError, Cx, ExitReason, Node, Pid, Plain, Shutdown, StartChildError,
     Supervisor, Timeout, actor, spec,
 };
 use tokio::time::Instant;
@@ -191,7 +191,7 @@ impl Keeper {
         let (name, path) = (cache.name().to_owned(), file.path.clone());
         let saved = apart(move || file.saves.save(&cache)).await;
         if let Err(error) = &saved {
-            let (cache, path) = (name, path.display());
+            let (cache, path, error) = (name, Plain(path.display()), Plain(error));
             tracing::error!(cache, %path, %error, "the changes of a cache are not saved");
         }
         saved

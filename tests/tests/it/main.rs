@@ -48,4 +48,5 @@ mod shell;
 mod sizes;
 mod standby;
 mod terminal;
+mod texts;
 mod versions;

@@ -8,7 +8,7 @@ use nix::pty::openpty;
 use crate::binary::starlings;
 use crate::shell::{COOKIE, Shell};
 
-fn shell(options: &[&str]) -> Command {
+pub(crate) fn shell(options: &[&str]) -> Command {
     let mut command = Command::new(starlings());
     command.args(["shell", "--name", "p@localhost"]).args(options);
     command.env("STARLINGS_COOKIE", COOKIE).env("STARLINGS_NAMES", "off");
