@@ -234,3 +234,30 @@ async fn bytes_that_are_no_message_are_refused() {
     until_names(place, &["a:1"]).await;
     node.abort();
 }
+
+/// Goal: what strangers cost is bounded in number and in size, and a node gets in after them.
+#[tokio::test]
+async fn of_4096_registrations_of_strangers_few_are_kept_and_no_long_one() {
+    const PLACES: usize = 256;
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let place = listener.local_addr().unwrap();
+    let server = Server::new(mapper(place, 1, "a").me().unwrap(), cluster(1).1);
+    let serving = tokio::spawn({
+        let server = Arc::clone(&server);
+        async move { server.serve(&listener, PLACES).await }
+    });
+    let stranger = |node, address| Request::Register(Named { cluster: [9; 16], node, address });
+    for (name, address) in [(254, 1), (1, 129), (1 << 20, 1)] {
+        let long = stranger("n".repeat(name) + "@h", "x".repeat(address));
+        assert!(ask(place, &long).await.is_err(), "{name}, {address}");
+    }
+    for number in 0..4096 {
+        let mut held = register(place, stranger(format!("{number}@h"), "x:1".to_owned())).await;
+        tokio::spawn(async move { held.read_u8().await });
+    }
+    let late = mapper(place, 1, "b").me().unwrap();
+    let _late = register(place, Request::Announce(late.clone())).await;
+    let entries = server.entries();
+    assert!(entries.contains(&late) && entries.len() <= PLACES + 1, "{}", entries.len());
+    serving.abort();
+}

@@ -133,3 +133,16 @@ fn a_log_without_a_reader_ends_no_actor() {
     assert_eq!(a.ok("nodes")[0], "b@localhost");
     a.quit();
 }
+
+#[test]
+fn a_cookie_of_fifteen_bytes_works_and_is_warned_of_once() {
+    let folder = tempfile::tempdir().unwrap();
+    for (bytes, warnings) in [(15, 1), (16, 0)] {
+        let cookie = "c".repeat(bytes);
+        let mut a = Logged::start_with(&folder, "a", "a@localhost", &[], &cookie);
+        let mut b = Shell::start_with("b@localhost", &[], &cookie);
+        b.connect(&a.shell);
+        let lines = a.says(&["node up"]);
+        assert_eq!([count(&lines, "WARN"), count(&lines, "openssl rand")], [warnings; 2]);
+    }
+}
