@@ -109,3 +109,16 @@ async fn handshakes_outlive_a_failed_accept() {
     assert!(handshakes.next(accept, handshake).await.is_err());
     assert_eq!(handshakes.next(accept, handshake).await.unwrap().remote_address, "first");
 }
+
+/// Goal: probes that hang up are counted without a line, and handshakes that fail are one kind.
+#[tokio::test(start_paused = true)]
+async fn a_thousand_failed_handshakes_are_counted_and_told_once() {
+    for (error, kinds) in [(io::ErrorKind::UnexpectedEof, 0), (io::ErrorKind::InvalidData, 1)] {
+        let refusals = Handshakes::default().refusals();
+        for port in 0..1000 {
+            let fails = async { Err(error.into()) };
+            assert!(bounded(fails, format!("h:{port}"), refusals.clone()).await.is_none());
+        }
+        assert_eq!((refusals.count().load(Ordering::Relaxed), refusals.kinds()), (1000, kinds));
+    }
+}

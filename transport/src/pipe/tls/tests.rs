@@ -266,3 +266,31 @@ async fn reload_counts_from_the_next_connection_on() {
     open.write.flush().await.unwrap();
     assert_eq!(accepted.read.read_u8().await.unwrap(), b'x', "what is open stays open");
 }
+
+/// Goal: by the steps of `docs/security.md`, two nodes reach each other after each reload of either.
+#[tokio::test]
+async fn an_authority_is_replaced_in_three_steps() {
+    let (old, new) = (Authority::new(), Authority::new());
+    let [was, next] = [&old, &new].map(|it| std::fs::read_to_string(it.pem()).unwrap());
+    let nodes = ["a", "b"].map(|name| {
+        let files =
+            Files { authorities: old.folder().join(name), ..old.node(name, &["127.0.0.1"]) };
+        std::fs::write(&files.authorities, &was).unwrap();
+        (files.load(), files)
+    });
+    let [a, b] = nodes.each_ref().map(|(credentials, _)| TlsPipe::new(credentials.clone()));
+    let listener = a.listen(ANY).await.unwrap();
+    let both = was + &next;
+    for (trusted, issuer) in [(&both, &old), (&both, &new), (&next, &new)] {
+        for (credentials, files) in &nodes {
+            let fresh = issuer.node("fresh", &["127.0.0.1"]);
+            std::fs::copy(fresh.certificate, &files.certificate).unwrap();
+            std::fs::copy(fresh.key, &files.key).unwrap();
+            std::fs::write(&files.authorities, trusted).unwrap();
+            credentials.reload().unwrap();
+            within(try_dial(&b, &*listener)).await.unwrap();
+        }
+    }
+    let late = Files { authorities: new.pem(), ..old.node("late", &["127.0.0.1"]) };
+    assert!(try_dial(&TlsPipe::new(late.load()), &*listener).await.is_err());
+}
