@@ -1,0 +1,147 @@
+#!/usr/bin/env python3
+"""Compares the dependencies with an extract of the RustSec advisories, without the network. Needs Python 3.11.
+
+usage: advisories.py check [FOLDER]    fails if Cargo.lock has an affected version, or Cargo.toml admits one
+       advisories.py extract CLONE     writes advisories.toml anew, from HEAD of a clone of rustsec/advisory-db
+"""
+
+import datetime
+import json
+import operator
+import re
+import subprocess
+import sys
+import textwrap
+import tomllib
+from pathlib import Path
+
+EXTRACT = Path(__file__).resolve().with_suffix(".toml")
+ROOT = EXTRACT.parent.parent
+
+# An older extract is a warning only: what passed yesterday passes today.
+AGE_DAYS_MAX = 31
+
+# Kinds of advisories that name no defect, and are warnings.
+NOTICES = ("unmaintained", "notice")
+
+COMPARISONS = {">=": operator.ge, "<=": operator.le, ">": operator.gt, "<": operator.lt, "=": operator.eq}
+
+HEAD = """\
+# Facts from the RustSec Advisory Database (https://github.com/rustsec/advisory-db), by its contributors: CC0 1.0,
+# and CC BY 4.0 for entries that it has from the GitHub Advisory Database.
+# Written by `advisories.py extract`. Complete for `crates` up to `date`. Later entries were added one by one.
+"""
+
+
+def version(text):
+    """A key that sorts as semantic versions do. Numbers that are left out count as 0."""
+    release, _, pre = text.partition("+")[0].partition("-")
+    numbers = ([int(number) for number in release.split(".")] + [0, 0])[:3]
+    return numbers, not pre, [(0, int(part)) if part.isdigit() else (1, part) for part in pre.split(".")]
+
+
+def bounds(requirement):
+    """The signs and versions of a requirement such as `>= 1.2, < 1.3`."""
+    return [re.fullmatch(r"\s*([<>=^~]*)\s*(\S+)\s*", part).groups() for part in requirement.split(",")]
+
+
+def holds(text, sign, bound):
+    have, limit = version(text), version(bound)
+    given = min(bound.count(".") + 1, 3)
+    if sign in COMPARISONS:
+        compare = COMPARISONS[sign]
+        return compare(have, limit) if given == 3 else compare(have[0][:given], limit[0][:given])
+    first = next((at + 1 for at, number in enumerate(limit[0]) if number), 3)
+    fixed = min(given, {"~": 2, "^": first, "": first}[sign])
+    return have >= limit and have[0][:fixed] == limit[0][:fixed]
+
+
+def admits(requirement, text):
+    return all(holds(text, sign, bound) for sign, bound in bounds(requirement))
+
+
+def affects(advisory, text):
+    return not any(admits(requirement, text) for requirement in advisory["safe"])
+
+
+def edges(requirements):
+    """The versions at which one of the requirements may begin or cease to hold."""
+    for requirement in requirements:
+        for _, bound in bounds(requirement):
+            major, minor, patch = version(bound)[0]
+            yield from (f"{major}.{minor}.{patch}", f"{major}.{minor}.{patch + 1}", f"{major}.{minor + 1}.0")
+
+
+def read(path):
+    return tomllib.loads(path.read_text(encoding="utf-8"))
+
+
+def locked(folder):
+    return [(it["name"], it["version"]) for it in read(folder / "Cargo.lock")["package"] if "source" in it]
+
+
+def findings(advisory, packages, dependencies):
+    crate = advisory["crate"]
+    for name, text in packages:
+        if name == crate and affects(advisory, text):
+            yield f"Cargo.lock has {crate} {text}"
+    # Programs that depend on Starlings do not get its lock file.
+    if crate in dependencies:
+        wanted = dependencies[crate]
+        wanted = wanted if isinstance(wanted, str) else wanted["version"]
+        bad = [it for it in edges([wanted, *advisory["safe"]]) if admits(wanted, it) and affects(advisory, it)]
+        if bad:
+            yield f"Cargo.toml admits {crate} {min(bad, key=version)}"
+
+
+def check(folder, today):
+    """Prints errors and warnings, and returns whether there was no error."""
+    known, packages, is_good = read(EXTRACT), locked(folder), True
+    dependencies = read(folder / "Cargo.toml")["workspace"]["dependencies"]
+    for name, advisory in known["advisories"].items():
+        for finding in findings(advisory, packages, dependencies):
+            is_notice = advisory["kind"] in NOTICES
+            is_good &= is_notice
+            safe = " or ".join(advisory["safe"]) or "none"
+            print(f"{'warning' if is_notice else 'error'}: {finding}: {name}, {advisory['kind']}; safe: {safe}")
+    if unknown := sorted({name for name, _ in packages} - set(known["crates"].split())):
+        print(f"warning: not checked until the next `advisories.py extract`: {', '.join(unknown)}")
+    if (today - known["date"]).days > AGE_DAYS_MAX:
+        print(f"warning: the advisories are of {known['date']}: run `advisories.py extract`")
+    return is_good
+
+
+def extract(clone):
+    def git(*words):
+        return subprocess.check_output(["git", "-C", clone, *words], encoding="utf-8")
+
+    commit, date = git("log", "-1", "--format=%H %cs").split()
+    crates = sorted({name for name, _ in locked(ROOT)})
+    # An old clone takes nothing away.
+    advisories = {name: it for name, it in read(EXTRACT)["advisories"].items() if it["crate"] in crates}
+    for path in git("ls-tree", "-r", "--name-only", "HEAD", *(f"crates/{it}/" for it in crates)).split():
+        front = tomllib.loads(git("show", f"HEAD:{path}").split("```")[1].removeprefix("toml"))
+        about, versions = front["advisory"], front["versions"]
+        advisories[about["id"]] = {
+            "crate": about["package"],
+            "kind": about.get("informational", "vulnerability"),
+            "safe": versions["patched"] + versions.get("unaffected", []),
+        }
+        if "withdrawn" in about:
+            del advisories[about["id"]]
+    lines = [HEAD, f"date = {date}", f'commit = "{commit}"', 'crates = """']
+    lines += [*textwrap.wrap(" ".join(crates), 120, break_on_hyphens=False), '"""', "", "[advisories]"]
+    for name, advisory in sorted(advisories.items()):
+        fields = ", ".join(f"{key} = {json.dumps(value)}" for key, value in advisory.items())
+        lines.append(f"{name} = {{ {fields} }}")
+    EXTRACT.write_text("\n".join(lines) + "\n", encoding="utf-8")
+
+
+if __name__ == "__main__":
+    match sys.argv[1:]:
+        case ["check", *folder] if len(folder) <= 1:
+            sys.exit(0 if check(Path(folder[0]) if folder else ROOT, datetime.date.today()) else 1)
+        case ["extract", clone]:
+            extract(clone)
+        case _:
+            sys.exit(__doc__)
