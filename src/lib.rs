@@ -32,20 +32,37 @@
 //! # tokio::runtime::Runtime::new().unwrap().block_on(doc()).unwrap();
 //! ```
 //!
-//! [`prelude`] is what programs import; the modules below hold everything by topic. All of it can also be
-//! imported from the root of the crate.
+//! [`prelude`] is what programs import; the modules below hold everything by topic. Their items can also be
+//! imported from the root of the crate, but for those of [`pipe`], [`discovery`], [`interop`] and [`by_hand`].
 //!
 //! | to | see |
 //! |---|---|
 //! | write actors and send to them | [`actors`], [`timers`] |
 //! | start them on another node, or run a function there | [`spawning`] |
 //! | restart them | [`supervision`] |
-//! | start a node and connect it | [`nodes`], [`pipe`] |
+//! | start a node and connect it | [`nodes`], [`pipe`], [`discovery`] |
 //! | find actors | [`names`], [`groups`] |
 //! | share data | [`caches`] |
 //! | look into a node | [`inspection`] |
 //! | use actors written for ractor | [`interop`] |
 //! | write an actor without the macro | [`by_hand`] |
+//!
+//! The manual is in the folder `docs` of the package; it begins at `getting-started.md`.
+//!
+//! # Features
+//!
+//! None is on by default, and a cluster over TCP needs none.
+//!
+//! | feature | adds |
+//! |---|---|
+//! | `tls` | `TlsPipe` and `Credentials` in [`pipe`]: TLS 1.3 between nodes |
+//! | `quic` | `QuicPipe`, and all of `tls` |
+//! | `websocket` | `WebSocketPipe`; with `tls` also `wss://` |
+//! | `lz4` | `NodeBuilder::compress`: compression of long frames |
+//! | `durable` | `CacheOpening::stored_in`: [`caches`] on disc |
+//! | `dns` | `DnsQuery` in [`discovery`]: SRV records, and DNS servers of one's choice |
+//! | `kubernetes` | `Kubernetes` and `Rancher` in [`discovery`] |
+//! | `async-trait` | ractor's feature of this name, for programs that use it: see [`interop`] |
 
 pub mod pipe;
 

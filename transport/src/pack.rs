@@ -13,6 +13,8 @@ use crate::frame::{self, FRAME_BYTES_MAX, HEADER_BYTES};
 /// of no use where messages are compressed or encrypted already, or where the network is faster than lz4,
 /// some 1.5 GB/s for each core. Data that does not get smaller is sent as it is. The control lane is never
 /// compressed.
+///
+/// Needs the feature `lz4`.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Compress {
     /// On the user lanes, which carry messages up to 64 KiB: the smallest body of a frame that is compressed.

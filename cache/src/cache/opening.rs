@@ -82,6 +82,8 @@ impl CacheOpening {
     /// it is started again, and gets from others what has changed meanwhile. A cache that is open without the file is
     /// refused.
     ///
+    /// Needs the feature `durable`.
+    ///
     /// Changes are saved every 200 ms, together: a crash loses the latest, unless another node has them.
     /// [`Cache::saved`] waits until they are on disc. A disc that is full is logged; the cache goes on, and saves later.
     ///

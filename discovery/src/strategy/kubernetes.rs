@@ -51,6 +51,8 @@ const WATCH: Duration = Duration::from_secs(60);
 const WATCH_MIN: Duration = Duration::from_secs(5);
 
 /// The nodes in pods, found by the API server. The pods need the right to `list` and `watch` what is asked for.
+///
+/// Needs the feature `kubernetes`.
 #[derive(Debug)]
 pub struct Kubernetes {
     query: Query,

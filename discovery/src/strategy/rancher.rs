@@ -15,6 +15,8 @@ const SERVER: (&str, u16) = ("rancher-metadata", 80);
 
 /// The nodes in the containers of the service that this container belongs to.
 ///
+/// Needs the feature `kubernetes`.
+///
 /// For Rancher 1. Rancher 2 has no metadata service: use [`Kubernetes`](crate::Kubernetes) there.
 #[derive(Debug, Clone)]
 pub struct Rancher {

@@ -115,3 +115,22 @@ fn links_lead_somewhere() {
     }
     report(&complaints);
 }
+
+#[test]
+fn each_feature_is_listed_on_the_first_page_of_the_crate() {
+    let manifest = fs::read_to_string(root().join("Cargo.toml")).unwrap();
+    let page = fs::read_to_string(root().join("src/lib.rs")).unwrap();
+    let features = manifest.split("[features]").nth(1).unwrap().split("\n[").next().unwrap();
+    let features = features.lines().filter_map(|line| Some(line.split_once(" = ")?.0));
+    let missing = features.filter(|name| !page.contains(&format!("//! | `{name}` |")));
+    report(&missing.map(|name| format!("src/lib.rs: no feature {name}")).collect::<Vec<_>>());
+}
+
+#[test]
+fn each_package_has_the_licences() {
+    for (folder, _) in super::LAYERS {
+        for licence in ["LICENSE-APACHE", "LICENSE-MIT"] {
+            assert!(root().join(folder).join(licence).exists(), "{folder}: {licence}");
+        }
+    }
+}

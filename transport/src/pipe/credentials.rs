@@ -49,6 +49,8 @@ use crate::wire::ChannelBinding;
 
 /// The certificate and key of a node, and the authorities whose certificates it accepts. Clones share the
 /// same credentials: [`Credentials::reload`] changes all of them.
+///
+/// Needs the feature `tls`.
 #[derive(Debug, Clone)]
 pub struct Credentials {
     shared: Arc<Shared>,
@@ -75,6 +77,8 @@ struct Loaded {
 }
 
 /// Why credentials cannot be used. Those that were loaded before stay in force.
+///
+/// Needs the feature `tls`.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum CredentialsError {

@@ -72,6 +72,8 @@ const PROBE_INTERVAL: Duration = Duration::from_millis(200);
 
 /// The network, over QUIC. Both ends show a certificate.
 ///
+/// Needs the feature `quic`.
+///
 /// ```no_run
 /// use starlings_transport::pipe::{Credentials, QuicPipe};
 ///

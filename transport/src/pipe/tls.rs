@@ -28,6 +28,8 @@ const LINGER_BYTES_MAX: u64 = 64 << 10;
 
 /// The network, over TLS 1.3. Both ends show a certificate.
 ///
+/// Needs the feature `tls`.
+///
 /// ```no_run
 /// use starlings_transport::pipe::{Binding, Credentials, TlsPipe};
 ///

@@ -48,6 +48,8 @@ const SUBPROTOCOL: &str = "starlings";
 
 /// The network, over WebSocket.
 ///
+/// Needs the feature `websocket`.
+///
 /// ```
 /// use starlings_transport::pipe::{Pipe, WebSocketPipe};
 ///
@@ -74,6 +76,8 @@ impl WebSocketPipe {
     /// A pipe with these credentials, which dials `wss://` only. It listens at `wss://`, and also at `ws://`,
     /// behind a reverse proxy that terminates TLS. If the certificates are bound to names of nodes, it does
     /// not listen at `ws://`, since it would not see the certificates of its peers.
+    ///
+    /// Needs the feature `tls`.
     #[cfg(feature = "tls")]
     #[must_use]
     pub fn secure(credentials: Credentials) -> Self {

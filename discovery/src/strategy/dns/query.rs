@@ -27,6 +27,8 @@ const AGAIN_MAX: Duration = Duration::from_secs(30);
 
 /// The SRV records or the addresses of a name, from the DNS servers of the system or from another one. What is
 /// truncated is asked for again over TCP.
+///
+/// Needs the feature `dns`.
 #[derive(Debug)]
 pub struct DnsQuery {
     question: Question,

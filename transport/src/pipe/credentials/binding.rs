@@ -20,6 +20,8 @@ const URI: &str = "starlings://";
 
 /// What the certificate of the other end has to prove, beside that it is valid now and was made by one of the
 /// authorities. Its alternative names count; its common name does not.
+///
+/// Needs the feature `tls`.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Binding {
