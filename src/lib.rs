@@ -104,7 +104,7 @@ pub use {
 /// What programs import: `use starlings::prelude::*;`
 pub mod prelude {
     pub use crate::actors::{AnyPid, Cx, Down, Exit, ExitReason, Pid, Reply, Result};
-    pub use crate::caches::OpenCaches;
+    pub use crate::caches::{Cache, OpenCaches};
     pub use crate::names::Registry;
     pub use crate::nodes::{NodeEvent, NodeExt, NodeId, StartNode};
     pub use crate::supervision::{Placement, Supervisor, SupervisorMethods, spec, spec_on};
