@@ -2,7 +2,7 @@
 //! than that it does not panic where there is more to check.
 //!
 //! `targets` has them, one function each; `mutate` makes inputs from others without knowing the code;
-//! `src/bin/libfuzzer.rs` runs one with coverage. `docs/testing.md` says how.
+//! `src/bin/libfuzzer.rs` runs one with coverage. `fuzz/README.md` says how.
 
 pub mod corpus;
 pub mod mutate;

@@ -1,4 +1,4 @@
-//! Between the corpus and the folders of files that other engines work on: see docs/testing.md.
+//! Between the corpus and the folders of files that other engines work on: see fuzz/README.md.
 //!
 //! `files FOLDER` writes the inputs of all targets there. `files TARGET FOLDER` prints the lines of the
 //! corpus for what such an engine has kept of one.

@@ -9,6 +9,9 @@
 //! No handshake gives way at once. A cluster that comes back as a whole exceeds the places too, and each of
 //! its nodes is done in a few milliseconds if it may stay. A dialler that has proven itself keeps its place.
 //!
+//! A bound for each source would cut off nodes that share an address; with random eviction no peer would have a
+//! time that it surely gets.
+//!
 //! Invariant: no more places are held than there are. What this does not do: close connections, or end
 //! handshakes that take too long.
 

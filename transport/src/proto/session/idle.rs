@@ -12,7 +12,9 @@
 //! ```
 //!
 //! A frozen end sends no envelopes. Their senders keep them until the end is thawed or the session is over,
-//! and send them in this session or the next.
+//! and send them in this session or the next. If the other end falls silent after the agreement, they are lost with
+//! the session.
+//!
 //! Invariant: when the goodbye is sent, everything that either end has sent in the session is delivered, and
 //! neither end sends more. So the close loses nothing, and no envelope that was kept overtakes another.
 //! If both ends ask at once, the dialler's ask counts: the listener answers it and drops its own. The control
