@@ -14,6 +14,7 @@ pages! {
     Discovery "../docs/discovery.md"
     NamesAndGroups "../docs/names-and-groups.md"
     Caches "../docs/caches.md"
+    TestingYourProgram "../docs/testing-your-program.md"
     Deployment "../docs/deployment.md"
     Operations "../docs/operations.md"
     Upgrades "../docs/upgrades.md"
