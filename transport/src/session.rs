@@ -46,6 +46,9 @@ use confirmations::{Confirmations, drive_confirmations};
 use idle::User;
 use reader::Reader;
 
+/// Time between two looks of a reader that may not deliver. That lasts for a heartbeat or two after a standstill.
+const DOUBT_LOOK: Duration = Duration::from_millis(10);
+
 /// Shared by the senders, readers, writers and the driver of a session.
 pub(crate) struct Session {
     clock: Clock,
@@ -223,6 +226,13 @@ impl Session {
                     }
                 }
             }
+        }
+    }
+
+    /// Waits while this end doubts that the peer still has the session: see [`State::allows_delivery`].
+    async fn allowed_to_deliver(&self) {
+        while !self.state.lock().allows_delivery(self.clock.now()) {
+            tokio::time::sleep(DOUBT_LOOK).await;
         }
     }
 

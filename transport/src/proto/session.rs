@@ -119,6 +119,8 @@ pub struct State {
     /// When bytes were last received, and when bytes were last sent.
     heard: Duration,
     sent: Duration,
+    /// When this end found that it had been silent for too long, until the peer shows that it still has the session.
+    woke: Option<Duration>,
     lanes: Vec<Lane>,
     phase: Phase,
     /// Whether an end said goodbye because it was asked to disconnect.
@@ -155,7 +157,17 @@ impl State {
         let pulses = Pulses::new(mine, theirs);
         let (idling, phase, is_by_hand) = (None, Phase::Open, false);
         let version = VERSION_MAX;
-        Self { version, pulses, idling, heard: now, sent: now, lanes, phase, is_by_hand }
+        Self {
+            version,
+            pulses,
+            idling,
+            heard: now,
+            sent: now,
+            woke: None,
+            lanes,
+            phase,
+            is_by_hand,
+        }
     }
 
     /// The same in this version of the protocol.
@@ -176,6 +188,13 @@ impl State {
     #[must_use]
     pub const fn is_by_hand(&self) -> bool {
         self.is_by_hand
+    }
+
+    /// Whether envelopes may be delivered. Not after this end has stood still for the silent period, until the peer is
+    /// heard anew: if the peer has ended the session meanwhile, its callers were told so long ago.
+    #[must_use]
+    pub fn allows_delivery(&self, now: Duration) -> bool {
+        self.woke.is_none() && !self.has_been_silent(now)
     }
 
     /// When [`Input::Elapsed`] is due. Any input may move it later. Only an input with an output moves it
@@ -200,8 +219,11 @@ impl State {
         if matches!(self.phase, Phase::Closed) {
             return;
         }
+        if self.has_been_silent(now) {
+            self.woke = Some(now);
+        }
         match input {
-            Input::Heard => self.heard = now,
+            Input::Heard => self.on_heard(now),
             Input::Sent => self.sent = now,
             Input::NewPulse(pulse) => outbox.push(Output::Pulse(self.pulses.ask(pulse))),
             Input::PulseHeard(new) => outbox.extend(self.pulses.hear(new).map(Output::Pulse)),
@@ -228,6 +250,19 @@ impl State {
             Input::Abandoned => self.finish_for(DownReason::Closed, outbox),
             Input::Elapsed => self.on_elapsed(now, outbox),
         }
+    }
+
+    fn has_been_silent(&self, now: Duration) -> bool {
+        // With a silent period of one heartbeat, an end that runs is that late too.
+        let silent = self.pulses.silent().max(2 * self.pulses.heartbeat());
+        matches!(self.phase, Phase::Open) && self.sent.saturating_add(silent) <= now
+    }
+
+    fn on_heard(&mut self, now: Duration) {
+        self.heard = now;
+        // What is read at once has waited in the socket.
+        let fresh = self.pulses.heartbeat() / 2;
+        self.woke = self.woke.filter(|woke| now < woke.saturating_add(fresh));
     }
 
     fn on_looked(&mut self, now: Duration, facts: Facts, outbox: &mut Vec<Output>) {

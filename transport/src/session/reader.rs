@@ -108,6 +108,9 @@ impl<R: Receiver> Reader<R> {
         from: &mut (impl AsyncRead + Unpin),
     ) -> Result<ControlFlow<()>, String> {
         loop {
+            if self.session.lane_kind(self.lane) == LaneKind::User {
+                self.session.allowed_to_deliver().await;
+            }
             let next = match self.delivery.upgrade() {
                 Some(delivery) => deliver_some(&delivery, self.lane, inflow)?,
                 None => Next::End,
@@ -147,6 +150,7 @@ impl<R: Receiver> Reader<R> {
             }
             self.session.delivered(after.lane, after.frames).await;
         }
+        self.session.allowed_to_deliver().await;
         let message = whole.message;
         let delivery = Weak::clone(&self.delivery);
         let deliver = move || delivery.upgrade().map_or(Ok(()), |there| there.deliver(whole.bytes));

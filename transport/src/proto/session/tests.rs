@@ -56,6 +56,22 @@ fn an_end_that_stood_still_gives_its_peer_one_more_heartbeat() {
     assert_eq!(outputs, [Output::Closed(DownReason::HeartbeatTimeout)]);
 }
 
+/// Goal: what came while a process was suspended is delivered only if the peer still has the session.
+#[test]
+fn an_end_that_stood_still_delivers_nothing_until_its_peer_is_heard_anew() {
+    for has_ended in [false, true] {
+        let mut state = open();
+        assert!(state.allows_delivery(at(3_000)));
+        assert!(!state.allows_delivery(at(60_000)), "a reader may wake first");
+        handle(&mut state, at(60_000), Input::Elapsed);
+        handle(&mut state, at(60_001), Input::Heard);
+        assert!(!state.allows_delivery(at(60_002)), "that was an old heartbeat");
+        let next = if has_ended { Input::LaneEnded { lane: 0 } } else { Input::Heard };
+        handle(&mut state, at(60_900), next);
+        assert_eq!(state.allows_delivery(at(60_901)), !has_ended);
+    }
+}
+
 /// Goal: times can be made shorter and longer while a session lives, and neither end takes the other for dead
 /// meanwhile.
 /// Method: two states; each change arrives after a delay of up to the silent period.
