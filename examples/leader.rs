@@ -1,6 +1,5 @@
 //! One leader in a cluster: each node's supervisor has it as a child, and when its node ends, it runs on another one.
 
-use starlings::CallError;
 use starlings::prelude::*;
 
 struct Leader;
@@ -19,7 +18,7 @@ impl Leader {
 #[tokio::main]
 async fn main() -> Result<(), Box<dyn std::error::Error>> {
     let mut nodes = Vec::new();
-    for name in ["a@localhost", "b@localhost", "c@localhost"] {
+    for name in ["a@localhost", "b@localhost", "c@localhost", "d@localhost", "e@localhost"] {
         let node = start(name, &nodes).await?;
         let leader = spec::<Leader>(()).cluster_name("leader");
         Supervisor::one_for_one().child(leader).start(&node).await?;
@@ -27,10 +26,7 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
     }
     let client = start("client@localhost", &nodes).await?;
     while !nodes.is_empty() {
-        let leader = match client.names().via::<Leader>("leader").call(Pid::whoami).await {
-            Err(CallError::Down(_)) => continue, // Two stood at once, and one of them has ended.
-            answer => answer?,
-        };
+        let leader = client.names().via::<Leader>("leader").call(Pid::whoami).await?;
         println!("{leader} leads {} nodes", nodes.len());
         let end = client.monitor(&leader);
         let its_node = nodes.extract_if(.., |node| node.name() == leader.node()).next();

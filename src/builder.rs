@@ -8,7 +8,7 @@ use std::time::{Duration, UNIX_EPOCH};
 use starlings_discovery::{Strategy, UrlError};
 use starlings_runtime::{
     BoxFuture, ConnectError, DuplicateType, Incarnation, Node, NodeId, NodeIdError, NodeInstance,
-    NodeParts, RemoteFunction, SpawnError, Spawnable,
+    NodeParts, PeerLimits, RemoteFunction, SpawnError, Spawnable,
 };
 use starlings_transport::{
     AllowPeers, AutoConnect, Compress, Cookie, MembershipConfig, Pipe, StartError, TcpPipe,
@@ -50,6 +50,8 @@ impl StartNode for Node {
             peers: Vec::new(),
             types: Vec::new(),
             allows: None,
+            peer_limits: PeerLimits::default(),
+            drain_time: Duration::ZERO,
             pipe: Arc::new(TcpPipe),
             finding: Finding::default(),
         }
@@ -79,6 +81,8 @@ pub struct NodeBuilder {
     peers: Vec<Peer>,
     types: Vec<AddType>,
     allows: Option<SpawnRule>,
+    peer_limits: PeerLimits,
+    drain_time: Duration,
     pipe: Arc<dyn Pipe>,
     finding: Finding,
 }
@@ -254,7 +258,7 @@ impl NodeBuilder {
     }
 
     /// Chooses which outgoing data is compressed, if the peer can read that. By default, nothing is. Worth it
-    /// on networks of up to a few Gbit/s, for data that compresses.
+    /// on networks of up to a few Gbit/s, for data that compresses. Needs the feature `lz4`.
     #[cfg(feature = "lz4")]
     pub fn compress(mut self, what: Compress) -> Self {
         self.compress = what;
@@ -358,6 +362,25 @@ impl NodeBuilder {
         self
     }
 
+    /// Has a shutdown drain the node first, for at most `time`, so that no caller notices a rolling restart.
+    ///
+    /// The node leaves the groups that have members elsewhere, takes no more spawns and runs of other nodes, and
+    /// starts no standby. Its actors finish what they have, also the calls that their tasks answer. Then calls of
+    /// other nodes get `NoProc`, on which `via` waits for the successor, and the actors are stopped.
+    ///
+    /// Choose twice the time of the longest call, and less than what [`Node::shutdown_within`] gets. By default
+    /// actors are stopped at once, and open calls fail with `Down(Shutdown)`.
+    pub fn drain_within(mut self, time: Duration) -> Self {
+        self.drain_time = time;
+        self
+    }
+
+    /// Sets how many runs, actors, links and monitors each other node may have on this one.
+    pub fn peer_limits(mut self, limits: PeerLimits) -> Self {
+        self.peer_limits = limits;
+        self
+    }
+
     /// Starts the node with its services and, if it has a cookie, its transport.
     ///
     /// Must be called within a tokio runtime, which runs all actors of the node.
@@ -416,6 +439,8 @@ impl NodeBuilder {
         if let Some(SpawnRule(allows)) = self.allows {
             parts.allow_spawn(allows);
         }
+        parts.peer_limits(self.peer_limits);
+        parts.drain_within(self.drain_time);
         let node = parts.start();
         let mut begun = Begun(Some((node.clone(), Handle::current())));
         let started = system::start(&node, connections).await;

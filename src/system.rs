@@ -1,25 +1,11 @@
-//! The supervision tree of the node's own services.
-//!
-//! ```text
-//! starlings.node (one_for_one)
-//! ├── services           which services this node and others run
-//! ├── fanout             casts to all members of a group
-//! ├── groups/default     process groups, one child per scope
-//! ├── names/default      cluster names, one child per scope
-//! ├── caches             one child per open cache
-//! ├── inspector          answers questions of other nodes about this one
-//! ├── mesh               connects the peers of this node with each other
-//! ├── contacts           with gossip, connects this node with those that its facts are for
-//! ├── sessions           the listener, the membership, and one child per session
-//! ├── transport          at shutdown has the services say goodbye, then ends all sessions in order
-//! ├── port-mapper        has other nodes of this machine find this one by its name
-//! └── discovery          looks for other nodes
-//! ```
+//! The supervision tree of the node's own services, which `ARCHITECTURE.md` shows.
 //!
 //! Children start in order, so no peer is admitted before the services are up. They stop in reverse order, after
 //! the program's actors: other nodes do not find this one any more, the services say goodbye, the sessions end, then the
 //! services. Each may be killed at any time, since its state is kept outside of it: that of the registry and the
 //! caches, and the bound socket.
+
+mod joiner;
 
 use std::fmt;
 use std::sync::Arc;
@@ -27,15 +13,16 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use starlings_registry::{DEFAULT_SCOPE, Groups, NameError, Names, NamesError, fanout};
+use starlings_registry::{DEFAULT_SCOPE, Groups, Names, STANDBYS_SCOPE, fanout};
 use starlings_replication::{Services, leaving, until_ready};
 use starlings_runtime::{
-    AnyPid, Backoff, BoxFuture, Carrier, Cx, ExitReason, JoinGroup, Monitor, Node, NodeId,
-    SpawnError, Supervisor, SupervisorSpec, actor, spec,
+    Backoff, BoxFuture, Carrier, Cx, ExitReason, Monitor, Node, NodeId, Supervisor, SupervisorSpec,
+    actor, spec,
 };
 use starlings_transport::{Pipe, Spawner, StartError, Transport, TransportConfig};
 use tokio::runtime::Handle;
 
+use self::joiner::Joiner;
 use crate::builder::StartNodeError;
 use crate::contacts::contacts;
 use crate::finding::{self, Finding};
@@ -97,6 +84,7 @@ pub(crate) async fn start(
         .child(Services::child())
         .child(fanout())
         .child(Groups::child(DEFAULT_SCOPE))
+        .child(Groups::child(STANDBYS_SCOPE))
         .child(Names::child(DEFAULT_SCOPE));
     system = system.child(starlings_cache::children());
     system = system.child(spec::<Inspector>(()).id("inspector"));
@@ -128,37 +116,6 @@ pub(crate) async fn start(
     }
     tokio::spawn(end_with(node.clone(), node.monitor(&system)));
     Ok(())
-}
-
-/// How a spawn joins a group and takes a cluster name: see `Spawn::group` and `Spawn::cluster_name`.
-#[derive(Debug)]
-struct Joiner;
-
-impl JoinGroup for Joiner {
-    fn join(
-        &self,
-        node: &Node,
-        scope: Option<&str>,
-        group: &str,
-        pid: &AnyPid,
-    ) -> Result<(), String> {
-        let groups = Groups::of(node, scope.unwrap_or(DEFAULT_SCOPE));
-        groups.join(group, pid).map_err(|error| error.to_string())
-    }
-
-    fn register(&self, node: &Node, name: &str, pid: &AnyPid) -> Result<(), SpawnError> {
-        let registered = Names::of(node, DEFAULT_SCOPE).register(name, pid);
-        registered.map_err(|error| {
-            if let NamesError::Refused(NameError::Taken { .. }) = error {
-                return SpawnError::NameTaken(name.to_owned());
-            }
-            SpawnError::BadArguments(format!("name {name:?}: {error}"))
-        })
-    }
-
-    fn owner(&self, node: &Node, name: &str) -> Option<AnyPid> {
-        Names::of(node, DEFAULT_SCOPE).whereis(name)
-    }
 }
 
 /// Shuts a node down whose own services have ended for good: it could not keep its guarantees.

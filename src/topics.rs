@@ -45,7 +45,7 @@ pub mod supervision {
 pub mod nodes {
     pub use starlings_runtime::{
         ConnectError, DownReason, DuplicateType, Hold, Incarnation, NodeEvent, NodeId, NodeIdError,
-        NodeInstance,
+        NodeInstance, PeerLimits,
     };
     /// How quickly gossip probes members, suspects them and spreads news: the part `timings` of
     /// [`MembershipConfig`].

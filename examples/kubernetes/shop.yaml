@@ -16,6 +16,8 @@ metadata: {name: shop}
 spec:
   serviceName: shop
   replicas: 3
+  # A node listens before its actors run: the next one is restarted only after this.
+  minReadySeconds: 10
   selector: {matchLabels: {app: shop}}
   template:
     metadata: {labels: {app: shop}}
@@ -26,6 +28,9 @@ spec:
         - name: shop
           image: shop:1
           ports: [{name: starlings, containerPort: 4040}]
+          # For `drain_within`: a node finishes its calls before it stops its actors.
+          env: [{name: DRAIN_SECONDS, value: "15"}]
+          # With `QuicPipe` no TCP port answers: probe a port of the program then.
           readinessProbe: {tcpSocket: {port: starlings}}
           livenessProbe: {tcpSocket: {port: starlings}}
           volumeMounts: [{name: cookie, mountPath: /run/secrets/shop}]

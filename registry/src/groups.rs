@@ -163,6 +163,13 @@ impl Groups {
         node.extension(Scopes::default).0.lock().get(scope).cloned()
     }
 
+    /// Takes the actors of a node that leaves out of the groups of all scopes: see [`State::retire`].
+    #[doc(hidden)]
+    pub fn retire(node: &Node) {
+        let scopes: Vec<_> = node.extension(Scopes::default).0.lock().values().cloned().collect();
+        scopes.iter().for_each(|groups| groups.0.apply(|state, _, outbox| state.retire(outbox)));
+    }
+
     /// The server of a scope, to stand under a supervisor. It may be killed at any time: members and monitors are
     /// kept, and what it missed meanwhile is made up for. When its supervisor stops it, the node leaves the scope.
     #[must_use]

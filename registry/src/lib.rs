@@ -10,10 +10,13 @@ pub mod proto;
 
 pub use groups::{GroupEvent, GroupLagged, Groups, GroupsError, Pick, fanout};
 pub use key::{KEY_BYTES_MAX, Key, KeyError, METADATA_BYTES_MAX, Metadata};
-pub use names::{Claiming, NameConflict, Names, NamesError, OnConflict, RESOLVE_MAX, Via};
+pub use names::{
+    Claiming, NameConflict, Names, NamesError, RESOLVE_MAX, STANDBYS_SCOPE, Via, candidates,
+};
 pub use proto::groups::{Change, GroupError, Members, MonitorId, TooManyMonitors};
 pub use proto::names::NameError;
 pub use starlings_replication::proto::facts::Full;
+pub use starlings_runtime::OnConflict;
 
 use starlings_runtime::Node;
 

@@ -11,6 +11,7 @@
 mod claiming;
 mod conflict;
 mod remote;
+mod standby;
 mod via;
 
 use std::collections::BTreeMap;
@@ -22,15 +23,18 @@ use parking_lot::Mutex;
 use starlings_replication::proto::facts::Home;
 use starlings_replication::{Closed, Driver, Service, Shell, child};
 use starlings_runtime::{
-    Actor, AnyPid, CallError, ChildSpec, ExitReason, Node, NodeInstance, Pid, Spawn, SpawnError,
+    Actor, AnyPid, CallError, ChildSpec, ExitReason, Node, NodeInstance, OnConflict, Pid, Plain,
+    Spawn, SpawnError,
 };
 
 use crate::key::{Key, KeyError, Metadata};
 use crate::proto::names::{Event, NameError, Outbox, State};
 pub use claiming::Claiming;
 use conflict::Policy;
-pub use conflict::{NameConflict, OnConflict, RESOLVE_MAX};
+pub use conflict::{NameConflict, RESOLVE_MAX};
 use remote::Question;
+use standby::Watchers;
+pub use standby::{STANDBYS_SCOPE, candidates};
 pub use via::Via;
 
 /// The version of what names say to other nodes.
@@ -79,16 +83,19 @@ struct NamesShell {
     owners: DashMap<Key, (AnyPid, Arc<Home>), foldhash::fast::RandomState>,
     /// For the names of this node that do not have the default policy.
     policies: Mutex<BTreeMap<Key, Policy>>,
+    watchers: Watchers,
 }
 
 impl Shell<State> for NamesShell {
     fn on_event(&self, node: &Node, _: &mut State, event: Event) {
         match event {
             Event::Changed { name, owner: Some((pid, home)) } => {
-                self.owners.insert(name, (node.bind(&pid), home));
+                self.owners.insert(name.clone(), (node.bind(&pid), home));
+                self.watchers.tell(&name);
             }
             Event::Changed { name, owner: None } => {
                 self.owners.remove(&name);
+                self.watchers.tell(&name);
                 self.policies.lock().remove(&name);
             }
             Event::Conflict { name, loser, winner } => {
@@ -97,7 +104,7 @@ impl Shell<State> for NamesShell {
             }
             Event::Moved { name, from, to } => {
                 self.policies.lock().remove(&name);
-                tracing::info!(%name, ?from, ?to, "name moved");
+                tracing::info!(name = %Plain(&name), ?from, ?to, "name moved");
             }
         }
     }
@@ -134,8 +141,8 @@ impl Names {
             return names.clone();
         }
         let me = node.bind(&AnyPid::unbound(node.instance().clone(), 0));
-        let (owners, policies) = Default::default();
-        let shell = NamesShell { scope: scope.to_owned(), owners, policies };
+        let (owners, policies, watchers) = Default::default();
+        let shell = NamesShell { scope: scope.to_owned(), owners, policies, watchers };
         let name = format!("starlings.names/{scope}");
         let names = Self(Driver::new(node, name, VERSION, State::new(me), shell));
         scopes.insert(scope.to_owned(), names.clone());
@@ -214,7 +221,10 @@ impl Names {
         let Err(error) = self.claim(name, &pid).await else {
             return Ok(pid);
         };
-        self.0.node().exit(pid.any(), ExitReason::Shutdown);
+        let node = self.0.node().clone();
+        self.0
+            .node()
+            .run(async move { node.stop_within(&pid, ExitReason::Shutdown, RESOLVE_MAX).await });
         if let NamesError::Refused(NameError::Taken { owner }) = error {
             return Ok(self.0.node().pid(&owner));
         }

@@ -211,6 +211,13 @@ impl Services {
         self.directory.shell().each().iter().all(|service| service.is_ready())
     }
 
+    /// Whether all connected nodes have what the services say about actors of this one: names and groups.
+    #[must_use]
+    pub fn are_actors_known(&self) -> bool {
+        let mut services = self.directory.shell().each().into_iter();
+        services.all(|service| !service.follows_remote() || service.holding().behind.is_empty())
+    }
+
     /// Has all services say goodbye while the sessions still stand: see [`Input::Leaving`]. They refuse commands from
     /// then on, and other nodes see them run until the sessions end.
     pub async fn leave(&self) {

@@ -169,7 +169,7 @@ pub enum SpawnError {
     /// There is no session with that node, and none can be made; or it was lost.
     #[error("no connection to {0}")]
     NoConnection(NodeId),
-    /// The lane to that node is full.
+    /// The lane to that node is full, or it has as many actors of this node as it allows.
     #[error("overloaded")]
     Overloaded,
     /// `init` did not finish in time. The child is killed if the timeout expired on its own node.

@@ -11,7 +11,7 @@
 //! | links and monitors | `proto::bonds` (decides), `bond` |
 //! | supervision | `proto::supervision` (decides), `supervisor` |
 //! | panics of the program's code | `panics` |
-//! | the node | `node`: its tables, names, types, members, timers, counters and `shutdown` |
+//! | the node | `node`: its tables, names, types, members, timers, counters, `leaving` and `shutdown` |
 //! | actors of ractor | [`interop`] |
 //! | other nodes | `remote`: `carrier` (the port), `peer` and `route` (out), `ingress` and `batch` (in), `pause` (full mailboxes), `wire`, `fingerprint` |
 
@@ -68,7 +68,7 @@ pub use node::alarm::Alarm;
 pub use node::counters::{Counters, Counts};
 #[doc(hidden)]
 pub use node::followers::Follower;
-pub use node::groups::JoinGroup;
+pub use node::groups::{Candidacy, JoinGroup, OnConflict};
 pub use node::inspect::ActorInfo;
 pub use node::life::DelayedCast;
 pub use node::names::{NAME_BYTES_MAX, RegisterError};
@@ -92,6 +92,7 @@ pub use remote::envelope::Envelope;
 pub use remote::fingerprint::{Shape, method_key_of};
 pub use remote::fingerprint::{method_key, shape};
 pub use remote::ingress::{Ingress, ProtocolViolation, SessionIngress};
+pub use remote::limits::PeerLimits;
 pub use remote::lookup::encode_cast;
 pub use remote::needs::Hold;
 pub use remote::on::On;

@@ -3,6 +3,7 @@
 pub(crate) mod arrival;
 pub(crate) mod cell;
 pub(crate) mod core;
+pub(crate) mod draining;
 pub(crate) mod ending;
 pub(crate) mod hosting;
 pub(crate) mod postponed;

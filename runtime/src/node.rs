@@ -5,6 +5,7 @@ pub(crate) mod counters;
 pub(crate) mod followers;
 pub(crate) mod groups;
 pub(crate) mod inspect;
+mod leaving;
 pub(crate) mod life;
 pub(crate) mod membership;
 pub(crate) mod names;
@@ -16,8 +17,9 @@ pub(crate) mod types;
 
 use std::any::{Any, TypeId};
 use std::fmt;
-use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
+use std::time::Duration;
 
 use dashmap::DashMap;
 use parking_lot::{Mutex, RwLock};
@@ -33,12 +35,14 @@ use crate::life::spawn::Spawn;
 use crate::node::counters::Counters;
 use crate::node::followers::Follower;
 use crate::node::groups::JoinGroup;
+use crate::node::leaving::Progress;
 use crate::node::membership::Membership;
 use crate::node::names::{NameTable, RegisterError};
 use crate::node::types::{Schemas, SpawnableType, TypeTable};
 use crate::pid::{AnyPid, Pid, PidParseError, PidText};
 use crate::reason::ExitReason;
 use crate::remote::carrier::{Carrier, LaneKey};
+use crate::remote::limits::PeerLimits;
 use crate::remote::needs::Needs;
 use crate::remote::on::On;
 use crate::remote::peer::Peer;
@@ -65,7 +69,10 @@ pub(crate) struct NodeInner {
     groups: OnceLock<Arc<dyn JoinGroup>>,
     extensions: Table<TypeId, Arc<dyn Any + Send + Sync>>,
     counters: Counters,
-    closing: AtomicBool,
+    peer_limits: PeerLimits,
+    /// How long a shutdown waits for the work that the node has.
+    drain_time: Duration,
+    stage: Progress,
     is_shut_down: watch::Sender<bool>,
     needs: Needs,
     followers: RwLock<Arc<Vec<Arc<dyn Follower>>>>,

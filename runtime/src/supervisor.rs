@@ -19,7 +19,7 @@ mod standby;
 mod starting;
 mod stopping;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use tokio::sync::oneshot;
 use tokio::time::Instant;
@@ -30,12 +30,14 @@ use crate::actor::info::{Event, Exit, Info};
 use crate::bond::monitor::DownListener;
 use crate::error::SpawnError;
 use crate::identity::NodeInstance;
+use crate::life::cell::type_name;
+use crate::life::core::Core;
 use crate::message::call::{CALL_TIMEOUT_MAX, Call};
 use crate::message::reply::Reply;
 use crate::node::alarm::Alarm;
 use crate::pid::{AnyPid, Pid};
 use crate::proto::supervision::{
-    ChildError, ChildKey, Input, Request, RequestId, Rules, Shutdown, State, Stops, Whom,
+    ChildError, ChildKey, Input, Request, RequestId, Rules, Shutdown, State, Stops, Turns, Whom,
 };
 use crate::reason::ExitReason;
 use crate::remote::decoding::Origin;
@@ -48,6 +50,7 @@ use placement::Placed;
 use reports::{Reported, Reports};
 pub use sent::SentSpec;
 pub use spec::SupervisorSpec;
+use standby::Followed;
 
 /// The actor behind a [`SupervisorSpec`].
 #[derive(Debug)]
@@ -61,6 +64,10 @@ pub struct Supervisor {
     /// Cancel the starts that are under way.
     cancels: BTreeMap<ChildKey, oneshot::Sender<Shutdown>>,
     stops: Stops,
+    turns: Turns,
+    followed: BTreeMap<ChildKey, Followed>,
+    /// The linked actors that are drained. The start of such a child may not be reported yet.
+    drained: BTreeSet<AnyPid>,
     /// Gets the downs of children that are being stopped; created by the first stop.
     listener: Option<DownListener>,
     /// The callers that wait for an answer.
@@ -95,6 +102,9 @@ impl Supervisor {
             reports: Reports::new(cx.pid().into()),
             cancels: BTreeMap::new(),
             stops: Stops::default(),
+            turns: Turns::default(),
+            followed: BTreeMap::new(),
+            drained: BTreeSet::new(),
             listener: None,
             asking: BTreeMap::new(),
             requests: 0,
@@ -201,7 +211,15 @@ impl Supervisor {
         } else {
             tracing::info!(%node, %supervisor, child, %pid, %reason, "child ended");
         }
+        if self.drained.remove(&pid) {
+            self.decide(Input::Drained { pid }, cx);
+        }
         self.decide(input, cx);
+    }
+
+    #[info]
+    fn child_drained(&mut self, drained: Drained) {
+        self.drained.insert(drained.0);
     }
 
     #[info]
@@ -262,6 +280,23 @@ impl Pid<Supervisor> {
     pub fn delete_child(&self, id: String) -> Call<Supervisor, Result<(), ChildError>> {
         SupervisorMethods::delete_child(self, id).timeout(CALL_TIMEOUT_MAX)
     }
+}
+
+/// A linked actor is drained.
+#[derive(Debug)]
+struct Drained(AnyPid);
+
+/// Tells the parent of a drained actor not to restart it, if that is a supervisor of this node.
+pub(crate) fn tell_drained(parent: &AnyPid, child: AnyPid) {
+    let Some(cell) = parent.home().local_cell(parent.serial()) else { return };
+    let is_linked = || cell.core().with_bonds(|bonds| bonds.is_linked(&child)) == Ok(true);
+    if is_supervisor(cell.core()) && is_linked() {
+        cell.push_info(Info::new(Drained(child)));
+    }
+}
+
+pub(crate) fn is_supervisor(core: &Core) -> bool {
+    core.type_name() == type_name::<Supervisor>()
 }
 
 /// Puts an event into the mailbox of a local supervisor; `None` if the supervisor is gone.

@@ -5,24 +5,13 @@ use std::future::Future;
 use std::sync::Arc;
 use std::time::Duration;
 
-use starlings_runtime::{AnyPid, BoxFuture, ExitReason, Node};
+use starlings_runtime::{AnyPid, BoxFuture, ExitReason, Node, OnConflict, Plain};
 
 use super::NamesError;
 use crate::key::Key;
 
-/// How long a program may take to decide about a conflict, or to hand its state over. 5 s, as for a call.
+/// How long a program may take to decide about a conflict, to hand its state over, or to stop. 5 s, as for a call.
 pub const RESOLVE_MAX: Duration = Duration::from_secs(5);
-
-/// What happens to an actor that loses its name to another one, registered at the same time on a node that was out of
-/// reach. [`Names::claim`](super::Names::claim) has more choices.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub enum OnConflict {
-    /// It ends, with the exit reason `NameConflict`, unless it traps exits.
-    #[default]
-    Exit,
-    /// It gets a [`NameConflict`] event and lives on.
-    Notify,
-}
 
 /// An actor has lost its name.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -81,11 +70,11 @@ impl Policy {
 
     /// Carries it out, beside whatever calls this.
     pub(super) fn apply(self, node: &Node, name: Key, loser: AnyPid, winner: AnyPid) {
-        tracing::warn!(%name, %loser, %winner, "name conflict lost");
+        tracing::warn!(name = %Plain(&name), %loser, %winner, "name conflict lost");
         let reason = ExitReason::custom("NameConflict", format!("{name} belongs to {winner}"));
         let conflict = NameConflict { name, winner };
         match self {
-            Self::Exit => node.exit(&loser, reason),
+            Self::Exit => node.exit_within(&loser, reason, RESOLVE_MAX),
             Self::Notify => drop(node.notify_failure(&loser, conflict)),
             Self::Resolve(resolve) => {
                 let host = node.clone();
@@ -96,7 +85,7 @@ impl Policy {
                     let ends = tokio::time::timeout(RESOLVE_MAX, &mut resolving).await;
                     resolving.abort();
                     if !matches!(ends, Ok(Ok(false))) {
-                        host.exit(&loser, reason);
+                        host.exit_within(&loser, reason, RESOLVE_MAX);
                     }
                 });
             }

@@ -136,6 +136,8 @@ pub struct State {
     joins: BTreeMap<FactKey, u32>,
     ended: Ended,
     monitors: Subscriptions<Key>,
+    /// See [`State::retire`].
+    is_retired: bool,
 }
 
 impl State {
@@ -144,7 +146,7 @@ impl State {
     pub fn new(me: AnyPid) -> Self {
         let (groups, joins, ended, monitors) = Default::default();
         let facts = Facts::new(me);
-        Self { facts, groups, joins, ended, monitors }
+        Self { facts, groups, joins, ended, monitors, is_retired: false }
     }
 
     /// Makes `pid` a member, or counts one join more. The last metadata counts.
@@ -161,6 +163,9 @@ impl State {
         outbox: &mut Outbox,
     ) -> Result<(), GroupError> {
         self.check_local(pid)?;
+        if self.is_left_to_others(&group) {
+            return Ok(());
+        }
         let fact = (pid.serial(), group);
         let before = self.facts.own().len();
         self.facts.put(fact.clone(), Some(metadata.clone()))?;
@@ -185,7 +190,7 @@ impl State {
         self.check_local(pid)?;
         let fact = (pid.serial(), group.clone());
         if self.facts.own().get(&fact).is_none() {
-            return Err(GroupError::NotJoined);
+            return if self.is_retired { Ok(()) } else { Err(GroupError::NotJoined) };
         }
         match self.joins.get_mut(&fact) {
             Some(joins) if *joins > 2 => *joins -= 1,
@@ -193,6 +198,15 @@ impl State {
             None => self.withdraw(fact, outbox),
         }
         Ok(())
+    }
+
+    /// Takes the members of this node out of each group that has members elsewhere, and lets none join such a group
+    /// any more. The other groups keep theirs: the work that the node still has may need them.
+    pub fn retire(&mut self, outbox: &mut Outbox) {
+        self.is_retired = true;
+        let facts = self.facts.own().range(..).map(|(fact, _)| fact);
+        let facts: Vec<_> = facts.filter(|fact| self.is_left_to_others(&fact.1)).cloned().collect();
+        facts.into_iter().for_each(|fact| self.withdraw(fact, outbox));
     }
 
     /// The members of a group, each once, in the order of pids.
@@ -260,6 +274,11 @@ impl State {
     #[must_use]
     pub const fn facts(&self) -> &Facts<FactKey, Metadata> {
         &self.facts
+    }
+
+    fn is_left_to_others(&self, group: &Key) -> bool {
+        self.is_retired
+            && self.members(group).nodes().any(|node| node != self.facts.me().instance())
     }
 
     fn check_local(&self, pid: &AnyPid) -> Result<(), GroupError> {

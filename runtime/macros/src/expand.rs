@@ -156,12 +156,12 @@ fn behaviour(actor: &Actor) -> TokenStream {
         )
     });
     let (info, terminate) = (info(actor), terminate(actor));
-    let (guards, refuse) = (guards(actor), refuse(actor));
+    let (guards, refuse, begin) = (guards(actor), refuse(actor), begin(actor));
     quote! {
         #[automatically_derived]
         #[allow(
             unused_imports, unused_variables, private_interfaces, clippy::let_unit_value,
-            clippy::unused_async, clippy::needless_borrow,
+            unused_mut, clippy::unused_async, clippy::needless_borrow,
             reason = "not every method takes everything"
         )]
         impl #rt::Actor for #ty {
@@ -177,9 +177,10 @@ fn behaviour(actor: &Actor) -> TokenStream {
 
             async fn handle(
                 &mut self,
-                message: #message,
+                mut message: #message,
                 cx: &mut #rt::Cx<Self>,
             ) -> #rt::Result<()> {
+                #begin
                 match message { #(#arms)* }
             }
 
@@ -238,6 +239,32 @@ fn refuse(actor: &Actor) -> TokenStream {
             }
         }
     }
+}
+
+/// What `handle` does with a call first. Not in its arm, where an argument may be named `cx`.
+fn begin(actor: &Actor) -> Option<TokenStream> {
+    let message = message_ident(actor);
+    let calls = || actor.methods.iter().filter(|method| matches!(method.kind, Kind::Call(_)));
+    calls().next()?;
+    let arms = calls().map(|Method { function, .. }| {
+        let (variant, defer) =
+            (variant(function), function.defers_reply().then(|| quote!(cx.defer(reply);)));
+        quote! {
+            #message::#variant { reply, .. } => {
+                if !cx.begin_call(reply) {
+                    return ::core::result::Result::Ok(());
+                }
+                #defer
+            }
+        }
+    });
+    Some(quote! {
+        #[allow(unreachable_patterns, reason = "an actor may have calls only")]
+        match &mut message {
+            #(#arms)*
+            _ => {}
+        }
+    })
 }
 
 /// One arm of `handle`.

@@ -15,7 +15,9 @@ use crate::actor::tasks::{Request, TaskRef, Tasks};
 use crate::actor::timing::{self, ActorTimers, Timeout, TimerRef};
 use crate::bond::signal::Signal;
 use crate::life::cell::{ActorCell, AnyCell};
+use crate::life::draining::{Mark, MayEnd, Owed};
 use crate::life::spawn::{Spawn, Spawning};
+use crate::message::reply::Reply;
 use crate::node::Node;
 use crate::panics::discard;
 use crate::pid::{AnyPid, Pid};
@@ -34,12 +36,13 @@ pub struct Cx<A: Actor> {
     lost: Option<Box<LostMonitors>>,
     timers: OnceLock<Arc<ActorTimers>>,
     tasks: Tasks,
+    owed: Owed,
 }
 
 impl<A: Actor> Cx<A> {
     pub(crate) fn new(node: Node, cell: Arc<ActorCell<A>>) -> Self {
         let (next, timers, tasks) = (Mutex::default(), OnceLock::new(), Tasks::default());
-        Self { node, cell, next, lost: None, timers, tasks }
+        Self { node, cell, next, lost: None, timers, tasks, owed: Owed::default() }
     }
 
     /// The actor's own pid.
@@ -168,6 +171,27 @@ impl<A: Actor> Cx<A> {
     /// Sends a signal by this actor's lane, also if the handler has lent the context to another thread.
     fn signal(&self, to: &AnyPid, signal: Signal) {
         self.node.signal_by(self.cell.core().lane(), to, signal);
+    }
+}
+
+/// What `#[actor]` does before it hands a call to its method, for actors that are written by hand.
+impl<A: Actor> Cx<A> {
+    /// Whether a call is to be begun. If its caller [has given up](Reply::is_given_up), it is counted, and this is
+    /// `false`.
+    #[inline]
+    pub fn begin_call<R>(&self, reply: &mut Reply<R>) -> bool {
+        let is_given_up = reply.is_given_up();
+        if is_given_up {
+            self.node.counters().note_given_up();
+            reply.expire();
+        }
+        !is_given_up
+    }
+
+    /// Notes that a call is answered after its handler has returned. A drain of the actor or of its node waits for
+    /// that reply.
+    pub fn defer<R>(&mut self, reply: &mut Reply<R>) {
+        reply.set_debt(self.owed.add());
     }
 }
 
@@ -305,12 +329,18 @@ impl<A: Actor> Cx<A> {
             Err(info) => info,
         };
         let info = match self.tasks.unwrap_done(info) {
-            Ok(event) => return event,
-            Err(info) => info,
+            Ok(event) => {
+                // Not at once: the handler of this result may start the next task.
+                if self.owed.is_awaited {
+                    self.cell.mailbox.push_info(Info::new(MayEnd));
+                }
+                return event;
+            }
+            Err(info) => self.take_marks(info)?,
         };
         match info.get::<Down>().map(|down| down.monitor) {
             Some(monitor) => {
-                let wanted = core.with_bonds(|bonds| bonds.take_down(monitor));
+                let wanted = self.cell.core().with_bonds(|bonds| bonds.take_down(monitor));
                 (wanted == Ok(true)).then_some(info)
             }
             None => match info.downcast::<LostMonitors>() {
@@ -321,6 +351,21 @@ impl<A: Actor> Cx<A> {
                 Err(info) => Some(info),
             },
         }
+    }
+
+    /// Takes the events of [`draining`](crate::life::draining), and gives back any other.
+    fn take_marks(&mut self, info: Info) -> Option<Info> {
+        if !info.is::<MayEnd>() {
+            return info.downcast::<Mark>().map(|mark| self.owed.keep(mark)).err();
+        }
+        // Without a task, a reply waits for a message, and none is let in.
+        if !self.owed.has_any() || !self.tasks.has_any() {
+            self.cell.mailbox.drain(ExitReason::Shutdown);
+        } else if !std::mem::replace(&mut self.owed.is_awaited, true) {
+            let cell = Arc::downgrade(&self.cell);
+            self.owed.keep(Mark::Drain(cell));
+        }
+        None
     }
 }
 

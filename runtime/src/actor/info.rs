@@ -6,6 +6,7 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
+use crate::actor::tasks::TaskDone;
 use crate::identity::{NodeId, NodeInstance};
 use crate::message::trace::TraceContext;
 use crate::node::Node;
@@ -217,7 +218,7 @@ pub fn unhandled_info(node: &Node, pid: &impl fmt::Display, info: &Info) {
     let (node, event) = (node.name(), info.type_name());
     if info.tells_of_failure() {
         tracing::warn!(%node, %pid, ?info, "no handler for this event: the actor goes on");
-    } else {
+    } else if !info.get::<TaskDone<()>>().is_some_and(|done| done.result.is_ok()) {
         tracing::debug!(%node, %pid, event, "no handler for this event");
     }
 }

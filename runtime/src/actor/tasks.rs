@@ -142,6 +142,11 @@ impl Tasks {
         task.map(Running::cancel).is_some()
     }
 
+    /// Whether the result of a task is still to come.
+    pub(crate) fn has_any(&self) -> bool {
+        self.0.get().is_some_and(|set| !set.running.lock().is_empty())
+    }
+
     /// Cancels all tasks. Gives what to wait for if one of them still runs.
     pub(crate) fn cancel_all(&mut self) -> Option<Gone> {
         let Set { running, alive, gone } = *self.0.take()?;

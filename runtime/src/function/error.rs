@@ -26,7 +26,7 @@ pub enum RunError {
     /// schema on that node. The function did not run.
     #[error("bad arguments: {}", Plain(.0))]
     BadArguments(String),
-    /// The lane to that node is full. The function did not run.
+    /// The lane to that node is full, or it runs as many functions for this node as it allows. The function did not run.
     #[error("overloaded")]
     Overloaded,
     /// That node is shutting down. The function did not run.

@@ -29,6 +29,7 @@ pub(crate) fn on_run(source: Source<'_>, request: RunRequest, args: &[u8]) {
     let allowed = node.allows_spawn(&source.from.instance().node, &name);
     let error = match spawnable.as_ref().and_then(|spawnable| spawnable.function()) {
         Some(_) if !allowed => RunError::NotAllowed(node.name().clone()),
+        Some(_) if node.is_leaving() => RunError::ShuttingDown,
         Some(function) if function.run_key() == key => return function.run(source, args, call),
         Some(_) => RunError::BadArguments("the function has another schema here".to_owned()),
         None => {
@@ -57,10 +58,14 @@ impl<F: RemoteFunction> RunnableFunction for Registered<F> {
     }
 
     fn run(&self, source: Source<'_>, args: &[u8], call: CallRef) {
+        let Some(permit) = source.from.permit() else {
+            source.from.note_over_limit(source.node, "runs");
+            return running::refuse(source.from, call, RunError::Overloaded);
+        };
         match decoding::decode_value_from(source, || wire::decode::<F::Args>(args)) {
             Ok(args) => {
                 let trip = F::trips().map(|trips| &trips.output);
-                let back = RunBack::there(Arc::clone(source.from), call, trip);
+                let back = RunBack::there(Arc::clone(source.from), call, trip, permit);
                 running::start::<F>(source.node, args, back);
             }
             Err(error) => {

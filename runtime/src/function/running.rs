@@ -26,6 +26,7 @@ use crate::pid::Place;
 use crate::reason::ExitReason;
 use crate::remote::carrier::LaneKey;
 use crate::remote::envelope::Envelope;
+use crate::remote::limits::{Permit, RUN};
 use crate::remote::peer::Peer;
 use crate::remote::round_trip::RoundTrip;
 use crate::remote::wire::{self, CallRef, Header};
@@ -153,7 +154,7 @@ pub(crate) fn start<F: RemoteFunction>(node: &Node, args: F::Args, back: RunBack
 }
 
 /// Where the output of a run goes. The first answer counts.
-pub(crate) struct RunBack<R>(Mutex<Option<To<R>>>);
+pub(crate) struct RunBack<R>(Mutex<Option<(To<R>, Permit<RUN>)>>);
 
 enum To<R> {
     Local(oneshot::Sender<Result<R, RunError>>),
@@ -163,16 +164,22 @@ enum To<R> {
 impl<R: Serialize + DeserializeOwned + 'static> RunBack<R> {
     pub(crate) fn here() -> (Self, oneshot::Receiver<Result<R, RunError>>) {
         let (sender, answer) = oneshot::channel();
-        (Self(Mutex::new(Some(To::Local(sender)))), answer)
+        (Self(Mutex::new(Some((To::Local(sender), Permit::default())))), answer)
     }
 
     /// To another node; `trip` says how its type travels.
-    pub(crate) fn there(peer: Arc<Peer>, call: CallRef, trip: Option<&'static RoundTrip>) -> Self {
-        Self(Mutex::new(Some(To::Remote { peer, call, trip })))
+    pub(crate) fn there(
+        peer: Arc<Peer>,
+        call: CallRef,
+        trip: Option<&'static RoundTrip>,
+        permit: Permit<RUN>,
+    ) -> Self {
+        Self(Mutex::new(Some((To::Remote { peer, call, trip }, permit))))
     }
 
     fn answer(&self, answer: Result<R, RunError>) {
-        let to = self.0.lock().take();
+        // The permit goes first: a caller that has the answer finds room.
+        let to = self.0.lock().take().map(|(to, _permit)| to);
         match (to, answer) {
             (None, _) => {}
             // A caller that has given up does not see it.

@@ -13,6 +13,7 @@ use crate::bond::signal::Signal;
 use crate::error::{CallError, CastError};
 use crate::life::arrival::Cast;
 use crate::life::core::Core;
+use crate::life::draining::{self, HURRY, MayEnd};
 use crate::life::spawn::Options;
 use crate::message::mailbox::{Dropped, Fill, Mailbox, Overflow, Refused, Verdict};
 use crate::message::reply::CallBack;
@@ -21,9 +22,10 @@ use crate::node::Node;
 use crate::panics::{catch_panic, discard};
 use crate::pid::AnyPid;
 use crate::proto::bonds::{Bonds, Effect};
-use crate::reason::ExitReason;
+use crate::reason::{DownReason, ExitReason};
 use crate::remote::carrier::BoxFuture;
 use crate::remote::decoding::Source;
+use crate::remote::limits::too_many_bonds;
 use crate::remote::pause::ReceiverKey;
 use crate::remote::peer::Peer;
 
@@ -66,7 +68,7 @@ pub(crate) trait AnyCell: Send + Sync + fmt::Debug {
 
     fn stop(&self, reason: ExitReason);
 
-    /// Asks the actor to stop when it has handled what is queued, and lets no more messages in.
+    /// Asks the actor to stop when it has finished what it has, and lets no more messages in.
     fn drain(&self, reason: ExitReason);
 
     /// Whether this is an actor, and not another endpoint.
@@ -134,6 +136,19 @@ impl dyn AnyCell {
             Effect::Down(down) => self.push_info(Info::down(down)),
             Effect::Answer(to, signal) => node.signal_by(self.core().lane(), &to, signal),
             Effect::Bonded(other) => node.bond(self.core().pid(), &other),
+            Effect::Refused(signal) => self.refuse_bond(node, signal),
+        }
+    }
+
+    fn refuse_bond(&self, node: &Node, signal: Signal) {
+        let Some((to, answer)) = signal.bounced(self.core().pid(), too_many_bonds()) else {
+            return;
+        };
+        to.home().note_over_limit(node, "bonds");
+        match to.home().session().filter(|session| !session.schemas.takes_notices) {
+            // An earlier build would take the answer for the end of this actor, and forget its names.
+            Some(session) => session.outlet.close(DownReason::Overflow),
+            None => node.signal_by(self.core().lane(), &to, answer),
         }
     }
 
@@ -323,7 +338,14 @@ impl<A: Actor> AnyCell for ActorCell<A> {
     }
 
     fn drain(&self, reason: ExitReason) {
-        self.mailbox.drain(reason);
+        if reason == HURRY {
+            self.mailbox.drain(ExitReason::Shutdown);
+        } else {
+            draining::tell_parent(&self.core);
+            if self.mailbox.shut() {
+                self.mailbox.push_info(Info::new(MayEnd));
+            }
+        }
     }
 
     fn into_any(self: Arc<Self>) -> Arc<dyn Any + Send + Sync> {

@@ -9,10 +9,11 @@ use crate::actor::Actor;
 use crate::error::SpawnError;
 use crate::life::cell::{ActorCell, AnyCell};
 use crate::life::spawn::SPAWN_TIMEOUT_DEFAULT;
-use crate::life::spawn_reply::SpawnReply;
+use crate::life::spawn_reply::{Answer, SpawnReply};
 use crate::node::Node;
 use crate::node::timers::timeout;
 use crate::reason::ExitReason;
+use crate::remote::limits::{ACTOR, Permit};
 
 /// Why there is no actor after all, and its exit reason.
 pub(super) type FailedStart = (SpawnError, ExitReason);
@@ -23,12 +24,18 @@ pub(crate) struct Ending<A: Actor> {
     pub(super) node: Node,
     pub(super) cell: Arc<ActorCell<A>>,
     spawn_reply: Option<SpawnReply>,
+    /// Of the peer that has spawned the actor.
+    permit: Permit<ACTOR>,
     is_told: bool,
 }
 
 impl<A: Actor> Ending<A> {
-    pub(crate) fn new(node: Node, cell: Arc<ActorCell<A>>, spawn_reply: SpawnReply) -> Self {
-        Self { node, cell, spawn_reply: Some(spawn_reply), is_told: false }
+    pub(crate) fn new(node: Node, cell: Arc<ActorCell<A>>, mut spawn_reply: SpawnReply) -> Self {
+        let permit = match &mut spawn_reply.answer {
+            Answer::Local(_) => Permit::default(),
+            Answer::Remote { permit, .. } => std::mem::take(permit),
+        };
+        Self { node, cell, spawn_reply: Some(spawn_reply), permit, is_told: false }
     }
 
     /// Waits for `init`. `None` if its timeout expires, or if the spawner gives up.
@@ -77,6 +84,8 @@ impl<A: Actor> Ending<A> {
         if std::mem::replace(&mut self.is_told, true) {
             return;
         }
+        // First: a peer that has seen the end finds room.
+        drop(std::mem::take(&mut self.permit));
         let lingering = self.cell.core().take_lingering(&reason);
         let cell = Arc::clone(&self.cell) as Arc<dyn AnyCell>;
         let grave = ExitNotifier {

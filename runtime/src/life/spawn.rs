@@ -21,7 +21,7 @@ use crate::error::SpawnError;
 use crate::identity::NodeId;
 use crate::life::spawn_reply::{Answer, PendingChild, SpawnReply};
 use crate::node::Node;
-use crate::node::groups::{GroupName, cluster_name};
+use crate::node::groups::{GroupName, OnConflict, cluster_name};
 use crate::pid::{AnyPid, Pid};
 use crate::remote::carrier::BoxFuture;
 use crate::supervisor::handover::LentSlot;
@@ -168,7 +168,7 @@ impl<A: Actor> Spawn<A> {
     /// taken, the spawn fails with `NameTaken`, and there is no child. Should the child lose the name later, to one
     /// that was registered at the same time elsewhere, it ends with `NameConflict`.
     pub fn cluster_name(mut self, name: impl AsRef<str>) -> Self {
-        self.options.name = Some(cluster_name(name.as_ref()));
+        self.options.name = Some(cluster_name(name.as_ref(), OnConflict::Exit));
         self
     }
 

@@ -15,6 +15,7 @@ use crate::panics;
 use crate::pid::AnyPid;
 use crate::reason::ExitReason;
 use crate::remote::carrier::LaneKey;
+use crate::remote::limits::{ACTOR, Permit};
 use crate::remote::needs::Hold;
 use crate::remote::peer::Peer;
 use crate::remote::wire::{CallRef, Header};
@@ -67,6 +68,8 @@ pub(crate) enum Answer {
         call: CallRef,
         /// A spawner that has given up still gets the child, in order to kill it: that needs the session.
         session: Hold,
+        /// The actor takes it.
+        permit: Permit<ACTOR>,
     },
 }
 
@@ -113,7 +116,7 @@ impl SpawnReply {
                 mend();
                 hand_over(node, *options, pid.clone(), (sender, parent));
             }
-            Answer::Remote { peer, call, session: _session } => {
+            Answer::Remote { peer, call, session: _session, .. } => {
                 let header = Header::Spawned { call, serial: pid.serial() };
                 let told = peer.answer(core.lane(), &header, &mut |_| Ok(()));
                 if told.is_err() {

@@ -83,7 +83,8 @@ impl<A: Actor, R: Send + 'static> Call<A, R> {
         Self { message, pid, answer, decode, timeout: CALL_TIMEOUT_DEFAULT }
     }
 
-    /// Sets how long to wait for the answer. The deadline travels with the call.
+    /// Sets how long to wait for the answer. The time that is left travels with the call, and a call whose
+    /// time is over is not begun.
     pub fn timeout(mut self, timeout: Duration) -> Self {
         self.timeout = timeout;
         self
@@ -94,7 +95,9 @@ impl<A: Actor, R: Send + 'static> Call<A, R> {
     /// Never fails at once: an error in sending is the answer of the [`PendingCall`].
     pub fn send(self) -> PendingCall<R> {
         let deadline = Deadline::after(self.timeout.min(CALL_TIMEOUT_MAX));
-        self.send_until(deadline)
+        let mut pending = self.send_until(deadline);
+        pending.detach = Some(PendingCall::detach);
+        pending
     }
 
     fn send_until(self, deadline: Deadline) -> PendingCall<R> {
@@ -115,7 +118,7 @@ impl<A: Actor, R: Send + 'static> Call<A, R> {
             }
             (Place::Local(_), None) => Pending::Failed(CallError::NoProc),
         };
-        PendingCall { state, deadline }
+        PendingCall { state, deadline, detach: None }
     }
 }
 
@@ -136,7 +139,7 @@ fn send_remote<A: Actor, R: Send + 'static>(
     let call = node.next_call();
     let answer = Arc::new(Awaited::new());
     peer.wait_for(call, Box::new(Slot { answer: Arc::clone(&answer), decode }));
-    let deadline_ms = u32::try_from(timeout.as_millis()).unwrap_or(u32::MAX);
+    let deadline_ms = u32::try_from(timeout.as_millis().max(1)).unwrap_or(u32::MAX);
     let header = |method| Header::Call { to, method, call, deadline_ms };
     let mut payload = |out: &mut Envelope| (wire.encode)(message, out);
     let receiver = ReceiverKey::of_actor(to);
@@ -173,11 +176,29 @@ impl<R: Send> ReplySlot for Slot<R> {
 
 /// A call under way. Awaiting it gives the answer.
 ///
-/// Dropping it gives up on the answer; the call may still be carried out.
+/// Dropping it gives up on the answer; the call may still be carried out. A call that was sent and never awaited is
+/// carried out within its timeout.
 #[must_use = "the answer comes when it is awaited"]
 pub struct PendingCall<R> {
     state: Pending<R>,
     deadline: Deadline,
+    /// What its drop does, until it is awaited.
+    detach: Option<fn(&mut Self)>,
+}
+
+impl<R: Send + 'static> PendingCall<R> {
+    /// Leaves the wait for a local call to a task, so that the actor does not take the call for given up.
+    fn detach(&mut self) {
+        if let Pending::Local { answer, callee } = &self.state
+            && answer.is_empty()
+            && let Some(node) = callee.core().pid().home().owner()
+        {
+            let state = std::mem::replace(&mut self.state, Pending::Failed(CallError::Timeout));
+            let deadline =
+                std::mem::replace(&mut self.deadline, Deadline::patient(CALL_TIMEOUT_MAX));
+            node.run(Self { state, deadline, detach: None });
+        }
+    }
 }
 
 enum Pending<R> {
@@ -279,6 +300,7 @@ impl<R> Future for PendingCall<R> {
 
     fn poll(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Answer<R>> {
         let this = self.get_mut();
+        this.detach = None;
         if let Poll::Ready(answer) = this.poll_answer(cx) {
             return Poll::Ready(answer);
         }
@@ -291,6 +313,9 @@ impl<R> Future for PendingCall<R> {
 
 impl<R> Drop for PendingCall<R> {
     fn drop(&mut self) {
+        if let Some(detach) = self.detach {
+            detach(self);
+        }
         if let Some(timers) = self.state.timers() {
             self.deadline.cancel(timers);
         }

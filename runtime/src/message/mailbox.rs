@@ -166,18 +166,26 @@ impl<M> Mailbox<M> {
         }
     }
 
+    /// Lets no more messages in; `false` if none were let in before.
+    pub(crate) fn shut(&self) -> bool {
+        let mut state = self.state.lock();
+        if state.closed || std::mem::replace(&mut state.is_shut, true) {
+            return false;
+        }
+        let told = state.take_waiting();
+        drop(state);
+        told.go_on(self);
+        true
+    }
+
     /// Lets no more messages in, and asks the actor to stop when it has handled the queued ones. The first
     /// reason counts.
     pub(crate) fn drain(&self, reason: ExitReason) {
+        self.shut();
         let mut state = self.state.lock();
-        if !state.closed && !state.is_shut {
-            state.is_shut = true;
-            if matches!(state.leave, Leave::No) {
-                state.leave = Leave::WhenDone(reason);
-            }
-            let told = state.take_waiting();
+        if !state.closed && matches!(state.leave, Leave::No) {
+            state.leave = Leave::WhenDone(reason);
             wake(state);
-            told.go_on(self);
         }
     }
 

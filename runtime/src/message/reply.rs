@@ -10,6 +10,7 @@ use tokio::time::Instant;
 
 use crate::error::{CallError, CastError};
 use crate::life::cell::AnyCell;
+use crate::life::draining::Debt;
 use crate::message::call::Answer;
 use crate::panics::{discard, hand_over};
 use crate::remote::carrier::LaneKey;
@@ -30,6 +31,8 @@ enum To<R> {
     Local(oneshot::Sender<Answer<R>>),
     /// Boxed, to keep small the messages that lie beside calls in a mailbox.
     Remote(Box<(RemoteReply, Encode<R>)>),
+    /// A drain waits for it.
+    Owed(Box<(Reply<R>, Arc<Debt>)>),
 }
 
 type Encode<R> = fn(&R, &mut Envelope) -> Result<(), postcard::Error>;
@@ -49,8 +52,38 @@ impl<R> Reply<R> {
                 remote.send(&mut |out| encode(&value, out));
             }
             (Some(To::Remote(there)), Err(error)) => there.0.fail(error),
+            (Some(To::Owed(owed)), answer) => {
+                let (reply, _debt) = *owed;
+                reply.answer(answer);
+            }
             (None, _) => {}
         }
+    }
+
+    /// Whether the caller is known to wait no more: its timeout is over, or its session is lost. Of a caller on this
+    /// node it is also known that it has stopped awaiting the call.
+    ///
+    /// Such a call is not begun. Work that takes long can ask again.
+    #[must_use]
+    #[inline]
+    pub fn is_given_up(&self) -> bool {
+        match &self.to {
+            Some(To::Local(sender)) => sender.is_closed(),
+            Some(To::Remote(there)) => there.0.0.is_given_up(),
+            Some(To::Owed(owed)) => owed.0.is_given_up(),
+            None => false,
+        }
+    }
+
+    /// Ends a call that is not begun.
+    #[cold]
+    pub(crate) fn expire(&mut self) {
+        Self { to: self.to.take() }.fail(CallError::Timeout);
+    }
+
+    pub(crate) fn set_debt(&mut self, debt: Arc<Debt>) {
+        let reply = Self { to: self.to.take() };
+        self.to = Some(To::Owed(Box::new((reply, debt))));
     }
 }
 
@@ -116,6 +149,8 @@ pub(crate) struct CallBack {
     call: CallRef,
     callee: Arc<dyn AnyCell>,
     deadline: Instant,
+    /// [`Peer::breaks`] when the call came.
+    breaks: u64,
     state: Mutex<BackState>,
 }
 
@@ -137,7 +172,12 @@ impl CallBack {
         callee: Arc<dyn AnyCell>,
         deadline: Instant,
     ) -> Arc<Self> {
-        Arc::new(Self { peer, call, callee, deadline, state: Mutex::new(BackState::Arriving) })
+        let (breaks, state) = (peer.breaks(), Mutex::new(BackState::Arriving));
+        Arc::new(Self { peer, call, callee, deadline, breaks, state })
+    }
+
+    fn is_given_up(&self) -> bool {
+        self.deadline <= Instant::now() || self.breaks != self.peer.breaks()
     }
 
     /// Notes that the call is in the mailbox. Its reply may have been dropped already.

@@ -12,6 +12,8 @@ pub struct Counters {
     undeliverable: AtomicU64,
     messages: AtomicU64,
     overflows: AtomicU64,
+    given_up: AtomicU64,
+    over_limit: AtomicU64,
     /// Of the transport, if there is one.
     refused_connections: OnceLock<Arc<AtomicU64>>,
 }
@@ -34,6 +36,10 @@ pub struct Counts {
     pub overflows: u64,
     /// Connections to this node that were not let in, whether or not anything was said on them.
     pub refused_connections: u64,
+    /// Calls that were not begun, since their callers had given up.
+    pub given_up: u64,
+    /// Runs, spawns, links and monitors that were refused for the [`PeerLimits`](crate::PeerLimits).
+    pub over_limit: u64,
 }
 
 impl Counters {
@@ -61,6 +67,15 @@ impl Counters {
         self.overflows.fetch_add(1, Ordering::Relaxed);
     }
 
+    pub(crate) fn note_given_up(&self) {
+        self.given_up.fetch_add(1, Ordering::Relaxed);
+    }
+
+    /// Returns how many there have been.
+    pub(crate) fn note_over_limit(&self) -> u64 {
+        self.over_limit.fetch_add(1, Ordering::Relaxed) + 1
+    }
+
     /// Has a transport count the connections that it refuses. Set once.
     #[doc(hidden)]
     pub fn set_refused_connections(&self, count: Arc<AtomicU64>) {
@@ -77,6 +92,8 @@ impl Counters {
             undeliverable: self.undeliverable.load(Ordering::Relaxed),
             messages: self.messages.load(Ordering::Relaxed),
             overflows: self.overflows.load(Ordering::Relaxed),
+            given_up: self.given_up.load(Ordering::Relaxed),
+            over_limit: self.over_limit.load(Ordering::Relaxed),
             refused_connections: self
                 .refused_connections
                 .get()

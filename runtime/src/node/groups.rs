@@ -1,5 +1,5 @@
-//! The port to process groups and cluster names, so that a spawn can join a group and take a name. The registry has
-//! both.
+//! The port to process groups and cluster names, which the registry has. By it a spawn joins a group and takes a name,
+//! standbys take turns, and a node that leaves gives up its work.
 
 use std::fmt;
 use std::sync::Arc;
@@ -37,19 +37,90 @@ pub trait JoinGroup: Send + Sync + fmt::Debug + 'static {
         let _ = (node, name);
         None
     }
+
+    /// As [`JoinGroup::register`], with a choice of what a lost conflict does.
+    ///
+    /// # Errors
+    /// As there.
+    fn register_with(
+        &self,
+        node: &Node,
+        name: &str,
+        pid: &AnyPid,
+        on_conflict: OnConflict,
+    ) -> Result<(), SpawnError> {
+        let _ = on_conflict;
+        self.register(node, name, pid)
+    }
+
+    /// Makes a supervisor a candidate for a cluster name. `on_change` is called at each change of the owner, and
+    /// does not block.
+    fn stand(
+        &self,
+        node: &Node,
+        name: &str,
+        supervisor: &AnyPid,
+        on_change: Box<dyn Fn() + Send + Sync>,
+    ) -> Option<Box<dyn Candidacy>> {
+        let _ = (node, name, supervisor, on_change);
+        None
+    }
+
+    /// The candidates of all connected nodes for a cluster name, with what they have published.
+    fn candidates(&self, node: &Node, name: &str) -> Vec<(AnyPid, u8)> {
+        let _ = (node, name);
+        Vec::new()
+    }
+
+    /// Takes the actors of this node out of the groups that have members elsewhere, for good.
+    fn withdraw(&self, node: &Node) {
+        let _ = node;
+    }
+
+    /// Whether all connected nodes know the names and groups of this one as they are.
+    fn is_known(&self, node: &Node) -> bool {
+        let _ = node;
+        true
+    }
 }
 
-/// What the name of a spawn begins with if it is one of the cluster: the request of a spawn has room for one text.
-const CLUSTER_NAME: &str = "\u{1}cluster:";
+/// A supervisor is a candidate for a cluster name until this is dropped.
+pub trait Candidacy: Send + Sync + fmt::Debug {
+    /// Shows it to the other candidates, with its standing.
+    fn publish(&mut self, standing: u8);
+}
+
+/// What happens to an actor that loses its cluster name to another one, registered at the same time on a node that
+/// was out of reach. `Names::claim` has more choices.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub enum OnConflict {
+    /// It stops after the message at hand, with the exit reason `NameConflict`, and `terminate` runs; after 5 s it is
+    /// killed. An actor that traps exits gets an `Exit` event instead, unless it is a supervisor.
+    #[default]
+    Exit,
+    /// It gets a `NameConflict` event and lives on.
+    Notify,
+}
+
+impl OnConflict {
+    /// What the name of a spawn begins with if it is one of the cluster: the request of a spawn has room for one text.
+    const fn prefix(self) -> &'static str {
+        match self {
+            Self::Exit => "\u{1}cluster:",
+            Self::Notify => "\u{1}cluster-notify:",
+        }
+    }
+}
 
 /// The name of a spawn that takes a cluster name.
-pub(crate) fn cluster_name(name: &str) -> String {
-    format!("{CLUSTER_NAME}{name}")
+pub(crate) fn cluster_name(name: &str, on_conflict: OnConflict) -> String {
+    format!("{}{name}", on_conflict.prefix())
 }
 
-/// Whether the name of a spawn is one of the cluster.
-pub(crate) fn is_cluster_name(name: &str) -> bool {
-    name.starts_with(CLUSTER_NAME)
+/// The cluster name in the name of a spawn, if it is one.
+pub(crate) fn split_cluster_name(name: &str) -> Option<(&str, OnConflict)> {
+    let split = |it: OnConflict| Some((name.strip_prefix(it.prefix())?, it));
+    split(OnConflict::Exit).or_else(|| split(OnConflict::Notify))
 }
 
 /// A group that a spawn joins: its scope, unless it is the default one, and its key.
@@ -64,9 +135,14 @@ impl Node {
 
     /// Gives an actor that is about to start its name, of this node or of the cluster.
     pub(crate) fn name_spawned(&self, name: &str, pid: &AnyPid) -> Result<(), SpawnError> {
-        if let Some(name) = name.strip_prefix(CLUSTER_NAME) {
+        if let Some((name, on_conflict)) = split_cluster_name(name) {
             let refused = || SpawnError::BadArguments("this node has no cluster names".to_owned());
-            return self.0.groups.get().ok_or_else(refused)?.register(self, name, pid);
+            return self.registry().ok_or_else(refused)?.register_with(
+                self,
+                name,
+                pid,
+                on_conflict,
+            );
         }
         self.register(name, pid).map_err(|error| match error {
             RegisterError::BadName => SpawnError::BadArguments(error.to_string()),
@@ -76,14 +152,13 @@ impl Node {
         })
     }
 
-    /// The actor that has the cluster name of a spawn.
-    pub(crate) fn owner_of(&self, name: &str) -> Option<AnyPid> {
-        self.0.groups.get()?.owner(self, name.strip_prefix(CLUSTER_NAME)?)
+    pub(crate) fn registry(&self) -> Option<&dyn JoinGroup> {
+        self.0.groups.get().map(Arc::as_ref)
     }
 
     pub(crate) fn join(&self, (scope, group): &GroupName, pid: &AnyPid) -> Result<(), SpawnError> {
         let refused = |why: &str| SpawnError::BadArguments(format!("group {group:?}: {why}"));
-        let groups = self.0.groups.get().ok_or_else(|| refused("this node has no groups"))?;
+        let groups = self.registry().ok_or_else(|| refused("this node has no groups"))?;
         groups.join(self, scope.as_deref(), group, pid).map_err(|why| refused(&why))
     }
 }

@@ -1,7 +1,6 @@
 //! The beginning and the end of actors.
 
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use tokio::runtime::Handle;
@@ -15,6 +14,7 @@ use crate::bond::signal::Signal;
 use crate::error::SpawnError;
 use crate::life::cell::{ActorCell, AnyCell};
 use crate::life::core::{Core, End};
+use crate::life::draining::HURRY;
 use crate::life::ending::Ending;
 use crate::life::hosting;
 use crate::life::resident::Resident;
@@ -27,6 +27,7 @@ use crate::pid::{AnyPid, Pid};
 use crate::reason::ExitReason;
 use crate::remote::carrier::LaneKey;
 use crate::remote::sender::{self, Acting};
+use crate::supervisor::is_supervisor;
 
 /// Ending actors.
 impl Node {
@@ -46,26 +47,39 @@ impl Node {
     ) -> ExitReason {
         let ended = self.monitor(pid);
         self.stop(pid, reason);
-        self.end_within(pid.as_ref(), ended, within).await
+        self.end_within(pid.as_ref(), ended, [within; 2]).await
     }
 
     /// Closes an actor's mailbox to new messages, lets the actor handle those in it, and stops it with
     /// `Shutdown`; otherwise like [`Node::stop_within`]. Senders get `NoProc` meanwhile. Events (downs,
     /// timers) still arrive. Messages that still wait for their guard at the end are not handled: calls
     /// among them answer `Down(Shutdown)`.
+    ///
+    /// While a task of the actor runs, the calls that it has not answered yet are waited for, for nine tenths of
+    /// `within`. Its supervisor does not start it again, as after `terminate_child`.
     pub async fn drain(&self, pid: &impl AsRef<AnyPid>, within: Duration) -> ExitReason {
-        let ended = self.monitor(pid);
-        let reason = ExitReason::Shutdown;
-        self.signal(&self.bind(pid.as_ref()), Signal::Drain { reason });
-        self.end_within(pid.as_ref(), ended, within).await
+        let (pid, mut ended) = (self.bind(pid.as_ref()), self.monitor(pid));
+        self.signal(&pid, Signal::Drain { reason: ExitReason::Shutdown });
+        let rest = within / 10;
+        if let Some(down) = self.timeout(within - rest, &mut ended).await {
+            return down.reason;
+        }
+        self.signal(&pid, Signal::Drain { reason: HURRY });
+        self.end_within(&pid, ended, [rest, within]).await
     }
 
-    async fn end_within(&self, pid: &AnyPid, mut ended: Monitor, within: Duration) -> ExitReason {
-        if let Some(down) = self.timeout(within, &mut ended).await {
+    /// Waits for the end of an actor, before and after it is killed.
+    async fn end_within(
+        &self,
+        pid: &AnyPid,
+        mut ended: Monitor,
+        [before, after]: [Duration; 2],
+    ) -> ExitReason {
+        if let Some(down) = self.timeout(before, &mut ended).await {
             return down.reason;
         }
         self.kill(pid);
-        let down = self.timeout(within, ended).await;
+        let down = self.timeout(after, ended).await;
         down.map_or(ExitReason::Killed, |down| down.reason)
     }
 
@@ -102,6 +116,28 @@ impl Node {
         let from = self.0.system.get().cloned().unwrap_or_else(|| self.own_pid(0));
         let reason = reason.bounded();
         self.signal(&self.bind(pid.as_ref()), Signal::Exit { from, reason, linked: false });
+    }
+
+    /// Like [`Node::exit`] for a local actor, but where that would kill it, the actor has `within` to stop in order.
+    /// A supervisor stops too, in the time of its children.
+    #[doc(hidden)]
+    pub fn exit_within(&self, pid: &AnyPid, reason: ExitReason, within: Duration) {
+        let Some(cell) = self.cell(pid.serial()).filter(|cell| cell.core().pid() == pid) else {
+            return;
+        };
+        if is_supervisor(cell.core()) {
+            return cell.stop(reason);
+        }
+        if cell.core().with_bonds(|bonds| bonds.traps_exits()) == Ok(true) {
+            return self.exit(pid, reason);
+        }
+        cell.stop(reason.clone());
+        let ended = self.timeout(within, cell.core().when_ended());
+        self.run(async move {
+            if ended.await.is_none() {
+                cell.core().kill(reason);
+            }
+        });
     }
 
     /// Puts an event into the mailbox of a local actor, for its `#[info]` methods; `false` if the actor
@@ -150,10 +186,6 @@ impl Node {
     #[must_use]
     pub fn system(&self) -> Option<&AnyPid> {
         self.0.system.get()
-    }
-
-    pub(crate) fn is_closing(&self) -> bool {
-        self.0.closing.load(Ordering::Acquire)
     }
 }
 

@@ -47,8 +47,8 @@ struct Gone {
     peer: Arc<Peer>,
     /// The value of `Membership::gone` then.
     moment: u64,
-    /// Whether its last session was closed because it was idle.
-    is_idle: bool,
+    /// Why its last session ended.
+    reason: DownReason,
 }
 
 impl Connected {
@@ -72,8 +72,8 @@ impl Membership {
         self.gone += 1;
         if self.up.get(node).is_some_and(|up| Arc::ptr_eq(&up.peer, peer)) {
             self.up.remove(node);
-            let (peer, is_idle) = (Arc::clone(peer), *reason == DownReason::Idle);
-            self.last.insert(node.clone(), Gone { peer, moment: self.gone, is_idle });
+            let (peer, reason) = (Arc::clone(peer), reason.clone());
+            self.last.insert(node.clone(), Gone { peer, moment: self.gone, reason });
         }
         if self.last.len() > GONE_KEPT {
             let first = self.last.iter().min_by_key(|(_, gone)| gone.moment);
@@ -86,7 +86,7 @@ impl Membership {
     /// Whether the last session with this life of a node was closed because it was idle.
     fn is_idle(&self, peer: &Arc<Peer>) -> bool {
         let last = self.last.get(&peer.instance().node);
-        last.is_some_and(|gone| gone.is_idle && Arc::ptr_eq(&gone.peer, peer))
+        last.is_some_and(|gone| gone.reason == DownReason::Idle && Arc::ptr_eq(&gone.peer, peer))
     }
 
     /// Sends an event to the actors that subscribed before `gone` had the value `moment`.
@@ -166,6 +166,15 @@ impl Node {
         let membership = self.membership().lock();
         let up = membership.up.get(node).map(|connected| &connected.peer);
         up.or_else(|| membership.last.get(node).map(|gone| &gone.peer)).cloned()
+    }
+
+    /// Whether this life of a node is out of reach, and is not known to have shut down.
+    pub(crate) fn has_lost(&self, instance: &NodeInstance) -> bool {
+        let (membership, node) = (self.membership().lock(), &instance.node);
+        let has_shut_down = |gone: &Gone| gone.reason == DownReason::Shutdown;
+        node != self.name()
+            && !membership.up.contains_key(node)
+            && !membership.last.get(node).is_some_and(has_shut_down)
     }
 
     /// Whether pids of this life can no longer reach an actor: a later life of the node is connected.

@@ -135,7 +135,8 @@ impl Node {
         }
         let make = || {
             let timers = Some(Arc::clone(self.timers()));
-            Arc::new(Peer::new(instance.clone(), false, Arc::downgrade(&self.0), timers))
+            let peer = Peer::new(instance.clone(), false, Arc::downgrade(&self.0), timers);
+            Arc::new(peer.limited(self.0.peer_limits))
         };
         Arc::clone(&*self.0.peers.entry(instance.clone()).or_insert_with(make))
     }

@@ -1,7 +1,8 @@
 //! The parts of a node before it starts: its types and functions, and which peers may use them.
 
-use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize};
+use std::sync::atomic::{AtomicU64, AtomicUsize};
 use std::sync::{Arc, OnceLock};
+use std::time::Duration;
 
 use parking_lot::{Mutex, RwLock};
 use tokio::sync::watch;
@@ -11,10 +12,12 @@ use crate::actor::{Remote, Spawnable};
 use crate::function::RemoteFunction;
 use crate::identity::{NodeId, NodeInstance};
 use crate::node::counters::Counters;
+use crate::node::leaving::Progress;
 use crate::node::names::NameTable;
 use crate::node::others::PEERS_PRUNE;
 use crate::node::timers::Timers;
 use crate::node::types::{DuplicateType, TypeTable};
+use crate::remote::limits::PeerLimits;
 use crate::remote::needs::Needs;
 use crate::remote::peer::Peer;
 
@@ -23,13 +26,16 @@ use crate::remote::peer::Peer;
 pub struct NodeParts {
     instance: NodeInstance,
     types: TypeTable,
+    peer_limits: PeerLimits,
+    drain_time: Duration,
 }
 
 impl NodeParts {
     /// A node with this name and incarnation, and no spawnable types.
     #[must_use]
     pub fn new(instance: NodeInstance) -> Self {
-        Self { instance, types: TypeTable::default() }
+        let (types, peer_limits, drain_time) = Default::default();
+        Self { instance, types, peer_limits, drain_time }
     }
 
     /// Lets other nodes spawn `A` on this one.
@@ -62,6 +68,16 @@ impl NodeParts {
         self.types.set_rule(allows);
     }
 
+    /// Sets what each other node may cause on this one.
+    pub fn peer_limits(&mut self, limits: PeerLimits) {
+        self.peer_limits = limits;
+    }
+
+    /// Sets how long a shutdown waits for the work that the node has, before it stops any actor. Zero by default.
+    pub fn drain_within(&mut self, time: Duration) {
+        self.drain_time = time;
+    }
+
     /// Starts the node, without a transport. Its actors run on the tokio runtime that this is called
     /// in.
     ///
@@ -85,7 +101,9 @@ impl NodeParts {
             groups: OnceLock::new(),
             extensions: Table::default(),
             counters: Counters::default(),
-            closing: AtomicBool::new(false),
+            peer_limits: self.peer_limits,
+            drain_time: self.drain_time,
+            stage: Progress::default(),
             is_shut_down: watch::Sender::new(false),
             needs: Needs::default(),
             followers: RwLock::default(),

@@ -1,13 +1,13 @@
 //! The shutdown of a node: in order, or within a given time.
 
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use super::Node;
-use crate::life::cell::{AnyCell, type_name};
+use super::leaving::Stage;
+use crate::life::cell::AnyCell;
 use crate::reason::ExitReason;
-use crate::supervisor::Supervisor;
+use crate::supervisor::is_supervisor;
 
 /// How long actors without a supervisor may take to stop when the node shuts down.
 const SHUTDOWN_GRACE: Duration = Duration::from_secs(5);
@@ -20,6 +20,9 @@ impl Node {
     /// Shuts the node down in order: first the actors without a supervisor (and with them the supervision
     /// trees that the program started), then the sessions, then the node's own services, which say goodbye to
     /// other nodes before the sessions end.
+    ///
+    /// A node that was built with `drain_within` first takes no new work, and finishes what it has. An actor that
+    /// awaits the shutdown in a handler has not finished: it better leaves that to a task.
     ///
     /// A supervisor may take as long as the shutdown times of its children allow, for ever if they say so.
     /// Any other actor that does not stop within 5 s is killed. Any number of callers can wait for the same
@@ -35,7 +38,7 @@ impl Node {
 
     /// Runs the shutdown in a task of its own, so that stopping the caller does not end it.
     fn begin_shutdown(&self) {
-        if !self.0.closing.swap(true, Ordering::AcqRel) {
+        if self.0.stage.advance(if self.drains() { Stage::Leaving } else { Stage::Closing }) {
             tracing::info!(node = %self.name(), "node shuts down");
             let shutdown = Shutdown(self.clone());
             self.run(async move { shutdown.0.shut_down_in_order().await });
@@ -63,6 +66,7 @@ impl Node {
         if self.timeout(time, self.is_shut_down()).await.is_some() {
             return;
         }
+        self.0.stage.advance(Stage::Closing);
         let (services, left) = self.actors().into_iter().partition(|cell| self.is_service(cell));
         self.kill_all(left).await;
         // The shutdown in order may be waiting for an actor that cannot be killed. Sessions end before the
@@ -73,7 +77,7 @@ impl Node {
     }
 
     /// Whether an actor is the supervisor of the node's own services, or a descendant of it.
-    fn is_service(&self, cell: &Arc<dyn AnyCell>) -> bool {
+    pub(super) fn is_service(&self, cell: &Arc<dyn AnyCell>) -> bool {
         let Some(system) = self.0.system.get() else { return false };
         // A parent on another node may have the serial of an unrelated local actor.
         let parent = |cell: &Arc<dyn AnyCell>| {
@@ -96,8 +100,16 @@ impl Node {
     }
 
     async fn shut_down_in_order(&self) {
+        if self.drains() {
+            self.finish_work().await;
+            self.0.stage.advance(Stage::Closing);
+        }
         let is_system = |cell: &Arc<dyn AnyCell>| self.0.system.get() == Some(cell.core().pid());
         self.stop_all(|cell| !cell.core().is_supervised() && !is_system(cell)).await;
+        if self.drains() {
+            // A call that meets the end of its session is not safe to repeat.
+            self.peers_know().await;
+        }
         self.stop_all(is_system).await;
         self.end_sessions().await;
         self.stop_all(|_| true).await;
@@ -122,9 +134,8 @@ impl Node {
     /// Stops actors. Supervisors get the time that they need, others 5 s.
     async fn stop_all(&self, which: impl Fn(&Arc<dyn AnyCell>) -> bool) {
         let chosen = self.actors().into_iter().filter(which);
-        let supervisor = type_name::<Supervisor>();
-        let is_supervisor = |cell: &Arc<dyn AnyCell>| cell.core().type_name() == supervisor;
-        let (supervisors, others): (Vec<_>, Vec<_>) = chosen.partition(is_supervisor);
+        let (supervisors, others): (Vec<_>, Vec<_>) =
+            chosen.partition(|cell| is_supervisor(cell.core()));
         let (supervisors_end, others_end) = (ends(&supervisors), ends(&others));
         for cell in supervisors.iter().chain(&others) {
             cell.stop(ExitReason::Shutdown);
@@ -135,7 +146,7 @@ impl Node {
         supervisors_end.await;
     }
 
-    fn actors(&self) -> Vec<Arc<dyn AnyCell>> {
+    pub(super) fn actors(&self) -> Vec<Arc<dyn AnyCell>> {
         self.cells().into_iter().filter(|cell| cell.is_actor()).collect()
     }
 }

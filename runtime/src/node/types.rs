@@ -137,7 +137,7 @@ impl TypeTable {
     /// which is compared on the node that runs it.
     pub(crate) fn schemas(&self) -> Schemas {
         let mut schemas = Schemas::default();
-        schemas.types.extend([TRACED_REQUESTS, WIDE_TRACES].map(ToOwned::to_owned));
+        schemas.types.extend([NOTICES, TRACED_REQUESTS, WIDE_TRACES].map(ToOwned::to_owned));
         schemas.keys.extend(&self.services);
         let types = self.types.iter().filter(|(_, spawnable)| spawnable.function().is_none());
         for (name, spawnable) in types {
@@ -155,6 +155,10 @@ const TRACED_REQUESTS: &str = ".traced-requests";
 /// Another such entry: this node accepts trace ids of more than 64 bits.
 const WIDE_TRACES: &str = ".wide-traces";
 
+/// Another such entry: this node understands that a child is drained, that a link or monitor is refused, and that a
+/// spawn is to be notified of a conflict.
+const NOTICES: &str = ".notices";
+
 /// What a node announces of its types when a session opens: their names, and the keys of all their methods.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Schemas {
@@ -170,6 +174,8 @@ pub(crate) struct PeerSchemas {
     pub(crate) takes_traced_requests: bool,
     /// Whether the peer accepts trace ids of more than 64 bits.
     pub(crate) takes_wide_traces: bool,
+    /// See [`NOTICES`].
+    pub(crate) takes_notices: bool,
     /// The position of each key in the order of all keys.
     places: HashMap<MethodKey, u32, foldhash::fast::RandomState>,
 }
@@ -178,8 +184,9 @@ impl From<Schemas> for PeerSchemas {
     fn from(Schemas { mut types, keys }: Schemas) -> Self {
         let takes_traced_requests = types.remove(TRACED_REQUESTS);
         let takes_wide_traces = types.remove(WIDE_TRACES);
+        let takes_notices = types.remove(NOTICES);
         let places = keys.into_iter().zip(0..).collect();
-        Self { types, takes_traced_requests, takes_wide_traces, places }
+        Self { types, takes_traced_requests, takes_wide_traces, takes_notices, places }
     }
 }
 

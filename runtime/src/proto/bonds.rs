@@ -11,6 +11,7 @@
 mod exits;
 mod loss;
 
+use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 
 use exits::Exits;
@@ -23,6 +24,7 @@ use crate::bond::signal::Signal;
 use crate::identity::NodeInstance;
 use crate::pid::AnyPid;
 use crate::reason::ExitReason;
+use crate::remote::limits::{BOND, Permit};
 
 /// Number of peers that have this actor noted as bonded, above which outdated notes are removed. Count. The
 /// next time is when there are twice as many as remained.
@@ -34,7 +36,7 @@ pub(crate) struct Bonds {
     links: BTreeMap<AnyPid, Link>,
     /// The monitors on this actor. The pid is part of the key, as refs are unique only on the monitoring
     /// node.
-    watchers: BTreeMap<(AnyPid, MonitorRef), ()>,
+    watchers: BTreeMap<(AnyPid, MonitorRef), Permit<BOND>>,
     /// The monitors that this actor has on others.
     monitors: BTreeMap<MonitorRef, Watch>,
     /// How often it lost a node.
@@ -66,11 +68,12 @@ struct Link {
     /// Whether the other side has requested the link in the current session, after the last signal about it
     /// from this side.
     is_asked: bool,
+    _permit: Permit<BOND>,
 }
 
 impl Link {
     fn new(epoch: u64) -> Self {
-        Self { state: LinkState::Active, epoch, is_asked: false }
+        Self { state: LinkState::Active, epoch, is_asked: false, _permit: Permit::default() }
     }
 }
 
@@ -112,6 +115,8 @@ pub(crate) enum Effect {
     Answer(AnyPid, Signal),
     /// There is a bond with this actor, so the loss of its node has to be noticed.
     Bonded(AnyPid),
+    /// The node of the other actor has too many bonds with this one: this link or monitor is not made.
+    Refused(Signal),
 }
 
 /// The actors to notify when this actor ends.
@@ -198,7 +203,10 @@ impl Bonds {
             }
             Signal::Exit { from, reason, linked } => self.on_exit(from, reason, linked),
             Signal::Monitor { watcher, monitor } => {
-                self.add_watcher(watcher.clone(), monitor);
+                let Some(permit) = watcher.home().permit() else {
+                    return Effect::Refused(Signal::Monitor { watcher, monitor });
+                };
+                self.watchers.insert((watcher.clone(), monitor), permit);
                 Effect::Bonded(watcher)
             }
             Signal::Demonitor { watcher, monitor } => {
@@ -212,7 +220,13 @@ impl Bonds {
     }
 
     fn on_link(&mut self, from: AnyPid) -> Effect {
-        let link = self.links.entry(from.clone()).or_insert_with(|| Link::new(EPOCH_OF_OTHERS));
+        let link = match self.links.entry(from.clone()) {
+            Entry::Occupied(link) => link.into_mut(),
+            Entry::Vacant(place) => match from.home().permit() {
+                Some(_permit) => place.insert(Link { _permit, ..Link::new(EPOCH_OF_OTHERS) }),
+                None => return Effect::Refused(Signal::Link { from }),
+            },
+        };
         link.is_asked = true;
         if link.state == LinkState::Active { Effect::Bonded(from) } else { Effect::Nothing }
     }
@@ -223,7 +237,7 @@ impl Bonds {
 
     /// Notes that `watcher` monitors this actor.
     pub(crate) fn add_watcher(&mut self, watcher: AnyPid, monitor: MonitorRef) {
-        self.watchers.insert((watcher, monitor), ());
+        self.watchers.insert((watcher, monitor), Permit::default());
     }
 
     pub(crate) fn remove_watcher(&mut self, watcher: AnyPid, monitor: MonitorRef) {

@@ -13,6 +13,7 @@
 //! | `restarting` | whether a child that ended is restarted, and which others with it |
 //! | `restart_intensity`, `departures`, `backoff` | limit of restarts, which count as one, and their delays |
 //! | `standby` | what differs for children whose cluster name another actor has |
+//! | `turns` | a machine of its own: which of the standbys of all nodes starts such a child, and when |
 //! | `requests` | the requests of callers |
 //! | `ending` | giving up, auto-shutdown, and the stop of all children |
 //! | `stops` | a machine of its own: how a child is stopped, and when it is killed for being late |
@@ -32,6 +33,7 @@ mod rules;
 mod standby;
 mod stops;
 mod tracks;
+mod turns;
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -48,6 +50,7 @@ pub(crate) use rules::{ChildRules, Rules};
 pub(crate) use stops::{StopInput, StopOutput, Stops};
 use tracks::{Purpose, REQUESTS_WAITING_MAX, Tracks, Work};
 pub(crate) use tracks::{Request, RequestId, Whom};
+pub(crate) use turns::{Sight, Standing, Turns};
 
 use crate::error::SpawnError;
 use crate::identity::NodeId;
@@ -83,7 +86,11 @@ pub(crate) enum Input {
         key: ChildKey,
         pid: AnyPid,
     },
-    /// The actor that had the cluster name of a child has ended.
+    /// A linked actor is drained. This comes before its exit.
+    Drained {
+        pid: AnyPid,
+    },
+    /// The cluster name of a child is free, and it is this supervisor's turn.
     Freed {
         key: ChildKey,
     },
@@ -197,6 +204,7 @@ impl State {
             Input::StartFailed { key, error } => self.on_start_failed(now, key, error, outbox),
             Input::Exited { pid, reason } => self.on_exited(now, pid, reason, outbox),
             Input::Stopped { key, pid } => self.on_stopped(now, key, &pid, outbox),
+            Input::Drained { pid } => self.on_drained(&pid),
             Input::Freed { key } => self.on_freed(now, key, outbox),
             Input::Elapsed => self.on_elapsed(now, outbox),
             Input::End(reason) => self.end(reason, EndCause::Asked, outbox),
@@ -226,7 +234,8 @@ impl State {
             | Input::StartFailed { key, .. }
             | Input::Freed { key }
             | Input::Stopped { key, .. } => Some(*key),
-            Input::Exited { pid, .. } => self.children.by_pid(pid),
+            Input::Exited { pid, .. } | Input::Drained { pid } => self.children.by_pid(pid),
+            Input::Asked(_, Request::Terminate(whom)) => self.find(whom),
             Input::Begin(_) | Input::Asked(..) | Input::Elapsed | Input::End(_) => None,
         }
     }

@@ -22,14 +22,16 @@ use crate::message::reply::CallBack;
 use crate::node::Node;
 use crate::node::types::Schemas;
 use crate::pid::AnyPid;
-use crate::reason::DownReason;
+use crate::reason::{DownReason, ExitReason};
 use crate::remote::answer::Askers;
 use crate::remote::carrier::{LaneKey, Outlet, SessionInfo};
 use crate::remote::decoding::Source;
 use crate::remote::envelope::Envelope;
+use crate::remote::limits::is_too_many_bonds;
 use crate::remote::pause::ReceiverKey;
 use crate::remote::peer::{Peer, Session};
 use crate::remote::wire::{self, CallRef, Header, MethodKey, MethodRef, SpawnRequest};
+use crate::supervisor::tell_drained;
 
 /// The runtime's side of the port to other nodes. A transport hands it sessions and envelopes.
 #[derive(Debug, Clone)]
@@ -154,7 +156,7 @@ impl SessionIngress {
             }
             Header::Call { to, method, call, deadline_ms } => {
                 let key = self.method(method)?;
-                match self.node.cell(to) {
+                match self.node.cell(to).filter(|cell| self.node.takes_calls(cell)) {
                     Some(cell) => {
                         let deadline = Instant::now() + Duration::from_millis(deadline_ms.into());
                         let peer = Arc::clone(&self.peer);
@@ -180,6 +182,9 @@ impl SessionIngress {
             Header::WhereIs { call, name } => self.on_where_is(call, &name),
             Header::Run(request) => registered::on_run(self.source(), request, tail),
             Header::RunFailed { call, error } => self.on_run_failed(call, error),
+            Header::Drained { from, to } => {
+                tell_drained(&self.node.own_pid(to), AnyPid::new(Arc::clone(&self.peer), from));
+            }
             Header::Link { .. }
             | Header::Unlink { .. }
             | Header::UnlinkAck { .. }
@@ -227,7 +232,7 @@ impl SessionIngress {
             }
             Header::Exit { from, to, reason, linked } => {
                 if linked {
-                    self.ended(from);
+                    self.ended(from, &reason);
                 }
                 (to, Signal::Exit { from: remote(from), reason: reason.bounded(), linked })
             }
@@ -241,7 +246,7 @@ impl SessionIngress {
                 (to, Signal::Demonitor { watcher: remote(watcher), monitor })
             }
             Header::Down { watcher, monitor, from, reason } => {
-                self.ended(from);
+                self.ended(from, &reason);
                 let (target, reason) = (remote(from), reason.bounded());
                 (watcher, Signal::Down { monitor, target, reason })
             }
@@ -258,6 +263,7 @@ impl SessionIngress {
             | Header::RunFailed { .. }
             | Header::Pause { .. }
             | Header::Resume { .. }
+            | Header::Drained { .. }
             | Header::Traced(_)
             | Header::TracedWide(_) => return,
         };
@@ -265,7 +271,10 @@ impl SessionIngress {
     }
 
     /// One of the other node's actors has ended, as that node reports.
-    fn ended(&self, serial: u64) {
+    fn ended(&self, serial: u64, reason: &ExitReason) {
+        if is_too_many_bonds(reason) {
+            return;
+        }
         let pid = AnyPid::new(Arc::clone(&self.peer), serial);
         self.node.tell_followers(|follower| follower.on_end(&pid));
     }
@@ -314,13 +323,22 @@ impl SessionIngress {
         };
         let peer = &self.peer.instance().node;
         let (asker, session) = (Arc::clone(&self.peer), self.node.hold(peer));
-        let answer = Answer::Remote { peer: asker, call: request.call, session };
+        let permit = self.peer.permit();
+        let (has_room, permit) = (permit.is_some(), permit.unwrap_or_default());
+        let answer = Answer::Remote { peer: asker, call: request.call, session, permit };
         let spawn_reply = SpawnReply { options: Box::new(options), answer };
         // Any peer may learn that a type does not exist, even one that may not spawn.
         if self.node.spawnable(&request.type_name).is_some()
             && !self.node.allows_spawn(peer, &request.type_name)
         {
             return spawn_reply.fail(SpawnError::NotAllowed(self.node.name().clone()));
+        }
+        if self.node.is_leaving() {
+            return spawn_reply.fail(SpawnError::ShuttingDown);
+        }
+        if !has_room {
+            self.peer.note_over_limit(&self.node, "actors");
+            return spawn_reply.fail(SpawnError::Overloaded);
         }
         start_encoded(self.source(), &request.type_name, request.args, args, spawn_reply);
     }

@@ -22,10 +22,18 @@ impl Peer {
         self.epoch.load(Ordering::SeqCst)
     }
 
+    /// How many sessions have ended for another reason than a shutdown, or that they were idle.
+    pub(crate) fn breaks(&self) -> u64 {
+        self.breaks.load(Ordering::Relaxed)
+    }
+
     /// Handles the end of the session. If both sides agreed on it, nothing depended on the session, and the
     /// kept envelopes go over the next one. Otherwise everything that depended on it fails.
     pub(crate) fn lost(self: &Arc<Self>, node: &Node, reason: &DownReason) {
         self.pauses.clear();
+        if !matches!(reason, DownReason::Idle | DownReason::Shutdown) {
+            self.breaks.fetch_add(1, Ordering::Relaxed);
+        }
         if *reason == DownReason::Idle && self.moves_on(node) {
             return;
         }

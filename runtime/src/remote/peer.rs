@@ -20,6 +20,7 @@ use crate::node::{Node, NodeInner};
 use crate::reason::ExitReason;
 use crate::remote::carrier::{LaneKey, OutletError, Urgency};
 use crate::remote::envelope::Envelope;
+use crate::remote::limits::Room;
 use crate::remote::pause::{Pauses, ReceiverKey};
 pub(crate) use crate::remote::route::Session;
 use crate::remote::route::{CurrentRoute, Kept, Route, SendOptions, copied};
@@ -57,6 +58,10 @@ pub(crate) struct Peer {
     sessions: AtomicU64,
     /// See [`Peer::epoch`]. It changes under the lock of the route.
     pub(super) epoch: AtomicU64,
+    /// See [`Peer::breaks`].
+    pub(super) breaks: AtomicU64,
+    /// What this peer may still cause on the local node.
+    pub(super) room: Room,
     /// Held while actors are notified that no session could be established: the next session waits for
     /// that.
     pub(super) telling: Mutex<()>,
@@ -82,6 +87,8 @@ impl Peer {
             pauses: Pauses::default(),
             sessions: AtomicU64::new(0),
             epoch: AtomicU64::new(1),
+            breaks: AtomicU64::new(0),
+            room: Room::default(),
             telling: Mutex::default(),
             used: AtomicBool::new(false),
         }

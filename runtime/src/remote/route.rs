@@ -15,13 +15,14 @@ use std::sync::Arc;
 
 use arc_swap::{ArcSwapOption, Guard};
 use parking_lot::Mutex;
+use tokio::time::Instant;
 
 use crate::error::CastError;
 use crate::node::types::PeerSchemas;
 use crate::reason::DownReason;
 use crate::remote::carrier::{LaneKey, Outlet, OutletError, Urgency};
 use crate::remote::envelope::Envelope;
-use crate::remote::wire::append_bytes;
+use crate::remote::wire::{append_bytes, shorten_call};
 
 /// Limit of envelopes kept for a node while no session takes them. Count. Further ones are refused with
 /// `Overloaded`, unless they are signals or answers.
@@ -130,7 +131,8 @@ pub(super) enum Route {
 /// Envelopes that wait for a session, in order.
 #[derive(Default)]
 pub(super) struct Kept {
-    envelopes: Vec<(SendOptions, Vec<u8>)>,
+    /// Each with the time since which it waits.
+    envelopes: Vec<(SendOptions, Vec<u8>, Instant)>,
     bytes: usize,
     /// The bytes of signals and answers among them.
     forced_bytes: usize,
@@ -145,7 +147,7 @@ impl Kept {
 
     /// Whether a session has to be established for them.
     pub(super) fn dials(&self) -> bool {
-        self.envelopes.iter().any(|(options, _)| options.dials)
+        self.envelopes.iter().any(|(options, ..)| options.dials)
     }
 
     /// Keeps one more envelope.
@@ -178,7 +180,7 @@ impl Kept {
         if options.urgency == Urgency::Forced {
             self.forced_bytes += envelope.len();
         }
-        self.envelopes.push((options, envelope));
+        self.envelopes.push((options, envelope, Instant::now()));
     }
 
     /// Sends all envelopes in order. Returns those that are left if the outlet takes no more.
@@ -189,7 +191,8 @@ impl Kept {
             return None;
         }
         let mut left = Self::default();
-        for (options, envelope) in self.envelopes {
+        for (options, mut envelope, since) in self.envelopes {
+            shorten_call(&mut envelope, since.elapsed());
             let sent = match left.is_empty() {
                 true => outlet.send(options.lane, Urgency::Forced, &mut copied(&envelope)),
                 false => Err(OutletError::Idle),

@@ -4,6 +4,8 @@
 //! the sender's own actors and the receiver's own actors are all that a header names, and the
 //! session says which nodes and incarnations these are.
 
+use std::time::Duration;
+
 use postcard::ser_flavors::Flavor;
 use serde::{Deserialize, Serialize};
 
@@ -147,6 +149,11 @@ pub(crate) enum Header {
     },
     /// As `Traced`, with a trace id of more than 64 bits. Only for peers that take it: see `node/types.rs`.
     TracedWide(TraceContext),
+    /// An actor is drained; to its parent. Only for peers that take it.
+    Drained {
+        from: u64,
+        to: u64,
+    },
 }
 
 impl Header {
@@ -270,6 +277,19 @@ pub(crate) fn split(envelope: &[u8]) -> Result<(Header, &[u8]), postcard::Error>
         Ok((header, tail))
     } else {
         Err(postcard::Error::DeserializeBadEncoding)
+    }
+}
+
+/// Takes the time that an envelope has waited off its deadline, if it is a call.
+pub(crate) fn shorten_call(envelope: &mut Vec<u8>, waited: Duration) {
+    let traced = split(envelope).ok().filter(|(header, _)| header.context().is_some());
+    let inner = traced.map_or(envelope.as_slice(), |(_, tail)| tail);
+    let Ok((Header::Call { to, method, call, deadline_ms }, tail)) = split(inner) else { return };
+    let place = envelope.len() - inner.len()..envelope.len() - tail.len();
+    let waited_ms = u32::try_from(waited.as_millis()).unwrap_or(u32::MAX);
+    let (deadline_ms, mut header) = (deadline_ms.saturating_sub(waited_ms), Vec::new());
+    if put(&Header::Call { to, method, call, deadline_ms }, &mut header).is_ok() {
+        envelope.splice(place, header);
     }
 }
 

@@ -32,7 +32,7 @@ pub enum StartChildError {
     #[error("the child did not start: {0}")]
     Failed(#[source] SpawnError),
     /// The supervisor is on another node, and the spec cannot be sent to it: [`spec_on`] did not make it,
-    /// or a function chooses its place. Nothing was sent.
+    /// a function chooses its place, or it has an `on_conflict`. Nothing was sent.
     #[error("only a child of spec_on can be given to a supervisor of another node")]
     StaysHere,
     /// The supervisor is on another node, and was not reached or did not answer. It is unknown whether the

@@ -3,7 +3,6 @@
 use super::child::ChildSpec;
 use super::handover::Slot;
 use super::placement::Place;
-use crate::bond::monitor::DownListener;
 use crate::panics::catch_panic;
 use crate::pid::AnyPid;
 
@@ -14,20 +13,18 @@ pub(super) struct Adopted {
     pub(super) slot: Option<Slot>,
     /// The place of the child, if it has a placement and has not ended.
     pub(super) place: Option<Place>,
-    /// Reports the end of the actor that has its cluster name, since a start of it failed for that.
-    pub(super) owner_end: Option<DownListener>,
 }
 
 impl Adopted {
     pub(super) fn new(spec: ChildSpec) -> Self {
         let slot = spec.handover.then(Slot::default);
-        Self { spec, slot, place: None, owner_end: None }
+        Self { spec, slot, place: None }
     }
 
     /// Drops this data. The arguments of a child, and the state that it left for its next life, are values
     /// of the program. Their drop may panic, which must not end the supervisor.
     pub(super) fn let_go(self, supervisor: &AnyPid) {
-        let Self { spec, slot, place: _, owner_end: _ } = self;
+        let Self { spec, slot, place: _ } = self;
         let ChildSpec { id: child, start, encode, placement, .. } = spec;
         // One after the other: a second panic while the first one unwinds would end the process.
         let dropped = [

@@ -13,7 +13,7 @@ use crate::identity::NodeId;
 use crate::life::spawn::encoded::EncodedArgs;
 use crate::life::spawn::{Options, SPAWN_TIMEOUT_DEFAULT, Spawn};
 use crate::node::Node;
-use crate::node::groups::{cluster_name, is_cluster_name};
+use crate::node::groups::{OnConflict, cluster_name, split_cluster_name};
 use crate::pid::AnyPid;
 use crate::proto::supervision::{Backoff, ChildRules, Restart, Shutdown, Strategy};
 use crate::remote::carrier::BoxFuture;
@@ -52,6 +52,7 @@ pub struct ChildSpec {
     pub(super) placement: Option<Placement>,
     pub(super) start_timeout: Duration,
     pub(super) name: Option<String>,
+    pub(super) on_conflict: OnConflict,
     /// Scope, unless it is the default one, and group.
     pub(super) group: Option<(Option<String>, String)>,
     pub(super) start: Arc<Start>,
@@ -115,6 +116,7 @@ impl ChildSpec {
             placement,
             start_timeout: SPAWN_TIMEOUT_DEFAULT,
             name: None,
+            on_conflict: OnConflict::Exit,
             group: None,
             start,
             encode: None,
@@ -211,11 +213,23 @@ impl ChildSpec {
 
     /// Gives it, in each of its lives, a name of the whole cluster, in place of a name of its node.
     ///
-    /// While another actor has that name, the child is a standby: its supervisor starts it when that actor has ended.
+    /// While another actor has that name, the child is a standby. When that actor has ended for good, one of
+    /// the standbys of all nodes is started.
     /// A start that was asked for (`start_child`, `restart_child`) fails instead.
     #[must_use]
     pub fn cluster_name(mut self, name: impl AsRef<str>) -> Self {
-        self.name = Some(cluster_name(name.as_ref()));
+        self.name = Some(cluster_name(name.as_ref(), OnConflict::Exit));
+        self
+    }
+
+    /// Sets what happens to it when it loses its [cluster name](ChildSpec::cluster_name) in a conflict. By default it
+    /// ends, and is a standby.
+    ///
+    /// With `Notify` it runs on without the name until it stops by itself. Such a spec is not sent to a supervisor
+    /// of another node: `StaysHere`.
+    #[must_use]
+    pub fn on_conflict(mut self, on_conflict: OnConflict) -> Self {
+        self.on_conflict = on_conflict;
         self
     }
 
@@ -234,13 +248,19 @@ impl ChildSpec {
         self
     }
 
+    /// Its cluster name, if it has one.
+    pub(super) fn name_in_cluster(&self) -> Option<&str> {
+        split_cluster_name(self.name.as_deref()?).map(|(name, _)| name)
+    }
+
     /// The spawn options of one start.
     pub(super) fn options(&self, supervisor: AnyPid, slot: Option<LentSlot>) -> Options {
+        let in_cluster = self.name_in_cluster().map(|name| cluster_name(name, self.on_conflict));
         Options {
             parent: Some(supervisor),
             link: true,
             supervised: true,
-            name: self.name.clone(),
+            name: in_cluster.or_else(|| self.name.clone()),
             group: self.group.clone(),
             timeout: self.start_timeout,
             apart: true,
@@ -264,7 +284,7 @@ impl ChildSpec {
             significant: self.significant,
             is_supervisor: self.is_supervisor,
             hands_over_elsewhere: self.handover && !stays,
-            has_cluster_name: self.name.as_deref().is_some_and(is_cluster_name),
+            has_cluster_name: self.name_in_cluster().is_some(),
             backoff: self.backoff.clone(),
         }
     }

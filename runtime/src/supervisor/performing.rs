@@ -9,7 +9,6 @@ use super::child::ChildSpec;
 use super::reports::Report;
 use super::{Asker, Supervisor, tell};
 use crate::actor::context::Cx;
-use crate::error::SpawnError;
 use crate::node::Node;
 use crate::node::timers::moment;
 use crate::proto::supervision::{ChildKey, EndCause, Input, Output, Request, RequestId, StopInput};
@@ -46,6 +45,8 @@ impl Supervisor {
         if let Some(key) = about.filter(|key| !self.takes_a_place(*key)) {
             self.give_place_back(key);
         }
+        // Before children are stopped: no standby is to wait for a supervisor that gives up.
+        self.withdraw_unwanted(about);
         for output in outbox {
             self.perform(output, cx);
         }
@@ -57,19 +58,22 @@ impl Supervisor {
         for report in self.reports.take() {
             match report {
                 Report::Ended(pid) => self.decide_stop(StopInput::Ended(pid), cx),
-                Report::Freed(key) => self.decide(Input::Freed { key }, cx),
+                Report::OwnerChanged(key) => {
+                    self.turns.note_changed(key);
+                    self.take_turn(key, cx);
+                }
                 Report::Start(input) => {
                     let started = if let Input::Started { pid, .. } = &input {
                         Some(pid.clone())
                     } else {
                         None
                     };
-                    let taken = taken_name(&input);
-                    if self.take_start_report(&input, cx) {
+                    if let Some(key) = self.state.child_of(&input)
+                        && self.take_start_report(key, &input, cx)
+                    {
+                        self.note_start(key, &input, cx);
                         self.decide(input, cx);
-                    }
-                    if let Some(key) = taken {
-                        self.follow_owner(key, cx);
+                        self.look(key, cx);
                     }
                     if let Some(child) = started {
                         cx.release_exit(&child);
@@ -124,6 +128,7 @@ impl Supervisor {
         if is_due(self.stops.deadline()) {
             self.decide_stop(StopInput::Elapsed, cx);
         }
+        self.turns.due(now).into_iter().for_each(|key| self.take_turn(key, cx));
     }
 
     fn is_due(&self) -> bool {
@@ -140,6 +145,7 @@ impl Supervisor {
             }
             Output::Stop { key, pid, shutdown } => self.stop_child(key, pid, shutdown, cx),
             Output::Forget { key } => {
+                self.withdraw(key);
                 self.give_place_back(key);
                 if let Some(adopted) = self.specs.remove(&key) {
                     adopted.let_go(cx.pid().any());
@@ -170,10 +176,10 @@ impl Supervisor {
         self.state.children().get(key).is_some_and(|child| child.life.takes_a_place())
     }
 
-    /// The next deadline of the state machine and of the stops.
+    /// The next deadline of the state machine, the stops and the turns.
     fn deadline(&self) -> Option<Instant> {
-        let first = self.state.deadline().into_iter().chain(self.stops.deadline()).min();
-        first.map(|at| moment(self.started, at))
+        let all = [self.state.deadline(), self.stops.deadline(), self.turns.deadline()];
+        all.into_iter().flatten().min().map(|at| moment(self.started, at))
     }
 
     /// Sets the alarm to the deadline. If the deadline has moved to a later time, the alarm still rings at
@@ -188,14 +194,6 @@ impl Supervisor {
             let _ = tell(me.any(), Elapsed);
         });
     }
-}
-
-/// The child whose start failed since its name is taken.
-fn taken_name(report: &Input) -> Option<ChildKey> {
-    if let Input::StartFailed { key, error: SpawnError::NameTaken(_) } = report {
-        return Some(*key);
-    }
-    None
 }
 
 /// A seed for jitter, from the random keys that the system gives to hash tables.

@@ -125,16 +125,23 @@ fn candidates(node: &Node, type_name: &str, placed: &Placed) -> Vec<Candidate> {
 #[derive(Debug, Clone)]
 pub(super) struct Place {
     pub(super) node: NodeId,
-    /// The life of that node, if it was connected when the child was started.
-    pub(super) instance: Option<NodeInstance>,
+    /// The session with that node, if there was one when the child was started.
+    pub(super) session: Option<SessionId>,
+}
+
+/// A life of a node, and the number of a session with it.
+pub(super) type SessionId = (NodeInstance, u64);
+
+pub(super) fn session_with(node: &Node, place: &NodeId) -> Option<SessionId> {
+    node.connected_peer(place).map(|peer| (peer.instance().clone(), peer.session_number()))
 }
 
 /// How many children of a supervisor each node has, and which nodes take no more.
 #[derive(Debug, Default)]
 pub(super) struct Placed {
     counts: BTreeMap<NodeId, usize>,
-    /// The nodes that reported that they are shutting down: at most as many as are connected.
-    leaving: BTreeSet<NodeInstance>,
+    /// The sessions that are ending, or whose nodes are shutting down: at most as many as there are.
+    leaving: BTreeSet<SessionId>,
 }
 
 impl Placed {
@@ -155,16 +162,14 @@ impl Placed {
         }
     }
 
-    /// Notes that a node is shutting down. That holds until it is gone, or another life of it is connected.
-    pub(super) fn note_leaving(&mut self, node: &Node, instance: NodeInstance) {
-        let is_connected =
-            |one: &NodeInstance| node.connected_instance(&one.node).as_ref() == Some(one);
-        self.leaving.retain(is_connected);
-        self.leaving.insert(instance);
+    /// Notes that a node takes no children for as long as this session lasts.
+    pub(super) fn note_leaving(&mut self, node: &Node, session: SessionId) {
+        self.leaving.retain(|one| session_with(node, &one.0.node).as_ref() == Some(one));
+        self.leaving.insert(session);
     }
 
     pub(super) fn is_leaving(&self, node: &Node, place: &NodeId) -> bool {
-        let instance = || node.connected_instance(place);
-        !self.leaving.is_empty() && instance().is_some_and(|one| self.leaving.contains(&one))
+        let session = || session_with(node, place);
+        !self.leaving.is_empty() && session().is_some_and(|one| self.leaving.contains(&one))
     }
 }

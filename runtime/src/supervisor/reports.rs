@@ -26,11 +26,11 @@ pub(super) enum Report {
     Start(Input),
     /// A child whose stop is under way has ended.
     Ended(AnyPid),
-    /// The actor that had the cluster name of a child has ended.
-    Freed(ChildKey),
+    /// The cluster name of a child has another owner, or none.
+    OwnerChanged(ChildKey),
 }
 
-/// The reports of one supervisor: at most one for each start and stop that is under way, and each standby.
+/// The reports of one supervisor: at most one for each start and stop that is under way, and each change of a name.
 #[derive(Clone)]
 pub(super) struct Reports {
     supervisor: AnyPid,

@@ -10,6 +10,7 @@ use super::child::{ChildSpec, ChildStart};
 use super::placement::Placement;
 use crate::identity::{NodeId, NodeInstance};
 use crate::life::spawn::encoded::{EncodedArgs, spawn_encoded_on};
+use crate::node::groups::OnConflict;
 use crate::proto::supervision::{Backoff, Restart, Shutdown};
 
 /// A [`ChildSpec`] as it is sent to another node, with encoded arguments.
@@ -44,7 +45,8 @@ impl ChildSpec {
             Some(Placement::Spread) => SentPlacement::Spread,
             Some(Placement::Choose(_)) | None => return Err(StartChildError::StaysHere),
         };
-        let encode = self.encode.as_ref().ok_or(StartChildError::StaysHere)?;
+        let encode = self.encode.as_ref().filter(|_| self.on_conflict == OnConflict::Exit);
+        let encode = encode.ok_or(StartChildError::StaysHere)?;
         Ok(SentSpec {
             id: self.id.clone(),
             restart: self.restart,

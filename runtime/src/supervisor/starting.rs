@@ -12,45 +12,37 @@ use super::Supervisor;
 use super::adopted::Adopted;
 use super::child::ChildStart;
 use super::handover::Slot;
-use super::placement::Place;
+use super::placement::{Place, session_with};
 use crate::actor::context::Cx;
 use crate::error::SpawnError;
 use crate::identity::NodeId;
 use crate::pid::AnyPid;
-use crate::proto::supervision::{Child, ChildKey, Input, Shutdown};
+use crate::proto::supervision::{ChildKey, Input, Shutdown};
 use crate::reason::ExitReason;
 
 impl Supervisor {
     /// Starts a child on the node that its placement chooses.
     pub(super) fn start_child_task(&mut self, key: ChildKey, cx: &Cx<Self>) {
         self.give_place_back(key);
-        match self.find_place(key, cx) {
+        match self.check_turn(key, cx).and_then(|()| self.find_place(key, cx)) {
             Ok(place) => self.start_at(key, place, cx),
             Err(error) => self.reports.of(key).started(Err(error)),
         }
     }
 
     /// Takes the report of a start. Returns `false` if the child is being started on another node instead,
-    /// because the first one is shutting down.
-    pub(super) fn take_start_report(&mut self, report: &Input, cx: &Cx<Self>) -> bool {
-        let key = match report {
-            Input::Started { key, .. }
-            | Input::Ignored { key }
-            | Input::StartFailed { key, .. } => *key,
-            Input::Begin(_)
-            | Input::Asked(..)
-            | Input::Exited { .. }
-            | Input::Stopped { .. }
-            | Input::Freed { .. }
-            | Input::Elapsed
-            | Input::End(_) => return true,
-        };
-        if let (Input::Started { .. }, Some(adopted)) = (report, self.specs.get_mut(&key)) {
-            adopted.owner_end = None;
-        }
+    /// because the first one is leaving.
+    pub(super) fn take_start_report(
+        &mut self,
+        key: ChildKey,
+        report: &Input,
+        cx: &Cx<Self>,
+    ) -> bool {
         let is_wanted = self.cancels.remove(&key).is_some();
-        let refused = matches!(report, Input::StartFailed { error: SpawnError::ShuttingDown, .. });
-        if refused && is_wanted && self.start_elsewhere(key, cx) {
+        if let Input::StartFailed { error, .. } = report
+            && is_wanted
+            && self.start_elsewhere(key, error, cx)
+        {
             return false;
         }
         if self.state.is_restarting(key) {
@@ -67,18 +59,21 @@ impl Supervisor {
         }
     }
 
-    /// Places a child again, after its node refused the start because it is shutting down. That node is not
+    /// Places a child again if its node is shutting down, or the session with it is ending. That session is not
     /// tried again, and the attempt does not count as a restart. `false` if there is no other place.
-    fn start_elsewhere(&mut self, key: ChildKey, cx: &Cx<Self>) -> bool {
+    fn start_elsewhere(&mut self, key: ChildKey, error: &SpawnError, cx: &Cx<Self>) -> bool {
         let Some(adopted) = self.specs.get(&key) else { return false };
-        let Some(Place { node: peer, instance }) = adopted.place.clone() else { return false };
-        let Some(instance) = instance.or_else(|| cx.node().connected_instance(&peer)) else {
-            return false;
+        let Some(Place { node: peer, session }) = adopted.place.clone() else { return false };
+        let session = if *error == SpawnError::ShuttingDown {
+            session.or_else(|| session_with(cx.node(), &peer))
+        } else {
+            session.filter(|_| matches!(error, SpawnError::NoConnection(_)))
         };
-        self.placed.note_leaving(cx.node(), instance.clone());
+        let Some(session) = session else { return false };
+        self.placed.note_leaving(cx.node(), session.clone());
         self.give_place_back(key);
         let Ok(Some(place)) = self.find_place(key, cx) else { return false };
-        let is_newer = || cx.node().connected_instance(&peer).is_some_and(|now| now != instance);
+        let is_newer = || cx.node().connected_instance(&peer).is_some_and(|now| now != session.0);
         let is_other = place != peer || is_newer();
         if !is_other || self.placed.is_leaving(cx.node(), &place) {
             return false;
@@ -111,8 +106,8 @@ impl Supervisor {
         };
         if let Some(node) = place {
             self.placed.add(node.clone());
-            let instance = cx.node().connected_instance(&node);
-            adopted.place = Some(Place { node, instance });
+            let session = session_with(cx.node(), &node);
+            adopted.place = Some(Place { node, session });
         }
         let (cancel, cancelled) = oneshot::channel();
         self.cancels.insert(key, cancel);
@@ -135,9 +130,9 @@ impl Supervisor {
                 tracing::info!(%node, %supervisor, child, "child declined to start again");
             }
             Input::StartFailed { error, .. }
-                if self.state.children().get(key).is_some_and(Child::is_standby) =>
+                if self.state.children().get(key).is_some_and(|child| child.expects(error)) =>
             {
-                tracing::debug!(%node, %supervisor, child, %error, "standby did not start");
+                tracing::debug!(%node, %supervisor, child, %error, "child still waits");
             }
             Input::StartFailed { error, .. } => {
                 tracing::warn!(%node, %supervisor, child, %error, "child did not start again");
@@ -146,6 +141,7 @@ impl Supervisor {
             | Input::Asked(..)
             | Input::Exited { .. }
             | Input::Stopped { .. }
+            | Input::Drained { .. }
             | Input::Freed { .. }
             | Input::Elapsed
             | Input::End(_) => {}

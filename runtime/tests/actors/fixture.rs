@@ -15,11 +15,15 @@ pub(crate) fn node(name: &str) -> Node {
 }
 
 pub(crate) fn node_at(name: &str, incarnation: u64) -> Node {
+    parts(name, incarnation).start()
+}
+
+pub(crate) fn parts(name: &str, incarnation: u64) -> NodeParts {
     let incarnation = Incarnation(incarnation);
     let mut parts = NodeParts::new(NodeInstance { node: name.parse().unwrap(), incarnation });
     parts.add_spawnable::<Counter>().unwrap();
     parts.add_spawnable::<Watcher>().unwrap();
-    parts.start()
+    parts
 }
 
 /// Waits until `holds`, at most 10 s.

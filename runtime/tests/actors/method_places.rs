@@ -243,7 +243,8 @@ async fn the_greeting_of_a_node_has_golden_bytes() {
         0xd72f_4873_59ac_2af5,
     ];
     let keys = keys.map(u64::to_be_bytes).concat();
-    let marks = [&[3, 16], &b".traced-requests"[..], &[12], b".wide-traces"].concat();
+    let marks =
+        [&[4, 8], &b".notices"[..], &[16], b".traced-requests", &[12], b".wide-traces"].concat();
     let types = [&marks[..], &[12], b"fuzz.counter"].concat();
     assert_eq!(greeting, [&types, &[4][..], &keys].concat());
 }

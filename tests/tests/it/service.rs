@@ -57,13 +57,11 @@ fn free_port() -> u16 {
 fn a_till_takes_over_from_one_that_is_killed() {
     let (port_a, port_b) = (free_port(), free_port());
     let a = Shop::start("a@localhost", port_a, "b@localhost", port_b);
-    a.says("a@localhost sells");
-    a.says("ticket 1");
+    a.says("ticket 1 from a@localhost");
     let mut b = Shop::start("b@localhost", port_b, "a@localhost", port_a);
     b.says_like("ticket", |line| line.starts_with("ticket "));
     drop(a);
-    b.says("b@localhost sells");
-    b.says("ticket 1");
+    b.says("ticket 1 from b@localhost");
     let id = b.process.id().to_string();
     assert!(Command::new("kill").arg(&id).status().unwrap().success());
     assert!(b.process.wait().unwrap().success(), "it shuts down in order");

@@ -12,6 +12,7 @@ use crate::actor::Spawnable;
 use crate::error::{CallError, SpawnError};
 use crate::identity::NodeId;
 use crate::life::spawn_reply::{Answer, Asker, PendingChild, SpawnReply, tell_parent};
+use crate::node::groups::{OnConflict, split_cluster_name};
 use crate::node::{Node, types};
 use crate::panics::hand_over;
 use crate::pid::AnyPid;
@@ -46,6 +47,12 @@ async fn spawn_encoded(
     options: &Options,
 ) -> Result<AnyPid, SpawnError> {
     let peer = node.reach(on).await.map_err(|_| SpawnError::NoConnection(on.clone()))?;
+    if let Some((_, OnConflict::Notify)) = options.name.as_deref().and_then(split_cluster_name)
+        && peer.session().is_some_and(|session| !session.schemas.takes_notices)
+    {
+        let why = format!("{on} runs an earlier build, which has no on_conflict");
+        return Err(SpawnError::BadArguments(why));
+    }
     let call = node.next_call();
     let (sender, answer) = oneshot::channel();
     let slot = SpawnSlot { peer: Arc::clone(&peer), options: options.clone(), sender };

@@ -117,7 +117,7 @@ impl Bonds {
     /// Ends the bonds that depended on the session with this node, in this epoch, for this reason. Monitors
     /// from that node are forgotten.
     pub(crate) fn lose(&mut self, node: &NodeInstance, epoch: u64, reason: &ExitReason) -> Loss {
-        self.watchers.retain(|(watcher, _), ()| watcher.instance() != node);
+        self.watchers.retain(|(watcher, _), _| watcher.instance() != node);
         self.losses += 1;
         let (loss, taken) = (self.losses, None);
         let mut monitors = None;

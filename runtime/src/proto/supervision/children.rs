@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use super::rules::{ChildRules, NAMELESS, Restart};
-use crate::identity::NodeId;
 use crate::pid::AnyPid;
 use crate::reason::ExitReason;
 
@@ -24,8 +23,12 @@ pub(crate) struct Child {
     pub(super) standby: Option<u32>,
     /// When its latest start began, as a number of `Tracks::arrival`.
     pub(super) began: u64,
-    /// The node whose loss made its latest start fail.
-    pub(super) lost_with: Option<NodeId>,
+    /// Whether its latest start failed for want of a node.
+    pub(super) lacks_node: bool,
+    /// Pauses after such starts, since a start has succeeded.
+    pub(super) pauses: u32,
+    /// Whether its latest life was drained.
+    pub(super) is_drained: bool,
 }
 
 impl Child {
@@ -140,7 +143,9 @@ impl Children {
             streak: 0,
             standby: None,
             began: 0,
-            lost_with: None,
+            lacks_node: false,
+            pauses: 0,
+            is_drained: false,
         };
         self.table.insert(key, child);
     }

@@ -6,21 +6,24 @@
 //! not count again. The restarts of children that began there afterwards do count, so a connection that
 //! comes and goes uses up the intensity.
 //!
+//! A restart that finds no node says nothing about the child. It is repeated after a pause, and does not count.
+//!
 //! Source: ours; `docs/decisions.md`, D43.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use super::backoff::Backoff;
 use crate::error::SpawnError;
 use crate::identity::NodeId;
 use crate::reason::ExitReason;
 
-/// A possible effect of a node's departure: the end of a child on that node, or of a start.
+/// A possible effect of a node's departure: the end of a child on that node.
 #[derive(Debug)]
 pub(super) struct Sign {
     pub(super) node: NodeId,
     pub(super) kind: SignKind,
-    /// When the child or the start began, as a number of `Tracks::arrival`.
+    /// When the child began, as a number of `Tracks::arrival`.
     pub(super) began: u64,
 }
 
@@ -47,9 +50,23 @@ impl SignKind {
     }
 }
 
-/// The node whose loss made a start fail, if that is the reason.
-pub(super) fn lost_with(error: SpawnError) -> Option<NodeId> {
-    if let SpawnError::NoConnection(node) = error { Some(node) } else { None }
+/// Pause after the first start that found no node. 100 ms: by then a session that was ending is gone.
+const PAUSE_MIN: Duration = Duration::from_millis(100);
+
+/// Longest pause between such starts: so late does a child come to a node that is back. 2 s.
+const PAUSE_MAX: Duration = Duration::from_secs(2);
+
+/// The pause before the next start, after this many pauses.
+pub(super) fn pause(pauses: u32) -> Duration {
+    Backoff::new(PAUSE_MIN, PAUSE_MAX).delay(pauses, 0.0)
+}
+
+/// Whether a start failed for want of a node that takes the child.
+pub(super) fn lacks_node(error: &SpawnError) -> bool {
+    matches!(
+        error,
+        SpawnError::NoConnection(_) | SpawnError::ShuttingDown | SpawnError::NoPlace { .. }
+    )
 }
 
 /// The latest departure of each node, as long as it counts: at most as many as there are counted restarts.

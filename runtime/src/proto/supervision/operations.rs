@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 use std::time::Duration;
 
 use super::children::{ChildKey, Life};
-use super::departures::lost_with;
+use super::departures::lacks_node;
 use super::ending::{EndCause, Phase};
 use super::rules::{ChildRules, Strategy};
 use super::tracks::{Operation, Purpose, Request, TrackKey, Whom, Work};
@@ -105,7 +105,8 @@ impl State {
         }
         self.children.set_life(key, Life::Running { pid: pid.clone(), since: now });
         if let Some(child) = self.children.get_mut(key) {
-            child.standby = None;
+            (child.standby, child.pauses) = (None, 0);
+            (child.lacks_node, child.is_drained) = (false, false);
         }
         if self.phase.is_over() {
             return self.end_next(Some(key), outbox);
@@ -162,7 +163,7 @@ impl State {
                 if is_grouped || !matches!(operation.purpose, Purpose::Begin) {
                     operation.starts.clear();
                 }
-                child.lost_with = lost_with(error).filter(|node| *node != self.own);
+                child.lacks_node = lacks_node(&error);
                 self.children.set_life(key, Life::Retrying);
                 let arrived = self.tracks.arrival();
                 self.tracks.wait(track, arrived, Work::TryAgain(key));

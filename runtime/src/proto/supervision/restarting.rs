@@ -44,26 +44,32 @@ impl State {
         if child.rules.backoff.as_ref().is_some_and(|backoff| up >= backoff.reset_after) {
             child.streak = 0;
         }
-        match child.rules.restart {
-            Restart::Permanent => self.restart(now, key, sign, outbox),
-            Restart::Transient if abnormal => self.restart(now, key, sign, outbox),
-            Restart::Transient | Restart::Temporary => {
-                let significant = child.rules.significant;
-                self.settle(key, outbox);
-                if significant {
-                    self.consider_auto_shutdown(outbox);
-                }
-            }
+        let is_wanted = match child.rules.restart {
+            Restart::Permanent => true,
+            Restart::Transient => abnormal,
+            Restart::Temporary => false,
+        };
+        if is_wanted && !child.is_drained {
+            return self.restart(now, key, sign, outbox);
+        }
+        let significant = child.rules.significant;
+        self.settle(key, outbox);
+        if significant {
+            self.consider_auto_shutdown(outbox);
         }
     }
 
-    /// Repeats a start that failed during a restart. That counts as one more restart.
+    /// Notes that a child is not to be restarted when this life of it ends.
+    pub(super) fn on_drained(&mut self, pid: &AnyPid) {
+        if let Some(child) = self.children.by_pid(pid).and_then(|key| self.children.get_mut(key)) {
+            child.is_drained = true;
+        }
+    }
+
+    /// Repeats a start that failed during a restart. That is one more restart.
     pub(super) fn try_again(&mut self, now: Duration, key: ChildKey, outbox: &mut Outbox) {
-        let Some(child) = self.children.get(key) else { return };
-        if child.life == Life::Retrying {
-            let (kind, began) = (SignKind::Lost, child.began);
-            let sign = child.lost_with.clone().map(|node| Sign { node, kind, began });
-            self.restart(now, key, sign, outbox);
+        if self.children.get(key).is_some_and(|child| child.life == Life::Retrying) {
+            self.restart(now, key, None, outbox);
         }
     }
 
@@ -87,8 +93,8 @@ impl State {
     }
 
     fn restart(&mut self, now: Duration, key: ChildKey, sign: Option<Sign>, outbox: &mut Outbox) {
-        let is_standby = self.children.get(key).is_some_and(Child::is_standby);
-        if !is_standby && !self.is_within_intensity(now, sign) {
+        let is_excused = |child: &Child| child.is_standby() || child.lacks_node;
+        if !self.children.get(key).is_some_and(is_excused) && !self.is_within_intensity(now, sign) {
             self.settle(key, outbox);
             return self.end(ExitReason::Shutdown, EndCause::Intensity, outbox);
         }

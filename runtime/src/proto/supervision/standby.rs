@@ -1,8 +1,8 @@
 //! Children whose cluster name another actor has. Each is a standby until a start succeeds.
 //!
 //! Such a child has lost the name in a conflict, or found it taken. Its starts fail for as long as the owner lives.
-//! These restarts do not count towards the intensity, and each waits longer than the one before it, unless the
-//! owner is seen to end.
+//! These restarts do not count towards the intensity, and each waits longer than the one before it, unless its
+//! turn comes: see `turns`.
 //!
 //! Source: ours; OTP's supervisors count them.
 
@@ -10,7 +10,8 @@ use std::time::Duration;
 
 use super::backoff::Backoff;
 use super::children::{Child, ChildKey, Life};
-use super::tracks::Work;
+use super::departures::{lacks_node, pause};
+use super::tracks::{Purpose, Work};
 use super::{Outbox, State};
 use crate::error::SpawnError;
 use crate::reason::ExitReason;
@@ -31,6 +32,28 @@ pub(super) fn backoff() -> Backoff {
 }
 
 impl State {
+    /// Whether the start of a child that is under way has to wait for the child's turn: it is a standby, or may
+    /// become one as its supervisor begins.
+    pub(crate) fn takes_turns(&self, key: ChildKey) -> bool {
+        let Some(child) = self.children.get(key) else { return false };
+        let purpose = self.tracks.operation(self.track_of(key)).map(|it| it.purpose);
+        let begins = matches!(purpose, Some(Purpose::Begin)) && !child.is_temporary();
+        begins || (child.is_standby() && matches!(purpose, Some(Purpose::Restart)))
+    }
+
+    /// Whether the supervisor runs this child, or will start it without being asked to.
+    pub(crate) fn wants(&self, key: ChildKey) -> bool {
+        // A child is stopped for a while when it is restarted with others.
+        let is_wanted =
+            |child: &Child| child.life != Life::Stopped || self.tracks.is_busy(self.track_of(key));
+        !self.phase.is_over() && self.children.get(key).is_some_and(is_wanted)
+    }
+
+    /// Whether an input about one child may change what the supervisor [wants](State::wants) of others.
+    pub(crate) fn affects_all(&self) -> bool {
+        self.phase.is_over() || self.rules.strategy.is_grouped()
+    }
+
     /// Starts a standby at once if it only waits for the end of a delay.
     pub(super) fn on_freed(&mut self, now: Duration, key: ChildKey, outbox: &mut Outbox) {
         let standby = self.children.get(key).filter(|child| child.is_standby());
@@ -63,6 +86,13 @@ impl Child {
         self.standby.is_some()
     }
 
+    /// Whether a start that failed so is no news: the child waits for its name, or for a node.
+    pub(crate) fn expects(&self, error: &SpawnError) -> bool {
+        // A child that registers its name itself fails in `init`.
+        let is_taken = matches!(error, SpawnError::NameTaken(_)) || !self.rules.has_cluster_name;
+        (self.is_standby() && is_taken) || (self.lacks_node && lacks_node(error))
+    }
+
     /// How long its next restart waits; one more then counts as made.
     pub(super) fn next_delay(
         &mut self,
@@ -71,6 +101,11 @@ impl Child {
     ) -> Duration {
         let (backoff, streak) = match (&mut self.standby, &self.rules.backoff) {
             (Some(starts), _) => (standby, starts),
+            (None, _) if self.lacks_node => {
+                let pause = pause(self.pauses);
+                self.pauses = self.pauses.saturating_add(1);
+                return pause;
+            }
             (None, Some(backoff)) => (&**backoff, &mut self.streak),
             (None, None) => return Duration::ZERO,
         };

@@ -7,3 +7,4 @@ mod model;
 mod standby;
 mod steps;
 mod stops;
+mod turns;

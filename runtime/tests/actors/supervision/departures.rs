@@ -102,19 +102,21 @@ async fn a_node_that_shuts_down_is_no_candidate_until_it_is_another_instance() {
 }
 
 #[tokio::test]
-async fn a_child_that_may_live_only_where_nothing_starts_is_under_the_restart_rules() {
+async fn a_child_that_may_live_only_where_nothing_starts_waits_for_that_node() {
     let (a, b) = (node("a@h"), node("b@h"));
-    let _bridge = Bridge::between(&a, &b);
+    let bridge = Bridge::between(&a, &b);
     let only_there = spec_on::<Counter>(first_of(&[&b]), 1);
     let spec = Supervisor::one_for_one().child(only_there.clone());
-    let supervisor = spec.start(&a).await.unwrap();
-    let ended = a.monitor(&supervisor);
+    let supervisor = spec.intensity(1, MINUTE).start(&a).await.unwrap();
     b.shutdown().await;
-    assert_eq!(ended.await.reason, ExitReason::Shutdown);
+    eventually("it is tried again", async || restarts(&supervisor).await >= vec![3]).await;
     let other = Supervisor::one_for_one().start(&a).await.unwrap();
     let failed = other.start_child(only_there).await;
     let why = starlings_runtime::SpawnError::ShuttingDown;
     assert_eq!(failed, Err(StartChildError::Failed(why)));
+    bridge.cut();
+    let _bridge = Bridge::between(&a, &node_at("b@h", 2));
+    eventually_at(&supervisor, &["b@h"]).await;
 }
 
 #[tokio::test]

@@ -110,15 +110,17 @@ async fn a_type_that_is_unknown_there_is_a_typed_error() {
 }
 
 #[tokio::test]
-async fn a_child_that_cannot_be_placed_again_is_under_the_restart_rules() {
+async fn a_child_that_cannot_be_placed_again_waits_for_a_node() {
     let (a, b) = (node_with::<Watcher>("a@h"), node("b@h"));
     let bridge = Bridge::between(&a, &b);
     let child = spec_on::<Counter>(Placement::Spread, 1);
     let supervisor = Supervisor::one_for_one().child(child).start(&a).await.unwrap();
     assert_eq!(places(&supervisor).await, ["b@h"]);
-    let ended = a.monitor(&supervisor);
     bridge.cut();
-    assert_eq!(ended.await.reason, starlings_runtime::ExitReason::Shutdown);
+    let restarts = async || supervisor.which_children().await.unwrap()[0].restarts;
+    eventually("it has outlived its intensity", async || restarts().await > 4).await;
+    let _bridge = Bridge::between(&a, &node("c@h"));
+    eventually("it runs", async || places(&supervisor).await == ["c@h"]).await;
 }
 
 /// supervisor:start_child/2 with `{Name, Node}`

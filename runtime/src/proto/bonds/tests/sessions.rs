@@ -238,6 +238,7 @@ impl World {
 
     fn feel(&mut self, me: usize, effect: Effect) {
         match effect {
+            Effect::Refused(signal) => panic!("{signal:?} is refused without a limit"),
             Effect::Ends(_) if self.actors[me].ended.is_some() => {}
             Effect::Ends(reason) => self.end(me, reason),
             Effect::Answer(back, signal) => self.say(me, &back, signal),

@@ -141,6 +141,7 @@ impl World {
         }
         let links = matches!(signal, Signal::Link { .. });
         match self.bonds[to].handle(&actor(to), signal) {
+            Effect::Refused(signal) => panic!("{signal:?} is refused without a limit"),
             Effect::Ends(reason) => self.end(to, reason),
             Effect::Answer(back, signal) => self.send(to, &back, signal),
             Effect::Bonded(_) if links => drop(self.unlinked.insert((to, from), false)),

@@ -15,7 +15,7 @@ use super::ending::{self, Left};
 use super::log::{
     Answered, Asked, Attempt, Entry, Go, History, Log, Message, Name, Op, Place, Report, Stop,
 };
-use super::losses::{Restarts, Why};
+use super::losses::Restarts;
 use super::setup::{Setup, Spec};
 use super::standby::loser;
 
@@ -72,11 +72,13 @@ struct Child {
     streak: u32,
     /// How often it was restarted since it lost a cluster name, up to a start that succeeds.
     standby: Option<u32>,
+    /// Its waits for a node, until a start succeeds.
+    pauses: usize,
 }
 
 impl Child {
     fn new(spec: Spec, asked: u64) -> Self {
-        Self { spec, asked, life: Life::Down, streak: 0, standby: None }
+        Self { spec, asked, life: Life::Down, streak: 0, standby: None, pauses: 0 }
     }
 }
 
@@ -282,9 +284,7 @@ impl<'a> Apart<'a> {
             (Message::Exit(_, attempt, reason), Life::Up(up, since)) if up == attempt => {
                 self.ended(name, &reason, self.now.saturating_sub(since))
             }
-            (Message::TryAgain(_), Life::Restarting(lost)) => {
-                self.restart(name, lost.then_some(Why::Lost))
-            }
+            (Message::TryAgain(_), Life::Restarting(lost)) => self.restart(name, None, lost),
             (Message::Due(_, at), Life::Waiting(until)) if at == until => {
                 self.start(name, For::Restart);
                 Ok(())

@@ -10,6 +10,11 @@ use super::log::{Attempt, Name};
 use super::setup::Setup;
 use crate::reason::ExitReason;
 
+/// The wait after a start that found no node, and this many such waits. That restart does not count.
+pub(super) fn pause(pauses: usize) -> Duration {
+    Duration::from_millis([100, 200, 400, 800, 1600].get(pauses).copied().unwrap_or(2000))
+}
+
 /// The lives that children had, and which restarts count.
 pub(super) struct Restarts<'a> {
     setup: &'a Setup,

@@ -15,7 +15,7 @@ use super::log::{
     Answered, Asked, Attempt, Entry, Go, History, Log, Message, Name, Op, Outcome, Place, Report,
     Stop,
 };
-use super::losses::{Restarts, Why};
+use super::losses::Restarts;
 use super::setup::{Setup, Spec};
 use super::standby::loser;
 
@@ -35,11 +35,13 @@ struct Child {
     streak: u32,
     /// Its starts since it lost a cluster name, until one succeeds.
     standby: Option<u32>,
+    /// Its waits for a node, until a start succeeds.
+    pauses: usize,
 }
 
 impl Child {
     fn new(spec: Spec) -> Self {
-        Self { spec, pid: Pid::Undefined, streak: 0, standby: None }
+        Self { spec, pid: Pid::Undefined, streak: 0, standby: None, pauses: 0 }
     }
 }
 
@@ -179,7 +181,7 @@ impl<'a> Otp<'a> {
                 Some(_) | None => Ok(()),
             },
             Message::TryAgain(name) => match self.find(name).map(|child| child.pid) {
-                Some(Pid::Restarting(lost)) => self.restart(name, lost.then_some(Why::Lost)),
+                Some(Pid::Restarting(lost)) => self.restart(name, None, lost),
                 Some(_) | None => Ok(()),
             },
             Message::Due(name, at) => match self.find(name).map(|child| child.pid) {
@@ -239,7 +241,7 @@ impl<'a> Otp<'a> {
         };
         if outcome == Outcome::Up {
             self.set_pid(name, Pid::Up(attempt, self.now));
-            self.find(name).into_iter().for_each(|child| child.standby = None);
+            self.find(name).into_iter().for_each(|child| (child.standby, child.pauses) = (None, 0));
         }
         Ok(outcome)
     }

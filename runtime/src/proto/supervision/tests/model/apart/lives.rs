@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use super::super::super::super::{AutoShutdown, Backoff, EndCause, Restart, Strategy};
 use super::super::log::{Answered, Attempt, Go, Message, Name, Op, Outcome, Stop};
-use super::super::losses::Why;
+use super::super::losses::{Why, pause};
 use super::super::standby;
 use super::{Apart, Child, For, Life, calls};
 use crate::reason::ExitReason;
@@ -24,7 +24,7 @@ impl Apart<'_> {
             Restart::Temporary => false,
         };
         if restarts {
-            return self.restart(name, Why::of(reason));
+            return self.restart(name, Why::of(reason), false);
         }
         self.put_down(name);
         let mut left = self.children.iter().filter(|child| child.life != Life::Down);
@@ -38,7 +38,7 @@ impl Apart<'_> {
         if ends { Err(Stop::For(EndCause::AutoShutdown)) } else { Ok(()) }
     }
 
-    pub(super) fn restart(&mut self, name: Name, why: Option<Why>) -> Go {
+    pub(super) fn restart(&mut self, name: Name, why: Option<Why>, lacks_node: bool) -> Go {
         let now = self.now;
         if let Some(child) = self.find(name)
             && let Some(starts) = child.standby
@@ -46,6 +46,11 @@ impl Apart<'_> {
             child.standby = Some(starts + 1);
             child.life = Life::Waiting(now + standby::delay(starts));
             self.restarts.standby += 1;
+            return Ok(());
+        }
+        if let Some(child) = self.find(name).filter(|_| lacks_node) {
+            child.life = Life::Waiting(now + pause(child.pauses));
+            child.pauses += 1;
             return Ok(());
         }
         if self.restarts.is_too_often(now, name, why) {
@@ -79,7 +84,9 @@ impl Apart<'_> {
         match outcome {
             Outcome::Up => {
                 self.set_life(name, Life::Up(attempt, self.now));
-                self.find(name).into_iter().for_each(|child| child.standby = None);
+                self.find(name)
+                    .into_iter()
+                    .for_each(|child| (child.standby, child.pauses) = (None, 0));
             }
             Outcome::Ignored => self.put_down(name),
             Outcome::Taken if self.waits(name, what_for) => {

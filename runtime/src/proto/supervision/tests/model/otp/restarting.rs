@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use super::super::super::super::{AutoShutdown, Backoff, EndCause, Restart, Strategy};
 use super::super::log::{Go, Message, Name, Outcome, Stop};
-use super::super::losses::Why;
+use super::super::losses::{Why, pause};
 use super::super::standby;
 use super::{Child, Otp, Pid};
 use crate::reason::ExitReason;
@@ -19,7 +19,7 @@ impl Otp<'_> {
         let (restart, significant) = (child.spec.restart, child.spec.significant);
         let normal = matches!(reason, ExitReason::Normal | ExitReason::Shutdown);
         if restart == Restart::Permanent || (restart == Restart::Transient && !normal) {
-            return self.restart(name, Why::of(reason));
+            return self.restart(name, Why::of(reason), false);
         }
         self.del_child(name);
         let others = self.children.iter().any(|child| {
@@ -35,10 +35,10 @@ impl Otp<'_> {
     }
 
     /// `supervisor:restart/2`, with delays.
-    pub(super) fn restart(&mut self, name: Name, why: Option<Why>) -> Go {
+    pub(super) fn restart(&mut self, name: Name, why: Option<Why>, lacks_node: bool) -> Go {
         let now = self.now;
         let standby = self.find(name).and_then(|child| child.standby);
-        if standby.is_none() && self.restarts.is_too_often(now, name, why) {
+        if standby.is_none() && !lacks_node && self.restarts.is_too_often(now, name, why) {
             self.del_child(name);
             return Err(Stop::For(EndCause::Intensity));
         }
@@ -48,6 +48,10 @@ impl Otp<'_> {
             (Some(starts), _) => {
                 child.standby = Some(starts + 1);
                 standby::delay(starts)
+            }
+            (None, _) if lacks_node => {
+                child.pauses += 1;
+                pause(child.pauses - 1)
             }
             (None, Some(Backoff { base, max, .. })) => {
                 child.streak += 1;

@@ -1,0 +1,117 @@
+//! The candidates for a cluster name: the supervisors that have a child of that name.
+//!
+//! They are the members of a group of the same name, in a scope that programs do not see. The metadata of a member is
+//! its standing. Their order, and whose turn it is, are the supervisors' matter.
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::sync::Arc;
+
+use parking_lot::Mutex;
+use starlings_runtime::{AnyPid, Candidacy, Node};
+
+use super::Names;
+use crate::groups::Groups;
+use crate::key::{Key, Metadata};
+
+/// The scope of the groups of candidates.
+#[doc(hidden)]
+pub const STANDBYS_SCOPE: &str = "starlings.standbys";
+
+/// The candidates for a name, with their standings.
+#[doc(hidden)]
+#[must_use]
+pub fn candidates(node: &Node, name: &str) -> Vec<(AnyPid, u8)> {
+    let members = Groups::of(node, STANDBYS_SCOPE).look(name);
+    let all = members.with_metadata();
+    all.filter_map(|(pid, metadata)| Some((pid, *metadata.as_bytes().first()?))).collect()
+}
+
+impl Names {
+    /// Makes a supervisor a candidate for a name; `None` if that is no name.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn stand(
+        &self,
+        name: &str,
+        supervisor: &AnyPid,
+        on_change: Box<OnChange>,
+    ) -> Option<Box<dyn Candidacy>> {
+        let (name, on_change) = (Key::new(name).ok()?, Arc::<OnChange>::from(on_change));
+        let watchers = &self.0.shell().watchers;
+        watchers.0.lock().entry(name.clone()).or_default().push(Arc::clone(&on_change));
+        let (names, groups) = (self.clone(), Groups::of(self.0.node(), STANDBYS_SCOPE));
+        let supervisor = supervisor.clone();
+        Some(Box::new(Candidate { names, groups, name, supervisor, on_change, standing: None }))
+    }
+}
+
+type OnChange = dyn Fn() + Send + Sync;
+
+/// What the candidates of this node want called when a name changes its owner.
+#[derive(Default)]
+pub(super) struct Watchers(Mutex<BTreeMap<Key, Vec<Arc<OnChange>>>>);
+
+impl Watchers {
+    pub(super) fn tell(&self, name: &Key) {
+        let watchers = self.0.lock().get(name).cloned();
+        watchers.into_iter().flatten().for_each(|on_change| on_change());
+    }
+}
+
+struct Candidate {
+    names: Names,
+    groups: Groups,
+    name: Key,
+    supervisor: AnyPid,
+    on_change: Arc<OnChange>,
+    /// `None` until it has joined.
+    standing: Option<u8>,
+}
+
+impl Candidate {
+    /// Takes back its join, if it has joined.
+    fn leave(&self) {
+        if self.standing.is_some() {
+            let _ = self.groups.leave(self.name.as_str(), &self.supervisor);
+        }
+    }
+}
+
+impl Candidacy for Candidate {
+    fn publish(&mut self, standing: u8) {
+        // A candidate that cannot join still takes its turn, but others do not wait for it.
+        if self.standing != Some(standing)
+            && let Ok(metadata) = Metadata::new(&[standing])
+            && self.groups.join_with(self.name.as_str(), &self.supervisor, metadata).is_ok()
+        {
+            self.leave();
+            self.standing = Some(standing);
+        }
+    }
+}
+
+impl Drop for Candidate {
+    fn drop(&mut self) {
+        self.leave();
+        let mut all = self.names.0.shell().watchers.0.lock();
+        if let Some(watchers) = all.get_mut(&self.name) {
+            watchers.retain(|watcher| !Arc::ptr_eq(watcher, &self.on_change));
+            if watchers.is_empty() {
+                all.remove(&self.name);
+            }
+        }
+    }
+}
+
+impl fmt::Debug for Watchers {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("Watchers")
+    }
+}
+
+impl fmt::Debug for Candidate {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_tuple("Candidate").field(&self.name).field(&self.standing).finish()
+    }
+}

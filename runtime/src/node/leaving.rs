@@ -1,0 +1,151 @@
+//! The drain of a node: before its shutdown stops any actor, it takes no new work, and finishes what it has.
+//!
+//! ```text
+//!   running ─▶ leaving ───────────────▶ refusing ─────────────────▶ closing
+//!              out of its groups;       calls of other nodes get    no actor starts;
+//!              no spawns, runs or       `NoProc`, and `via` waits   all are stopped
+//!              standbys; finishes       for the successor;
+//!              what came before         finishes what came before
+//! ```
+//!
+//! All actors live through both waits, so it does not matter which of them need which. The owner of a name serves
+//! during the first wait, which is the long one: nobody can take its place yet.
+
+use std::future::pending;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU8, Ordering};
+use std::time::Duration;
+
+use tokio::sync::mpsc;
+use tokio::time::Instant;
+
+use super::Node;
+use crate::actor::info::Info;
+use crate::life::cell::AnyCell;
+use crate::life::draining::Mark;
+
+/// The part of the time that the first wait leaves to the second; at most half of it. 2 s: if some work never ends,
+/// names have no owner that answers for so long, and a call by `via` waits for 5 s.
+const REFUSING_MIN: Duration = Duration::from_secs(2);
+
+/// How long the node waits for messages that its actors send each other, beyond those that they had. 500 ms: actors
+/// with timers never come to rest.
+const REST_WAIT_MAX: Duration = Duration::from_millis(500);
+
+/// How long the node waits until its peers know what it has given up. 1 s: they acknowledge within 200 ms.
+const KNOWN_WAIT_MAX: Duration = Duration::from_secs(1);
+
+/// How long the node then waits for calls whose callers had just looked up a pid. 100 ms: some time slices of a busy
+/// machine.
+const LINGER: Duration = Duration::from_millis(100);
+
+/// Time between two looks at what the peers know.
+const LOOK: Duration = Duration::from_millis(5);
+
+/// How far the shutdown of a node has come.
+#[derive(Clone, Copy)]
+pub(super) enum Stage {
+    Leaving = 1,
+    Refusing,
+    Closing,
+}
+
+/// The latest [`Stage`], if any.
+#[derive(Default)]
+pub(super) struct Progress(AtomicU8);
+
+impl Progress {
+    /// Goes on to a stage; `false` if that was reached before.
+    pub(super) fn advance(&self, stage: Stage) -> bool {
+        self.0.fetch_max(stage as u8, Ordering::AcqRel) < stage as u8
+    }
+
+    fn has_reached(&self, stage: Stage) -> bool {
+        self.0.load(Ordering::Acquire) >= stage as u8
+    }
+}
+
+/// Leaving the cluster.
+impl Node {
+    /// Whether the shutdown of the node has begun: what a readiness probe reports, and when a program takes no more
+    /// work from outside.
+    #[must_use]
+    pub fn is_leaving(&self) -> bool {
+        self.0.stage.has_reached(Stage::Leaving)
+    }
+
+    pub(crate) fn is_closing(&self) -> bool {
+        self.0.stage.has_reached(Stage::Closing)
+    }
+
+    /// Whether an actor takes calls from other nodes.
+    pub(crate) fn takes_calls(&self, cell: &Arc<dyn AnyCell>) -> bool {
+        !self.0.stage.has_reached(Stage::Refusing) || !self.drains() || self.is_service(cell)
+    }
+
+    pub(super) fn drains(&self) -> bool {
+        !self.0.drain_time.is_zero()
+    }
+
+    /// Takes no new work, and finishes what the node has, within its time for that.
+    pub(super) async fn finish_work(&self) {
+        let (began, time) = (Instant::now(), self.0.drain_time);
+        self.registry().inspect(|registry| registry.withdraw(self));
+        let first = async {
+            self.peers_know().await;
+            finished(&self.program()).await;
+        };
+        self.timeout(time - REFUSING_MIN.min(time / 2), first).await;
+        self.0.stage.advance(Stage::Refusing);
+        if self.timeout(time.saturating_sub(began.elapsed()), self.at_rest()).await.is_none() {
+            tracing::warn!(node = %self.name(), ?time, "actors are stopped before they have finished their work");
+        }
+    }
+
+    /// Waits until no more calls come for the names and groups that this node has given up.
+    pub(super) async fn peers_know(&self) {
+        let Some(registry) = self.registry().filter(|_| !self.nodes().is_empty()) else { return };
+        let end = Instant::now() + KNOWN_WAIT_MAX;
+        while !registry.is_known(self) && Instant::now() < end {
+            self.timeout(LOOK, pending::<()>()).await;
+        }
+        self.timeout(LINGER, pending::<()>()).await;
+    }
+
+    /// Waits until the program's actors have finished what they have, and what they send each other meanwhile.
+    async fn at_rest(&self) {
+        // Changes with each message, and with each actor that starts.
+        let activity = |actors: &[Arc<dyn AnyCell>]| {
+            let fills = actors.iter().map(|cell| cell.fill());
+            fills.map(|fill| fill.handled + fill.len).sum::<u64>() + self.counters().read().spawned
+        };
+        let mut end = None;
+        while end.is_none_or(|end| Instant::now() < end) {
+            let actors = self.program();
+            let before = activity(&actors);
+            finished(&actors).await;
+            // Twice at least: the reader of a session may just have let a call in.
+            if end.is_some() && activity(&actors) == before {
+                return;
+            }
+            end.get_or_insert_with(|| Instant::now() + REST_WAIT_MAX);
+            self.timeout(LOOK, pending::<()>()).await;
+        }
+    }
+
+    /// The actors of the program.
+    fn program(&self) -> Vec<Arc<dyn AnyCell>> {
+        self.actors().into_iter().filter(|cell| !self.is_service(cell)).collect()
+    }
+}
+
+/// Waits until these actors have handled what is in their mailboxes, and have answered the calls among that.
+async fn finished(actors: &[Arc<dyn AnyCell>]) {
+    let (mark, mut dropped) = mpsc::channel(1);
+    for cell in actors {
+        cell.push_info(Info::new(Mark::Node(mark.clone())));
+        tokio::task::coop::consume_budget().await;
+    }
+    drop(mark);
+    dropped.recv().await;
+}

@@ -1,0 +1,112 @@
+//! The turns of standbys: single rules, and failovers of several candidates that learn of everything late.
+
+use std::time::Duration;
+
+use super::super::{ChildKey, Sight, Standing, Turns};
+use crate::identity::{Incarnation, NodeInstance};
+use crate::pid::AnyPid;
+use crate::proto::random::Random;
+
+const KEY: ChildKey = ChildKey(1);
+
+/// When the name becomes free. Milliseconds.
+const FREE_AT: u64 = 10_000;
+
+fn ms(count: u64) -> Duration {
+    Duration::from_millis(count)
+}
+
+fn supervisor(number: usize) -> AnyPid {
+    let node = format!("n{number}@h").parse().unwrap();
+    AnyPid::unbound(NodeInstance { node, incarnation: Incarnation(1) }, 1)
+}
+
+fn standby() -> Turns {
+    let mut turns = Turns::default();
+    turns.enter(Duration::ZERO, KEY);
+    turns
+}
+
+/// How long after `from` its turn comes. Milliseconds.
+fn wait(turns: &mut Turns, from: u64, rank: u32, is_lost: bool) -> u128 {
+    let mut now = ms(from);
+    while !turns.look(now, KEY, Sight::Free { rank, is_lost }) {
+        now = turns.deadline().unwrap();
+    }
+    (now - ms(from)).as_millis()
+}
+
+#[test]
+fn a_candidate_waits_for_those_before_it_for_a_lost_node_and_until_it_is_known() {
+    assert_eq!([0, 1, 3].map(|rank| wait(&mut standby(), FREE_AT, rank, false)), [0, 2000, 6000]);
+    assert_eq!([0, 1].map(|rank| wait(&mut standby(), FREE_AT, rank, true)), [1000, 3000]);
+    assert_eq!(wait(&mut standby(), 0, 0, false), 250);
+}
+
+#[test]
+fn an_owner_in_between_begins_the_turns_anew_and_a_taken_name_costs_nothing() {
+    let mut turns = standby();
+    assert_eq!(wait(&mut turns, FREE_AT, 1, false), 2000);
+    turns.note_changed(KEY);
+    assert_eq!(wait(&mut turns, 2 * FREE_AT, 1, false), 2000);
+    assert!(!turns.look(ms(3 * FREE_AT), KEY, Sight::Taken));
+    assert_eq!(turns.deadline(), None);
+}
+
+#[test]
+fn a_candidate_whose_starts_fail_pauses_longer_each_time_until_another_has_lasted() {
+    let (mut turns, mut now) = (standby(), FREE_AT);
+    for pause in [1000, 2000, 4000] {
+        turns.note_failed(ms(now), KEY);
+        turns.look(ms(now), KEY, Sight::Taken);
+        assert_eq!(turns.standing(KEY), Some(Standing::Unfit));
+        assert_eq!(wait(&mut turns, now, 0, false), pause.into());
+        now += pause;
+    }
+    turns.look(ms(now + 30_000), KEY, Sight::Taken);
+    assert_eq!(turns.standing(KEY), Some(Standing::Ready));
+}
+
+#[test]
+fn the_holder_comes_first_and_names_spread_over_the_others() {
+    let all: Vec<_> = (0..5).map(|it| (supervisor(it), Standing::Ready as u8)).collect();
+    let ranks = |standing| -> Vec<_> {
+        (0..500).map(|name| Turns::rank(&name.to_string(), (&all[0].0, standing), &all)).collect()
+    };
+    assert_eq!((ranks(Standing::Holder), ranks(Standing::Unfit)), (vec![0; 500], vec![4; 500]));
+    let firsts = ranks(Standing::Ready).into_iter().filter(|rank| *rank == 0).count();
+    assert!((70..130).contains(&firsts), "{firsts}");
+}
+
+/// Goal: one start succeeds, in the first turn of a candidate that works.
+/// Method: 2 to 7 candidates see the name become free up to 1.5 s apart, and the last holder leave up to 200 ms after
+/// that. Some are stuck, and start nothing. A claim takes 100 ms to the others.
+#[test]
+fn one_candidate_starts_whenever_each_learns_of_the_end() {
+    for seed in 0..2000 {
+        let mut random = Random(seed);
+        let (len, name, is_lost) = (2 + random.below(6), seed.to_string(), random.one_in(2));
+        let mut all: Vec<_> = (0..len).map(|it| (supervisor(it), Standing::Ready as u8)).collect();
+        all.push((supervisor(len), Standing::Holder as u8));
+        let (mut starts, mut stuck) = (Vec::new(), 0);
+        for (number, (me, _)) in all[..len].iter().enumerate() {
+            if number > 0 && random.one_in(4) {
+                stuck += 1;
+                continue;
+            }
+            let mut now = ms(FREE_AT + random.below(1500) as u64);
+            let (mut turns, left_at) = (standby(), now + ms(random.below(200) as u64));
+            loop {
+                let seen = if now < left_at { &all[..] } else { &all[..len] };
+                let rank = Turns::rank(&name, (me, Standing::Ready), seen);
+                if turns.look(now, KEY, Sight::Free { rank, is_lost }) {
+                    break starts.push(now);
+                }
+                now = turns.deadline().unwrap();
+            }
+        }
+        let first = *starts.iter().min().unwrap();
+        assert_eq!(starts.iter().filter(|at| **at <= first + ms(100)).count(), 1, "seed {seed}");
+        assert!(first <= ms(FREE_AT + 2500 + 2000 * stuck), "seed {seed}");
+    }
+}

@@ -1,0 +1,120 @@
+//! What one peer may cause on this node at a time. Each run, actor and bond holds a permit of its peer.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+
+use crate::node::Node;
+use crate::reason::ExitReason;
+use crate::remote::peer::Peer;
+
+/// What each other node may cause on this one at a time. One more is refused with `Overloaded`, and counted.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[must_use]
+pub struct PeerLimits {
+    runs: usize,
+    actors: usize,
+    bonds: usize,
+}
+
+impl Default for PeerLimits {
+    fn default() -> Self {
+        Self { runs: 1 << 16, actors: 1 << 20, bonds: 1 << 22 }
+    }
+}
+
+impl PeerLimits {
+    /// Sets how many functions run for it, whether or not their callers still wait. 65,536 by default, as many as
+    /// calls wait in a mailbox.
+    pub const fn runs(mut self, count: usize) -> Self {
+        self.runs = count;
+        self
+    }
+
+    /// Sets how many of the actors that it has spawned live. 1,048,576 by default, some 1.5 GB of idle actors.
+    pub const fn actors(mut self, count: usize) -> Self {
+        self.actors = count;
+        self
+    }
+
+    /// Sets how many links and monitors it has asked for, beside those of its spawns. 4,194,304 by default, four for
+    /// each actor. One more ends at once, with an exit reason of the kind `Overloaded`.
+    pub const fn bonds(mut self, count: usize) -> Self {
+        self.bonds = count;
+        self
+    }
+}
+
+/// The kinds of permits.
+pub(crate) const RUN: u8 = 0;
+pub(crate) const ACTOR: u8 = 1;
+pub(crate) const BOND: u8 = 2;
+
+/// The permits that a peer has left, by kind.
+pub(super) struct Room([AtomicUsize; 3]);
+
+impl Default for Room {
+    /// Without limits.
+    fn default() -> Self {
+        Self([usize::MAX; 3].map(AtomicUsize::new))
+    }
+}
+
+impl Room {
+    const fn of(&self, kind: u8) -> &AtomicUsize {
+        let [runs, actors, bonds] = &self.0;
+        match kind {
+            RUN => runs,
+            ACTOR => actors,
+            _ => bonds,
+        }
+    }
+}
+
+/// Goes back to its peer when it is dropped. The kind is part of the type, so that a bond keeps only a pointer.
+#[derive(Debug, Default)]
+pub(crate) struct Permit<const KIND: u8>(Option<Arc<Peer>>);
+
+impl<const KIND: u8> Drop for Permit<KIND> {
+    fn drop(&mut self) {
+        if let Some(peer) = &self.0 {
+            peer.room.of(KIND).fetch_add(1, Ordering::Relaxed);
+        }
+    }
+}
+
+impl Peer {
+    pub(crate) fn limited(mut self, PeerLimits { runs, actors, bonds }: PeerLimits) -> Self {
+        self.room = Room([runs, actors, bonds].map(AtomicUsize::new));
+        self
+    }
+
+    /// A permit, if the peer has one left. The local node needs none.
+    pub(crate) fn permit<const KIND: u8>(self: &Arc<Self>) -> Option<Permit<KIND>> {
+        if self.is_own() {
+            return Some(Permit(None));
+        }
+        let take = |left: usize| left.checked_sub(1);
+        self.room.of(KIND).fetch_update(Ordering::Relaxed, Ordering::Relaxed, take).ok()?;
+        Some(Permit(Some(Arc::clone(self))))
+    }
+
+    /// Counts a refusal. Logs the first of a node, and then each time that their number has doubled.
+    pub(crate) fn note_over_limit(&self, node: &Node, limit: &str) {
+        let refused = node.counters().note_over_limit();
+        if refused.is_power_of_two() {
+            let (node, peer) = (node.name(), &self.instance().node);
+            tracing::warn!(%node, %peer, limit, refused, "a peer asks for more than peer_limits allows");
+        }
+    }
+}
+
+/// The reason with which a link or monitor is refused. The actor lives on.
+pub(crate) fn too_many_bonds() -> ExitReason {
+    ExitReason::custom("Overloaded", TOO_MANY_BONDS)
+}
+
+pub(crate) fn is_too_many_bonds(reason: &ExitReason) -> bool {
+    reason.message() == Some(TOO_MANY_BONDS)
+}
+
+const TOO_MANY_BONDS: &str = "the actor's node takes no more links and monitors of this one";

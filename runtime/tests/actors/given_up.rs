@@ -1,0 +1,80 @@
+//! Calls whose callers wait no more. The clock is paused.
+
+use std::time::Duration;
+
+use starlings_runtime::{CallError, Node, Pid, actor};
+use tokio::time::{sleep, timeout};
+
+use crate::bridge::Bridge;
+use crate::fixture::{eventually, node};
+
+const SECOND: Duration = Duration::from_secs(1);
+
+struct Till(u32);
+
+#[actor(name = "test.till", crate = starlings_runtime)]
+impl Till {
+    fn init() -> Self {
+        Self(0)
+    }
+    #[cast]
+    async fn dawdle(&self) {
+        sleep(3 * SECOND).await;
+    }
+    #[call]
+    fn sell(&mut self) -> u32 {
+        self.0 += 1;
+        self.0
+    }
+}
+
+/// Two nodes, and a till on the second that is busy for 3 s, as each of them has it.
+async fn busy() -> ([Node; 2], [Pid<Till>; 2], Bridge) {
+    let (a, b) = (node("a@h"), node("b@h"));
+    let (bridge, till) = (Bridge::between(&a, &b), b.spawn::<Till>(()).await.unwrap());
+    till.dawdle().unwrap();
+    let tills = [a.pid(till.any()), till];
+    ([a, b], tills, bridge)
+}
+
+// promise: call.given-up
+#[tokio::test(start_paused = true)]
+async fn a_call_whose_caller_has_given_up_is_not_begun() {
+    let ([_, b], [remote, local], _bridge) = busy().await;
+    for till in [&remote, &local] {
+        assert_eq!(till.sell().timeout(SECOND).await, Err(CallError::Timeout));
+    }
+    timeout(SECOND / 2, local.sell()).await.unwrap_err();
+    assert_eq!(remote.sell().await, Ok(1));
+    assert_eq!(b.counters().read().given_up, 3);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_call_that_is_sent_and_never_awaited_is_carried_out_within_its_timeout() {
+    let (_nodes, tills, _bridge) = busy().await;
+    for till in &tills {
+        drop((till.sell().send(), till.sell().timeout(SECOND).send()));
+    }
+    assert_eq!(tills[0].sell().await, Ok(3));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_call_whose_session_is_lost_is_not_begun() {
+    let ([a, b], [remote, local], bridge) = busy().await;
+    let call = remote.sell().send();
+    // Behind the call.
+    a.on(b.name()).named::<Till>("none").await.unwrap_err();
+    bridge.cut();
+    assert_eq!(call.await, Err(CallError::NoConnection(b.name().clone())));
+    assert_eq!((local.sell().await, b.counters().read().given_up), (Ok(1), 1));
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_time_that_a_call_has_waited_for_a_session_counts() {
+    let ([a, b], [remote, _], bridge) = busy().await;
+    bridge.freeze(&a);
+    assert_eq!(remote.sell().await, Err(CallError::Timeout));
+    bridge.thaw(&a);
+    eventually("it has come", async || b.counters().read().given_up == 1).await;
+    assert_eq!(remote.sell().await, Ok(1));
+}

@@ -1,0 +1,69 @@
+//! Fills the runtime's port to groups and names with the registry.
+
+use starlings_registry::{
+    DEFAULT_SCOPE, Groups, Metadata, NameError, NamesError, Registry, candidates,
+};
+use starlings_replication::Services;
+use starlings_runtime::{AnyPid, Candidacy, JoinGroup, Node, OnConflict, SpawnError};
+
+#[derive(Debug)]
+pub(super) struct Joiner;
+
+impl JoinGroup for Joiner {
+    fn join(
+        &self,
+        node: &Node,
+        scope: Option<&str>,
+        group: &str,
+        pid: &AnyPid,
+    ) -> Result<(), String> {
+        let groups = Groups::of(node, scope.unwrap_or(DEFAULT_SCOPE));
+        groups.join(group, pid).map_err(|error| error.to_string())
+    }
+
+    fn register(&self, node: &Node, name: &str, pid: &AnyPid) -> Result<(), SpawnError> {
+        self.register_with(node, name, pid, OnConflict::Exit)
+    }
+
+    fn register_with(
+        &self,
+        node: &Node,
+        name: &str,
+        pid: &AnyPid,
+        on_conflict: OnConflict,
+    ) -> Result<(), SpawnError> {
+        let registered = node.names().register_with(name, pid, Metadata::EMPTY, on_conflict);
+        registered.map_err(|error| {
+            if let NamesError::Refused(NameError::Taken { .. }) = error {
+                return SpawnError::NameTaken(name.to_owned());
+            }
+            SpawnError::BadArguments(format!("name {name:?}: {error}"))
+        })
+    }
+
+    fn owner(&self, node: &Node, name: &str) -> Option<AnyPid> {
+        node.names().whereis(name)
+    }
+
+    fn stand(
+        &self,
+        node: &Node,
+        name: &str,
+        supervisor: &AnyPid,
+        on_change: Box<dyn Fn() + Send + Sync>,
+    ) -> Option<Box<dyn Candidacy>> {
+        node.names().stand(name, supervisor, on_change)
+    }
+
+    fn candidates(&self, node: &Node, name: &str) -> Vec<(AnyPid, u8)> {
+        candidates(node, name)
+    }
+
+    fn withdraw(&self, node: &Node) {
+        Groups::retire(node);
+    }
+
+    fn is_known(&self, node: &Node) -> bool {
+        Services::of(node).are_actors_known()
+    }
+}

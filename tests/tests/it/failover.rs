@@ -1,0 +1,223 @@
+//! Who starts a child when its node, or the owner of its name, has gone.
+
+use std::sync::{Arc, Mutex, OnceLock};
+
+use starlings::pipe::MemoryNetwork;
+use starlings::prelude::*;
+use starlings::{ChildSpec, NameConflict, OnConflict, until};
+use starlings_registry::candidates;
+use starlings_tests::shop::Clerk;
+
+use crate::network::{cluster, connect, node, on_all, start};
+use crate::shell::DEADLINE;
+
+/// What the leaders of all nodes have done, and how many of their next starts fail.
+#[derive(Clone, Default)]
+struct Log(Arc<Mutex<(Vec<&'static str>, usize)>>);
+
+impl Log {
+    fn write(&self, what: &'static str) {
+        self.0.lock().unwrap().0.push(what);
+    }
+
+    fn count(&self, what: &str) -> usize {
+        self.0.lock().unwrap().0.iter().filter(|it| **it == what).count()
+    }
+
+    fn leader(&self) -> ChildSpec {
+        spec::<Leader>(self.clone()).id("leader").cluster_name("leader")
+    }
+}
+
+struct Leader(Log);
+
+#[actor]
+impl Leader {
+    fn init(log: Log) -> Result<Self> {
+        log.write("init");
+        if let fails @ 1.. = &mut log.0.lock().unwrap().1 {
+            *fails -= 1;
+            return Err(ExitReason::error("no database"));
+        }
+        Ok(Self(log))
+    }
+    #[info]
+    fn lost(&mut self, _conflict: NameConflict) {
+        self.0.write("notified");
+    }
+    fn terminate(&mut self, _reason: &ExitReason) {
+        self.0.write("terminate");
+    }
+}
+
+async fn supervise(node: &Node, child: ChildSpec) -> Pid<Supervisor> {
+    Supervisor::one_for_one().child(child).start(node).await.unwrap()
+}
+
+/// Each node gets a leader, and the first one runs it.
+async fn lead(nodes: &[Node], log: &Log) -> Vec<Pid<Supervisor>> {
+    let mut supervisors = Vec::new();
+    for node in nodes {
+        supervisors.push(supervise(node, log.leader()).await);
+        successor(nodes, None).await;
+    }
+    on_all(nodes, |node| candidates(node, "leader").len() == nodes.len()).await;
+    supervisors
+}
+
+/// Waits until all agree on a leader that is not the one before.
+async fn successor(nodes: &[Node], before: Option<&AnyPid>) -> AnyPid {
+    let (owner, agreed) = (|node: &Node| node.names().whereis("leader"), OnceLock::new());
+    let is_agreed = async || {
+        let found = owner(&nodes[0]).filter(|pid| Some(pid) != before);
+        let found = found.filter(|pid| nodes.iter().all(|node| owner(node).as_ref() == Some(pid)));
+        found.is_some_and(|pid| agreed.set(pid).is_ok())
+    };
+    until(DEADLINE, is_agreed).await.unwrap();
+    agreed.into_inner().unwrap()
+}
+
+fn times(usual: usize, many: usize) -> usize {
+    if std::env::var_os("STARLINGS_TEST_MANY").is_some() { many } else { usual }
+}
+
+/// Method: the leader's node shuts down, each fifth one out of reach, and a new node joins.
+// promise: supervisor.successor
+#[tokio::test(flavor = "multi_thread")]
+async fn each_failover_with_five_standbys_runs_one_init() {
+    let (network, log) = (MemoryNetwork::default(), Log::default());
+    let mut nodes = Vec::from(cluster(&network, ["a", "b", "c", "d", "e", "f"]).await);
+    lead(&nodes, &log).await;
+    let short = |node: &Node| node.name().as_str().replace("@h", "");
+    for failover in 1..=times(15, 100) {
+        let leader = successor(&nodes, None).await;
+        let gone = nodes.extract_if(.., |node| node.name() == leader.node()).next().unwrap();
+        if failover % 5 == 0 {
+            nodes.iter().for_each(|node| network.part(&short(node), &short(&gone)));
+        }
+        gone.shutdown().await;
+        let new = start(&network, &format!("n{failover}")).await;
+        successor(&nodes, Some(&leader)).await;
+        for other in &nodes {
+            connect(&new, other).await;
+        }
+        supervise(&new, log.leader()).await;
+        nodes.push(new);
+        on_all(&nodes, |node| candidates(node, "leader").len() == 6).await;
+        assert_eq!(log.count("init"), 1 + failover);
+    }
+    assert_eq!(nodes[0].groups().groups(), [""; 0], "programs see no candidates");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_leader_that_crashes_is_restarted_in_its_place_until_its_supervisor_gives_up() {
+    let (network, log) = (MemoryNetwork::default(), Log::default());
+    let nodes = cluster(&network, ["a", "b", "c", "d"]).await;
+    let backoff = starlings::Backoff::new(DEADLINE / 200, DEADLINE / 200);
+    let first = Supervisor::one_for_one().intensity(3, DEADLINE);
+    first.child(log.leader().backoff(backoff)).start(&nodes[0]).await.unwrap();
+    let mut leader = successor(&nodes, None).await;
+    for node in &nodes[1..] {
+        supervise(node, log.leader()).await;
+    }
+    on_all(&nodes, |node| candidates(node, "leader").len() == 4).await;
+    for crash in 1..=4 {
+        nodes[0].kill(&leader);
+        leader = successor(&nodes, Some(&leader)).await;
+        until(DEADLINE, async || log.count("init") > crash).await.unwrap();
+        assert_eq!((leader.node() == nodes[0].name(), log.count("init")), (crash < 4, 1 + crash));
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_next_in_rank_starts_when_a_start_fails() {
+    let (network, log) = (MemoryNetwork::default(), Log::default());
+    let nodes = cluster(&network, ["a", "b", "c", "d", "e"]).await;
+    let supervisors = lead(&nodes, &log).await;
+    log.0.lock().unwrap().1 = 2;
+    supervisors[0].terminate_child("leader".to_owned()).await.unwrap().unwrap();
+    let standings = |node: &Node| {
+        let mut all: Vec<_> = candidates(node, "leader").into_iter().map(|it| it.1).collect();
+        all.sort_unstable();
+        all
+    };
+    // Two have stepped back, one is ready, one has the name.
+    on_all(&nodes, |node| standings(node) == [10, 10, 20, 30]).await;
+    assert_eq!(log.count("init"), 4);
+}
+
+/// Sequence: a standby loses its session with the owner, and gets it back. Then it loses it for good, starts, and
+/// hears of the owner from a third node.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_standby_takes_no_lost_connection_for_an_end() {
+    let (network, log) = (MemoryNetwork::default(), Log::default());
+    let nodes = cluster(&network, ["a", "b", "third"]).await;
+    let supervisors = lead(&nodes[..2], &log).await;
+    for _ in 0..10 {
+        network.cut("a", "b");
+        on_all(&nodes[..2], |node| node.nodes().len() == 1).await;
+        connect(&nodes[1], &nodes[0]).await;
+    }
+    assert_eq!(log.count("init"), 1);
+    network.part("a", "b");
+    until(DEADLINE, async || log.count("terminate") == 1).await.unwrap();
+    let winner = successor(&nodes, None).await;
+    let loser = &supervisors[usize::from(winner.node() == nodes[0].name())];
+    let attempts = async || loser.which_children().await.unwrap()[0].restarts;
+    let (before, began) = (attempts().await, tokio::time::Instant::now());
+    until(DEADLINE, async || attempts().await >= before + 2).await.unwrap();
+    assert!(began.elapsed().as_millis() >= 800, "it is at rest");
+    assert_eq!(log.count("init"), 2);
+}
+
+// promise: name.loser
+#[tokio::test(flavor = "multi_thread")]
+async fn a_loser_runs_terminate_or_is_notified_as_its_spec_says() {
+    let tree = |log: &Log| {
+        let inner = Supervisor::one_for_one().child(spec::<Leader>(log.clone()));
+        inner.into_child("tree").cluster_name("leader")
+    };
+    let notified = |log: &Log| log.leader().on_conflict(OnConflict::Notify);
+    let children: [fn(&Log) -> ChildSpec; 3] = [Log::leader, tree, notified];
+    for (child, expected) in children.into_iter().zip([[1, 0], [1, 0], [0, 1]]) {
+        let (network, log) = (MemoryNetwork::default(), Log::default());
+        let (a, b) = (start(&network, "a").await, start(&network, "b").await);
+        supervise(&a, child(&log)).await;
+        supervise(&b, child(&log)).await;
+        connect(&a, &b).await;
+        let counts = || ["terminate", "notified"].map(|what| log.count(what));
+        until(DEADLINE, async || counts() == expected).await.unwrap();
+    }
+}
+
+/// Sequence: for a moment, the session with a node that has shut down refuses spawns, and the node counts as connected.
+/// Each supervisor gives up at its second restart.
+// promise: supervisor.placement
+#[tokio::test(flavor = "multi_thread")]
+async fn supervisors_outlive_the_orderly_shutdowns_of_their_childrens_node() {
+    let network = MemoryNetwork::default();
+    let start = async |name| {
+        node(&network, name).full_mesh(false).spawnable::<Clerk>().start().await.unwrap()
+    };
+    let (a, c) = (start("a").await, start("c").await);
+    connect(&a, &c).await;
+    for round in 0..times(50, 500) {
+        let b = start("b").await;
+        connect(&b, &a).await;
+        connect(&b, &c).await;
+        until(DEADLINE, async || a.nodes().len() == 2).await.unwrap();
+        let job =
+            spec_on::<Clerk>(Placement::FirstOf(vec![b.name().clone(), c.name().clone()]), ());
+        let once = Supervisor::one_for_one().intensity(1, DEADLINE);
+        let all = (0..8).fold(once, |all, id| all.child(job.clone().id(id.to_string())));
+        let supervisor = all.child(job.cluster_name(round.to_string())).start(&a).await.unwrap();
+        let are_on = async |node: &Node| {
+            let mut children = supervisor.which_children().await.unwrap().into_iter();
+            children.all(|child| child.pid.is_some_and(|pid| pid.node() == node.name()))
+        };
+        assert!(are_on(&b).await);
+        b.shutdown().await;
+        until(DEADLINE, async || are_on(&c).await).await.unwrap();
+        a.stop_within(&supervisor, ExitReason::Shutdown, DEADLINE).await;
+    }
+}
