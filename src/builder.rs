@@ -364,9 +364,9 @@ impl NodeBuilder {
 
     /// Has a shutdown drain the node first, for at most `time`, so that no caller notices a rolling restart.
     ///
-    /// The node leaves the groups that have members elsewhere, takes no more spawns and runs of other nodes, and
-    /// starts no standby. Its actors finish what they have, also the calls that their tasks answer. Then calls of
-    /// other nodes get `NoProc`, on which `via` waits for the successor, and the actors are stopped.
+    /// The node is not picked from groups, takes no more spawns and runs of other nodes, and starts no standby. Its
+    /// actors finish what they have, also the calls that their tasks answer. Then it leaves its groups, calls of other
+    /// nodes get `NoProc`, on which `via` waits for the successor, and the actors are stopped.
     ///
     /// Choose twice the time of the longest call, and less than what [`Node::shutdown_within`] gets. By default
     /// actors are stopped at once, and open calls fail with `Down(Shutdown)`.

@@ -163,11 +163,13 @@ impl Groups {
         node.extension(Scopes::default).0.lock().get(scope).cloned()
     }
 
-    /// Takes the actors of a node that leaves out of the groups of all scopes: see [`State::retire`].
+    /// Takes local actors that are about to end out of the groups of all scopes: see [`State::retire`].
     #[doc(hidden)]
-    pub fn retire(node: &Node) {
+    pub fn retire(node: &Node, ends: &dyn Fn(&AnyPid) -> bool) {
         let scopes: Vec<_> = node.extension(Scopes::default).0.lock().values().cloned().collect();
-        scopes.iter().for_each(|groups| groups.0.apply(|state, _, outbox| state.retire(outbox)));
+        scopes
+            .iter()
+            .for_each(|groups| groups.0.apply(|state, _, outbox| state.retire(ends, outbox)));
     }
 
     /// The server of a scope, to stand under a supervisor. It may be killed at any time: members and monitors are

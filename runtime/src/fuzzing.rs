@@ -119,6 +119,7 @@ pub fn envelopes(
         Header::Pause { key },
         Header::Resume { key },
         Header::Drained { from: 1, to: 2 },
+        Header::Leaving,
         Header::TracedWide(Trace { trace: 1, span: 2, parent: 3 }.into()),
     ];
     let mut envelopes = Vec::new();

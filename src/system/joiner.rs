@@ -59,8 +59,8 @@ impl JoinGroup for Joiner {
         candidates(node, name)
     }
 
-    fn withdraw(&self, node: &Node) {
-        Groups::retire(node);
+    fn withdraw(&self, node: &Node, ends: &dyn Fn(&AnyPid) -> bool) {
+        Groups::retire(node, ends);
     }
 
     fn is_known(&self, node: &Node) -> bool {

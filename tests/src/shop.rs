@@ -33,6 +33,12 @@ impl Clerk {
         self.0 += 1;
     }
 
+    /// Handles nothing for a while.
+    #[cast]
+    async fn rest(&self, time: Duration) {
+        tokio::time::sleep(time).await;
+    }
+
     /// How many orders it has begun.
     #[call]
     fn begun(&self) -> u64 {

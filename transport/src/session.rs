@@ -16,7 +16,7 @@ use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use starlings_runtime::{DownReason, NodeInstance, SessionInfo};
+use starlings_runtime::{DownReason, NodeInstance, Outlet as _, SessionInfo};
 use tokio::sync::Notify;
 use tokio::task::JoinSet;
 
@@ -221,7 +221,10 @@ impl Session {
                 () = self.clock.sleep_until(deadline) => self.handle(Input::Elapsed),
                 Some(ended) = tasks.join_next() => {
                     if let Err(error) = ended {
-                        tracing::error!(%error, "a lane's task failed");
+                        // It is cancelled when the program's runtime ends.
+                        if error.is_panic() {
+                            tracing::error!(%error, "a lane's task failed");
+                        }
                         self.handle(Input::Abandoned);
                     }
                 }
@@ -231,7 +234,7 @@ impl Session {
 
     /// Waits while this end doubts that the peer still has the session: see [`State::allows_delivery`].
     async fn allowed_to_deliver(&self) {
-        while !self.state.lock().allows_delivery(self.clock.now()) {
+        while self.is_in_doubt() {
             tokio::time::sleep(DOUBT_LOOK).await;
         }
     }

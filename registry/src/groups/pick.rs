@@ -4,7 +4,7 @@ use starlings_runtime::{Actor, AnyPid, Pid};
 use xxhash_rust::xxh3::{Xxh3, xxh3_64};
 
 use super::Groups;
-use crate::proto::groups::{Group, Members};
+use crate::proto::groups::Members;
 
 /// Which member of a group is picked.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -22,20 +22,24 @@ pub enum Pick<'a> {
 }
 
 impl Groups {
-    /// One member of a group; `None` if there is none.
+    /// One member of a group; `None` if there is none. One on a node that drains is picked only if all are on such.
     #[must_use]
     pub fn pick(&self, group: &str, pick: Pick<'_>) -> Option<AnyPid> {
         let group = self.group(group)?;
         let members = group.members();
-        match pick {
-            Pick::Random => any_of(&members, &group),
-            Pick::InTurn => members.get(group.next_turn() % members.len().max(1)),
+        let turn = if let Pick::ByKey(_) = pick { 0 } else { group.next_turn() };
+        let among = |members: &Members| match pick {
+            Pick::Random => any_of(members, turn),
+            Pick::InTurn => members.get(turn % members.len().max(1)),
             Pick::Nearest => {
                 let local = members.on(self.0.node().instance());
-                any_of(if local.is_empty() { &members } else { &local }, &group)
+                any_of(if local.is_empty() { members } else { &local }, turn)
             }
             Pick::ByKey(key) => members.iter().max_by_key(|pid| weight(key, pid)),
-        }
+        };
+        let picked = among(&members)?;
+        let other = picked.is_on_leaving_node().then(|| among(&members.staying()));
+        other.flatten().or(Some(picked))
     }
 
     /// One member of a group, as the pid of an actor of type `A`.
@@ -46,8 +50,8 @@ impl Groups {
 }
 
 /// A member at random: the hash of a count is as good, and needs no generator.
-fn any_of(members: &Members, group: &Group) -> Option<AnyPid> {
-    let random = xxh3_64(&group.next_turn().to_le_bytes());
+fn any_of(members: &Members, turn: usize) -> Option<AnyPid> {
+    let random = xxh3_64(&turn.to_le_bytes());
     let place = random.checked_rem(members.len() as u64)?;
     members.get(usize::try_from(place).ok()?)
 }

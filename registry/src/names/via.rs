@@ -48,7 +48,8 @@ impl<A: Actor> Via<A> {
     }
 
     /// Calls the actor that has the name. If there is none, or it has ended before the call was carried out, the call
-    /// goes to its successor, which is waited for up to 5 s.
+    /// goes to its successor, which is waited for up to 5 s. While the node of the owner drains, the timeout of the
+    /// call comes on top of that.
     ///
     /// # Errors
     /// `NoProc` if there is no successor, and any other [`CallError`] of the call.
@@ -59,10 +60,15 @@ impl<A: Actor> Via<A> {
         &self,
         call: impl Fn(&Pid<A>) -> Call<A, R> + Send,
     ) -> Result<R, CallError> {
-        let (end, mut pause) = (Instant::now() + OWNER_WAIT_MAX, Duration::from_millis(1));
+        let (began, mut pause) = (Instant::now(), Duration::from_millis(1));
+        let mut end = began + OWNER_WAIT_MAX;
         loop {
             if let Some(pid) = self.pid() {
-                match call(&pid).await {
+                let call = call(&pid);
+                if pid.any().is_on_leaving_node() {
+                    end = Instant::now().min(began + call.time_limit()) + OWNER_WAIT_MAX;
+                }
+                match call.await {
                     // The call was not carried out.
                     Err(CallError::NoProc) => {}
                     answer => return answer,

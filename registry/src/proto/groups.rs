@@ -10,7 +10,7 @@
 mod members;
 mod serials;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
@@ -136,8 +136,8 @@ pub struct State {
     joins: BTreeMap<FactKey, u32>,
     ended: Ended,
     monitors: Subscriptions<Key>,
-    /// See [`State::retire`].
-    is_retired: bool,
+    /// The serials of the living actors that [`State::retire`] has taken out of a group.
+    retired: BTreeSet<u64>,
 }
 
 impl State {
@@ -146,7 +146,7 @@ impl State {
     pub fn new(me: AnyPid) -> Self {
         let (groups, joins, ended, monitors) = Default::default();
         let facts = Facts::new(me);
-        Self { facts, groups, joins, ended, monitors, is_retired: false }
+        Self { facts, groups, joins, ended, monitors, retired: BTreeSet::new() }
     }
 
     /// Makes `pid` a member, or counts one join more. The last metadata counts.
@@ -163,9 +163,6 @@ impl State {
         outbox: &mut Outbox,
     ) -> Result<(), GroupError> {
         self.check_local(pid)?;
-        if self.is_left_to_others(&group) {
-            return Ok(());
-        }
         let fact = (pid.serial(), group);
         let before = self.facts.own().len();
         self.facts.put(fact.clone(), Some(metadata.clone()))?;
@@ -190,7 +187,11 @@ impl State {
         self.check_local(pid)?;
         let fact = (pid.serial(), group.clone());
         if self.facts.own().get(&fact).is_none() {
-            return if self.is_retired { Ok(()) } else { Err(GroupError::NotJoined) };
+            return if self.retired.contains(&fact.0) {
+                Ok(())
+            } else {
+                Err(GroupError::NotJoined)
+            };
         }
         match self.joins.get_mut(&fact) {
             Some(joins) if *joins > 2 => *joins -= 1,
@@ -200,13 +201,20 @@ impl State {
         Ok(())
     }
 
-    /// Takes the members of this node out of each group that has members elsewhere, and lets none join such a group
-    /// any more. The other groups keep theirs: the work that the node still has may need them.
-    pub fn retire(&mut self, outbox: &mut Outbox) {
-        self.is_retired = true;
+    /// Takes the members of this node that are about to end out of each group that has others. The other groups keep
+    /// theirs: work that is under way may need them. Such a member can still leave, without an error.
+    pub fn retire(&mut self, ends: &dyn Fn(&AnyPid) -> bool, outbox: &mut Outbox) {
+        let mut has_others = BTreeMap::new();
+        let goes = |(serial, group): &&FactKey| {
+            let look = || self.members(group).iter().any(|pid| !ends(&pid));
+            ends(&self.facts.me().pid(*serial))
+                && *has_others.entry(group.clone()).or_insert_with(look)
+        };
         let facts = self.facts.own().range(..).map(|(fact, _)| fact);
-        let facts: Vec<_> = facts.filter(|fact| self.is_left_to_others(&fact.1)).cloned().collect();
-        facts.into_iter().for_each(|fact| self.withdraw(fact, outbox));
+        for fact in facts.filter(goes).cloned().collect::<Vec<_>>() {
+            self.retired.insert(fact.0);
+            self.withdraw(fact, outbox);
+        }
     }
 
     /// The members of a group, each once, in the order of pids.
@@ -276,11 +284,6 @@ impl State {
         &self.facts
     }
 
-    fn is_left_to_others(&self, group: &Key) -> bool {
-        self.is_retired
-            && self.members(group).nodes().any(|node| node != self.facts.me().instance())
-    }
-
     fn check_local(&self, pid: &AnyPid) -> Result<(), GroupError> {
         if pid.instance() == self.facts.me().instance() {
             Ok(())
@@ -314,6 +317,7 @@ impl State {
     fn on_ended(&mut self, pid: &AnyPid, outbox: &mut Outbox) {
         self.monitors.forget(pid);
         if self.check_local(pid).is_ok() {
+            self.retired.remove(&pid.serial());
             let facts = self.facts.own().range(about(pid.serial()));
             let facts: Vec<_> = facts.map(|(fact, _)| fact.clone()).collect();
             facts.into_iter().for_each(|fact| self.withdraw(fact, outbox));

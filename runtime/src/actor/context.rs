@@ -358,8 +358,8 @@ impl<A: Actor> Cx<A> {
         if !info.is::<MayEnd>() {
             return info.downcast::<Mark>().map(|mark| self.owed.keep(mark)).err();
         }
-        // Without a task, a reply waits for a message, and none is let in.
-        if !self.owed.has_any() || !self.tasks.has_any() {
+        // Without tasks and timers, a reply waits for a message, and none is let in.
+        if !self.owed.has_any() || (!self.tasks.has_any() && self.timers.get().is_none()) {
             self.cell.mailbox.drain(ExitReason::Shutdown);
         } else if !std::mem::replace(&mut self.owed.is_awaited, true) {
             let cell = Arc::downgrade(&self.cell);

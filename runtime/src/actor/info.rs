@@ -218,7 +218,7 @@ pub fn unhandled_info(node: &Node, pid: &impl fmt::Display, info: &Info) {
     let (node, event) = (node.name(), info.type_name());
     if info.tells_of_failure() {
         tracing::warn!(%node, %pid, ?info, "no handler for this event: the actor goes on");
-    } else if !info.get::<TaskDone<()>>().is_some_and(|done| done.result.is_ok()) {
+    } else if info.get::<TaskDone<()>>().is_none_or(|done| done.result.is_err()) {
         tracing::debug!(%node, %pid, event, "no handler for this event");
     }
 }

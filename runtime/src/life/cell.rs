@@ -15,7 +15,7 @@ use crate::life::arrival::Cast;
 use crate::life::core::Core;
 use crate::life::draining::{self, HURRY, MayEnd};
 use crate::life::spawn::Options;
-use crate::message::mailbox::{Dropped, Fill, Mailbox, Overflow, Refused, Verdict};
+use crate::message::mailbox::{Dropped, Fill, Item, Mailbox, Overflow, Refused, Verdict};
 use crate::message::reply::CallBack;
 use crate::message::trace::{self, TraceContext};
 use crate::node::Node;
@@ -222,7 +222,28 @@ impl<A: Actor> ActorCell<A> {
     /// program's code must not end.
     pub(crate) fn drop_message(&self, message: A::Message) {
         self.note_overflow();
-        if let Err(reason) = catch_panic(|| A::refuse(message, CallError::Overloaded)) {
+        self.refuse(message, CallError::Overloaded);
+    }
+
+    /// Answers the calls among items that will not be begun, so that their callers can turn to a successor.
+    #[cold]
+    pub(super) fn turn_away(&self, next: impl FnMut() -> Option<Item<A::Message>>) {
+        for item in std::iter::from_fn(next) {
+            if !item.is_message() {
+                discard(item);
+            } else if let Some(message) = item.into_message() {
+                self.refuse(message, CallError::NoProc);
+            }
+        }
+    }
+
+    /// The same for all that is in the mailbox, which is closed.
+    pub(super) fn turn_away_queued(&self) {
+        self.mailbox.close_with(|mut queue| self.turn_away(|| queue.pop_front()));
+    }
+
+    fn refuse(&self, message: A::Message, error: CallError) {
+        if let Err(reason) = catch_panic(|| A::refuse(message, error)) {
             let (pid, kind) = (self.core.pid(), self.core.type_name());
             let node = pid.node();
             tracing::warn!(%node, %pid, kind, %reason, "a message that was dropped panicked");

@@ -80,9 +80,8 @@ pub(super) fn tell_parent(core: &Core) {
     let Some(parent) = core.parent() else { return };
     if parent.is_local() {
         tell_drained(parent, core.pid().clone());
-    } else if parent.home().session().is_some_and(|session| session.schemas.takes_notices) {
+    } else {
         let header = Header::Drained { from: core.pid().serial(), to: parent.serial() };
-        // If the session is lost, so is the child.
-        let _ = parent.home().answer(core.lane(), &header, &mut |_| Ok(()));
+        parent.home().give_notice(core.lane(), &header);
     }
 }

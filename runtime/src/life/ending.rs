@@ -11,6 +11,7 @@ use crate::life::cell::{ActorCell, AnyCell};
 use crate::life::spawn::SPAWN_TIMEOUT_DEFAULT;
 use crate::life::spawn_reply::{Answer, SpawnReply};
 use crate::node::Node;
+use crate::node::groups::split_cluster_name;
 use crate::node::timers::timeout;
 use crate::reason::ExitReason;
 use crate::remote::limits::{ACTOR, Permit};
@@ -72,6 +73,10 @@ impl<A: Actor> Ending<A> {
 
     /// There is no child. The spawner is answered when everything of the actor is gone.
     pub(crate) fn fail(&mut self, (error, reason): FailedStart) {
+        let name = self.spawn_reply.as_ref().and_then(|it| it.options.name.as_deref());
+        if name.and_then(split_cluster_name).is_some() {
+            self.cell.turn_away_queued();
+        }
         self.tell(reason, Some(error));
     }
 

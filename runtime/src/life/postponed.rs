@@ -65,7 +65,7 @@ impl<M> Postponed<M> {
         }
         while A::OVERFLOW == Overflow::DropOldest
             && is_full(self)
-            && let Some((_, oldest)) = self.take_first(|_| true)
+            && let Some(oldest) = self.take_oldest()
         {
             dropped.push(oldest);
         }
@@ -99,6 +99,11 @@ impl<M> Postponed<M> {
             mailbox.open_method(method);
         }
         Some(message)
+    }
+
+    /// The oldest message, whatever its guard says.
+    pub(super) fn take_oldest(&mut self) -> Option<Item<M>> {
+        self.take_first(|_| true).map(|(_, message)| message)
     }
 
     fn take_first(&mut self, is_wanted: impl Fn(usize) -> bool) -> Option<(usize, Item<M>)> {

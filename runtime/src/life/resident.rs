@@ -183,7 +183,12 @@ fn serve<'a, A: Actor>(
                     // another thread handles the actor's end meanwhile.
                     let gives_up =
                         || std::mem::replace(&mut waited, true) || cell.mailbox.handled() == 0;
-                    Last::new(cell.mailbox.take(&mut batch), gives_up).await?;
+                    let taken = Last::new(cell.mailbox.take(&mut batch), gives_up).await;
+                    if taken.is_err() && ending.node.is_draining() {
+                        cell.turn_away(|| postponed.take_oldest().or_else(|| batch.pop_front()));
+                        cell.turn_away_queued();
+                    }
+                    taken?;
                     continue;
                 }
             }

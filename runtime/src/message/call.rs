@@ -84,17 +84,24 @@ impl<A: Actor, R: Send + 'static> Call<A, R> {
     }
 
     /// Sets how long to wait for the answer. The time that is left travels with the call, and a call whose
-    /// time is over is not begun.
+    /// time runs out in the mailbox is not begun.
     pub fn timeout(mut self, timeout: Duration) -> Self {
         self.timeout = timeout;
         self
+    }
+
+    /// Its timeout.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn time_limit(&self) -> Duration {
+        self.timeout.min(CALL_TIMEOUT_MAX)
     }
 
     /// Sends the call now, to be awaited later. Several calls can be under way at once.
     ///
     /// Never fails at once: an error in sending is the answer of the [`PendingCall`].
     pub fn send(self) -> PendingCall<R> {
-        let deadline = Deadline::after(self.timeout.min(CALL_TIMEOUT_MAX));
+        let deadline = Deadline::after(self.time_limit());
         let mut pending = self.send_until(deadline);
         pending.detach = Some(PendingCall::detach);
         pending
@@ -347,7 +354,7 @@ impl<A: Actor, R: Send + 'static> IntoFuture for Call<A, R> {
     type IntoFuture = PendingCall<R>;
 
     fn into_future(self) -> PendingCall<R> {
-        let deadline = Deadline::patient(self.timeout.min(CALL_TIMEOUT_MAX));
+        let deadline = Deadline::patient(self.time_limit());
         self.send_until(deadline)
     }
 }

@@ -270,6 +270,11 @@ impl<M> Mailbox<M> {
     /// Refuses everything from now on, and drops what is queued. Callers learn of it, since their replies are
     /// dropped.
     pub(crate) fn close(&self) {
+        self.close_with(drop);
+    }
+
+    /// As [`Mailbox::close`], and hands over what is queued.
+    pub(crate) fn close_with(&self, take: impl FnOnce(Queue<Item<M>>)) {
         let mut state = self.state.lock();
         state.closed = true;
         state.is_shut = true;
@@ -277,7 +282,7 @@ impl<M> Mailbox<M> {
         let queue = std::mem::take(&mut state.queue);
         let told = state.take_waiting();
         drop(state);
-        drop(queue);
+        take(queue);
         told.go_on(self);
     }
 

@@ -2,6 +2,7 @@
 
 use std::fmt;
 use std::sync::Arc;
+use std::time::Duration;
 
 use parking_lot::Mutex;
 use serde::Serialize;
@@ -17,6 +18,10 @@ use crate::remote::carrier::LaneKey;
 use crate::remote::envelope::Envelope;
 use crate::remote::peer::{Peer, PutPayload};
 use crate::remote::wire::{self, CallRef, Header};
+
+/// How long a call has waited before its session is asked whether the node has stood still. 100 ms: less than any
+/// silent period that is of use, and most calls take no lock for it.
+const STANDSTILL_MIN: Duration = Duration::from_millis(100);
 
 /// The callee's side of a call: answers it, now or later.
 ///
@@ -148,6 +153,7 @@ pub(crate) struct CallBack {
     peer: Arc<Peer>,
     call: CallRef,
     callee: Arc<dyn AnyCell>,
+    arrived: Instant,
     deadline: Instant,
     /// [`Peer::breaks`] when the call came.
     breaks: u64,
@@ -170,14 +176,20 @@ impl CallBack {
         peer: Arc<Peer>,
         call: CallRef,
         callee: Arc<dyn AnyCell>,
-        deadline: Instant,
+        time_left: Duration,
     ) -> Arc<Self> {
         let (breaks, state) = (peer.breaks(), Mutex::new(BackState::Arriving));
-        Arc::new(Self { peer, call, callee, deadline, breaks, state })
+        let arrived = Instant::now();
+        Arc::new(Self { peer, call, callee, arrived, deadline: arrived + time_left, breaks, state })
     }
 
     fn is_given_up(&self) -> bool {
-        self.deadline <= Instant::now() || self.breaks != self.peer.breaks()
+        let now = Instant::now();
+        let is_in_doubt = || self.peer.session().is_some_and(|it| it.outlet.is_in_doubt());
+        // The breaks last: they rise before a session that was in doubt is gone.
+        self.deadline <= now
+            || (self.arrived + STANDSTILL_MIN <= now && is_in_doubt())
+            || self.breaks != self.peer.breaks()
     }
 
     /// Notes that the call is in the mailbox. Its reply may have been dropped already.

@@ -72,9 +72,9 @@ pub trait JoinGroup: Send + Sync + fmt::Debug + 'static {
         Vec::new()
     }
 
-    /// Takes the actors of this node out of the groups that have members elsewhere, for good.
-    fn withdraw(&self, node: &Node) {
-        let _ = node;
+    /// Takes those actors of this node that are about to end out of the groups that have other members.
+    fn withdraw(&self, node: &Node, ends: &dyn Fn(&AnyPid) -> bool) {
+        let _ = (node, ends);
     }
 
     /// Whether all connected nodes know the names and groups of this one as they are.

@@ -2,15 +2,17 @@
 //!
 //! ```text
 //!   running ─▶ leaving ───────────────▶ refusing ─────────────────▶ closing
-//!              out of its groups;       calls of other nodes get    no actor starts;
-//!              no spawns, runs or       `NoProc`, and `via` waits   all are stopped
-//!              standbys; finishes       for the successor;
-//!              what came before         finishes what came before
+//!              not picked; no spawns,   out of its groups; calls    no actor starts;
+//!              runs or standbys;        of other nodes get          all are stopped
+//!              finishes what came       `NoProc`; finishes what
+//!              before                   came before
 //! ```
 //!
-//! All actors live through both waits, so it does not matter which of them need which. The owner of a name serves
-//! during the first wait, which is the long one: nobody can take its place yet.
+//! All actors live through both waits, so it does not matter which of them need each other. During the first wait,
+//! which is the long one, owners of names serve and members get what is sent to all. Children on other nodes leave
+//! their groups at once, and are drained when their supervisors stop them.
 
+use std::collections::BTreeSet;
 use std::future::pending;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU8, Ordering};
@@ -23,6 +25,11 @@ use super::Node;
 use crate::actor::info::Info;
 use crate::life::cell::AnyCell;
 use crate::life::draining::Mark;
+use crate::message::call::CALL_TIMEOUT_DEFAULT;
+use crate::pid::AnyPid;
+use crate::remote::carrier::LaneKey;
+use crate::remote::peer::Peer;
+use crate::remote::wire::Header;
 
 /// The part of the time that the first wait leaves to the second; at most half of it. 2 s: if some work never ends,
 /// names have no owner that answers for so long, and a call by `via` waits for 5 s.
@@ -35,11 +42,11 @@ const REST_WAIT_MAX: Duration = Duration::from_millis(500);
 /// How long the node waits until its peers know what it has given up. 1 s: they acknowledge within 200 ms.
 const KNOWN_WAIT_MAX: Duration = Duration::from_secs(1);
 
-/// How long the node then waits for calls whose callers had just looked up a pid. 100 ms: some time slices of a busy
+/// How long the node waits for calls whose callers had just looked up a pid. 100 ms: some time slices of a busy
 /// machine.
 const LINGER: Duration = Duration::from_millis(100);
 
-/// Time between two looks at what the peers know.
+/// Time between two looks at what is waited for.
 const LOOK: Duration = Duration::from_millis(5);
 
 /// How far the shutdown of a node has come.
@@ -65,6 +72,15 @@ impl Progress {
     }
 }
 
+impl AnyPid {
+    /// Whether the node of the actor is known to drain.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_on_leaving_node(&self) -> bool {
+        self.home().is_leaving.load(Ordering::Acquire)
+    }
+}
+
 /// Leaving the cluster.
 impl Node {
     /// Whether the shutdown of the node has begun: what a readiness probe reports, and when a program takes no more
@@ -80,22 +96,57 @@ impl Node {
 
     /// Whether an actor takes calls from other nodes.
     pub(crate) fn takes_calls(&self, cell: &Arc<dyn AnyCell>) -> bool {
-        !self.0.stage.has_reached(Stage::Refusing) || !self.drains() || self.is_service(cell)
+        !self.0.stage.has_reached(Stage::Refusing) || !self.is_draining() || self.is_service(cell)
     }
 
-    pub(super) fn drains(&self) -> bool {
-        !self.0.drain_time.is_zero()
+    /// Whether the node shuts down, and has begun with a drain.
+    pub(crate) fn is_draining(&self) -> bool {
+        self.own_peer().is_leaving.load(Ordering::Acquire)
     }
 
-    /// Takes no new work, and finishes what the node has, within its time for that.
-    pub(super) async fn finish_work(&self) {
-        let (began, time) = (Instant::now(), self.0.drain_time);
-        self.registry().inspect(|registry| registry.withdraw(self));
+    /// Tells a peer if this node drains.
+    pub(super) fn tell_leaving(&self, peer: &Arc<Peer>) {
+        if self.is_draining() {
+            peer.give_notice(LaneKey::of_sender(), &Header::Leaving);
+        }
+    }
+
+    /// Another node drains. The actors whose parents are there will end with it.
+    pub(crate) fn on_leaving(&self, peer: &Arc<Peer>) {
+        if peer.is_leaving.swap(true, Ordering::AcqRel) {
+            return;
+        }
+        let (node, peer) = (self.clone(), Arc::clone(peer));
+        self.run(async move {
+            let is_there = |parent: &AnyPid| parent.instance() == peer.instance();
+            let bonded = peer.bonded_serials().into_iter().filter_map(|serial| node.cell(serial));
+            let children = bonded.filter(|cell| cell.core().parent().is_some_and(is_there));
+            let children: BTreeSet<_> = children.map(|cell| cell.core().pid().serial()).collect();
+            if let Some(registry) = node.registry().filter(|_| !children.is_empty()) {
+                registry.withdraw(&node, &|pid| pid.is_local() && children.contains(&pid.serial()));
+            }
+        });
+    }
+
+    /// Takes no new work, and finishes what the node has, within this time.
+    pub(super) async fn finish_work(&self, time: Duration) {
+        let began = Instant::now();
+        self.own_peer().is_leaving.store(true, Ordering::Release);
+        let peers = self.nodes().into_iter().chain(self.hidden_nodes());
+        peers
+            .filter_map(|peer| self.connected_peer(&peer))
+            .for_each(|peer| self.tell_leaving(&peer));
         let first = async {
-            self.peers_know().await;
-            finished(&self.program()).await;
+            self.timeout(LINGER, pending::<()>()).await;
+            let actors = self.program();
+            finished(&actors).await;
+            let guarded: Vec<_> = actors.iter().filter(|cell| cell.fill().postponed > 0).collect();
+            let are_open = || guarded.iter().all(|cell| cell.fill().postponed == 0);
+            self.wait_until(CALL_TIMEOUT_DEFAULT, are_open).await;
         };
         self.timeout(time - REFUSING_MIN.min(time / 2), first).await;
+        self.registry().inspect(|registry| registry.withdraw(self, &AnyPid::is_on_leaving_node));
+        self.timeout(time / 4, self.peers_know()).await;
         self.0.stage.advance(Stage::Refusing);
         if self.timeout(time.saturating_sub(began.elapsed()), self.at_rest()).await.is_none() {
             tracing::warn!(node = %self.name(), ?time, "actors are stopped before they have finished their work");
@@ -105,11 +156,15 @@ impl Node {
     /// Waits until no more calls come for the names and groups that this node has given up.
     pub(super) async fn peers_know(&self) {
         let Some(registry) = self.registry().filter(|_| !self.nodes().is_empty()) else { return };
-        let end = Instant::now() + KNOWN_WAIT_MAX;
-        while !registry.is_known(self) && Instant::now() < end {
+        self.wait_until(KNOWN_WAIT_MAX, || registry.is_known(self)).await;
+        self.timeout(LINGER, pending::<()>()).await;
+    }
+
+    async fn wait_until(&self, within: Duration, holds: impl Fn() -> bool) {
+        let end = Instant::now() + within;
+        while !holds() && Instant::now() < end {
             self.timeout(LOOK, pending::<()>()).await;
         }
-        self.timeout(LINGER, pending::<()>()).await;
     }
 
     /// Waits until the program's actors have finished what they have, and what they send each other meanwhile.

@@ -55,7 +55,7 @@ impl Node {
     /// timers) still arrive. Messages that still wait for their guard at the end are not handled: calls
     /// among them answer `Down(Shutdown)`.
     ///
-    /// While a task of the actor runs, the calls that it has not answered yet are waited for, for nine tenths of
+    /// If the actor has tasks or timers, the calls that it has not answered yet are waited for, for nine tenths of
     /// `within`. Its supervisor does not start it again, as after `terminate_child`.
     pub async fn drain(&self, pid: &impl AsRef<AnyPid>, within: Duration) -> ExitReason {
         let (pid, mut ended) = (self.bind(pid.as_ref()), self.monitor(pid));

@@ -211,6 +211,7 @@ impl Node {
         membership.up.insert(node, Connected { peer: Arc::clone(peer), hidden });
         membership.publish(self, &event, u64::MAX);
         drop(membership);
+        self.tell_leaving(peer);
         self.tell_followers(|follower| follower.on_node(&event));
     }
 

@@ -32,16 +32,20 @@ impl Node {
     /// # Cancel safety
     /// Once polled, the shutdown goes on even if the caller is gone.
     pub async fn shutdown(&self) {
-        self.begin_shutdown();
+        self.begin_shutdown(self.0.drain_time);
         self.is_shut_down().await;
     }
 
     /// Runs the shutdown in a task of its own, so that stopping the caller does not end it.
-    fn begin_shutdown(&self) {
-        if self.0.stage.advance(if self.drains() { Stage::Leaving } else { Stage::Closing }) {
+    fn begin_shutdown(&self, drain_time: Duration) {
+        let is_first = self.0.stage.advance(Stage::Leaving);
+        if drain_time.is_zero() {
+            self.0.stage.advance(Stage::Closing);
+        }
+        if is_first {
             tracing::info!(node = %self.name(), "node shuts down");
             let shutdown = Shutdown(self.clone());
-            self.run(async move { shutdown.0.shut_down_in_order().await });
+            self.run(async move { shutdown.0.shut_down_in_order(drain_time).await });
         }
     }
 
@@ -51,12 +55,13 @@ impl Node {
     }
 
     /// As [`Node::shutdown`], but kills the actors that are left after `time`, whatever their supervisors
-    /// allow. If another shutdown is under way, this speeds it up.
+    /// allow. If another shutdown is under way, this speeds it up. A drain that it begins gets two thirds of
+    /// `time` at most.
     ///
     /// # Cancel safety
     /// Once polled, the shutdown goes on even if the caller is gone.
     pub async fn shutdown_within(&self, time: Duration) {
-        self.begin_shutdown();
+        self.begin_shutdown(self.0.drain_time.min(time - time / 3));
         let node = self.clone();
         // In a task of its own as well: the caller may be an actor, which is stopped first.
         let _ = self.run(async move { node.end_shutdown_within(time).await }).await;
@@ -99,14 +104,14 @@ impl Node {
         let _ = self.timeout(KILL_GRACE, ended).await;
     }
 
-    async fn shut_down_in_order(&self) {
-        if self.drains() {
-            self.finish_work().await;
+    async fn shut_down_in_order(&self, drain_time: Duration) {
+        if !drain_time.is_zero() {
+            self.finish_work(drain_time).await;
             self.0.stage.advance(Stage::Closing);
         }
         let is_system = |cell: &Arc<dyn AnyCell>| self.0.system.get() == Some(cell.core().pid());
         self.stop_all(|cell| !cell.core().is_supervised() && !is_system(cell)).await;
-        if self.drains() {
+        if self.is_draining() {
             // A call that meets the end of its session is not safe to repeat.
             self.peers_know().await;
         }

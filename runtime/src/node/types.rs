@@ -155,8 +155,8 @@ const TRACED_REQUESTS: &str = ".traced-requests";
 /// Another such entry: this node accepts trace ids of more than 64 bits.
 const WIDE_TRACES: &str = ".wide-traces";
 
-/// Another such entry: this node understands that a child is drained, that a link or monitor is refused, and that a
-/// spawn is to be notified of a conflict.
+/// Another such entry: this node understands that a node or a child drains, that a link or monitor is refused, and
+/// that a spawn is to be notified of a conflict.
 const NOTICES: &str = ".notices";
 
 /// What a node announces of its types when a session opens: their names, and the keys of all their methods.

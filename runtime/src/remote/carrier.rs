@@ -95,6 +95,11 @@ pub trait Outlet: Send + Sync + fmt::Debug + 'static {
 
     /// Ends the session. [`SessionIngress::down`](crate::SessionIngress::down) follows.
     fn close(&self, reason: DownReason);
+
+    /// Whether this node has stood still for so long that the peer may have ended the session.
+    fn is_in_doubt(&self) -> bool {
+        false
+    }
 }
 
 /// Identifies the sender of an envelope. Envelopes with the same key arrive in the order sent, whatever

@@ -5,7 +5,6 @@ use std::task::Waker;
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use tokio::time::Instant;
 
 use crate::bond::signal::Signal;
 use crate::error::{CallError, SpawnError};
@@ -158,9 +157,9 @@ impl SessionIngress {
                 let key = self.method(method)?;
                 match self.node.cell(to).filter(|cell| self.node.takes_calls(cell)) {
                     Some(cell) => {
-                        let deadline = Instant::now() + Duration::from_millis(deadline_ms.into());
+                        let time_left = Duration::from_millis(deadline_ms.into());
                         let peer = Arc::clone(&self.peer);
-                        let back = CallBack::new(peer, call, Arc::clone(&cell), deadline);
+                        let back = CallBack::new(peer, call, Arc::clone(&cell), time_left);
                         let to = ReceiverKey::of_actor(to);
                         let verdict = cell.deliver_call(self.source(), to, (key, tail), back);
                         self.on_verdict(&*cell, verdict);
@@ -182,6 +181,7 @@ impl SessionIngress {
             Header::WhereIs { call, name } => self.on_where_is(call, &name),
             Header::Run(request) => registered::on_run(self.source(), request, tail),
             Header::RunFailed { call, error } => self.on_run_failed(call, error),
+            Header::Leaving => self.node.on_leaving(&self.peer),
             Header::Drained { from, to } => {
                 tell_drained(&self.node.own_pid(to), AnyPid::new(Arc::clone(&self.peer), from));
             }
@@ -264,6 +264,7 @@ impl SessionIngress {
             | Header::Pause { .. }
             | Header::Resume { .. }
             | Header::Drained { .. }
+            | Header::Leaving
             | Header::Traced(_)
             | Header::TracedWide(_) => return,
         };

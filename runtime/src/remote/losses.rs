@@ -104,7 +104,7 @@ impl Peer {
     }
 
     /// Local actors that have or had a link or monitor to an actor of this peer, by serial.
-    pub(super) fn bonded_serials(&self) -> BTreeSet<u64> {
+    pub(crate) fn bonded_serials(&self) -> BTreeSet<u64> {
         self.bonded.lock().clone()
     }
 

@@ -62,6 +62,8 @@ pub(crate) struct Peer {
     pub(super) breaks: AtomicU64,
     /// What this peer may still cause on the local node.
     pub(super) room: Room,
+    /// Whether this life of the node has said that it drains.
+    pub(crate) is_leaving: AtomicBool,
     /// Held while actors are notified that no session could be established: the next session waits for
     /// that.
     pub(super) telling: Mutex<()>,
@@ -89,6 +91,7 @@ impl Peer {
             epoch: AtomicU64::new(1),
             breaks: AtomicU64::new(0),
             room: Room::default(),
+            is_leaving: AtomicBool::new(false),
             telling: Mutex::default(),
             used: AtomicBool::new(false),
         }
@@ -235,6 +238,13 @@ impl Peer {
         let outlives = matches!(header, Header::Spawned { .. });
         let options = SendOptions { lane, urgency: Urgency::Forced, dials: false, outlives };
         self.send(options, header, payload).map(drop)
+    }
+
+    /// Sends a header that earlier builds do not know, if the peer is connected and takes it.
+    pub(crate) fn give_notice(self: &Arc<Self>, lane: LaneKey, header: &Header) {
+        if self.session().is_some_and(|session| session.schemas.takes_notices) {
+            let _ = self.answer(lane, header, &mut |_| Ok(()));
+        }
     }
 
     /// Sends a signal to the actor with this serial. Returns its epoch, or why the signal cannot arrive.

@@ -154,6 +154,8 @@ pub(crate) enum Header {
         from: u64,
         to: u64,
     },
+    /// The sending node drains, and will shut down. Only for peers that take it.
+    Leaving,
 }
 
 impl Header {

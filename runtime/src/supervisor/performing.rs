@@ -62,14 +62,14 @@ impl Supervisor {
                     self.turns.note_changed(key);
                     self.take_turn(key, cx);
                 }
-                Report::Start(input) => {
+                Report::Start(mut input) => {
                     let started = if let Input::Started { pid, .. } = &input {
                         Some(pid.clone())
                     } else {
                         None
                     };
                     if let Some(key) = self.state.child_of(&input)
-                        && self.take_start_report(key, &input, cx)
+                        && self.take_start_report(key, &mut input, cx)
                     {
                         self.note_start(key, &input, cx);
                         self.decide(input, cx);

@@ -7,7 +7,7 @@ use crate::actor::context::Cx;
 use crate::error::SpawnError;
 use crate::node::groups::{Candidacy, JoinGroup};
 use crate::pid::AnyPid;
-use crate::proto::supervision::{Child, ChildKey, Input, Sight, Standing, Turns};
+use crate::proto::supervision::{ChildKey, Input, Sight, Standing, Turns};
 
 /// A cluster name for which the supervisor is a candidate.
 #[derive(Debug)]
@@ -21,9 +21,15 @@ pub(super) struct Followed {
 impl Supervisor {
     /// Refuses a start that is not this supervisor's to make.
     pub(super) fn check_turn(&mut self, key: ChildKey, cx: &Cx<Self>) -> Result<(), SpawnError> {
-        let name = self.cluster_name_of(key).filter(|_| self.state.takes_turns(key));
+        let name = self.cluster_name_of(key);
         let Some((name, names)) = name.zip(cx.node().registry()) else { return Ok(()) };
-        let is_its_turn = if self.followed.contains_key(&key) {
+        let is_its_turn = if !self.state.takes_turns(key) {
+            // A holder whose restart has failed gives way. Where nobody comes before it, its own rules go on.
+            let has_failed =
+                self.state.is_restarting(key) && self.turns.standing(key) == Some(Standing::Unfit);
+            !(has_failed
+                && matches!(self.sight(key, names, cx), Some(Sight::Free { rank: 1.., .. })))
+        } else if self.followed.contains_key(&key) {
             self.look(key, cx)
         } else {
             names.candidates(cx.node(), &name).is_empty() && !cx.node().is_leaving()
@@ -33,7 +39,6 @@ impl Supervisor {
 
     /// Notes the outcome of a start, before the state machine gets it.
     pub(super) fn note_start(&mut self, key: ChildKey, report: &Input, cx: &Cx<Self>) {
-        let is_standby = self.state.children().get(key).is_some_and(Child::is_standby);
         let is_taken = matches!(report, Input::StartFailed { error: SpawnError::NameTaken(_), .. });
         if let Input::Started { .. } = report {
             self.follow(key, cx);
@@ -43,7 +48,7 @@ impl Supervisor {
                 let (node, supervisor, child) = (cx.node().name(), cx.pid(), self.id_of(key));
                 tracing::info!(%node, %supervisor, child, "another actor has the cluster name: the child is a standby");
             }
-        } else if is_standby {
+        } else {
             self.turns.note_failed(self.started.elapsed(), key);
         }
     }

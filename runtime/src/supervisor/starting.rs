@@ -35,15 +35,19 @@ impl Supervisor {
     pub(super) fn take_start_report(
         &mut self,
         key: ChildKey,
-        report: &Input,
+        report: &mut Input,
         cx: &Cx<Self>,
     ) -> bool {
         let is_wanted = self.cancels.remove(&key).is_some();
         if let Input::StartFailed { error, .. } = report
-            && is_wanted
-            && self.start_elsewhere(key, error, cx)
+            && self.was_not_begun(key, error, cx)
         {
-            return false;
+            if is_wanted && self.start_elsewhere(key, error, cx) {
+                return false;
+            }
+            if let Some(adopted) = self.specs.get(&key).filter(|_| self.state.is_restarting(key)) {
+                *error = SpawnError::NoPlace { name: adopted.spec.type_name.to_string() };
+            }
         }
         if self.state.is_restarting(key) {
             self.log_restart(key, report);
@@ -59,17 +63,24 @@ impl Supervisor {
         }
     }
 
+    /// Whether a start failed because its node was out of reach before, or has shut down.
+    fn was_not_begun(&self, key: ChildKey, error: &SpawnError, cx: &Cx<Self>) -> bool {
+        let Some(place) = self.specs.get(&key).and_then(|it| it.place.as_ref()) else {
+            return false;
+        };
+        let broke = || place.session.as_ref().is_some_and(|(life, _)| cx.node().has_lost(life));
+        *error == SpawnError::ShuttingDown
+            || (matches!(error, SpawnError::NoConnection(_)) && !broke())
+    }
+
     /// Places a child again if its node is shutting down, or the session with it is ending. That session is not
     /// tried again, and the attempt does not count as a restart. `false` if there is no other place.
     fn start_elsewhere(&mut self, key: ChildKey, error: &SpawnError, cx: &Cx<Self>) -> bool {
         let Some(adopted) = self.specs.get(&key) else { return false };
         let Some(Place { node: peer, session }) = adopted.place.clone() else { return false };
-        let session = if *error == SpawnError::ShuttingDown {
-            session.or_else(|| session_with(cx.node(), &peer))
-        } else {
-            session.filter(|_| matches!(error, SpawnError::NoConnection(_)))
-        };
-        let Some(session) = session else { return false };
+        let answered =
+            || session_with(cx.node(), &peer).filter(|_| *error == SpawnError::ShuttingDown);
+        let Some(session) = session.or_else(answered) else { return false };
         self.placed.note_leaving(cx.node(), session.clone());
         self.give_place_back(key);
         let Ok(Some(place)) = self.find_place(key, cx) else { return false };

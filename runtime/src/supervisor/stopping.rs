@@ -5,6 +5,7 @@ use super::Supervisor;
 use super::reports::Report;
 use crate::actor::context::Cx;
 use crate::bond::monitor::DownListener;
+use crate::message::call::CALL_TIMEOUT_MAX;
 use crate::pid::AnyPid;
 use crate::proto::supervision::{ChildKey, Input, Shutdown, StopInput, StopOutput};
 use crate::reason::ExitReason;
@@ -27,13 +28,28 @@ impl Supervisor {
         self.decide_stop(StopInput::Asked { key, pid, shutdown }, cx);
     }
 
+    /// The drain of this node has not reached a child on another one, which gets a drain of its own.
+    fn ask_to_stop(&self, pid: AnyPid, cx: &Cx<Self>) {
+        if pid.is_local() || !cx.node().is_draining() {
+            return cx.node().stop(&pid, ExitReason::Shutdown);
+        }
+        let children = self.state.children();
+        let within =
+            match children.by_pid(&pid).and_then(|key| Some(children.get(key)?.rules.shutdown)) {
+                Some(Shutdown::After(time)) => time,
+                Some(Shutdown::Brutal | Shutdown::Infinity) | None => CALL_TIMEOUT_MAX,
+            };
+        let node = cx.node().clone();
+        cx.node().run(async move { node.drain(&pid, within).await });
+    }
+
     /// Handles one input of the stops, and performs the outputs.
     pub(super) fn decide_stop(&mut self, input: StopInput, cx: &Cx<Self>) {
         let mut outbox = Vec::new();
         self.stops.handle(self.started.elapsed(), input, &mut outbox);
         for output in outbox {
             match output {
-                StopOutput::Ask { pid } => cx.node().stop(&pid, ExitReason::Shutdown),
+                StopOutput::Ask { pid } => self.ask_to_stop(pid, cx),
                 StopOutput::Kill { key, pid, is_late } => {
                     if is_late {
                         tracing::warn!(

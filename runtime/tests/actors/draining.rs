@@ -156,10 +156,51 @@ async fn work_that_never_ends_holds_up_a_shutdown_for_its_time_and_calls_for_two
 }
 
 #[tokio::test(start_paused = true)]
-async fn shutdown_within_cuts_a_drain_short() {
+async fn shutdown_within_leaves_actors_time_to_stop_after_a_drain() {
     let (_a, b, clerk, _bridge) = pair().await;
     let (_endless, began) = (b.pid::<Clerk>(clerk.any()).by_task(99).send(), Instant::now());
-    b.shutdown_within(SECOND).await;
+    let ended = b.monitor(&clerk);
+    b.shutdown_within(3 * SECOND).await;
+    assert_eq!((ended.await.reason, began.elapsed().as_secs()), (ExitReason::Shutdown, 2));
+}
+
+/// Opens after some seconds.
+struct Door(bool);
+
+#[derive(Debug)]
+struct Open(Option<Reply<()>>);
+
+#[actor(crate = starlings_runtime)]
+impl Door {
+    fn init(seconds: u32, cx: &mut Cx<Self>) -> Self {
+        cx.send_after(seconds * SECOND, Open(None));
+        Self(false)
+    }
+    fn is_open(&self) -> bool {
+        self.0
+    }
+    #[call(when = is_open)]
+    fn enter(&self) {}
+    #[call]
+    fn ring(&self, reply: Reply<()>, cx: &mut Cx<Self>) {
+        cx.send_after(SECOND, Open(Some(reply)));
+    }
+    #[info]
+    fn open(&mut self, open: Open) {
+        self.0 = true;
+        open.0.into_iter().for_each(|reply| reply.send(()));
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn calls_that_wait_for_a_timer_or_a_guard_are_answered_or_safe_to_repeat() {
+    let (_a, b, _, _bridge) = pair().await;
+    let door = async |seconds| b.spawn::<Door>(seconds).await.unwrap();
+    let drained = door(99).await;
+    let rung = drained.ring().send();
+    b.drain(&drained, TIME).await;
+    assert_eq!(rung.await, Ok(()));
+    let [soon, never] = [door(2).await, door(99).await].map(|it| it.enter().timeout(TIME).send());
     b.shutdown().await;
-    assert_eq!(began.elapsed().as_secs(), 1);
+    assert_eq!((soon.await, never.await), (Ok(()), Err(CallError::NoProc)));
 }

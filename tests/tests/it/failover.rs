@@ -1,12 +1,13 @@
 //! Who starts a child when its node, or the owner of its name, has gone.
 
 use std::sync::{Arc, Mutex, OnceLock};
+use std::time::Duration;
 
 use starlings::pipe::MemoryNetwork;
 use starlings::prelude::*;
-use starlings::{ChildSpec, NameConflict, OnConflict, until};
+use starlings::{ChildSpec, NameConflict, OnConflict, Pick, until};
 use starlings_registry::candidates;
-use starlings_tests::shop::Clerk;
+use starlings_tests::shop::{Clerk, ClerkMethods as _};
 
 use crate::network::{cluster, connect, node, on_all, start};
 use crate::shell::DEADLINE;
@@ -220,4 +221,61 @@ async fn supervisors_outlive_the_orderly_shutdowns_of_their_childrens_node() {
         until(DEADLINE, async || are_on(&c).await).await.unwrap();
         a.stop_within(&supervisor, ExitReason::Shutdown, DEADLINE).await;
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_holder_whose_restart_fails_gives_way() {
+    let (network, broken, log) = (MemoryNetwork::default(), Log::default(), Log::default());
+    let nodes = cluster(&network, ["a", "b"]).await;
+    let holder = supervise(&nodes[0], broken.leader()).await;
+    let leader = successor(&nodes, None).await;
+    supervise(&nodes[1], log.leader()).await;
+    on_all(&nodes, |node| candidates(node, "leader").len() == 2).await;
+    broken.0.lock().unwrap().1 = usize::MAX;
+    nodes[0].kill(&leader);
+    until(DEADLINE, async || log.count("init") == 1).await.unwrap();
+    assert_eq!((broken.count("init"), nodes[0].is_alive(holder.any())), (2, true));
+}
+
+/// Sequence: each node has run both children, until they met.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_child_behind_a_standby_is_no_candidate_for_its_own_name() {
+    let (network, log) = (MemoryNetwork::default(), Log::default());
+    let mut nodes = vec![start(&network, "a").await, start(&network, "b").await];
+    for node in &nodes {
+        let second = log.leader().id("second").cluster_name("second");
+        Supervisor::rest_for_one().child(log.leader()).child(second).start(node).await.unwrap();
+    }
+    connect(&nodes[0], &nodes[1]).await;
+    on_all(&nodes, |node| ["leader", "second"].map(|name| candidates(node, name).len()) == [2, 1])
+        .await;
+    let leader = successor(&nodes, None).await;
+    nodes.remove(usize::from(leader.node() == nodes[1].name())).shutdown().await;
+    on_all(&nodes, |node| node.names().whereis("second").is_some_and(|pid| pid.is_local())).await;
+}
+
+/// Goal: the member on the leaving node stays one while it works, and the child that ends with that node finishes.
+#[tokio::test(flavor = "multi_thread")]
+async fn nothing_that_ends_with_a_draining_node_is_picked_or_cut_short() {
+    let network = MemoryNetwork::default();
+    let start = |name| node(&network, name).spawnable::<Clerk>().drain_within(DEADLINE).start();
+    let (a, b) = (start("a").await.unwrap(), start("b").await.unwrap());
+    connect(&a, &b).await;
+    let child = spec_on::<Clerk>(Placement::FirstOf(vec![b.name().clone()]), ()).name("placed");
+    supervise(&a, child.group("clerks")).await;
+    let leaving = b.on(a.name()).spawn::<Clerk>(()).group("clerks").await.unwrap();
+    let staying = b.spawn::<Clerk>(()).group("clerks").await.unwrap();
+    let members = || b.groups().look("clerks");
+    until(DEADLINE, async || members().len() == 3).await.unwrap();
+    let serve = |pid: &Pid<Clerk>, n| pid.serve(n, Duration::from_secs(n)).timeout(DEADLINE).send();
+    let calls = (serve(&leaving, 2), serve(&b.named("placed").unwrap(), 4));
+    let meanwhile = async {
+        until(DEADLINE, async || members().len() < 3).await.unwrap();
+        assert!(members().contains(leaving.any()));
+        for pick in [Pick::InTurn, Pick::InTurn, Pick::Random, Pick::ByKey("k")] {
+            assert_eq!(b.groups().pick("clerks", pick).as_ref(), Some(staying.any()));
+        }
+    };
+    tokio::join!(a.shutdown(), meanwhile);
+    assert_eq!((calls.0.await, calls.1.await), (Ok(2), Ok(4)));
 }

@@ -113,13 +113,17 @@ async fn only_calls_to_a_node_that_is_killed_fail() {
     }
 }
 
-/// Sequence: calls with a long timeout, and casts, wait in the socket of a stopped process until its peer gives it up.
+/// Sequence: calls with a long timeout, and casts, wait in mailbox and socket of a stopped process until its peer gives
+/// it up.
 // promise: node.suspended
 #[tokio::test(flavor = "multi_thread")]
 async fn a_node_that_was_suspended_past_its_silence_carries_out_nothing_that_came_meanwhile() {
     let client = client().await;
     let shop = Shop::start("a@localhost", &client, &[]).await;
     let clerk = client.groups().pick_as::<Clerk>("clerks", Pick::InTurn).unwrap();
+    clerk.rest(Duration::from_secs(3)).unwrap();
+    let _in_the_mailbox = clerk.serve(0, Duration::ZERO).timeout(DEADLINE).send();
+    client.inspector(clerk.any().node()).await.unwrap();
     shop.signal("-STOP").await;
     let stands = async || clerk.begun().timeout(Duration::from_millis(500)).await.is_err();
     until(DEADLINE, stands).await.unwrap();

@@ -93,4 +93,8 @@ impl Outlet for Session {
     fn close(&self, reason: DownReason) {
         self.handle(Input::Close(reason));
     }
+
+    fn is_in_doubt(&self) -> bool {
+        !self.state.lock().allows_delivery(self.clock.now())
+    }
 }

@@ -81,6 +81,12 @@ impl Members {
         Self { parts: Arc::new(parts.collect()) }
     }
 
+    /// The members on nodes that do not drain.
+    pub(crate) fn staying(&self) -> Self {
+        let parts = self.parts().filter(|part| !part.home.pid(0).is_on_leaving_node());
+        Self { parts: Arc::new(parts.cloned().collect()) }
+    }
+
     /// The member at a place in the order.
     #[must_use]
     pub fn get(&self, mut place: usize) -> Option<AnyPid> {

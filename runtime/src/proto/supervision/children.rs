@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use super::rules::{ChildRules, NAMELESS, Restart};
+use crate::identity::NodeId;
 use crate::pid::AnyPid;
 use crate::reason::ExitReason;
 
@@ -25,6 +26,8 @@ pub(crate) struct Child {
     pub(super) began: u64,
     /// Whether its latest start failed for want of a node.
     pub(super) lacks_node: bool,
+    /// The node that was lost during its latest start.
+    pub(super) lost_with: Option<NodeId>,
     /// Pauses after such starts, since a start has succeeded.
     pub(super) pauses: u32,
     /// Whether its latest life was drained.
@@ -144,6 +147,7 @@ impl Children {
             standby: None,
             began: 0,
             lacks_node: false,
+            lost_with: None,
             pauses: 0,
             is_drained: false,
         };
@@ -193,7 +197,7 @@ impl Children {
         self.ids.get(id).copied()
     }
 
-    pub(super) fn by_pid(&self, pid: &AnyPid) -> Option<ChildKey> {
+    pub(crate) fn by_pid(&self, pid: &AnyPid) -> Option<ChildKey> {
         self.pids.get(pid).copied()
     }
 

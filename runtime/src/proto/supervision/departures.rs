@@ -7,6 +7,7 @@
 //! comes and goes uses up the intensity.
 //!
 //! A restart that finds no node says nothing about the child. It is repeated after a pause, and does not count.
+//! A node that is lost during a start does count: the child may be the cause.
 //!
 //! Source: ours; `docs/decisions.md`, D43.
 
@@ -18,12 +19,12 @@ use crate::error::SpawnError;
 use crate::identity::NodeId;
 use crate::reason::ExitReason;
 
-/// A possible effect of a node's departure: the end of a child on that node.
+/// A possible effect of a node's departure: the end of a child on that node, or of a start.
 #[derive(Debug)]
 pub(super) struct Sign {
     pub(super) node: NodeId,
     pub(super) kind: SignKind,
-    /// When the child began, as a number of `Tracks::arrival`.
+    /// When the child or the start began, as a number of `Tracks::arrival`.
     pub(super) began: u64,
 }
 
@@ -63,10 +64,12 @@ pub(super) fn pause(pauses: u32) -> Duration {
 
 /// Whether a start failed for want of a node that takes the child.
 pub(super) fn lacks_node(error: &SpawnError) -> bool {
-    matches!(
-        error,
-        SpawnError::NoConnection(_) | SpawnError::ShuttingDown | SpawnError::NoPlace { .. }
-    )
+    matches!(error, SpawnError::ShuttingDown | SpawnError::NoPlace { .. })
+}
+
+/// The node whose loss made a start fail, if that is the reason.
+pub(super) fn lost_with(error: SpawnError) -> Option<NodeId> {
+    if let SpawnError::NoConnection(node) = error { Some(node) } else { None }
 }
 
 /// The latest departure of each node, as long as it counts: at most as many as there are counted restarts.

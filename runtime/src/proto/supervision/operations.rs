@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 use std::time::Duration;
 
 use super::children::{ChildKey, Life};
-use super::departures::lacks_node;
+use super::departures::{lacks_node, lost_with};
 use super::ending::{EndCause, Phase};
 use super::rules::{ChildRules, Strategy};
 use super::tracks::{Operation, Purpose, Request, TrackKey, Whom, Work};
@@ -164,6 +164,7 @@ impl State {
                     operation.starts.clear();
                 }
                 child.lacks_node = lacks_node(&error);
+                child.lost_with = lost_with(error).filter(|node| *node != self.own);
                 self.children.set_life(key, Life::Retrying);
                 let arrived = self.tracks.arrival();
                 self.tracks.wait(track, arrived, Work::TryAgain(key));

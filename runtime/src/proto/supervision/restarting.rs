@@ -68,8 +68,11 @@ impl State {
 
     /// Repeats a start that failed during a restart. That is one more restart.
     pub(super) fn try_again(&mut self, now: Duration, key: ChildKey, outbox: &mut Outbox) {
-        if self.children.get(key).is_some_and(|child| child.life == Life::Retrying) {
-            self.restart(now, key, None, outbox);
+        let Some(child) = self.children.get(key) else { return };
+        if child.life == Life::Retrying {
+            let (kind, began) = (SignKind::Lost, child.began);
+            let sign = child.lost_with.clone().map(|node| Sign { node, kind, began });
+            self.restart(now, key, sign, outbox);
         }
     }
 

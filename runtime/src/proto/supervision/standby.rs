@@ -38,7 +38,9 @@ impl State {
         let Some(child) = self.children.get(key) else { return false };
         let purpose = self.tracks.operation(self.track_of(key)).map(|it| it.purpose);
         let begins = matches!(purpose, Some(Purpose::Begin)) && !child.is_temporary();
-        begins || (child.is_standby() && matches!(purpose, Some(Purpose::Restart)))
+        let waits = begins || (child.is_standby() && matches!(purpose, Some(Purpose::Restart)));
+        // Children that are restarted together take one turn, by their first name.
+        waits && !self.follows(key, |earlier| earlier.rules.has_cluster_name)
     }
 
     /// Whether the supervisor runs this child, or will start it without being asked to.
@@ -46,7 +48,15 @@ impl State {
         // A child is stopped for a while when it is restarted with others.
         let is_wanted =
             |child: &Child| child.life != Life::Stopped || self.tracks.is_busy(self.track_of(key));
-        !self.phase.is_over() && self.children.get(key).is_some_and(is_wanted)
+        !self.phase.is_over()
+            && self.children.get(key).is_some_and(is_wanted)
+            && !self.follows(key, Child::is_standby)
+    }
+
+    /// Whether a child is restarted with such an earlier one.
+    fn follows(&self, key: ChildKey, is_such: impl Fn(&Child) -> bool) -> bool {
+        let mut earlier = self.children.iter().take_while(|(other, _)| *other < key);
+        self.rules.strategy.is_grouped() && earlier.any(|(_, child)| is_such(child))
     }
 
     /// Whether an input about one child may change what the supervisor [wants](State::wants) of others.

@@ -121,7 +121,7 @@ impl Turns {
         }
     }
 
-    /// A standby did not start, though it was its turn. It steps behind the others, and pauses.
+    /// The child did not start. Its supervisor steps behind the others, and pauses.
     pub(crate) fn note_failed(&mut self, now: Duration, key: ChildKey) {
         if let Some(turn) = self.turns.get_mut(&key) {
             turn.not_before = now + standby::backoff().delay(turn.failures, 0.0);

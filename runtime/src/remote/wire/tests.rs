@@ -82,6 +82,7 @@ fn header_of_a_long_trace_id_has_golden_bytes() {
     let context = "00-00000000000000050000000000000001-000000000000012c-01";
     has_bytes(Header::TracedWide(context.parse().unwrap()), &[24, 5, 1, 172, 2, 0]);
     has_bytes(Header::Drained { from: 7, to: 9 }, &[25, 7, 9]);
+    has_bytes(Header::Leaving, &[26]);
 }
 
 /// Goal: what is written and read without the general encoder has the same bytes.

@@ -189,3 +189,19 @@ async fn a_child_that_has_ended_gives_its_place_back() {
     let last = supervisor.start_child(spread("last")).await.unwrap();
     assert_eq!(last.node(), a.name(), "the supervisor's own of two that are equal");
 }
+
+/// Goal: a child whose `init` ends its node is not handed from node to node.
+#[tokio::test]
+async fn a_start_during_which_its_node_is_lost_fails() {
+    let (a, b, c) = (node("a@h"), node("b@h"), node("c@h"));
+    let (bridge, _other) = (Bridge::between(&a, &b), Bridge::between(&a, &c));
+    let supervisor = Supervisor::dynamic().start(&a).await.unwrap();
+    let started = supervisor.start_child(spec_on::<Counter>(first_of(&[&b, &c]), -3));
+    let lost = async {
+        eventually("it has begun", async || b.counters().read().spawned == 1).await;
+        bridge.cut();
+    };
+    let why = starlings_runtime::SpawnError::NoConnection(b.name().clone());
+    assert_eq!(tokio::join!(started, lost).0, Err(StartChildError::Failed(why)));
+    assert_eq!(c.counters().read().spawned, 0);
+}

@@ -60,10 +60,10 @@ fn orderly_end_of_a_node_counts_once_with_its_loss() {
     for (key, serial) in keys.iter().zip(1..=3) {
         assert_eq!(end(&mut run, serial, ExitReason::Killed), [start(*key)]);
     }
-    assert_eq!(run.input(lost(keys[0])), [], "it was started there once more");
+    assert_eq!(run.input(lost(keys[0])), [start(keys[0])], "it was started there once more");
+    assert_eq!(run.input(lost(keys[1])), [start(keys[1])]);
     assert_eq!(end(&mut run, 4, ExitReason::NoConnection), [start(keys[3])]);
-    run.started(keys[1], 9);
-    assert!(has_given_up(&run.exited(9, ExitReason::Killed)), "it did count");
+    assert!(has_given_up(&run.input(lost(keys[0]))), "it goes once");
 }
 
 #[test]
@@ -75,23 +75,12 @@ fn connection_that_comes_and_goes_spends_the_intensity() {
 }
 
 #[test]
-fn start_that_finds_no_node_is_repeated_after_a_pause_and_does_not_count() {
-    let nowhere = SpawnError::NoPlace { name: "c".to_owned() };
-    for error in
-        [SpawnError::NoConnection("b@h".parse().unwrap()), SpawnError::ShuttingDown, nowhere]
-    {
-        let mut run = Run::new(Strategy::OneForOne, 1);
-        let key = run.running(child("c", Restart::Permanent), 1);
-        assert_eq!(run.exited(1, ExitReason::Killed), [start(key)]);
-        for pause in [100, 200, 400, 800, 1600, 2000, 2000] {
-            assert_eq!(run.input(Input::StartFailed { key, error: error.clone() }), []);
-            run.now += Duration::from_millis(pause);
-            assert_eq!(run.state.deadline(), Some(run.now));
-            assert_eq!(run.input(Input::Elapsed), [start(key)]);
-        }
-        assert_eq!(run.failed(key), [start(key)]);
-        assert!(has_given_up(&run.failed(key)), "failures of the child count");
-    }
+fn start_during_which_its_node_is_lost_counts_each_time() {
+    let mut run = Run::new(Strategy::OneForOne, 2);
+    let key = run.running(child("c", Restart::Permanent), 1);
+    assert_eq!(run.exited(1, ExitReason::Killed), [start(key)]);
+    assert_eq!(run.input(lost(key)), [start(key)]);
+    assert!(has_given_up(&run.input(lost(key))));
 }
 
 #[test]
@@ -136,4 +125,38 @@ fn transient_child_elsewhere_that_its_node_stopped_is_restarted_and_one_that_shu
         assert_eq!(end(&mut run, serial, reason), []);
     }
     assert_eq!(run.state.children().get(keys[2]).unwrap().life, Life::Stopped);
+}
+
+#[test]
+fn start_that_fails_for_the_supervisors_own_node_is_no_loss_of_it() {
+    let mut run = Run::new(Strategy::OneForOne, 3);
+    let keys = [1, 2].map(|serial| {
+        let key = run.running(child(&serial.to_string(), Restart::Permanent), serial);
+        assert_eq!(run.exited(serial, ExitReason::Normal), [start(key)]);
+        key
+    });
+    let failed = |key| {
+        let error = SpawnError::NoConnection("a@h".parse().unwrap());
+        Input::StartFailed { key, error }
+    };
+    assert_eq!(run.input(failed(keys[0])), [start(keys[0])]);
+    assert!(has_given_up(&run.input(failed(keys[1]))), "each counts");
+}
+
+#[test]
+fn start_that_finds_no_node_is_repeated_after_a_pause_and_does_not_count() {
+    let nowhere = SpawnError::NoPlace { name: "c".to_owned() };
+    for error in [SpawnError::ShuttingDown, nowhere] {
+        let mut run = Run::new(Strategy::OneForOne, 1);
+        let key = run.running(child("c", Restart::Permanent), 1);
+        assert_eq!(run.exited(1, ExitReason::Killed), [start(key)]);
+        for pause in [100, 200, 400, 800, 1600, 2000, 2000] {
+            assert_eq!(run.input(Input::StartFailed { key, error: error.clone() }), []);
+            run.now += Duration::from_millis(pause);
+            assert_eq!(run.state.deadline(), Some(run.now));
+            assert_eq!(run.input(Input::Elapsed), [start(key)]);
+        }
+        assert_eq!(run.failed(key), [start(key)]);
+        assert!(has_given_up(&run.failed(key)), "failures of the child count");
+    }
 }

@@ -15,7 +15,7 @@ use super::ending::{self, Left};
 use super::log::{
     Answered, Asked, Attempt, Entry, Go, History, Log, Message, Name, Op, Place, Report, Stop,
 };
-use super::losses::Restarts;
+use super::losses::{Restarts, Why};
 use super::setup::{Setup, Spec};
 use super::standby::loser;
 
@@ -284,7 +284,11 @@ impl<'a> Apart<'a> {
             (Message::Exit(_, attempt, reason), Life::Up(up, since)) if up == attempt => {
                 self.ended(name, &reason, self.now.saturating_sub(since))
             }
-            (Message::TryAgain(_), Life::Restarting(lost)) => self.restart(name, None, lost),
+            (Message::TryAgain(_), Life::Restarting(lost)) => self.restart(
+                name,
+                lost.then_some(Why::Lost),
+                lost && self.restarts.was_unsent(name),
+            ),
             (Message::Due(_, at), Life::Waiting(until)) if at == until => {
                 self.start(name, For::Restart);
                 Ok(())

@@ -10,6 +10,11 @@ use super::log::{Attempt, Name};
 use super::setup::Setup;
 use crate::reason::ExitReason;
 
+/// Whether the node of a start was lost before that start, and not during it.
+pub(super) fn is_unsent(attempt: Attempt) -> bool {
+    !attempt.is_multiple_of(3)
+}
+
 /// The wait after a start that found no node, and this many such waits. That restart does not count.
 pub(super) fn pause(pauses: usize) -> Duration {
     Duration::from_millis([100, 200, 400, 800, 1600].get(pauses).copied().unwrap_or(2000))
@@ -72,6 +77,11 @@ impl<'a> Restarts<'a> {
         let attempt = self.attempts.entry(name).or_default();
         *attempt += 1;
         *attempt
+    }
+
+    /// Whether the last start of a child, whose node was lost, has found no node.
+    pub(super) fn was_unsent(&self, name: Name) -> bool {
+        self.attempts.get(&name).copied().is_some_and(is_unsent)
     }
 
     fn place(&self, name: Name) -> usize {

@@ -15,7 +15,7 @@ use super::log::{
     Answered, Asked, Attempt, Entry, Go, History, Log, Message, Name, Op, Outcome, Place, Report,
     Stop,
 };
-use super::losses::Restarts;
+use super::losses::{Restarts, Why};
 use super::setup::{Setup, Spec};
 use super::standby::loser;
 
@@ -181,7 +181,11 @@ impl<'a> Otp<'a> {
                 Some(_) | None => Ok(()),
             },
             Message::TryAgain(name) => match self.find(name).map(|child| child.pid) {
-                Some(Pid::Restarting(lost)) => self.restart(name, None, lost),
+                Some(Pid::Restarting(lost)) => self.restart(
+                    name,
+                    lost.then_some(Why::Lost),
+                    lost && self.restarts.was_unsent(name),
+                ),
                 Some(_) | None => Ok(()),
             },
             Message::Due(name, at) => match self.find(name).map(|child| child.pid) {

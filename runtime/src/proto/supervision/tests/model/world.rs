@@ -254,6 +254,9 @@ impl<'a> World<'a> {
                 let error = SpawnError::NameTaken(String::new());
                 Input::StartFailed { key, error }
             }
+            Outcome::Lost if super::losses::is_unsent(attempt) => {
+                Input::StartFailed { key, error: SpawnError::NoPlace { name: String::new() } }
+            }
             Outcome::Lost => {
                 let node = self.setup.node(self.setup.place(name, attempt));
                 Input::StartFailed { key, error: SpawnError::NoConnection(node) }
