@@ -186,6 +186,11 @@ impl Missing {
         }
     }
 
+    /// Whether a part is excepted from [`Missing::unsure`].
+    pub(super) fn is_found(&self, part: usize) -> bool {
+        !self.is_sure() && self.found.contains(&part)
+    }
+
     /// Whether a part still has to be looked for.
     pub(super) fn lacks(&self, part: usize) -> bool {
         self.exact_in(part).next().is_some() || self.is_unsure(part)

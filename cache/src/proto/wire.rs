@@ -236,6 +236,8 @@ pub struct MorePart {
     pub removed: Vec<(u64, Vec<(u32, u64)>)>,
     /// In the first part: the replicas that have left nothing, and their last numbers.
     pub past: Vec<(ReplicaId, u64)>,
+    /// The parts of the hashes that end in this message, and to which `unsure` does not apply.
+    pub found: Vec<u8>,
 }
 
 /// One item of a part. New variants go last.

@@ -502,6 +502,10 @@ impl State {
             more.removed.push((*hash, names.vector(seen)));
         }
         let index = u8::try_from(part).unwrap_or_default();
+        if self.known.missing.is_found(part) {
+            // Removals in such a part are not remembered: only this tells that what is not listed is gone.
+            more.found.push(index);
+        }
         for (place, number) in serving.ahead.of(part) {
             more.ahead.push((index, names.name(place), number));
         }
@@ -727,6 +731,10 @@ impl State {
     fn on_unsure(&mut self, copying: &mut Copying, more: &MorePart, named: &Named) -> Option<()> {
         for (index, from, to) in &more.unsure {
             copying.missing.add_unsure(named.place(*index)?, *from, *to);
+        }
+        // After the ranges, which reset these parts, and before the missing writes of the message, which this would drop.
+        for part in &more.found {
+            copying.missing.on_found(usize::from(*part));
         }
         if matches!(copying.lack, Lack::Operations(_)) {
             // A copy does not name what is gone. Who has seen less may still have it.

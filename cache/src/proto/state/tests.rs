@@ -14,7 +14,7 @@ use crate::proto::entry::Entry;
 use crate::proto::table::{self, hash};
 
 use super::{
-    Event, KEY_BYTES_MAX, LOG_MIN, Now, Outbox, Put, PutError, Saved, State, VALUE_BYTES_MAX,
+    Event, KEY_BYTES_MAX, LOG_MIN, Now, Outbox, Put, PutError, Saved, Sizes, State, VALUE_BYTES_MAX,
 };
 
 const SECOND: Duration = Duration::from_secs(1);
@@ -685,6 +685,46 @@ fn a_replica_is_whole_once_it_has_what_another_had_dropped() {
         net.run(SECOND / 1000);
     }
     assert_eq!(net.replicas[&instance("c")].table().len(), 1000);
+}
+
+/// Sequence: while d is away, c gets a copy from a, which does not tell apart what it has dropped. c finds some parts at b,
+/// which is lost then. c removes what it holds, forgets these operations, and meets d.
+// promise: cache.converge
+#[test]
+fn a_copy_tells_what_is_gone_in_the_parts_that_were_found() {
+    let mut net = Net::new(&["a", "b", "c", "d"]);
+    let sizes = Sizes { log_min: 10, batch_bytes: 400, missing_max: 30, ..Sizes::default() };
+    net.replicas.values_mut().for_each(|state| state.set_sizes(sizes));
+    net.act("a", |state, _, outbox| state.limit(Limit::Entries(10), outbox));
+    let keys: Vec<_> = (0..600).map(|number| number.to_string()).collect();
+    keys.iter().for_each(|key| net.put("b", key, "value"));
+    net.connect("b", "d");
+    net.run(5 * SECOND);
+    net.part("b", "d");
+    // d will lack some of these, so c cannot find all parts there.
+    (0..100).for_each(|number| net.put("b", &format!("later-{number}"), "value"));
+    for name in ["b", "c"] {
+        net.connect("a", name);
+        net.run(5 * SECOND);
+    }
+    net.connect("b", "c");
+    while net.replicas[&instance("c")].table().len() < 200 {
+        net.step();
+    }
+    for (one, other) in [("a", "b"), ("b", "c"), ("a", "c")] {
+        net.part(one, other);
+    }
+    net.replicas.retain(|at, _| ["c", "d"].contains(&at.node.name()));
+    let (removed, kept): (Vec<_>, Vec<_>) = keys.iter().partition(|it| net.get("c", it).is_some());
+    assert!(!kept.is_empty(), "the copy broke off");
+    removed.iter().for_each(|key| net.remove("c", key));
+    net.connect("c", "d");
+    net.run(300 * SECOND);
+    for name in ["c", "d"] {
+        let held = |keys: &[&String]| keys.iter().filter_map(|key| net.get(name, key)).count();
+        assert_eq!((held(&removed), held(&kept)), (0, kept.len()), "on {name}");
+    }
+    net.agree();
 }
 
 /// Sequence: a, which began with its file, leaves while c gets a copy of it.
