@@ -103,6 +103,14 @@ pub trait Actor: Sized + Send + 'static {
         true
     }
 
+    /// Whether the message is a call whose caller [has given up](crate::Reply::is_given_up). It is then refused, and
+    /// not handled. The macro writes this function.
+    #[must_use]
+    fn is_given_up(message: &Self::Message) -> bool {
+        let _ = message;
+        false
+    }
+
     /// Refuses a message that the mailbox dropped. The macro answers the message with `error` if it is a
     /// call. If an actor written by hand does not do so, its caller gets a `Timeout`.
     fn refuse(message: Self::Message, error: CallError) {

@@ -156,7 +156,7 @@ fn behaviour(actor: &Actor) -> TokenStream {
         )
     });
     let (info, terminate) = (info(actor), terminate(actor));
-    let (guards, refuse, begin) = (guards(actor), refuse(actor), begin(actor));
+    let (guards, refuse, defer) = (guards(actor), refuse(actor), defer(actor));
     quote! {
         #[automatically_derived]
         #[allow(
@@ -180,7 +180,7 @@ fn behaviour(actor: &Actor) -> TokenStream {
                 mut message: #message,
                 cx: &mut #rt::Cx<Self>,
             ) -> #rt::Result<()> {
-                #begin
+                #defer
                 match message { #(#arms)* }
             }
 
@@ -222,49 +222,47 @@ fn guards(actor: &Actor) -> Option<TokenStream> {
     })
 }
 
-/// Answers the calls among the messages that a full mailbox drops.
+/// The functions that find calls whose callers have given up, and answer calls that are not handled.
 fn refuse(actor: &Actor) -> TokenStream {
     let (message, rt) = (message_ident(actor), &actor.options.runtime);
-    let calls = actor.methods.iter().filter(|method| matches!(method.kind, Kind::Call(_)));
-    let arms = calls.map(|method| {
-        let variant = variant(&method.function);
-        quote!(#message::#variant { reply, .. } => reply.fail(error),)
-    });
+    let calls: Vec<_> = calls(actor).map(variant).collect();
     quote! {
+        #[inline]
+        fn is_given_up(message: &#message) -> bool {
+            #[allow(unreachable_patterns, reason = "an actor may have calls only")]
+            match message {
+                #(#message::#calls { reply, .. } => reply.is_given_up(),)*
+                _ => false,
+            }
+        }
+
         fn refuse(message: #message, error: #rt::CallError) {
             #[allow(unreachable_patterns, reason = "an actor may have calls only")]
             match message {
-                #(#arms)*
+                #(#message::#calls { reply, .. } => reply.fail(error),)*
                 _ => {}
             }
         }
     }
 }
 
-/// What `handle` does with a call first. Not in its arm, where an argument may be named `cx`.
-fn begin(actor: &Actor) -> Option<TokenStream> {
+/// Notes the replies that `handle` leaves for later. Not in their arms, where an argument may be named `cx`.
+fn defer(actor: &Actor) -> Option<TokenStream> {
     let message = message_ident(actor);
-    let calls = || actor.methods.iter().filter(|method| matches!(method.kind, Kind::Call(_)));
-    calls().next()?;
-    let arms = calls().map(|Method { function, .. }| {
-        let (variant, defer) =
-            (variant(function), function.defers_reply().then(|| quote!(cx.defer(reply);)));
-        quote! {
-            #message::#variant { reply, .. } => {
-                if !cx.begin_call(reply) {
-                    return ::core::result::Result::Ok(());
-                }
-                #defer
-            }
-        }
-    });
+    let calls: Vec<_> = calls(actor).filter(|call| call.defers_reply()).map(variant).collect();
+    calls.first()?;
     Some(quote! {
-        #[allow(unreachable_patterns, reason = "an actor may have calls only")]
+        #[allow(unreachable_patterns, reason = "an actor may have such calls only")]
         match &mut message {
-            #(#arms)*
+            #(#message::#calls { reply, .. } => cx.defer(reply),)*
             _ => {}
         }
     })
+}
+
+fn calls(actor: &Actor) -> impl Iterator<Item = &Function> {
+    let calls = actor.methods.iter().filter(|method| matches!(method.kind, Kind::Call(_)));
+    calls.map(|method| &method.function)
 }
 
 /// One arm of `handle`.

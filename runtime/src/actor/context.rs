@@ -176,18 +176,6 @@ impl<A: Actor> Cx<A> {
 
 /// What `#[actor]` does before it hands a call to its method, for actors that are written by hand.
 impl<A: Actor> Cx<A> {
-    /// Whether a call is to be begun. If its caller [has given up](Reply::is_given_up), it is counted, and this is
-    /// `false`.
-    #[inline]
-    pub fn begin_call<R>(&self, reply: &mut Reply<R>) -> bool {
-        let is_given_up = reply.is_given_up();
-        if is_given_up {
-            self.node.counters().note_given_up();
-            reply.expire();
-        }
-        !is_given_up
-    }
-
     /// Notes that a call is answered after its handler has returned. A drain of the actor or of its node waits for
     /// that reply.
     pub fn defer<R>(&mut self, reply: &mut Reply<R>) {

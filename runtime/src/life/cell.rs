@@ -242,7 +242,7 @@ impl<A: Actor> ActorCell<A> {
         self.mailbox.close_with(|mut queue| self.turn_away(|| queue.pop_front()));
     }
 
-    fn refuse(&self, message: A::Message, error: CallError) {
+    pub(super) fn refuse(&self, message: A::Message, error: CallError) {
         if let Err(reason) = catch_panic(|| A::refuse(message, error)) {
             let (pid, kind) = (self.core.pid(), self.core.type_name());
             let node = pid.node();

@@ -9,7 +9,7 @@ use std::task::{Context, Poll, Waker};
 use crate::actor::context::Cx;
 use crate::actor::info::{Exit, Info};
 use crate::actor::{Actor, Result};
-use crate::error::SpawnError;
+use crate::error::{CallError, SpawnError};
 use crate::life::cell::ActorCell;
 use crate::life::ending::{Ending, FailedStart};
 use crate::life::postponed::{Postponed, waits_for};
@@ -230,11 +230,12 @@ fn next<A: Actor>(
     if (cx.has_next() || !postponed.is_empty())
         && let Some(item) = ahead(actor, cx, cell, postponed)
     {
-        return Next::Item(item);
+        return unless_given_up(cell, item);
     }
     // The case of nearly all messages: through `in_turn`, a message costs a third more.
     if let Some(Item::Message(message)) = batch.front()
         && waits_for(actor, message).is_none()
+        && !A::is_given_up(message)
     {
         cell.mailbox.note_handled();
         return Next::First;
@@ -255,7 +256,7 @@ fn called<A: Actor>(
         return Next::Wait;
     }
     let next = match ahead(actor, cx, cell, postponed) {
-        Some(item) => Next::Item(item),
+        Some(item) => unless_given_up(cell, item),
         None => in_turn(actor, cx, cell, batch, postponed),
     };
     cell.mailbox.make_room();
@@ -315,12 +316,26 @@ fn put_off<A: Actor>(
 ) -> Next<A::Message> {
     cell.mailbox.note_handled();
     let Some(method) = item.message().and_then(|message| waits_for(actor, message)) else {
-        return Next::Item(item);
+        return unless_given_up(cell, item);
     };
     let dropped = postponed.put_off::<A>(&cell.mailbox, method, item);
     for message in dropped.into_iter().filter_map(Item::into_message) {
         cell.mailbox.note_dropped();
         cell.drop_message(message);
+    }
+    Next::Nothing
+}
+
+/// Counts and refuses a call whose caller has given up; gives back any other item.
+fn unless_given_up<A: Actor>(cell: &ActorCell<A>, item: Item<A::Message>) -> Next<A::Message> {
+    if !item.message().is_some_and(A::is_given_up) {
+        return Next::Item(item);
+    }
+    if let Some(node) = cell.core().pid().home().owner() {
+        node.counters().note_given_up();
+    }
+    if let Some(call) = item.into_message() {
+        cell.refuse(call, CallError::Timeout);
     }
     Next::Nothing
 }

@@ -80,12 +80,6 @@ impl<R> Reply<R> {
         }
     }
 
-    /// Ends a call that is not begun.
-    #[cold]
-    pub(crate) fn expire(&mut self) {
-        Self { to: self.to.take() }.fail(CallError::Timeout);
-    }
-
     pub(crate) fn set_debt(&mut self, debt: Arc<Debt>) {
         let reply = Self { to: self.to.take() };
         self.to = Some(To::Owed(Box::new((reply, debt))));
