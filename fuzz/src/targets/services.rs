@@ -91,7 +91,7 @@ pub fn cache(bytes: &[u8]) {
         state.put(now, b"key", &put, &mut Vec::new()).expect("it is short");
     };
     put(&mut state, Duration::ZERO);
-    let mut state = Story::of(bytes, state).machine;
+    let mut state = Story::of_last_lives(bytes, state).machine;
     put(&mut state, Duration::from_secs(1_000_000));
     let entry = state.table().get(b"key");
     assert!(entry.is_some_and(|entry| entry.value() == b"v"), "a write of this node's own is read");

@@ -23,6 +23,8 @@ pub(crate) struct Story<M: Machine> {
     pub(crate) refused: usize,
     now: Duration,
     connected: BTreeSet<NodeInstance>,
+    /// Whether the life of a node that came last counts, and not the one with the greatest incarnation.
+    takes_last_life: bool,
 }
 
 /// Any pid of a node.
@@ -34,8 +36,18 @@ impl<M: Machine> Story<M> {
     /// Tells it to a machine: both peers are connected, each part of the input is a step, and at the end the
     /// peers are gone, and all that was due is done.
     pub(crate) fn of(bytes: &[u8], machine: M) -> Self {
+        Self::tell(bytes, machine, false)
+    }
+
+    /// The same for a machine that takes the life of a node that came last, whose clock may have been set back.
+    pub(crate) fn of_last_lives(bytes: &[u8], machine: M) -> Self {
+        Self::tell(bytes, machine, true)
+    }
+
+    fn tell(bytes: &[u8], machine: M, takes_last_life: bool) -> Self {
         let (events, connected) = Default::default();
-        let mut story = Self { machine, events, refused: 0, now: Duration::ZERO, connected };
+        let mut story =
+            Self { machine, events, refused: 0, now: Duration::ZERO, connected, takes_last_life };
         PEERS.iter().for_each(|peer| story.connect(home(peer)));
         parts(bytes).for_each(|part| story.step(part));
         for peer in story.connected.clone() {
@@ -73,7 +85,7 @@ impl<M: Machine> Story<M> {
     fn connect(&mut self, home: AnyPid) {
         let peer = home.instance().clone();
         let is_later = |life: &NodeInstance| life.node == peer.node && *life > peer;
-        if !self.connected.iter().any(is_later) {
+        if self.takes_last_life || !self.connected.iter().any(is_later) {
             self.connected.retain(|life| life.node != peer.node);
             self.connected.insert(peer);
         }
