@@ -12,14 +12,18 @@ struct Till {
 
 #[actor(name = "shop.till")]
 impl Till {
-    fn init() -> Self {
-        Self { sold: 0 }
+    fn init(cx: &mut Cx<Self>) -> Result<Self> {
+        Ok(Self { sold: cx.handed_on_or_default()? })
     }
 
     #[call]
     fn sell(&mut self, cx: &mut Cx<Self>) -> String {
         self.sold += 1;
         format!("ticket {} from {}", self.sold, cx.node().name())
+    }
+
+    fn terminate(&mut self, _reason: &ExitReason, cx: &mut Cx<Self>) {
+        let _ = cx.hand_on(&self.sold);
     }
 }
 

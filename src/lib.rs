@@ -42,6 +42,7 @@
 //! | restart them | [`supervision`] |
 //! | start a node and connect it | [`nodes`], [`pipe`], [`discovery`] |
 //! | find actors | [`names`], [`groups`] |
+//! | run one actor for each key | [`keyed`] |
 //! | share data | [`caches`] |
 //! | look into a node | [`inspection`] |
 //! | use actors written for ractor | [`interop`] |
@@ -97,7 +98,7 @@ pub use node_ext::{address, inspector, set_heartbeat};
 // The items of the modules, for programs that import them from the root.
 #[doc(hidden)]
 pub use {
-    actors::*, caches::*, groups::*, inspection::*, names::*, nodes::*, spawning::*,
+    actors::*, caches::*, groups::*, inspection::*, keyed::*, names::*, nodes::*, spawning::*,
     supervision::*, timers::*,
 };
 
@@ -105,6 +106,7 @@ pub use {
 pub mod prelude {
     pub use crate::actors::{AnyPid, Cx, Down, Exit, ExitReason, Pid, Reply, Result};
     pub use crate::caches::{Cache, OpenCaches};
+    pub use crate::keyed::{Keyed, KeyedActors};
     pub use crate::names::Registry;
     pub use crate::nodes::{NodeEvent, NodeExt, NodeId, StartNode};
     pub use crate::supervision::{Placement, Supervisor, SupervisorMethods, spec, spec_on};

@@ -13,6 +13,7 @@ pages! {
     Clusters "../docs/clusters.md"
     Discovery "../docs/discovery.md"
     NamesAndGroups "../docs/names-and-groups.md"
+    Services "../docs/services.md"
     Caches "../docs/caches.md"
     TestingYourProgram "../docs/testing-your-program.md"
     Deployment "../docs/deployment.md"

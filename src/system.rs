@@ -86,7 +86,7 @@ pub(crate) async fn start(
         .child(Groups::child(DEFAULT_SCOPE))
         .child(Groups::child(STANDBYS_SCOPE))
         .child(Names::child(DEFAULT_SCOPE));
-    system = system.child(starlings_cache::children());
+    system = system.child(starlings_keyed::child()).child(starlings_cache::children());
     system = system.child(spec::<Inspector>(()).id("inspector"));
     if let Some(mesh) = meshed {
         system = system.child(mesh);

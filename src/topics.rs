@@ -4,9 +4,10 @@
 pub mod actors {
     pub use starlings_runtime::{
         Actor, AnyPid, CAPACITY_DEFAULT, Call, CallError, CastError, Cx, Down, Event, Exit,
-        ExitReason, Info, Monitor, MonitorRef, Overflow, PendingCall, Pid, PidParseError, PidText,
-        PidTextError, REASON_BYTES_MAX, REMOTE_BYTES_MAX, RegisterError, Remote, Reply, Result,
-        Spawnable, TRACE_TARGET, Trace, TraceContext, TraceContextError,
+        ExitReason, HAND_ON_BYTES_MAX, HandOnError, HandedOn, Info, Monitor, MonitorRef, Overflow,
+        PendingCall, Pid, PidParseError, PidText, PidTextError, REASON_BYTES_MAX, REMOTE_BYTES_MAX,
+        RegisterError, Remote, Reply, Result, Spawnable, TRACE_TARGET, Trace, TraceContext,
+        TraceContextError,
     };
 }
 
@@ -79,7 +80,14 @@ pub mod names {
     pub use starlings_registry::Full;
     pub use starlings_registry::{
         Claiming, Key, KeyError, Metadata, NameConflict, NameError, Names, NamesError, OnConflict,
-        RESOLVE_MAX, Registry, Via,
+        RESOLVE_MAX, Registry, Standbys, Via,
+    };
+}
+
+/// Keyed actors: one for each key in the cluster, started by its first message.
+pub mod keyed {
+    pub use starlings_keyed::{
+        Evening, HostStats, Keyed, KeyedActors, KeyedError, Kind, KindInfo, Move, MoveCause, ViaKey,
     };
 }
 

@@ -49,11 +49,15 @@ impl Key {
     /// # Errors
     /// `Empty` and `TooLong`.
     pub fn new(text: &str) -> Result<Self, KeyError> {
-        if text.is_empty() {
-            return Err(KeyError::Empty);
-        }
-        check(text.len(), KEY_BYTES_MAX)?;
-        Ok(Self(text.into()))
+        Self::check(text).map(|()| Self(text.into()))
+    }
+
+    /// Whether `text` is a key.
+    ///
+    /// # Errors
+    /// `Empty` and `TooLong`.
+    pub fn check(text: &str) -> Result<(), KeyError> {
+        if text.is_empty() { Err(KeyError::Empty) } else { check(text.len(), KEY_BYTES_MAX) }
     }
 
     /// Less than every key, to begin a range. No key is empty.
@@ -62,7 +66,7 @@ impl Key {
     }
 
     /// A key of the registry's own.
-    pub(crate) fn of(text: &'static str) -> Self {
+    pub(crate) fn of(text: &str) -> Self {
         Self(text.into())
     }
 

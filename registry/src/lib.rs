@@ -11,7 +11,8 @@ pub mod proto;
 pub use groups::{GroupEvent, GroupLagged, Groups, GroupsError, Pick, fanout};
 pub use key::{KEY_BYTES_MAX, Key, KeyError, METADATA_BYTES_MAX, Metadata};
 pub use names::{
-    Claiming, NameConflict, Names, NamesError, RESOLVE_MAX, STANDBYS_SCOPE, Via, candidates,
+    Claiming, NameConflict, Names, NamesError, RESOLVE_MAX, STANDBYS_SCOPE, Standbys, Via,
+    candidates, log_dropped,
 };
 pub use proto::groups::{Change, GroupError, Members, MonitorId, TooManyMonitors};
 pub use proto::names::NameError;

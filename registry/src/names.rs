@@ -10,6 +10,7 @@
 
 mod claiming;
 mod conflict;
+mod handoff;
 mod remote;
 mod standby;
 mod via;
@@ -28,17 +29,19 @@ use starlings_runtime::{
 };
 
 use crate::key::{Key, KeyError, Metadata};
-use crate::proto::names::{Event, NameError, Outbox, State};
+use crate::proto::names::{Event, HANDING_ON_SINCE, NameError, Outbox, State};
 pub use claiming::Claiming;
 use conflict::Policy;
 pub use conflict::{NameConflict, RESOLVE_MAX};
+use handoff::Successors;
+pub use handoff::log_dropped;
 use remote::Question;
 use standby::Watchers;
-pub use standby::{STANDBYS_SCOPE, candidates};
+pub use standby::{STANDBYS_SCOPE, Standbys, candidates};
 pub use via::Via;
 
 /// The version of what names say to other nodes.
-const VERSION: u32 = 1;
+const VERSION: u32 = HANDING_ON_SINCE;
 
 /// The names of one scope, as seen from one node. Cheap to clone.
 #[derive(Clone)]
@@ -84,6 +87,7 @@ struct NamesShell {
     /// For the names of this node that do not have the default policy.
     policies: Mutex<BTreeMap<Key, Policy>>,
     watchers: Watchers,
+    successors: Successors,
 }
 
 impl Shell<State> for NamesShell {
@@ -107,6 +111,10 @@ impl Shell<State> for NamesShell {
                 tracing::info!(name = %Plain(&name), ?from, ?to, "name moved");
             }
         }
+    }
+
+    fn on_handled(&self, node: &Node, state: &mut State) {
+        self.successors.take_news(node, state);
     }
 
     fn answer(
@@ -141,8 +149,8 @@ impl Names {
             return names.clone();
         }
         let me = node.bind(&AnyPid::unbound(node.instance().clone(), 0));
-        let (owners, policies, watchers) = Default::default();
-        let shell = NamesShell { scope: scope.to_owned(), owners, policies, watchers };
+        let (owners, policies, watchers, successors) = Default::default();
+        let shell = NamesShell { scope: scope.to_owned(), owners, policies, watchers, successors };
         let name = format!("starlings.names/{scope}");
         let names = Self(Driver::new(node, name, VERSION, State::new(me), shell));
         scopes.insert(scope.to_owned(), names.clone());

@@ -38,6 +38,11 @@ pub trait Shell<M: Machine>: Send + Sync + fmt::Debug + Sized + 'static {
     /// Performs an event. The machine is locked: this must not wait.
     fn on_event(&self, node: &Node, machine: &mut M, event: M::Event);
 
+    /// Runs after each input and command, behind its events. The machine is locked: this must not wait.
+    fn on_handled(&self, node: &Node, machine: &mut M) {
+        let _ = (node, machine);
+    }
+
     /// Answers a question of another node; both are [`batch`]es. No bytes: the question is not known.
     fn answer(
         &self,
@@ -261,6 +266,7 @@ impl<M: Machine, S: Shell<M>> Driver<M, S> {
                 }
             }
         }
+        self.shell.on_handled(&self.node, machine);
         sends
     }
 

@@ -5,6 +5,7 @@ pub(crate) mod cell;
 pub(crate) mod core;
 pub(crate) mod draining;
 pub(crate) mod ending;
+pub(crate) mod handoff;
 pub(crate) mod hosting;
 pub(crate) mod postponed;
 pub(crate) mod requeue;

@@ -73,6 +73,8 @@ pub(crate) struct NodeInner {
     /// How long a shutdown waits for the work that the node has.
     drain_time: Duration,
     stage: Progress,
+    /// When a shutdown kills the actors that are left.
+    kills_at: Mutex<Option<tokio::time::Instant>>,
     is_shut_down: watch::Sender<bool>,
     needs: Needs,
     followers: RwLock<Arc<Vec<Arc<dyn Follower>>>>,
@@ -260,6 +262,11 @@ impl Node {
 
     pub(crate) fn cell(&self, serial: u64) -> Option<Arc<dyn AnyCell>> {
         self.0.cells.get(&serial).map(|cell| Arc::clone(&cell))
+    }
+
+    /// The record of an actor, if the pid is of this node.
+    pub(crate) fn cell_of(&self, pid: &AnyPid) -> Option<Arc<dyn AnyCell>> {
+        self.cell(pid.serial()).filter(|cell| cell.core().pid() == pid)
     }
 
     #[expect(clippy::disallowed_methods, reason = "a list of all actors, for shutdown and views")]

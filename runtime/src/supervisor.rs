@@ -64,7 +64,7 @@ pub struct Supervisor {
     /// Cancel the starts that are under way.
     cancels: BTreeMap<ChildKey, oneshot::Sender<Shutdown>>,
     stops: Stops,
-    turns: Turns,
+    turns: Turns<ChildKey>,
     followed: BTreeMap<ChildKey, Followed>,
     /// The linked actors that are drained. The start of such a child may not be reported yet.
     drained: BTreeSet<AnyPid>,

@@ -8,6 +8,7 @@ mod inspect;
 mod methods;
 mod names;
 pub(crate) mod nodes;
+mod placed;
 mod spawning;
 mod table;
 
@@ -34,7 +35,7 @@ impl Command {
     /// Whether it is about what connected nodes share.
     pub(crate) fn is_shared(&self) -> bool {
         let family = self.name.split(' ').next();
-        matches!(family, Some("cache" | "group" | "global"))
+        matches!(family, Some("cache" | "group" | "global" | "keyed" | "placed" | "spread"))
     }
 }
 

@@ -3,8 +3,9 @@
 use serde::Serialize;
 use serde_json::Value;
 use starlings::{
-    CacheError, CallError, CastError, ConnectError, GroupError, GroupsError, KeyError, NameError,
-    NamesError, NodeIdError, PidTextError, PutError, RegisterError, RunError, SpawnError,
+    CacheError, CallError, CastError, ConnectError, GroupError, GroupsError, KeyError, KeyedError,
+    NameError, NamesError, NodeIdError, PidTextError, PutError, RegisterError, RunError,
+    SpawnError,
 };
 
 /// Why a command failed.
@@ -55,6 +56,7 @@ from_errors! {
     CastError => CastError::kind,
     CallError => CallError::kind,
     SpawnError => SpawnError::kind,
+    KeyedError => KeyedError::kind,
     RunError => RunError::kind,
     ConnectError => connect,
     RegisterError => register,

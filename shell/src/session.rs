@@ -41,7 +41,7 @@ pub(crate) struct Session {
 }
 
 /// What a hidden shell says with answers that would be others with the nodes that it looks at.
-const HIDDEN: &str = "this shell is hidden: its caches, groups and global names are its own alone. \
+const HIDDEN: &str = "this shell is hidden: its caches, groups, global names and keyed actors are its own alone. \
     `holdings NODE` counts those of a node, and a shell without --hidden sees them";
 
 impl Session {

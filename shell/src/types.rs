@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use starlings::{
-    AnyPid, Cx, ExitReason, Node, NodeBuilder, NodeId, Pid, Reply, Supervisor,
-    SupervisorMethods as _, actor, remote, spec,
+    Actor, AnyPid, Cx, ExitReason, HandOnError, HandedOn, Node, NodeBuilder, NodeId, Pid, Reply,
+    Supervisor, SupervisorMethods as _, SupervisorSpec, actor, remote, spec,
 };
 use tokio::time::Instant;
 
@@ -41,6 +41,12 @@ pub(crate) const TYPES: &[TypeHelp] = &[
         methods: &["which"],
     },
     TypeHelp {
+        name: "leader",
+        args: "NAME",
+        about: "a supervisor whose child, a counter, has that cluster name and hands on its value",
+        methods: &[],
+    },
+    TypeHelp {
         name: "relay",
         args: "",
         about: "keeps what it is sent; `take` gives and forgets it",
@@ -56,6 +62,7 @@ pub(crate) fn add_to(builder: NodeBuilder) -> NodeBuilder {
         .spawnable::<Counter>()
         .spawnable::<Crasher>()
         .spawnable::<Fanout>()
+        .spawnable::<Leader>()
         .spawnable::<Relay>()
         .spawnable::<Sleeper>()
         .function(nap)
@@ -93,6 +100,50 @@ impl Counter {
     #[call]
     fn get(&self) -> i64 {
         self.0
+    }
+}
+
+/// A counter with a cluster name or a key, which hands on its value.
+#[derive(Debug)]
+pub(crate) struct Tally(i64);
+
+#[actor(name = "tally")]
+impl Tally {
+    fn init(cx: &mut Cx<Self>) -> Result<Self, HandOnError> {
+        cx.handed_on_or_default().map(Self)
+    }
+
+    #[cast]
+    fn add(&mut self, k: i64) {
+        self.0 = self.0.wrapping_add(k);
+    }
+
+    /// As `add`, and returns the sum.
+    #[call]
+    fn add_up(&mut self, k: i64) -> i64 {
+        self.add(k);
+        self.0
+    }
+
+    #[info]
+    fn merge(&mut self, other: HandedOn) -> Result<(), HandOnError> {
+        other.read().map(|k| self.add(k))
+    }
+
+    fn terminate(&mut self, _reason: &ExitReason, cx: &mut Cx<Self>) {
+        let _ = cx.hand_on(&self.0);
+    }
+}
+
+/// Owns a supervisor of a [`Tally`] with a cluster name.
+#[derive(Debug)]
+pub(crate) struct Leader(#[expect(dead_code, reason = "its drop counts")] Owned);
+
+#[actor(name = "leader")]
+impl Leader {
+    async fn init(name: String, cx: &mut Cx<Self>) -> Result<Self, ExitReason> {
+        let tree = Supervisor::one_for_one().child(spec::<Tally>(()).cluster_name(name));
+        Owned::start(tree, cx).await.map(Self)
     }
 }
 
@@ -168,32 +219,42 @@ impl Crasher {
 
 /// A supervisor of this many counters, and the actor that owns it: they end together.
 #[derive(Debug)]
-pub(crate) struct Fanout {
-    node: Node,
-    supervisor: Pid<Supervisor>,
-}
+pub(crate) struct Fanout(Owned);
 
 #[actor(name = "fanout")]
 impl Fanout {
     async fn init(count: u32, cx: &mut Cx<Self>) -> Result<Self, ExitReason> {
         let counters = (0..count).map(|i| spec::<Counter>(0).id(format!("counter-{i}")));
         let children = counters.fold(Supervisor::one_for_one(), |spec, child| spec.child(child));
-        let supervisor = children.start(cx.node()).await?;
-        cx.link(&supervisor);
-        Ok(Self { node: cx.node().clone(), supervisor })
+        Owned::start(children, cx).await.map(Self)
     }
 
     /// The pids of its counters.
     #[call]
     async fn which(&self) -> Vec<AnyPid> {
-        let children = self.supervisor.which_children().await.unwrap_or_default();
+        let children = self.0.supervisor.which_children().await.unwrap_or_default();
         children.into_iter().filter_map(|child| child.pid).collect()
     }
 }
 
-/// A supervisor traps exits, so it does not end with the actors that it is linked to. This actor may be
+/// A supervisor that ends together with the actor that has started it.
+#[derive(Debug)]
+struct Owned {
+    node: Node,
+    supervisor: Pid<Supervisor>,
+}
+
+impl Owned {
+    async fn start<A: Actor>(tree: SupervisorSpec, cx: &mut Cx<A>) -> Result<Self, ExitReason> {
+        let supervisor = tree.start(cx.node()).await?;
+        cx.link(&supervisor);
+        Ok(Self { node: cx.node().clone(), supervisor })
+    }
+}
+
+/// A supervisor traps exits, so it does not end with the actors that it is linked to. Its owner may be
 /// killed, but its state is dropped in every case.
-impl Drop for Fanout {
+impl Drop for Owned {
     fn drop(&mut self) {
         self.node.stop(&self.supervisor, ExitReason::Shutdown);
     }

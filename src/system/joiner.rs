@@ -1,10 +1,12 @@
 //! Fills the runtime's port to groups and names with the registry.
 
-use starlings_registry::{
-    DEFAULT_SCOPE, Groups, Metadata, NameError, NamesError, Registry, candidates,
-};
+use std::sync::Arc;
+
+use starlings_registry::{DEFAULT_SCOPE, Groups, NameError, NamesError, Registry, candidates};
 use starlings_replication::Services;
-use starlings_runtime::{AnyPid, Candidacy, JoinGroup, Node, OnConflict, SpawnError};
+use starlings_runtime::{
+    AnyPid, Candidacy, Handoff, JoinGroup, Node, NodeInstance, OnConflict, SpawnError,
+};
 
 #[derive(Debug)]
 pub(super) struct Joiner;
@@ -32,8 +34,17 @@ impl JoinGroup for Joiner {
         pid: &AnyPid,
         on_conflict: OnConflict,
     ) -> Result<(), SpawnError> {
-        let registered = node.names().register_with(name, pid, Metadata::EMPTY, on_conflict);
-        registered.map_err(|error| {
+        self.register_successor(node, name, pid, on_conflict).map(drop)
+    }
+
+    fn register_successor(
+        &self,
+        node: &Node,
+        name: &str,
+        pid: &AnyPid,
+        on_conflict: OnConflict,
+    ) -> Result<Option<Arc<Handoff>>, SpawnError> {
+        node.names().register_successor(name, pid, on_conflict).map(Some).map_err(|error| {
             if let NamesError::Refused(NameError::Taken { .. }) = error {
                 return SpawnError::NameTaken(name.to_owned());
             }
@@ -59,8 +70,23 @@ impl JoinGroup for Joiner {
         candidates(node, name)
     }
 
+    fn is_in_doubt(&self, node: &Node, name: &str, last: &NodeInstance) -> bool {
+        node.names().is_in_doubt(name, last)
+    }
+
+    fn count_values(&self, node: &Node) -> usize {
+        node.names().count_values() + starlings_keyed::count_values(node)
+    }
+
+    fn is_handing_on(&self, node: &Node) -> bool {
+        node.names().is_handing_on() || starlings_keyed::is_handing_on(node)
+    }
+
     fn withdraw(&self, node: &Node, ends: &dyn Fn(&AnyPid) -> bool) {
         Groups::retire(node, ends);
+        if node.is_leaving() {
+            starlings_keyed::withdraw(node);
+        }
     }
 
     fn is_known(&self, node: &Node) -> bool {

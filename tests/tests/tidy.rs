@@ -22,10 +22,15 @@ const LAYERS: &[(&str, &[&str])] = &[
     ("registry", &["starlings-replication", "starlings-runtime"]),
     ("cache", &["starlings-registry", "starlings-replication", "starlings-runtime"]),
     (
+        "keyed",
+        &["starlings-cache", "starlings-registry", "starlings-replication", "starlings-runtime"],
+    ),
+    (
         ".",
         &[
             "starlings-cache",
             "starlings-discovery",
+            "starlings-keyed",
             "starlings-registry",
             "starlings-replication",
             "starlings-runtime",
@@ -37,7 +42,7 @@ const LAYERS: &[(&str, &[&str])] = &[
 
 /// The folders of the libraries.
 const LIBRARIES: &[&str] =
-    &["src", "runtime", "transport", "discovery", "replication", "registry", "cache"];
+    &["src", "runtime", "transport", "discovery", "replication", "registry", "cache", "keyed"];
 
 /// What may not stand in a `proto` folder, and what to do instead.
 const IMPURE: &[(&str, &str)] = &[
@@ -203,6 +208,7 @@ fn one_word_for_one_idea() {
         "replication",
         "registry",
         "cache",
+        "keyed",
         "shell",
         "examples",
         "docs",

@@ -3,12 +3,13 @@
 //! They are the members of a group of the same name, in a scope that programs do not see. The metadata of a member is
 //! its standing. Their order, and whose turn it is, are the supervisors' matter.
 
+use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
-use starlings_runtime::{AnyPid, Candidacy, Node};
+use starlings_runtime::{AnyPid, Candidacy, Node, NodeInstance, Turns};
 
 use super::Names;
 use crate::groups::Groups;
@@ -27,7 +28,42 @@ pub fn candidates(node: &Node, name: &str) -> Vec<(AnyPid, u8)> {
     all.filter_map(|(pid, metadata)| Some((pid, *metadata.as_bytes().first()?))).collect()
 }
 
+/// Who runs a child with a cluster name, and who is next.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Standbys {
+    /// The name.
+    pub name: String,
+    /// The actor that has it.
+    pub owner: Option<AnyPid>,
+    /// The supervisors of other nodes than the owner's that have the child, in the order of their turns.
+    pub next: Vec<AnyPid>,
+}
+
 impl Names {
+    /// The children with cluster names that supervisors of connected nodes have, in the order of the names. These are
+    /// names of the default scope.
+    #[must_use]
+    pub fn standbys(&self) -> Vec<Standbys> {
+        let node = self.0.node();
+        let of = |name: String| {
+            let (owner, weight) = (self.whereis(&name), Turns::weights(&name));
+            let mut next = candidates(node, &name);
+            next.retain(|(pid, _)| owner.as_ref().is_none_or(|owner| owner.node() != pid.node()));
+            next.sort_by_key(|(pid, standing)| Reverse(weight(pid, *standing)));
+            Standbys { name, owner, next: next.into_iter().map(|(pid, _)| pid).collect() }
+        };
+        Groups::of(node, STANDBYS_SCOPE).groups().into_iter().map(of).collect()
+    }
+
+    /// Whether the last owner of a free name may still have it.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_in_doubt(&self, name: &str, last: &NodeInstance) -> bool {
+        let all = candidates(self.0.node(), name);
+        self.0.apply(|state, now, _| state.is_in_doubt(now, last, all.iter().map(|(pid, _)| pid)))
+    }
+
     /// Makes a supervisor a candidate for a name; `None` if that is no name.
     #[doc(hidden)]
     #[must_use]

@@ -8,12 +8,19 @@
 //! Two nodes may see a third one, and not each other. If claims to a name stand against each other for
 //! [`RELAY_AFTER`], each node that sees them publishes what it sees; so the loser learns of the winner.
 //!
+//! Two more machines publish their facts beside the claims, so that other nodes see all in one order: `handoffs`
+//! carries what the owners of a name hand on, and `sightings` asks other nodes whether they see a lost one.
+//!
 //! Invariants: what [`State::whereis`] returns depends on nothing but the set of facts and the actors known to have
 //! ended; a claim of this node is published only while no greater one is known; of two claims, never both lose to
 //! each other.
 
 mod claims;
+mod handoffs;
+mod publishers;
 pub mod seniority;
+mod sightings;
+mod succession;
 mod wire;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -31,7 +38,11 @@ use super::{FactKey, about};
 use crate::key::{Key, Metadata};
 pub use claims::Owner;
 use claims::{Claims, Source};
+use handoffs::Handoffs;
+pub use handoffs::{HANDING_ON_SINCE, Value};
 use seniority::{Marks, Seniority};
+use sightings::Sightings;
+pub use succession::News;
 
 /// How long claims stand against each other until the nodes that see them publish that. Nodes that see each other
 /// settle it within milliseconds.
@@ -52,6 +63,11 @@ const MOVED_MAX: usize = 16;
 /// The key of the fact that holds the marks of a node. No actor has this serial.
 const MARKS_OF: u64 = u64::MAX;
 
+/// The serials in the keys of [`Fact::Left`], [`Fact::Misses`] and [`Fact::Sees`]. No actor has them.
+const LEFT_BY: u64 = u64::MAX - 1;
+const MISSED_BY: u64 = u64::MAX - 2;
+const SIGHTED_BY: u64 = u64::MAX - 3;
+
 /// The serial in the keys of what a node sees. No actor has it.
 const SEEN_BY: u64 = 0;
 
@@ -64,6 +80,12 @@ pub enum Fact {
     Marks(Marks),
     /// What claims to a name the node sees, since they stood against each other.
     Seen(#[serde(with = "wire::seen")] Vec<Seen>),
+    /// Values for the owner of a name wait on the node.
+    Left,
+    /// The node has lost this one, and asks who sees it.
+    Misses(NodeInstance),
+    /// The node is connected with one that another node misses.
+    Sees,
 }
 
 /// The claims from which a name was moved: those of each node up to an order.
@@ -194,6 +216,9 @@ pub struct State {
     relayed: BTreeSet<Key>,
     /// The names of which other nodes have published what they see.
     heard_of: BTreeSet<Key>,
+    handoffs: Handoffs,
+    sightings: Sightings,
+    news: Vec<News>,
 }
 
 impl State {
@@ -203,7 +228,21 @@ impl State {
         let (names, seniority, marks, ended) = Default::default();
         let (contested, relayed, heard_of) = Default::default();
         let facts = Facts::new(me);
-        Self { facts, names, order: 0, seniority, marks, ended, contested, relayed, heard_of }
+        let (handoffs, sightings, news) = Default::default();
+        Self {
+            facts,
+            names,
+            order: 0,
+            seniority,
+            marks,
+            ended,
+            contested,
+            relayed,
+            heard_of,
+            handoffs,
+            sightings,
+            news,
+        }
     }
 
     /// Gives `name` to `pid`, if nobody is seen to have it. Seen here from now on.
@@ -262,6 +301,7 @@ impl State {
         self.facts.put(fact, Some(Fact::Claim(claim.clone())))?;
         let me = Source::Direct(Arc::clone(self.facts.me()));
         self.change(now, name, outbox, |claims| claims.insert(Owner::new(me, owner.pid, claim)));
+        self.news.push(News::Metadata(name.clone()));
         Ok(())
     }
 
@@ -395,6 +435,12 @@ impl State {
                 self.look_again(now, outbox);
             }
             (MARKS_OF, _) => {}
+            (LEFT_BY, fact) => {
+                self.handoffs.note_left(&home, &name, fact.is_some());
+                self.news.push(News::Values(name));
+            }
+            (MISSED_BY, fact) => self.sightings.on_missed(&mut self.facts, &home, &name, fact),
+            (SIGHTED_BY, fact) => self.sightings.on_sighted(&home, &name, fact.is_some()),
             (SEEN_BY, value) => {
                 let seen = if let Some(Fact::Seen(seen)) = value { seen } else { Vec::new() };
                 self.on_seen(now, &home, &name, seen, outbox);
@@ -405,7 +451,12 @@ impl State {
                     self.order = self.order.max(claim.order);
                     let source = Source::Direct(Arc::clone(&home));
                     let owner = Owner::new(source, home.pid(serial), claim.bounded());
-                    self.change(now, &name, outbox, |claims| claims.insert(owner));
+                    let mut is_anew = false;
+                    self.change(now, &name, outbox, |claims| {
+                        is_anew = claims.shown().is_some_and(|shown| shown.pid == owner.pid);
+                        claims.insert(owner);
+                    });
+                    self.news.extend(is_anew.then_some(News::Metadata(name)));
                 }
             }
             (serial, _) => {
@@ -446,7 +497,8 @@ impl State {
     }
 
     /// How long a claim has stood, as far as this node knows.
-    fn level(&self, owner: &Owner) -> u8 {
+    #[must_use]
+    pub fn level(&self, owner: &Owner) -> u8 {
         let node = owner.pid.instance();
         let marks =
             if node == self.me() { Some(self.seniority.marks()) } else { self.marks.get(node) };
@@ -487,6 +539,9 @@ impl State {
             Some(_) => drop(self.names.remove(name)),
             None if claims.is_empty() => {}
             None => drop(self.names.insert(name.clone(), claims)),
+        }
+        if !is_same {
+            self.route_values(name);
         }
         if let Some(beaten) = beaten {
             self.yield_to_winner(now, name, &beaten, outbox);
@@ -558,7 +613,11 @@ impl Machine for State {
     const FOLLOWS_REMOTE: bool = true;
 
     fn handle(&mut self, now: Duration, input: Input<'_>, outbox: &mut Outbox) {
+        if self.on_handoff(now, &input, outbox) {
+            return;
+        }
         let changes = self.facts.changes(now, &input, outbox);
+        self.sightings.handle(now, &mut self.facts, &input);
         match &input {
             Input::Ended(pid) => self.on_ended(now, pid, outbox),
             Input::Elapsed => self.on_elapsed(now, outbox),
@@ -578,7 +637,19 @@ impl Machine for State {
         let not_relayed = |(name, _): &(&Key, &Duration)| !self.relayed.contains(*name);
         let relays = self.contested.iter().filter(not_relayed).map(|(_, at)| *at + RELAY_AFTER);
         let others = self.facts.deadline().into_iter().chain(self.seniority.deadline());
-        relays.chain(others).min()
+        relays.chain(others).chain(self.handoffs.deadline()).chain(self.sightings.deadline()).min()
+    }
+
+    fn on_open(&mut self) {
+        self.handoffs.set_leaving(false);
+    }
+
+    fn has_left(&self) -> bool {
+        !self.handoffs.is_sending()
+    }
+
+    fn taken(&self) -> u64 {
+        self.handoffs.thanked()
     }
 
     fn holding(&self) -> Holding {

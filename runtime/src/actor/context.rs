@@ -8,6 +8,8 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use parking_lot::Mutex;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
 
 use crate::actor::Actor;
 use crate::actor::info::{Down, Event, Info, MonitorRef, NodeEvent};
@@ -16,6 +18,7 @@ use crate::actor::timing::{self, ActorTimers, Timeout, TimerRef};
 use crate::bond::signal::Signal;
 use crate::life::cell::{ActorCell, AnyCell};
 use crate::life::draining::{Mark, MayEnd, Owed};
+use crate::life::handoff::{Given, HandOnError, Handoff};
 use crate::life::spawn::{Spawn, Spawning};
 use crate::message::reply::Reply;
 use crate::node::Node;
@@ -36,13 +39,22 @@ pub struct Cx<A: Actor> {
     lost: Option<Box<LostMonitors>>,
     timers: OnceLock<Arc<ActorTimers>>,
     tasks: Tasks,
+    rare: Option<Box<Rare>>,
+}
+
+/// What most actors do without. In the context itself, it would take each actor 128 bytes: the allocator's next size.
+#[derive(Default)]
+struct Rare {
     owed: Owed,
+    /// Set for an actor with a cluster name or a key.
+    handoff: Option<Arc<Handoff>>,
 }
 
 impl<A: Actor> Cx<A> {
-    pub(crate) fn new(node: Node, cell: Arc<ActorCell<A>>) -> Self {
+    pub(crate) fn new(node: Node, cell: Arc<ActorCell<A>>, handoff: Option<Arc<Handoff>>) -> Self {
         let (next, timers, tasks) = (Mutex::default(), OnceLock::new(), Tasks::default());
-        Self { node, cell, next, lost: None, timers, tasks, owed: Owed::default() }
+        let rare = handoff.is_some().then(|| Box::new(Rare { owed: Owed::default(), handoff }));
+        Self { node, cell, next, lost: None, timers, tasks, rare }
     }
 
     /// The actor's own pid.
@@ -150,6 +162,7 @@ impl<A: Actor> Cx<A> {
     ///
     /// Works if the child spec sets [`handover`](crate::ChildSpec::handover); otherwise the value is dropped.
     /// The value is kept until the next `init` takes it, the child is deleted, or the supervisor ends.
+    /// For a next life on another node, see [`Cx::hand_on`].
     pub fn hand_over<T: Any + Send>(&self, value: T) {
         if let Some(slot) = self.cell.core().slot() {
             slot.leave(value);
@@ -162,6 +175,46 @@ impl<A: Actor> Cx<A> {
     #[must_use]
     pub fn handed_over<T: Any + Send>(&self) -> Option<T> {
         self.cell.core().slot().and_then(LentSlot::take)
+    }
+
+    /// Leaves a value for the next life of this actor on any node, in place of an earlier value. The next life is the
+    /// next actor that is started with the same cluster name or key.
+    ///
+    /// The value is encoded at once, and travels when this life has ended. It is lost if the process is killed before
+    /// it has arrived.
+    ///
+    /// # Errors
+    /// `NoSuccessor`, `TooLarge` and `BadValue`, each of which is logged as well. An earlier value stays.
+    pub fn hand_on<T: Serialize + ?Sized>(&self, value: &T) -> Result<(), HandOnError> {
+        let handoff = self.handoff().ok_or(HandOnError::NoSuccessor);
+        handoff.and_then(|handoff| handoff.leave(value)).inspect_err(|error| {
+            let (node, pid, kind) = (self.node.name(), self.me(), self.cell.core().type_name());
+            tracing::warn!(%node, %pid, kind, %error, "a value is not handed on");
+        })
+    }
+
+    /// Takes the value that the last life of this actor has [handed on](Cx::hand_on). Meant for `init`: if `init`
+    /// fails afterwards, the value goes to the life after this one.
+    ///
+    /// A value that is not taken comes as a [`HandedOn`](crate::HandedOn) event.
+    ///
+    /// # Errors
+    /// `Nothing` if there is no value. `BadValue` if it is not a `T`: it stays, and can be asked for as the type that
+    /// an earlier build had. Fields are known by their order and their kinds, not by their names.
+    pub fn handed_on<T: DeserializeOwned>(&self) -> Result<T, HandOnError> {
+        self.handoff().ok_or(HandOnError::Nothing)?.read(&self.node)
+    }
+
+    /// As [`Cx::handed_on`], with the default where there is no value. An `init` that passes the error on loses no value
+    /// of a type that it does not know: that waits for a build which does.
+    ///
+    /// # Errors
+    /// `BadValue`.
+    pub fn handed_on_or_default<T: DeserializeOwned + Default>(&self) -> Result<T, HandOnError> {
+        match self.handed_on() {
+            Err(HandOnError::Nothing) => Ok(T::default()),
+            taken => taken,
+        }
     }
 
     fn me(&self) -> &AnyPid {
@@ -179,7 +232,9 @@ impl<A: Actor> Cx<A> {
     /// Notes that a call is answered after its handler has returned. A drain of the actor or of its node waits for
     /// that reply.
     pub fn defer<R>(&mut self, reply: &mut Reply<R>) {
-        reply.set_debt(self.owed.add());
+        let debt = self.owed().add();
+        self.handoff().inspect(|handoff| handoff.note_debt(&debt));
+        reply.set_debt(debt);
     }
 }
 
@@ -273,6 +328,14 @@ impl<A: Actor> Cx<A> {
 
 /// For the actor's message loop.
 impl<A: Actor> Cx<A> {
+    pub(crate) fn handoff(&self) -> Option<&Handoff> {
+        self.rare.as_ref()?.handoff.as_deref()
+    }
+
+    fn owed(&mut self) -> &mut Owed {
+        &mut self.rare.get_or_insert_default().owed
+    }
+
     pub(crate) fn has_next(&mut self) -> bool {
         !self.next.get_mut().is_empty() || self.lost.is_some()
     }
@@ -319,11 +382,12 @@ impl<A: Actor> Cx<A> {
         let info = match self.tasks.unwrap_done(info) {
             Ok(event) => {
                 // Not at once: the handler of this result may start the next task.
-                if self.owed.is_awaited {
+                if self.rare.as_ref().is_some_and(|rare| rare.owed.is_awaited) {
                     self.cell.mailbox.push_info(Info::new(MayEnd));
                 }
                 return event;
             }
+            Err(info) if info.is::<Given>() => return self.handoff()?.take_event(&self.node),
             Err(info) => self.take_marks(info)?,
         };
         match info.get::<Down>().map(|down| down.monitor) {
@@ -344,14 +408,15 @@ impl<A: Actor> Cx<A> {
     /// Takes the events of [`draining`](crate::life::draining), and gives back any other.
     fn take_marks(&mut self, info: Info) -> Option<Info> {
         if !info.is::<MayEnd>() {
-            return info.downcast::<Mark>().map(|mark| self.owed.keep(mark)).err();
+            return info.downcast::<Mark>().map(|mark| self.owed().keep(mark)).err();
         }
         // Without tasks and timers, a reply waits for a message, and none is let in.
-        if !self.owed.has_any() || (!self.tasks.has_any() && self.timers.get().is_none()) {
-            self.cell.mailbox.drain(ExitReason::Shutdown);
-        } else if !std::mem::replace(&mut self.owed.is_awaited, true) {
+        if !self.owed().has_any() || (!self.tasks.has_any() && self.timers.get().is_none()) {
+            let reason = self.handoff().and_then(Handoff::drain_reason);
+            self.cell.mailbox.drain(reason.unwrap_or(ExitReason::Shutdown));
+        } else if !std::mem::replace(&mut self.owed().is_awaited, true) {
             let cell = Arc::downgrade(&self.cell);
-            self.owed.keep(Mark::Drain(cell));
+            self.owed().keep(Mark::Drain(cell));
         }
         None
     }

@@ -166,7 +166,15 @@ impl<F: Fn(Down) + Send + Sync + 'static> AnyCell for Watcher<F> {
     fn drain(&self, _: ExitReason) {}
 
     fn fill(&self) -> Fill {
-        Fill { len: 0, handled: 0, postponed: 0, dropped: 0, capacity: 0, oldest: None }
+        Fill {
+            len: 0,
+            handled: 0,
+            postponed: 0,
+            is_waiting: true,
+            dropped: 0,
+            capacity: 0,
+            oldest: None,
+        }
     }
 
     fn into_any(self: Arc<Self>) -> Arc<dyn Any + Send + Sync> {

@@ -363,7 +363,7 @@ impl<A: Actor> AnyCell for ActorCell<A> {
             self.mailbox.drain(ExitReason::Shutdown);
         } else {
             draining::tell_parent(&self.core);
-            if self.mailbox.shut() {
+            if !self.core.tell_stop(&reason) && self.mailbox.shut() {
                 self.mailbox.push_info(Info::new(MayEnd));
             }
         }

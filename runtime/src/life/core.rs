@@ -92,7 +92,7 @@ impl Core {
         Self {
             pid,
             type_name,
-            supervised: options.supervised,
+            supervised: options.supervised || options.handoff.is_some(),
             slot: options.slot.clone(),
             parent: options.parent.clone().filter(|_| options.link),
             life: Mutex::new(life),
@@ -118,7 +118,7 @@ impl Core {
         self.parent.as_ref()
     }
 
-    /// Whether a supervisor ends the actor.
+    /// Whether a supervisor, or the host of its key, ends the actor.
     pub(crate) fn is_supervised(&self) -> bool {
         self.supervised
     }

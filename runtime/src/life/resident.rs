@@ -10,8 +10,9 @@ use crate::actor::context::Cx;
 use crate::actor::info::{Exit, Info};
 use crate::actor::{Actor, Result};
 use crate::error::{CallError, SpawnError};
-use crate::life::cell::ActorCell;
+use crate::life::cell::{ActorCell, AnyCell};
 use crate::life::ending::{Ending, FailedStart};
+use crate::life::handoff::Handoff;
 use crate::life::postponed::{Postponed, waits_for};
 use crate::life::slice::Last;
 use crate::message::mailbox::Item;
@@ -42,9 +43,12 @@ type Initialising<A> = Pin<Box<dyn Future<Output = Initialised<A>> + Send>>;
 struct Initialised<A: Actor>(Result<Result<A>>, Cx<A>);
 
 impl<A: Actor> Resident<A> {
-    pub(crate) fn new(ending: Ending<A>, args: A::Args) -> Self {
-        let mut cx = Cx::new(ending.node.clone(), Arc::clone(&ending.cell));
+    pub(crate) fn new(ending: Ending<A>, args: A::Args, handoff: Option<Arc<Handoff>>) -> Self {
+        let mut cx = Cx::new(ending.node.clone(), Arc::clone(&ending.cell), handoff);
         let init = async move {
+            if let Some(arrival) = cx.handoff().and_then(Handoff::take_arrival) {
+                arrival.await;
+            }
             // Called within the future: an `init` written by hand may panic before it returns one.
             let outcome = caught(async { A::init(args, &mut cx).await }).await;
             Initialised(outcome, cx)
@@ -117,6 +121,9 @@ impl<A: Actor> Resident<A> {
                 return Err((SpawnError::InitFailed(reason.clone().bounded()), reason));
             }
         };
+        if let Some(handoff) = cx.handoff() {
+            handoff.note_born(&(Arc::clone(&self.ending.cell) as Arc<dyn AnyCell>));
+        }
         self.stage = Stage::Alive(actor, cx);
         self.ending
             .born()

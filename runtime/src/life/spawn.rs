@@ -6,6 +6,7 @@ mod monitored;
 use std::fmt;
 use std::future::{Future, IntoFuture};
 use std::pin::Pin;
+use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
@@ -19,6 +20,7 @@ use crate::actor::tasks::{Request, TaskRef};
 use crate::actor::{Actor, Spawnable};
 use crate::error::SpawnError;
 use crate::identity::NodeId;
+use crate::life::handoff::Handoff;
 use crate::life::spawn_reply::{Answer, PendingChild, SpawnReply};
 use crate::node::Node;
 use crate::node::groups::{GroupName, OnConflict, cluster_name};
@@ -53,6 +55,8 @@ pub(crate) struct Options {
     pub(crate) request: Option<Request>,
     /// Where the actor leaves state for its next life.
     pub(crate) slot: Option<LentSlot>,
+    /// Set for the actor of a key.
+    pub(crate) handoff: Option<Arc<Handoff>>,
 }
 
 impl Default for Options {
@@ -69,6 +73,7 @@ impl Default for Options {
             supervised: false,
             request: None,
             slot: None,
+            handoff: None,
         }
     }
 }
@@ -197,6 +202,13 @@ impl<A: Actor> Spawn<A> {
     /// Sets how many messages the mailbox of a local child holds, instead of `Actor::CAPACITY`.
     pub fn capacity(mut self, messages: usize) -> Self {
         self.options.capacity = Some(messages);
+        self
+    }
+
+    /// Makes a local child the actor of a key. The shutdown of the node leaves it to the spawner to end it.
+    #[doc(hidden)]
+    pub fn hosted(mut self, handoff: Arc<Handoff>, start_timeout: Duration) -> Self {
+        (self.options.handoff, self.options.timeout) = (Some(handoff), start_timeout);
         self
     }
 

@@ -298,6 +298,7 @@ impl<M> Mailbox<M> {
             len,
             handled,
             postponed: self.postponed.load(Ordering::Relaxed),
+            is_waiting: state.idle.is_some(),
             dropped: state.dropped,
             capacity: self.capacity,
             oldest,

@@ -58,17 +58,17 @@ impl Node {
     /// such actor.
     #[doc(hidden)]
     pub fn at_end(&self, pid: &AnyPid, act: impl FnOnce() + Send + 'static) {
-        match self.cell(pid.serial()).filter(|cell| cell.core().pid() == pid) {
+        match self.cell_of(pid) {
             Some(cell) => cell.core().at_end(Box::new(act)),
             None => act(),
         }
     }
 
-    /// Has a local actor do something before it stops: when it is asked to for the first time, `act` is called in
+    /// Has a local actor do something before it stops: when it is asked to or drained for the first time, `act` is called in
     /// place of that, and has to ask again. Kills, and the end of its parent, are not held up.
     #[doc(hidden)]
     pub fn at_stop(&self, pid: &AnyPid, act: impl FnOnce(&ExitReason) + Send + 'static) {
-        if let Some(cell) = self.cell(pid.serial()).filter(|cell| cell.core().pid() == pid) {
+        if let Some(cell) = self.cell_of(pid) {
             cell.core().at_stop(Box::new(act));
         }
     }

@@ -1,11 +1,13 @@
 //! The port to process groups and cluster names, which the registry has. By it a spawn joins a group and takes a name,
-//! standbys take turns, and a node that leaves gives up its work.
+//! standbys take turns, values are handed on, and a node that leaves gives up its work.
 
 use std::fmt;
 use std::sync::Arc;
 
 use super::Node;
 use crate::error::SpawnError;
+use crate::identity::NodeInstance;
+use crate::life::handoff::Handoff;
 use crate::node::names::RegisterError;
 use crate::pid::AnyPid;
 
@@ -51,6 +53,40 @@ pub trait JoinGroup: Send + Sync + fmt::Debug + 'static {
     ) -> Result<(), SpawnError> {
         let _ = on_conflict;
         self.register(node, name, pid)
+    }
+
+    /// As [`JoinGroup::register_with`], and gives the actor its handoff.
+    ///
+    /// # Errors
+    /// As there.
+    #[doc(hidden)]
+    fn register_successor(
+        &self,
+        node: &Node,
+        name: &str,
+        pid: &AnyPid,
+        on_conflict: OnConflict,
+    ) -> Result<Option<Arc<Handoff>>, SpawnError> {
+        self.register_with(node, name, pid, on_conflict).map(|()| None)
+    }
+
+    /// Whether the last owner of a free name may still have it: its node is lost and that of another candidate sees it,
+    /// or its node is back and its claims are on their way.
+    fn is_in_doubt(&self, node: &Node, name: &str, last: &NodeInstance) -> bool {
+        let _ = (node, name, last);
+        false
+    }
+
+    /// How many values that actors have handed on are on this node, and are not known to be on another one.
+    fn count_values(&self, node: &Node) -> usize {
+        let _ = node;
+        0
+    }
+
+    /// Whether values that actors of this node have handed on wait for a successor that is to be expected.
+    fn is_handing_on(&self, node: &Node) -> bool {
+        let _ = node;
+        false
     }
 
     /// Makes a supervisor a candidate for a cluster name. `on_change` is called at each change of the owner, and
@@ -133,18 +169,22 @@ impl Node {
         self.0.groups.set(groups).is_ok()
     }
 
-    /// Gives an actor that is about to start its name, of this node or of the cluster.
-    pub(crate) fn name_spawned(&self, name: &str, pid: &AnyPid) -> Result<(), SpawnError> {
+    /// Gives an actor that is about to start its name, of this node or of the cluster. A handoff comes with the latter.
+    pub(crate) fn name_spawned(
+        &self,
+        name: &str,
+        pid: &AnyPid,
+    ) -> Result<Option<Arc<Handoff>>, SpawnError> {
         if let Some((name, on_conflict)) = split_cluster_name(name) {
             let refused = || SpawnError::BadArguments("this node has no cluster names".to_owned());
-            return self.registry().ok_or_else(refused)?.register_with(
+            return self.registry().ok_or_else(refused)?.register_successor(
                 self,
                 name,
                 pid,
                 on_conflict,
             );
         }
-        self.register(name, pid).map_err(|error| match error {
+        self.register(name, pid).map(|()| None).map_err(|error| match error {
             RegisterError::BadName => SpawnError::BadArguments(error.to_string()),
             RegisterError::Taken(_) | RegisterError::NoProc | RegisterError::NotLocal(_) => {
                 SpawnError::NameTaken(name.to_owned())

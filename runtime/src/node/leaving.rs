@@ -46,6 +46,14 @@ const KNOWN_WAIT_MAX: Duration = Duration::from_secs(1);
 /// machine.
 const LINGER: Duration = Duration::from_millis(100);
 
+/// How long the node waits until successors have the values that its actors have handed on. 10 s: the turns of five
+/// standbys.
+const HAND_ON_WAIT_MAX: Duration = Duration::from_secs(10);
+
+/// How long it waits with values that no node is seen to want. 2 s: a session that was reset is back by then, and a
+/// standby that has just started is known.
+const SUCCESSOR_WAIT_MAX: Duration = Duration::from_secs(2);
+
 /// Time between two looks at what is waited for.
 const LOOK: Duration = Duration::from_millis(5);
 
@@ -158,6 +166,22 @@ impl Node {
         let Some(registry) = self.registry().filter(|_| !self.nodes().is_empty()) else { return };
         self.wait_until(KNOWN_WAIT_MAX, || registry.is_known(self)).await;
         self.timeout(LINGER, pending::<()>()).await;
+    }
+
+    /// Waits until the successors of the actors that have ended have their values.
+    pub(super) async fn handed_on(&self) {
+        let Some(registry) = self.registry() else { return };
+        let (began, has_had_peers) = (Instant::now(), self.has_had_peers());
+        let mut wanted_at = began;
+        while has_had_peers && registry.count_values(self) > 0 && began.elapsed() < HAND_ON_WAIT_MAX
+        {
+            if registry.is_handing_on(self) {
+                wanted_at = Instant::now();
+            } else if wanted_at.elapsed() >= SUCCESSOR_WAIT_MAX {
+                return;
+            }
+            self.timeout(LOOK, pending::<()>()).await;
+        }
     }
 
     async fn wait_until(&self, within: Duration, holds: impl Fn() -> bool) {

@@ -16,6 +16,7 @@ use crate::life::cell::{ActorCell, AnyCell};
 use crate::life::core::{Core, End};
 use crate::life::draining::HURRY;
 use crate::life::ending::Ending;
+use crate::life::handoff::Handoff;
 use crate::life::hosting;
 use crate::life::resident::Resident;
 use crate::life::spawn::Options;
@@ -122,7 +123,7 @@ impl Node {
     /// A supervisor stops too, in the time of its children.
     #[doc(hidden)]
     pub fn exit_within(&self, pid: &AnyPid, reason: ExitReason, within: Duration) {
-        let Some(cell) = self.cell(pid.serial()).filter(|cell| cell.core().pid() == pid) else {
+        let Some(cell) = self.cell_of(pid) else {
             return;
         };
         if is_supervisor(cell.core()) {
@@ -158,7 +159,7 @@ impl Node {
     /// there is no such actor.
     #[doc(hidden)]
     pub fn offer(&self, pid: &AnyPid, event: impl Event) -> bool {
-        let cell = self.cell(pid.serial()).filter(|cell| cell.core().pid() == pid);
+        let cell = self.cell_of(pid);
         cell.is_some_and(|cell| cell.push_unasked(Info::new(event)))
     }
 
@@ -166,12 +167,12 @@ impl Node {
     #[doc(hidden)]
     #[must_use]
     pub fn has_room(&self, pid: &AnyPid) -> bool {
-        let cell = self.cell(pid.serial()).filter(|cell| cell.core().pid() == pid);
+        let cell = self.cell_of(pid);
         cell.is_some_and(|cell| cell.has_room())
     }
 
     fn push_info(&self, pid: &AnyPid, info: Info) -> bool {
-        let cell = self.cell(pid.serial()).filter(|cell| cell.core().pid() == pid);
+        let cell = self.cell_of(pid);
         cell.map(|cell| cell.push_info(info)).is_some()
     }
 
@@ -209,7 +210,8 @@ impl Node {
     /// Starts an actor on this node. `spawn_reply` gets the outcome of `init`. If a caller on this node is
     /// about to await that outcome, the first part of `init` runs at once, on the caller's stack.
     pub(crate) fn start_actor<A: Actor>(&self, args: A::Args, spawn_reply: SpawnReply) {
-        if self.is_closing() {
+        // The host of a key ends its actor, and serves the children that stop before it does.
+        if self.is_closing() && spawn_reply.options.handoff.is_none() {
             discard(args);
             return spawn_reply.fail(SpawnError::ShuttingDown);
         }
@@ -218,11 +220,13 @@ impl Node {
         let prepared = self.prepare(&*cell, &spawn_reply.options);
         let by_asker = spawn_reply.is_awaited() && !A::ON_THREAD && self.is_entered();
         let mut ending = Ending::new(self.clone(), Arc::clone(&cell), spawn_reply);
-        if let Err(error) = prepared {
-            discard(args);
-            return ending.fail((error, ExitReason::Normal));
-        }
-        let mut resident = Resident::new(ending, args);
+        let mut resident = match prepared {
+            Ok(handoff) => Resident::new(ending, args, handoff),
+            Err(error) => {
+                discard(args);
+                return ending.fail((error, ExitReason::Normal));
+            }
+        };
         let serial = cell.core().pid().serial();
         if by_asker && sender::begin(serial, || resident.begin()) == Some(false) {
             return;
@@ -247,18 +251,23 @@ impl Node {
         Handle::try_current().is_ok_and(|here| here.id() == self.0.runtime.id())
     }
 
-    /// Sets up what an actor has before its `init` runs: its name, and its half of the link.
-    fn prepare(&self, cell: &dyn AnyCell, options: &Options) -> Result<(), SpawnError> {
+    /// Sets up what an actor has before its `init` runs: its name, its half of the link, and its handoff.
+    fn prepare(
+        &self,
+        cell: &dyn AnyCell,
+        options: &Options,
+    ) -> Result<Option<Arc<Handoff>>, SpawnError> {
         let pid = cell.core().pid();
-        if let Some(name) = &options.name {
-            self.name_spawned(name, pid)?;
-        }
+        let handoff = match &options.name {
+            Some(name) => self.name_spawned(name, pid)?,
+            None => options.handoff.clone(),
+        };
         if let Some(parent) = options.parent.as_ref().filter(|_| options.link) {
             // If the parent ends during `init`, so does the child.
             let _ = cell.core().with_bonds(|bonds| bonds.link(parent.clone()));
             self.bond(pid, parent);
         }
-        Ok(())
+        Ok(handoff)
     }
 
     /// Ends an actor: frees everything that it held, and notifies all actors bound to it. Downs and

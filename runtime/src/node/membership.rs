@@ -168,6 +168,12 @@ impl Node {
         up.or_else(|| membership.last.get(node).map(|gone| &gone.peer)).cloned()
     }
 
+    /// Whether a node that is not hidden is connected, or any node has been.
+    pub(super) fn has_had_peers(&self) -> bool {
+        let membership = self.membership().lock();
+        membership.up.values().any(|up| !up.hidden) || !membership.last.is_empty()
+    }
+
     /// Whether this life of a node is out of reach, and is not known to have shut down.
     pub(crate) fn has_lost(&self, instance: &NodeInstance) -> bool {
         let (membership, node) = (self.membership().lock(), &instance.node);

@@ -104,6 +104,7 @@ impl NodeParts {
             peer_limits: self.peer_limits,
             drain_time: self.drain_time,
             stage: Progress::default(),
+            kills_at: Mutex::default(),
             is_shut_down: watch::Sender::new(false),
             needs: Needs::default(),
             followers: RwLock::default(),

@@ -3,9 +3,12 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use tokio::time::Instant;
+
 use super::Node;
 use super::leaving::Stage;
 use crate::life::cell::AnyCell;
+use crate::node::timers::moment;
 use crate::reason::ExitReason;
 use crate::supervisor::is_supervisor;
 
@@ -61,10 +64,23 @@ impl Node {
     /// # Cancel safety
     /// Once polled, the shutdown goes on even if the caller is gone.
     pub async fn shutdown_within(&self, time: Duration) {
+        self.note_deadline(moment(Instant::now(), time));
         self.begin_shutdown(self.0.drain_time.min(time - time / 3));
         let node = self.clone();
         // In a task of its own as well: the caller may be an actor, which is stopped first.
         let _ = self.run(async move { node.end_shutdown_within(time).await }).await;
+    }
+
+    fn note_deadline(&self, at: Instant) {
+        let mut kills_at = self.0.kills_at.lock();
+        *kills_at = Some(kills_at.map_or(at, |before| before.min(at)));
+    }
+
+    /// How long it is until a shutdown kills the actors that are left, if one will.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn time_to_kill(&self) -> Option<Duration> {
+        self.0.kills_at.lock().map(|at| at.saturating_duration_since(Instant::now()))
     }
 
     async fn end_shutdown_within(&self, time: Duration) {
@@ -115,6 +131,7 @@ impl Node {
             // A call that meets the end of its session is not safe to repeat.
             self.peers_know().await;
         }
+        self.handed_on().await;
         self.stop_all(is_system).await;
         self.end_sessions().await;
         self.stop_all(|_| true).await;
@@ -129,6 +146,10 @@ impl Node {
 
     /// Drops everything that refers back to the node, and would keep it in memory for ever.
     fn let_go(&self) {
+        if let count @ 1.. = self.registry().map_or(0, |registry| registry.count_values(self)) {
+            let why = "the node has shut down before another one took them";
+            tracing::warn!(node = %self.name(), count, why, "values that were handed on are lost");
+        }
         self.0.extensions.clear();
         self.timers().forget_acts();
         let carrier = self.0.carrier.write().take();

@@ -50,7 +50,7 @@ pub(crate) use rules::{ChildRules, Rules};
 pub(crate) use stops::{StopInput, StopOutput, Stops};
 use tracks::{Purpose, REQUESTS_WAITING_MAX, Tracks, Work};
 pub(crate) use tracks::{Request, RequestId, Whom};
-pub(crate) use turns::{Sight, Standing, Turns};
+pub use turns::{Sight, Standing, Turns};
 
 use crate::error::SpawnError;
 use crate::identity::NodeId;

@@ -105,7 +105,7 @@ impl Node {
     /// decode, or meets a full mailbox, is counted and dropped.
     #[doc(hidden)]
     pub fn deliver_encoded(&self, pid: &AnyPid, key: MethodKey, payload: &[u8]) -> bool {
-        let cell = self.cell(pid.serial()).filter(|cell| cell.core().pid() == pid);
+        let cell = self.cell_of(pid);
         let source = Source { node: self, from: pid.home() };
         cell.map(|cell| cell.deliver_here(source, (key, payload))).is_some()
     }

@@ -103,7 +103,12 @@ impl Supervisor {
             let standing = self.turns.standing(key).unwrap_or(Standing::Ready);
             let me = (self.reports.supervisor(), standing);
             let rank = Turns::rank(name, me, &names.candidates(node, name));
-            let is_lost = last.as_ref().is_some_and(|owner| node.has_lost(owner.instance()));
+            let last = last.as_ref().filter(|last| !last.is_local());
+            let is_lost = last.is_some_and(|last| node.has_lost(last.instance()));
+            let may_live = last.filter(|last| is_lost || node.is_alive(last));
+            if may_live.is_some_and(|last| names.is_in_doubt(node, name, last.instance())) {
+                return Some(Sight::InDoubt);
+            }
             return Some(Sight::Free { rank, is_lost });
         };
         let child = self.state.children().get(key)?;

@@ -12,7 +12,7 @@ use crate::relay::{Relay, RelayMethods as _};
 use crate::session::{Outcome, Session};
 use crate::types::{
     Burner, BurnerMethods as _, Counter, CounterMethods as _, Crasher, CrasherMethods as _, End,
-    Fanout, FanoutMethods as _, Sleeper, SleeperMethods as _, TYPES, nap,
+    Fanout, FanoutMethods as _, Sleeper, SleeperMethods as _, TYPES, Tally, TallyMethods as _, nap,
 };
 use crate::words::Words;
 
@@ -34,6 +34,7 @@ pub(super) async fn cast(session: &mut Session, words: Words<'_>) -> Outcome {
     match (&*request.type_name, &*request.method) {
         (Burner::NAME, "burn") => node.pid::<Burner>(pid).burn(request.one("MS")?)?,
         (Counter::NAME, "add") => node.pid::<Counter>(pid).add(request.one("N")?)?,
+        (Tally::NAME, "add") => node.pid::<Tally>(pid).add(request.one("N")?)?,
         (Crasher::NAME, _) => node.pid::<Crasher>(pid).end(request.end()?)?,
         (Relay::NAME, "text") => node.pid::<Relay>(pid).text(request.text()?)?,
         (Sleeper::NAME, "sleep") => node.pid::<Sleeper>(pid).doze(request.one("MS")?)?,
@@ -68,6 +69,13 @@ pub(super) async fn call(session: &mut Session, mut words: Words<'_>) -> Outcome
         (Counter::NAME, "get") => {
             request.none()?;
             node.pid::<Counter>(pid).get().timeout(timeout).await?.into()
+        }
+        (Tally::NAME, "add") => {
+            node.pid::<Tally>(pid).add_up(request.one("N")?).timeout(timeout).await?.into()
+        }
+        (Tally::NAME, "get") => {
+            request.none()?;
+            node.pid::<Tally>(pid).add_up(0).timeout(timeout).await?.into()
         }
         (Crasher::NAME, _) => {
             let pid: Pid<Crasher> = node.pid(pid);
@@ -130,7 +138,8 @@ impl<'a> Request<'a> {
 
     fn unknown(&self) -> Failure {
         let (type_name, method) = (&self.type_name, &self.method);
-        match TYPES.iter().find(|known| known.name == type_name) {
+        let like = if type_name == Tally::NAME { Counter::NAME } else { type_name };
+        match TYPES.iter().find(|known| known.name == like) {
             Some(known) => {
                 let methods = known.methods.join(", ");
                 let message = format!("a {type_name} has no such {method:?}; it has: {methods}");
@@ -144,7 +153,7 @@ impl<'a> Request<'a> {
     }
 }
 
-fn as_arguments(failure: Failure) -> Failure {
+pub(super) fn as_arguments(failure: Failure) -> Failure {
     Failure::bad_arguments(failure.message)
 }
 

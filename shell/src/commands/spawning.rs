@@ -10,7 +10,7 @@ use starlings::{NodeId, Remote as _, SpawnError, Spawnable};
 use crate::failure::Failure;
 use crate::relay::{Relay, Role};
 use crate::session::{Outcome, Session};
-use crate::types::{Burner, Counter, Crasher, Fanout, Sleeper};
+use crate::types::{Burner, Counter, Crasher, Fanout, Leader, Sleeper};
 use crate::words::Words;
 
 /// The options of a spawn beside the type.
@@ -76,6 +76,10 @@ pub(super) async fn spawn(session: &mut Session, mut words: Words<'_>) -> Outcom
         Fanout::NAME => {
             let count = options.one_arg("N")?;
             start::<Fanout>(session, count, options).await
+        }
+        Leader::NAME => {
+            let name = options.one_arg("NAME")?;
+            start::<Leader>(session, name, options).await
         }
         Relay::NAME => {
             options.no_args()?;

@@ -1,7 +1,9 @@
 //! The table of all commands.
 
 use super::Run::{Later, Now};
-use super::{Command, actors, caches, control, groups, inspect, methods, names, nodes, spawning};
+use super::{
+    Command, actors, caches, control, groups, inspect, methods, names, nodes, placed, spawning,
+};
 
 macro_rules! commands {
     ($($run:ident $target:path: $name:literal $args:literal $about:literal;)*) => {
@@ -49,6 +51,13 @@ pub(crate) const COMMANDS: &[Command] = commands! {
     now names::global_whereis: "global whereis" "NAME" "who has a name in the cluster";
     later names::global_unregister: "global unregister" "NAME" "takes a name of the cluster back";
     now names::global_list: "global names" "" "the names of the cluster, and who has them";
+    later placed::placed: "placed" "[NAME]" "who runs the children with cluster names and who is next; which node has how many slots of a kind, what moves and why";
+    later placed::spread: "spread" "[KIND]" "evens out the slots of keyed actors at once";
+    later placed::open: "keyed open" "KIND" "has this node run its share of counters by key; they hand on their value";
+    later placed::call: "keyed call" "KIND KEY METHOD ARGS…" "asks the counter of a key: add N, get";
+    later placed::cast: "keyed cast" "KIND KEY METHOD ARGS…" "has the counter of a key do something, without waiting: add N";
+    later placed::keep: "keyed keep" "KIND KEY" "has the counter of a key always run";
+    later placed::release: "keyed release" "KIND KEY" "takes that back";
     now control::locks: "lock" "KEY" "not available yet";
     now control::locks: "unlock" "KEY" "not available yet";
     later groups::join: "group join" "GROUP [PID]" "makes an actor of this node a member; this shell if no other is named";

@@ -5,6 +5,8 @@ use std::net::TcpListener;
 use std::process::{Child, Command, Stdio};
 use std::sync::mpsc::{Receiver, channel};
 
+use tokio::time::Instant;
+
 use crate::shell::DEADLINE;
 
 struct Shop {
@@ -14,7 +16,11 @@ struct Shop {
 
 impl Shop {
     fn start(name: &str, port: u16, other: &str, other_port: u16) -> Self {
-        let mut program = Command::new(env!("CARGO_BIN_EXE_service"));
+        Self::start_as(env!("CARGO_BIN_EXE_service"), name, port, other, other_port)
+    }
+
+    fn start_as(program: &str, name: &str, port: u16, other: &str, other_port: u16) -> Self {
+        let mut program = Command::new(program);
         program.args([
             name,
             &format!("127.0.0.1:{port}"),
@@ -30,14 +36,22 @@ impl Shop {
         Self { process, lines }
     }
 
+    fn stop(mut self) {
+        assert!(
+            Command::new("kill").arg(self.process.id().to_string()).status().unwrap().success()
+        );
+        assert!(self.process.wait().unwrap().success(), "it shuts down in order");
+    }
+
     /// Reads on until this line.
     fn says(&self, wanted: &str) {
         self.says_like(wanted, |line| line == wanted);
     }
 
     fn says_like(&self, wanted: &str, is_wanted: impl Fn(&str) -> bool) {
-        let line = || self.lines.recv_timeout(DEADLINE).unwrap_or_else(|_| panic!("no «{wanted}»"));
-        while !is_wanted(&line()) {}
+        let end = Instant::now() + DEADLINE;
+        let line = || self.lines.recv_timeout(end.saturating_duration_since(Instant::now()));
+        while !is_wanted(&line().unwrap_or_else(|_| panic!("no «{wanted}»"))) {}
     }
 }
 
@@ -58,11 +72,43 @@ fn a_till_takes_over_from_one_that_is_killed() {
     let (port_a, port_b) = (free_port(), free_port());
     let a = Shop::start("a@localhost", port_a, "b@localhost", port_b);
     a.says("ticket 1 from a@localhost");
-    let mut b = Shop::start("b@localhost", port_b, "a@localhost", port_a);
+    let b = Shop::start("b@localhost", port_b, "a@localhost", port_a);
     b.says_like("ticket", |line| line.starts_with("ticket "));
     drop(a);
     b.says("ticket 1 from b@localhost");
-    let id = b.process.id().to_string();
-    assert!(Command::new("kill").arg(&id).status().unwrap().success());
-    assert!(b.process.wait().unwrap().success(), "it shuts down in order");
+    b.stop();
+}
+
+#[test]
+fn a_till_keeps_its_number_when_its_node_is_stopped() {
+    let (port_a, port_b) = (free_port(), free_port());
+    let a = Shop::start("a@localhost", port_a, "b@localhost", port_b);
+    a.says("ticket 1 from a@localhost");
+    let b = Shop::start("b@localhost", port_b, "a@localhost", port_a);
+    b.says_like("ticket", |line| line.starts_with("ticket "));
+    a.stop();
+    b.says_like("ticket from b", |line| {
+        assert_ne!(line, "ticket 1 from b@localhost");
+        line.ends_with("from b@localhost")
+    });
+}
+
+/// Method: `b` is the program that `STARLINGS_SERVICE_PEER` names, of an earlier release; without it, that of today.
+#[test]
+fn a_till_goes_to_a_node_of_another_build_and_back() {
+    let own = env!("CARGO_BIN_EXE_service");
+    let peer = std::env::var("STARLINGS_SERVICE_PEER").unwrap_or_else(|_| own.to_owned());
+    let (port_a, port_b) = (free_port(), free_port());
+    let start_a = || Shop::start("a@localhost", port_a, "b@localhost", port_b);
+    let from = |node: &'static str| move |line: &str| line.ends_with(node);
+    let a = start_a();
+    a.says("ticket 1 from a@localhost");
+    let b = Shop::start_as(&peer, "b@localhost", port_b, "a@localhost", port_a);
+    b.says_like("ticket from a", from("from a@localhost"));
+    a.stop();
+    b.says_like("ticket from b", from("from b@localhost"));
+    let a = start_a();
+    a.says_like("ticket from b", from("from b@localhost"));
+    b.stop();
+    a.says_like("ticket from a", from("from a@localhost"));
 }

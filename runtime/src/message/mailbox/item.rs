@@ -82,6 +82,8 @@ pub(crate) struct Fill {
     pub(crate) len: u64,
     pub(crate) handled: u64,
     pub(crate) postponed: u64,
+    /// Whether the actor has nothing to do.
+    pub(crate) is_waiting: bool,
     pub(crate) dropped: u64,
     pub(crate) capacity: u64,
     pub(crate) oldest: Option<Duration>,

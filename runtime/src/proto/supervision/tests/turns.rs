@@ -21,14 +21,14 @@ fn supervisor(number: usize) -> AnyPid {
     AnyPid::unbound(NodeInstance { node, incarnation: Incarnation(1) }, 1)
 }
 
-fn standby() -> Turns {
+fn standby() -> Turns<ChildKey> {
     let mut turns = Turns::default();
     turns.enter(Duration::ZERO, KEY);
     turns
 }
 
 /// How long after `from` its turn comes. Milliseconds.
-fn wait(turns: &mut Turns, from: u64, rank: u32, is_lost: bool) -> u128 {
+fn wait(turns: &mut Turns<ChildKey>, from: u64, rank: u32, is_lost: bool) -> u128 {
     let mut now = ms(from);
     while !turns.look(now, KEY, Sight::Free { rank, is_lost }) {
         now = turns.deadline().unwrap();

@@ -1,0 +1,66 @@
+//! Carts by key on three processes, which are restarted in turn under load: no call fails, and no item is lost.
+//!
+//! `carts 20` restarts each process 20 times. `carts 20 kill` kills them instead: their items are lost, and their
+//! carts answer again on other nodes. `shop.rs` is what a program writes; the other files try it.
+
+mod customers;
+mod restarts;
+mod shop;
+
+use starlings::{CallError, KeyedError};
+use tokio::task::JoinSet;
+
+use restarts::Shop;
+
+type Outcome<T = ()> = Result<T, Box<dyn std::error::Error>>;
+
+#[tokio::main]
+async fn main() -> Outcome {
+    let args: Vec<String> = std::env::args().skip(1).collect();
+    match &args[..] {
+        [node, name, peers @ ..] if node == "node" => shop::serve(name, peers).await,
+        [] => roll(1, false).await,
+        [rounds] => roll(rounds.parse()?, false).await,
+        [rounds, kill] if kill == "kill" => roll(rounds.parse()?, true).await,
+        _ => Err("usage: carts [ROUNDS [kill]]".into()),
+    }
+}
+
+async fn roll(rounds: u32, kills: bool) -> Outcome {
+    let client = shop::builder("client@localhost").start().await?;
+    let (mut shop, mut calls) = (Shop::open(&client).await?, JoinSet::new());
+    tokio::select! {
+        restarted = restart_in_turn(&mut shop, rounds, kills) => restarted?,
+        never = customers::buy(&client, &mut calls) => match never {},
+    }
+    let answers = calls.join_all().await;
+    let failed: Vec<_> = answers.iter().filter_map(|answer| answer.as_ref().err()).collect();
+    let longest = answers.iter().flatten().map(|(_, time)| *time).max().unwrap_or_default();
+    println!("{} calls, {} failed; the longest took {longest:.2?}", answers.len(), failed.len());
+    // A call that is under way when its node is killed may or may not have been carried out.
+    let is_cut = |error: &KeyedError| matches!(error, KeyedError::Call(CallError::NoConnection(_)));
+    if let Some(error) = failed.into_iter().find(|error| !(kills && is_cut(error))) {
+        return Err(error.clone().into());
+    }
+
+    let mut bought: Vec<_> = answers.into_iter().flatten().map(|(item, _)| item).collect();
+    bought.sort_unstable();
+    let items = customers::all_carts(&client).await?;
+    println!("{} items were bought, {} are in the carts", bought.len(), items.len());
+    if kills || items == bought { Ok(()) } else { Err("items are lost, or there twice".into()) }
+}
+
+async fn restart_in_turn(shop: &mut Shop, rounds: u32, kills: bool) -> Outcome {
+    for round in 1..=rounds {
+        for _ in 0..3 {
+            if kills {
+                println!("a node is killed: all carts answer after {:.2?}", shop.kill().await?);
+            } else {
+                shop.restart().await?;
+            }
+        }
+        let slots = shop.even_out(round < rounds).await?;
+        println!("round {round}: the nodes have {slots:?} slots");
+    }
+    Ok(())
+}

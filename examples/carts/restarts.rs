@@ -1,0 +1,82 @@
+//! The three processes of the shop, and their restarts.
+
+use std::process::Stdio;
+use std::time::Duration;
+
+use starlings::prelude::*;
+use starlings::{Evening, KindInfo, until};
+use tokio::io::{AsyncBufReadExt as _, BufReader};
+use tokio::process::{Child, Command};
+use tokio::time::Instant;
+
+use crate::Outcome;
+use crate::customers::all_carts;
+
+const PATIENCE: Duration = Duration::from_secs(60);
+
+/// The processes, the oldest first, each with the name and the address of its node.
+pub(crate) struct Shop {
+    client: Node,
+    nodes: Vec<(Child, [String; 2])>,
+}
+
+impl Shop {
+    pub(crate) async fn open(client: &Node) -> Outcome<Self> {
+        let mut shop = Self { client: client.clone(), nodes: Vec::new() };
+        for name in ["a@localhost", "b@localhost", "c@localhost"] {
+            shop.start(name.to_owned()).await?;
+        }
+        shop.even_out(true).await?;
+        Ok(shop)
+    }
+
+    /// Shuts the oldest node down, and starts it again.
+    pub(crate) async fn restart(&mut self) -> Outcome {
+        let (mut process, [name, _]) = self.nodes.remove(0);
+        // The wait closes its input.
+        if !process.wait().await?.success() {
+            return Err(format!("{name} has failed").into());
+        }
+        self.start(name).await
+    }
+
+    /// Kills the oldest node, and starts it again. Gives the time until all carts answered.
+    pub(crate) async fn kill(&mut self) -> Outcome<Duration> {
+        let (mut process, [name, _]) = self.nodes.remove(0);
+        let killed_at = Instant::now();
+        process.kill().await?;
+        until(PATIENCE, async || all_carts(&self.client).await.is_ok()).await?;
+        let gap = killed_at.elapsed();
+        self.start(name).await?;
+        self.even_out(true).await?;
+        Ok(gap)
+    }
+
+    /// Waits until each node has its share, and gives their slots. By itself, that begins after 10 s.
+    pub(crate) async fn even_out(&self, at_once: bool) -> Outcome<Vec<usize>> {
+        if at_once {
+            self.client.spread("carts").await;
+        }
+        until(PATIENCE, async || self.kind().is_some_and(|it| it.evening == Evening::Even)).await?;
+        Ok(self.kind().into_iter().flat_map(|kind| kind.nodes.into_values()).collect())
+    }
+
+    async fn start(&mut self, name: String) -> Outcome {
+        let len = self.nodes.len();
+        until(PATIENCE, async || self.client.nodes().len() == len).await?;
+        let mut command = Command::new(std::env::current_exe()?);
+        command.args(["node", &name, self.client.name().as_str()]).args(self.client.address());
+        command.args(self.nodes.iter().flat_map(|(_, peer)| peer));
+        let mut process =
+            command.stdin(Stdio::piped()).stdout(Stdio::piped()).kill_on_drop(true).spawn()?;
+        let mut lines = BufReader::new(process.stdout.take().ok_or("no output")?).lines();
+        let address = lines.next_line().await?.ok_or("a node did not start")?;
+        self.nodes.push((process, [name, address]));
+        let is_known = |kind: KindInfo| kind.nodes.len() > len && kind.evening != Evening::Parted;
+        Ok(until(PATIENCE, async || self.kind().is_some_and(is_known)).await?)
+    }
+
+    fn kind(&self) -> Option<KindInfo> {
+        self.client.kinds().pop()
+    }
+}

@@ -1,0 +1,70 @@
+//! The errors of keyed actors.
+
+use starlings_registry::KeyError;
+use starlings_runtime::{CallError, CastError, NodeId, Plain, SpawnError};
+
+use crate::proto::KIND_BYTES_MAX;
+
+/// Why the actor of a key was not reached, or has not answered. Unless it is `Call`, no message was sent to it.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
+pub enum KeyedError {
+    /// The name of the kind is none.
+    #[error("the name of a kind has 1 to {KIND_BYTES_MAX} bytes, and no slash")]
+    BadKind,
+    /// The key is empty, or too long.
+    #[error(transparent)]
+    BadKey(#[from] KeyError),
+    /// No connected node has declared the kind, or none has taken over the key in time.
+    #[error("no node in reach runs this key of the kind {0:?}")]
+    Unavailable(String),
+    /// Two nodes have declared the kind with different slots or actors, or the caller has named another actor.
+    #[error("the kind is not the same everywhere: {}", Plain(.0))]
+    Mismatch(String),
+    /// The node of the key runs as many actors of the kind as its `max_actors` allows.
+    #[error("{0} runs as many actors of the kind as it may")]
+    Full(NodeId),
+    /// The actor did not start. Messages to its key get this error for 1 s; the next one starts it again.
+    #[error("the actor of the key did not start: {0}")]
+    Start(SpawnError),
+    /// The key is kept, or released, on its own node. No other node has confirmed that in time; they may have it later.
+    #[error("no other node has confirmed the change of the kept keys")]
+    Unconfirmed,
+    /// The call has failed.
+    #[error(transparent)]
+    Call(#[from] CallError),
+    /// The cast was not sent.
+    #[error(transparent)]
+    Cast(#[from] CastError),
+}
+
+impl KeyedError {
+    /// Whether the message was surely not carried out, and may be when it is sent again.
+    #[must_use]
+    pub fn is_retry_safe(&self) -> bool {
+        match self {
+            Self::Unavailable(_) | Self::Full(_) | Self::Start(_) | Self::Unconfirmed => true,
+            Self::BadKind | Self::BadKey(_) | Self::Mismatch(_) => false,
+            Self::Call(error) => error.is_retry_safe(),
+            Self::Cast(error) => {
+                !matches!(error, CastError::BadMessage(_) | CastError::TooLarge { .. })
+            }
+        }
+    }
+
+    /// The name of the variant; for `Call` and `Cast`, that of their error.
+    #[must_use]
+    pub fn kind(&self) -> &'static str {
+        match self {
+            Self::BadKind => "BadKind",
+            Self::BadKey(_) => "BadKey",
+            Self::Unavailable(_) => "Unavailable",
+            Self::Mismatch(_) => "Mismatch",
+            Self::Full(_) => "Full",
+            Self::Start(_) => "Start",
+            Self::Unconfirmed => "Unconfirmed",
+            Self::Call(error) => error.kind(),
+            Self::Cast(error) => error.kind(),
+        }
+    }
+}

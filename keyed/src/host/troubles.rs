@@ -1,0 +1,63 @@
+//! What goes wrong on a host: each trouble is counted, and logged now and then.
+
+use std::fmt::Display;
+use std::time::Duration;
+
+use starlings_registry::Key;
+use starlings_runtime::{Node, Plain};
+use tokio::time::Instant;
+use tracing::field::display;
+
+/// Shortest time between two warnings of one trouble.
+const WARNING_PAUSE: Duration = Duration::from_secs(10);
+
+/// In the order of the counts in [`HostStats`](crate::HostStats).
+#[derive(Debug, Clone, Copy)]
+pub(super) enum Trouble {
+    FailedStart,
+    DroppedValue,
+    NoRoom,
+    Overrun,
+    Crash,
+}
+
+#[derive(Debug)]
+pub(super) struct Troubles {
+    kind: Key,
+    /// For each trouble: how often it has happened, and when that was logged last.
+    all: [(u64, Option<Instant>); 5],
+}
+
+impl Troubles {
+    pub(super) fn new(kind: Key) -> Self {
+        Self { kind, all: Default::default() }
+    }
+
+    pub(super) fn counts(&self) -> [u64; 5] {
+        self.all.map(|(count, _)| count)
+    }
+
+    pub(super) fn note(
+        &mut self,
+        trouble: Trouble,
+        count: usize,
+        (key, why): (Option<&str>, &dyn Display),
+        node: &Node,
+    ) {
+        let Some((total, logged_at)) = self.all.get_mut(trouble as usize) else { return };
+        *total += count as u64;
+        if count == 0 || logged_at.is_some_and(|at| at.elapsed() < WARNING_PAUSE) {
+            return;
+        }
+        *logged_at = Some(Instant::now());
+        let what = match trouble {
+            Trouble::FailedStart => "the actor of a key did not start",
+            Trouble::DroppedValue => "values of idle keys are lost",
+            Trouble::NoRoom => "a key has found no room",
+            Trouble::Overrun => "the actor of a key did not end in time",
+            Trouble::Crash => "the actor of a key has crashed",
+        };
+        let key = key.map(|key| display(Plain(key)));
+        tracing::warn!(node = %node.name(), kind = %Plain(&self.kind), key, %why, total = *total, "{what}");
+    }
+}

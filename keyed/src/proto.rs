@@ -1,0 +1,419 @@
+//! Which node runs the actors of which keys: pure, so that it is simulated.
+//!
+//! A hash of its key puts each actor of a kind into a slot, and a slot is a cluster name in a scope of its own. So the
+//! [names] say who has a slot, settle conflicts, and carry the values of its actors.
+//! A node that has declared a kind is a candidate for its slots, and says so by a name too: other nodes see that it
+//! leaves before they see its slots free.
+//!
+//! | file | what it decides |
+//! |---|---|
+//! | `wire` | the names, and their metadata |
+//! | `candidates` | which nodes run a kind, and whether they agree on it |
+//! | `slots` | when this node takes, opens, closes and gives up a slot |
+//! | `evening` | which slots move, so that all nodes have the same number |
+//! | `report` | the state of a kind, for people |
+//!
+//! Invariant: a slot is open on a node only while that node has its name, and the values of a slot are left before its
+//! name is free.
+
+mod candidates;
+mod evening;
+mod report;
+mod slots;
+mod wire;
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use starlings_registry::Key;
+use starlings_registry::proto::names::{self, News, Value};
+use starlings_replication::Holding;
+use starlings_replication::proto::{Input, Machine, Output};
+use starlings_runtime::{AnyPid, NodeInstance};
+
+use candidates::Candidates;
+pub use candidates::{Mismatch, Shape};
+pub use report::{Evening, KindInfo, Move, MoveCause};
+use slots::{Slots, Surroundings};
+pub use wire::{KIND_BYTES_MAX, SLOTS_MAX, Slot, kind_of, slot_of};
+use wire::{Mark, Name, Stage};
+
+/// What happens to the kinds, as this node sees them.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Event {
+    /// For callers: the candidates of a kind agree on this; `None` if there are none.
+    Shaped(Key, Option<Result<Shape, Mismatch>>),
+    /// For callers: the pids that they have of a slot are void, and this is the way to it.
+    Routed(Key, Slot, Route),
+    /// For the host of a kind on this node.
+    Host(AnyPid, Order),
+    /// Values are lost: for which name, how many, and why.
+    Dropped(Key, usize, &'static str),
+}
+
+/// The way to a slot.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub enum Route {
+    /// Nobody has it.
+    #[default]
+    Free,
+    /// A node has it, and callers wait.
+    Moving,
+    /// This host has it.
+    Open(AnyPid),
+}
+
+/// What a host has to do.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Order {
+    /// Run the actors of a slot, with [its values](State::take_values).
+    Open(Slot),
+    /// Take further values of a slot that is open.
+    Take(Slot),
+    /// Tell no caller of the actors of a slot any more.
+    Shut(Slot),
+    /// Drain them, and [report that](State::drained).
+    Drain(Slot),
+    /// End: it has no slots any more. It was asked to [stop](State::stop), or has given way to a node that had declared
+    /// the kind differently before it.
+    End,
+}
+
+/// Why a kind was not declared. Nothing has changed.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
+pub enum DeclareError {
+    /// A node has one host for a kind.
+    #[error("this node has declared the kind already")]
+    Twice,
+    /// Another node has declared it differently.
+    #[error("{0}")]
+    Mismatch(#[from] Mismatch),
+    /// This node owns too many facts.
+    #[error(transparent)]
+    Full(#[from] names::NameError),
+}
+
+/// Where sends and events go.
+pub type Outbox = Vec<Output<Event>>;
+
+/// The kinds of all connected nodes.
+#[derive(Debug)]
+pub struct State {
+    names: names::State,
+    kinds: BTreeMap<Key, Kind>,
+    /// How many nodes are connected.
+    peers: usize,
+}
+
+/// A kind that has candidates.
+#[derive(Debug, Default)]
+struct Kind {
+    candidates: Candidates,
+    /// Set if this node is one of them.
+    slots: Option<Slots>,
+}
+
+impl State {
+    /// A node without kinds. `me` is any pid of it.
+    #[must_use]
+    pub fn new(me: AnyPid) -> Self {
+        Self { names: names::State::new(me), kinds: BTreeMap::new(), peers: 0 }
+    }
+
+    /// Makes this node a candidate for the slots of a kind.
+    ///
+    /// # Errors
+    /// Any [`DeclareError`].
+    pub fn declare(
+        &mut self,
+        now: Duration,
+        (kind, shape): (&Key, Shape),
+        host: &AnyPid,
+        outbox: &mut Outbox,
+    ) -> Result<(), DeclareError> {
+        if let Some(known) = self.kinds.get(kind) {
+            if known.slots.is_some() {
+                return Err(DeclareError::Twice);
+            }
+            known.candidates.admit(host.node(), &shape)?;
+        }
+        let mut changes = Vec::new();
+        let slots = Slots::new(now, (kind.clone(), shape), host.clone());
+        slots.stand(now, &mut self.names, &mut changes)?;
+        self.kinds.entry(kind.clone()).or_default().slots = Some(slots);
+        self.settle(now, changes, outbox);
+        self.with_slots(now, kind, outbox, Slots::begin);
+        Ok(())
+    }
+
+    /// This node is about to refuse calls: it takes no more slots, and gives its own to the hosts that stay.
+    pub fn withdraw(&mut self, now: Duration, outbox: &mut Outbox) {
+        for kind in self.kinds.keys().cloned().collect::<Vec<_>>() {
+            self.with_slots(now, &kind, outbox, Slots::withdraw);
+        }
+    }
+
+    /// Closes all slots of a kind on this node. [`Order::End`] follows.
+    pub fn stop(&mut self, now: Duration, kind: &Key, outbox: &mut Outbox) {
+        self.with_slots(now, kind, outbox, Slots::stop);
+    }
+
+    /// The host of a kind has ended before its slots had. These values were left in them.
+    pub fn abandon(
+        &mut self,
+        now: Duration,
+        kind: &Key,
+        values: Vec<(Slot, Vec<Value>)>,
+        outbox: &mut Outbox,
+    ) {
+        self.with_slots(now, kind, outbox, |slots, around| slots.abandon(around, values));
+    }
+
+    /// The actors of a slot have ended after [`Order::Drain`], and have left these values.
+    pub fn drained(
+        &mut self,
+        now: Duration,
+        (kind, slot): (&Key, Slot),
+        values: Vec<Value>,
+        outbox: &mut Outbox,
+    ) {
+        self.with_slots(now, kind, outbox, |slots, around| slots.release(around, slot, values));
+    }
+
+    /// An actor has ended after its slot was given up, and has left these values.
+    pub fn hand_on(
+        &mut self,
+        now: Duration,
+        (kind, slot): (&Key, Slot),
+        values: Vec<Value>,
+        outbox: &mut Outbox,
+    ) {
+        self.names.hand_on_unbounded(&Name::of_slot(kind, slot), values);
+        self.settle(now, Vec::new(), outbox);
+    }
+
+    /// Takes the values that have come for a slot of this node.
+    pub fn take_values(&mut self, kind: &Key, slot: Slot) -> Vec<Value> {
+        let slots = self.kinds.get(kind).and_then(|kind| kind.slots.as_ref());
+        let name = slots.and_then(|slots| slots.name_if_open(slot));
+        name.map(|name| self.names.take_values(name)).unwrap_or_default()
+    }
+
+    /// An actor of a slot has ended while callers may have its pid: they are to ask again.
+    pub fn void_pids(&mut self, now: Duration, (kind, slot): (&Key, Slot), outbox: &mut Outbox) {
+        self.with_slots(now, kind, outbox, |slots, around| slots.publish(around, slot));
+    }
+
+    /// Evens the slots of a kind out without waiting for a quiet time.
+    pub fn spread(&mut self, now: Duration, kind: &Key, outbox: &mut Outbox) {
+        self.with_slots(now, kind, outbox, Slots::spread);
+    }
+
+    /// The hosts of a kind on all connected nodes.
+    #[must_use]
+    pub fn hosts(&self, kind: &Key) -> Vec<AnyPid> {
+        self.kinds.get(kind).into_iter().flat_map(|kind| kind.candidates.hosts()).collect()
+    }
+
+    /// The kinds that have candidates, in order.
+    #[must_use]
+    pub fn report(&self, now: Duration) -> Vec<KindInfo> {
+        self.kinds.iter().map(|(name, kind)| report::of(now, &self.names, name, kind)).collect()
+    }
+
+    /// Whether values wait here for a slot of another node, or for one that another node is to take.
+    #[must_use]
+    pub fn is_handing_on(&self) -> bool {
+        let me = self.names.facts().me().instance();
+        self.names.names_with_values().any(|name| match self.names.whereis(name) {
+            Some(owner) => owner.pid.instance() != me,
+            None => {
+                let kind = Name::parse(name).and_then(|(kind, _)| self.kinds.get(kind));
+                let mut staying = kind.into_iter().flat_map(|kind| kind.candidates.staying());
+                staying.any(|host| host.instance() != me)
+            }
+        })
+    }
+
+    /// The names below the slots, for tests and inspection.
+    #[must_use]
+    pub const fn names(&self) -> &names::State {
+        &self.names
+    }
+
+    /// Acts on the slots of a kind, if this node has declared it, and on all that follows from that.
+    fn with_slots(
+        &mut self,
+        now: Duration,
+        kind: &Key,
+        outbox: &mut Outbox,
+        act: impl FnOnce(&mut Slots, &mut Surroundings<'_>),
+    ) {
+        let mut changes = Vec::new();
+        self.act(now, kind.as_str(), (&mut changes, outbox), act);
+        self.settle(now, changes, outbox);
+    }
+
+    fn act(
+        &mut self,
+        now: Duration,
+        kind: &str,
+        (changes, outbox): (&mut names::Outbox, &mut Outbox),
+        act: impl FnOnce(&mut Slots, &mut Surroundings<'_>),
+    ) {
+        let Some(Kind { candidates, slots }) = self.kinds.get_mut(kind) else { return };
+        let (names, is_alone) = (&mut self.names, self.peers == 0);
+        let mut around = Surroundings { now, names, candidates, is_alone, changes, outbox };
+        slots.take_if(|slots| {
+            act(slots, &mut around);
+            slots.end_if_done(&mut around)
+        });
+    }
+
+    /// Looks at all names that have changed, until no more do.
+    fn settle(&mut self, now: Duration, mut changes: names::Outbox, outbox: &mut Outbox) {
+        loop {
+            let (outputs, news) = (std::mem::take(&mut changes), self.names.take_news());
+            if outputs.is_empty() && news.is_empty() {
+                return;
+            }
+            for output in outputs {
+                match output.event() {
+                    Ok(names::Event::Changed { name, .. }) => {
+                        self.on_name(now, &name, true, (&mut changes, outbox));
+                    }
+                    Ok(names::Event::Conflict { .. } | names::Event::Moved { .. }) => {}
+                    Err(other) => outbox.push(other),
+                }
+            }
+            for news in news {
+                if let News::Metadata(name) = &news {
+                    self.on_name(now, name, true, (&mut changes, outbox));
+                } else if let News::Values(name) = &news {
+                    self.on_name(now, name, false, (&mut changes, outbox));
+                } else if let News::Dropped { name, count, why } = news {
+                    outbox.push(Output::Event(Event::Dropped(name, count, why)));
+                }
+            }
+        }
+    }
+
+    /// Something has happened to a name: to its claim, or only to its values.
+    fn on_name(
+        &mut self,
+        now: Duration,
+        name: &Key,
+        is_claim: bool,
+        (changes, outbox): (&mut names::Outbox, &mut Outbox),
+    ) {
+        let Some((kind, what)) = Name::parse(name) else { return };
+        let Ok(key) = Key::new(kind) else { return };
+        match what {
+            Name::Slot(slot) => {
+                self.act(now, kind, (changes, outbox), |slots, around| {
+                    slots.on_changed(around, slot, is_claim);
+                });
+                self.refile(&key, slot, name);
+                if is_claim {
+                    outbox.push(Output::Event(Event::Routed(key, slot, self.route(name))));
+                }
+            }
+            Name::Candidate => {
+                let known = self.kinds.entry(key.clone()).or_default();
+                let before = known.candidates.shape();
+                let has_changed = known.candidates.set(name, self.names.whereis(name));
+                let shape = known.candidates.shape();
+                if shape.is_none() && known.slots.is_none() {
+                    self.kinds.remove(kind);
+                }
+                if shape != before {
+                    let names: Vec<_> = self.names.names_with_values().cloned().collect();
+                    for name in &names {
+                        if let Some((_, Name::Slot(slot))) =
+                            Name::parse(name).filter(|it| it.0 == kind)
+                        {
+                            self.refile(&key, slot, name);
+                        }
+                    }
+                    outbox.push(Output::Event(Event::Shaped(key, shape)));
+                }
+                self.act(now, kind, (changes, outbox), |slots, around| {
+                    slots.on_candidates(around, has_changed);
+                });
+            }
+        }
+    }
+
+    /// Puts the values of a slot that the kind does not have any more into the slots of their keys.
+    fn refile(&mut self, kind: &Key, slot: Slot, name: &Key) {
+        let known = self.kinds.get(kind).filter(|_| self.names.has_values(name));
+        if let Some(Ok(Shape { slots, .. })) = known.and_then(|known| known.candidates.shape())
+            && slot >= slots
+        {
+            for value in self.names.take_values(name) {
+                self.names.hand_on_unbounded(
+                    &Name::of_slot(kind, slot_of(&value.key, slots)),
+                    vec![value],
+                );
+            }
+        }
+    }
+
+    fn route(&self, name: &Key) -> Route {
+        let Some(owner) = self.names.whereis(name) else { return Route::Free };
+        match Mark::of(owner).map(|mark| mark.stage) {
+            Some(Stage::Open) => Route::Open(owner.pid.clone()),
+            Some(Stage::Opening | Stage::Closing) | None => Route::Moving,
+        }
+    }
+}
+
+impl Machine for State {
+    type Event = Event;
+
+    fn on_open(&mut self) {
+        self.names.on_open();
+    }
+
+    fn handle(&mut self, now: Duration, input: Input<'_>, outbox: &mut Outbox) {
+        let (mut changes, has_elapsed) = (Vec::new(), matches!(input, Input::Elapsed));
+        if has_elapsed {
+            // First, so that the names send at once what comes of it.
+            let is_due = |slots: &Slots| slots.deadline().is_some_and(|at| at <= now);
+            let due = self.kinds.iter().filter(|(_, kind)| kind.slots.as_ref().is_some_and(is_due));
+            for kind in due.map(|(name, _)| name.clone()).collect::<Vec<_>>() {
+                self.with_slots(now, &kind, outbox, Slots::on_elapsed);
+            }
+        }
+        self.names.handle(now, input, &mut changes);
+        self.peers = self.names.facts().own().lacking().count();
+        self.settle(now, changes, outbox);
+    }
+
+    fn deadline(&self) -> Option<Duration> {
+        let slots = self.kinds.values().filter_map(|kind| kind.slots.as_ref()?.deadline());
+        slots.chain(self.names.deadline()).min()
+    }
+
+    fn has_left(&self) -> bool {
+        self.names.has_left()
+    }
+
+    fn taken(&self) -> u64 {
+        self.names.taken()
+    }
+
+    fn holding(&self) -> Holding {
+        self.names.holding()
+    }
+
+    fn lacks(&self, peer: &NodeInstance) -> bool {
+        self.names.lacks(peer)
+    }
+
+    fn needs(&self, peer: &NodeInstance) -> bool {
+        self.names.needs(peer)
+    }
+}

@@ -1,0 +1,95 @@
+//! The nodes that have declared a kind, and whether they agree on it.
+
+use std::collections::BTreeMap;
+use std::fmt;
+
+use serde::{Deserialize, Serialize};
+use starlings_registry::Key;
+use starlings_registry::proto::names::{self, Owner};
+use starlings_runtime::{AnyPid, NodeId, Plain};
+use xxhash_rust::xxh3::Xxh3;
+
+use super::wire::Offer;
+
+/// What all nodes have to declare alike. Its fields are sent.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Shape {
+    /// How many slots the kind has.
+    pub slots: u16,
+    /// The wire name of its actor.
+    pub actor: String,
+}
+
+/// Two nodes have declared a kind differently.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("{} has {}, and {} has {}", .0[0].0, .0[0].1, .0[1].0, .0[1].1)]
+pub struct Mismatch(Box<[(NodeId, Shape); 2]>);
+
+/// By their names.
+#[derive(Debug, Default)]
+pub(super) struct Candidates(BTreeMap<Key, (AnyPid, Offer)>);
+
+impl Candidates {
+    /// Notes the owner of the name of a candidate. Gives whether other candidates stay than before.
+    pub(super) fn set(&mut self, name: &Key, owner: Option<&Owner>) -> bool {
+        let after = owner.and_then(|owner| Some((owner.pid.clone(), Offer::of(owner)?)));
+        let stays = after.as_ref().is_some_and(|(_, offer)| offer.stays);
+        let before = match after {
+            Some(after) => self.0.insert(name.clone(), after),
+            None => self.0.remove(name),
+        };
+        stays != before.is_some_and(|(_, offer)| offer.stays)
+    }
+
+    pub(super) fn hosts(&self) -> impl Iterator<Item = AnyPid> {
+        self.0.values().map(|(host, _)| host.clone())
+    }
+
+    /// The hosts that take slots.
+    pub(super) fn staying(&self) -> impl Iterator<Item = &AnyPid> {
+        self.0.values().filter(|(_, offer)| offer.stays).map(|(host, _)| host)
+    }
+
+    /// What they agree on; `None` if there are none.
+    pub(super) fn shape(&self) -> Option<Result<Shape, Mismatch>> {
+        let (host, Offer { shape, .. }) = self.0.values().next()?;
+        Some(self.admit(host.node(), shape).map(|()| shape.clone()))
+    }
+
+    /// The declaration that has stood longest. No node takes another one's for older than it is, so of two that differ,
+    /// never both give way.
+    pub(super) fn senior(&self, names: &names::State) -> Option<&Shape> {
+        let level = |name: &Key| names.whereis(name).map(|owner| names.level(owner));
+        let staying = self.0.iter().filter(|(_, (_, offer))| offer.stays);
+        staying.max_by_key(|(name, _)| level(name)).map(|(_, (_, offer))| &offer.shape)
+    }
+
+    /// Whether all have declared this.
+    pub(super) fn admit(&self, node: &NodeId, shape: &Shape) -> Result<(), Mismatch> {
+        let Some((other, offer)) = self.0.values().find(|(_, offer)| offer.shape != *shape) else {
+            return Ok(());
+        };
+        let both = [(node.clone(), shape.clone()), (other.node().clone(), offer.shape.clone())];
+        Err(Mismatch(Box::new(both)))
+    }
+
+    /// A hash of those that stay.
+    pub(super) fn view(&self) -> u64 {
+        let mut hash = Xxh3::new();
+        let staying = self.0.iter().filter(|(_, (_, offer))| offer.stays);
+        staying.for_each(|(name, _)| hash.update(name.as_str().as_bytes()));
+        hash.digest()
+    }
+
+    /// Whether each of those that stay sees all of them, and no others.
+    pub(super) fn see_each_other(&self) -> bool {
+        let view = self.view();
+        self.0.values().all(|(_, offer)| !offer.stays || offer.view == view)
+    }
+}
+
+impl fmt::Display for Shape {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} slots of {}", self.slots, Plain(&self.actor))
+    }
+}

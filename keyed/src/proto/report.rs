@@ -1,0 +1,127 @@
+//! The state of a kind, for people who look at it.
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::time::Duration;
+
+use starlings_registry::Key;
+use starlings_registry::proto::names;
+use starlings_runtime::NodeId;
+
+use super::Kind;
+use super::wire::{Mark, Name, Stage};
+
+/// Which nodes have the slots of a kind, as one node sees it.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct KindInfo {
+    /// The name of the kind.
+    pub name: String,
+    /// The nodes that have declared it, and how many slots each has.
+    pub nodes: BTreeMap<NodeId, usize>,
+    /// How many slots have no owner.
+    pub free: usize,
+    /// The slots that open or close.
+    pub moves: Vec<Move>,
+    /// Whether slots are evened out.
+    pub evening: Evening,
+}
+
+/// A slot on its way. Calls to its keys wait.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Move {
+    /// Its number.
+    pub slot: u16,
+    /// The node that has it.
+    pub on: NodeId,
+    /// Why it is not open.
+    pub cause: MoveCause,
+}
+
+/// Why a slot is not open.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum MoveCause {
+    /// Its node has more than its share, and gives it to this one.
+    EvenedOutTo(NodeId),
+    /// The kind stops on its node.
+    HostStops,
+    /// Its node has taken it, and waits for the values of its actors.
+    AwaitsValues,
+}
+
+/// Whether the slots of a kind are evened out.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Evening {
+    /// Each node has its share.
+    Even,
+    /// Slots move, or are about to.
+    UnderWay,
+    /// A node has come or gone: slots move after this time. Only nodes that have declared the kind know that.
+    After(Duration),
+    /// No slots move, since some nodes of the kind do not see each other.
+    Parted,
+    /// No slots move, and no key is reached, since nodes have declared the kind differently. The later one stops
+    /// within seconds.
+    Mismatch(String),
+}
+
+pub(super) fn of(now: Duration, names: &names::State, name: &Key, kind: &Kind) -> KindInfo {
+    let nodes = kind.candidates.hosts().map(|host| (host.node().clone(), 0)).collect();
+    let (moves, evening) = (Vec::new(), Evening::Even);
+    let mut info = KindInfo { name: name.as_str().to_owned(), nodes, free: 0, moves, evening };
+    let slots = match kind.candidates.shape() {
+        Some(Ok(shape)) => shape.slots,
+        Some(Err(why)) => return KindInfo { evening: Evening::Mismatch(why.to_string()), ..info },
+        None => 0,
+    };
+    for slot in 0..slots {
+        let Some(owner) = names.whereis(&Name::of_slot(name, slot)) else {
+            info.free += 1;
+            continue;
+        };
+        let on = owner.pid.node().clone();
+        *info.nodes.entry(on.clone()).or_default() += 1;
+        let cause = Mark::of(owner).and_then(|Mark { stage, next, .. }| match stage {
+            Stage::Open => None,
+            Stage::Opening => Some(MoveCause::AwaitsValues),
+            Stage::Closing => Some(next.map_or(MoveCause::HostStops, MoveCause::EvenedOutTo)),
+        });
+        info.moves.extend(cause.map(|cause| Move { slot, on, cause }));
+    }
+    let quiet_in = kind.slots.as_ref().and_then(|slots| slots.quiet_at().checked_sub(now));
+    let spread = info.nodes.values().max().zip(info.nodes.values().min());
+    let is_still = info.free == 0 && info.moves.is_empty();
+    info.evening = if !kind.candidates.see_each_other() {
+        Evening::Parted
+    } else if is_still && spread.is_none_or(|(most, least)| most - least <= 1) {
+        Evening::Even
+    } else {
+        quiet_in.filter(|_| is_still).map_or(Evening::UnderWay, Evening::After)
+    };
+    info
+}
+
+impl fmt::Display for MoveCause {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::EvenedOutTo(node) => write!(f, "it is evened out to {node}"),
+            Self::HostStops => f.write_str("the kind stops on its node"),
+            Self::AwaitsValues => f.write_str("it waits for the values of its actors"),
+        }
+    }
+}
+
+impl fmt::Display for Evening {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Even => f.write_str("even"),
+            Self::UnderWay => f.write_str("slots move, or are about to"),
+            Self::After(time) => write!(f, "slots move in {} s", time.as_secs() + 1),
+            Self::Parted => f.write_str("some nodes do not see each other"),
+            Self::Mismatch(why) => write!(f, "declared differently: {why}"),
+        }
+    }
+}

@@ -1,0 +1,136 @@
+//! The names that keyed actors have in their scope, and the metadata of these. Fields and variants are added last.
+//!
+//! | name | owner | metadata |
+//! |---|---|---|
+//! | `KIND/17` | the host that has the slot | [`Mark`] |
+//! | `KIND/@NODE#INCARNATION` | the host of that node | [`Offer`] |
+
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+use starlings_registry::proto::names::Owner;
+use starlings_registry::{Key, Metadata};
+use starlings_replication::proto::batch::encode;
+use starlings_runtime::{NodeId, NodeInstance};
+use xxhash_rust::xxh3::xxh3_64;
+
+use super::Shape;
+
+/// Longest name of a kind. Bytes. 128: with the name of a node it has to fit into a cluster name.
+pub const KIND_BYTES_MAX: usize = 128;
+
+/// Most slots of a kind. Count. Each is a name that all nodes hold.
+pub const SLOTS_MAX: u16 = 16_384;
+
+/// The number of a slot within its kind.
+pub type Slot = u16;
+
+/// The name of a kind, if this is one.
+#[must_use]
+pub fn kind_of(text: &str) -> Option<Key> {
+    Key::new(text).ok().filter(|_| text.len() <= KIND_BYTES_MAX && !text.contains('/'))
+}
+
+/// The slot of a key, among so many. Only what stands before the first slash counts.
+#[must_use]
+pub fn slot_of(key: &str, slots: u16) -> Slot {
+    let head = key.split_once('/').map_or(key, |(head, _)| head);
+    Slot::try_from(xxh3_64(head.as_bytes()) % u64::from(slots.max(1))).unwrap_or_default()
+}
+
+/// What a name of the scope stands for.
+pub(super) enum Name {
+    Slot(Slot),
+    Candidate,
+}
+
+impl Name {
+    /// With its kind.
+    pub(super) fn parse(name: &Key) -> Option<(&str, Self)> {
+        let (kind, rest) = name.as_str().split_once('/')?;
+        if rest.starts_with('@') {
+            return Some((kind, Self::Candidate));
+        }
+        Some((kind, Self::Slot(rest.parse().ok().filter(|slot| *slot < SLOTS_MAX)?)))
+    }
+
+    pub(super) fn of_slot(kind: &Key, slot: Slot) -> Key {
+        name(kind, format_args!("{slot}"))
+    }
+
+    pub(super) fn of_candidate(kind: &Key, node: &NodeInstance) -> Key {
+        name(kind, format_args!("@{}#{}", node.node, node.incarnation.0))
+    }
+}
+
+fn name(kind: &Key, rest: std::fmt::Arguments<'_>) -> Key {
+    // Both parts are bounded, so there is no error.
+    Key::new(&format!("{kind}/{rest}")).unwrap_or_else(|_| kind.clone())
+}
+
+/// What the owner of a slot says of it.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Mark {
+    pub(super) stage: Stage,
+    /// Another one each time that callers are to forget their pids.
+    pub(super) edition: u64,
+    /// The node to which it moves.
+    pub(super) next: Option<NodeId>,
+}
+
+/// Whether callers may use a slot.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) enum Stage {
+    /// Its values are on their way.
+    Opening,
+    Open,
+    Closing,
+}
+
+/// What a candidate says of itself.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Offer {
+    pub(super) shape: Shape,
+    /// Whether it takes slots.
+    pub(super) stays: bool,
+    /// A hash of the staying candidates that it sees.
+    pub(super) view: u64,
+}
+
+impl Mark {
+    pub(super) fn of(owner: &Owner) -> Option<Self> {
+        read(owner)
+    }
+}
+
+impl Offer {
+    pub(super) fn of(owner: &Owner) -> Option<Self> {
+        read::<Self>(owner).filter(|offer| (1..=SLOTS_MAX).contains(&offer.shape.slots))
+    }
+}
+
+fn read<T: DeserializeOwned>(owner: &Owner) -> Option<T> {
+    postcard::take_from_bytes(owner.claim.metadata.as_bytes()).ok().map(|(fields, _later)| fields)
+}
+
+pub(super) fn metadata(fields: &impl Serialize) -> Metadata {
+    // The name of a node and that of an actor have some hundred bytes.
+    Metadata::new(&encode(fields)).unwrap_or(Metadata::EMPTY)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Goal: nodes of all builds put a key into the same slot, and read each other's metadata.
+    #[test]
+    fn slots_and_metadata_stay_as_they_are() {
+        assert_eq!(
+            ["alice", "game7/alice", "game7/bob"].map(|key| slot_of(key, 1024)),
+            [688, 559, 559]
+        );
+        let mark = Mark { stage: Stage::Closing, edition: 7, next: Some("b@h".parse().unwrap()) };
+        assert_eq!(metadata(&mark).as_bytes(), b"\x02\x07\x01\x03b@h");
+        let offer = Offer { shape: Shape { slots: 1024, actor: "c".into() }, stays: true, view: 9 };
+        assert_eq!(metadata(&offer).as_bytes(), b"\x80\x08\x01c\x01\x09");
+    }
+}

@@ -1,0 +1,78 @@
+//! The service that each node runs for keyed actors: it drives [`proto`](crate::proto), and passes its events on.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use parking_lot::Mutex;
+use starlings_registry::proto::names::HANDING_ON_SINCE;
+use starlings_registry::{Key, log_dropped};
+use starlings_replication::{Driver, Service, Shell};
+use starlings_runtime::{AnyPid, ChildSpec, Node, Plain};
+
+use crate::proto::{Event, State};
+use crate::routes::Routes;
+
+pub(crate) type Keying = Arc<Driver<State, Kinds>>;
+
+/// The routes of the kinds that have slots, candidates or handles.
+#[derive(Debug, Default)]
+pub(crate) struct Kinds(Mutex<BTreeMap<Key, Arc<Routes>>>);
+
+impl Kinds {
+    pub(crate) fn routes(&self, kind: &Key) -> Arc<Routes> {
+        let mut all = self.0.lock();
+        if let Some(routes) = all.get(kind) {
+            return Arc::clone(routes);
+        }
+        all.retain(|_, routes| Arc::strong_count(routes) > 1 || !routes.is_empty());
+        Arc::clone(all.entry(kind.clone()).or_default())
+    }
+}
+
+impl Shell<State> for Kinds {
+    fn on_event(&self, node: &Node, _: &mut State, event: Event) {
+        match event {
+            Event::Shaped(kind, shape) => {
+                if let Some(Err(why)) = &shape {
+                    tracing::error!(node = %node.name(), kind = %Plain(&kind), %why,
+                        "nodes have declared a kind differently: no key is reached until the later one has stopped");
+                }
+                self.routes(&kind).set_shape(shape);
+            }
+            Event::Routed(kind, slot, route) => self.routes(&kind).set_route(slot, route),
+            Event::Host(host, order) => _ = node.notify(&host, order),
+            Event::Dropped(name, count, why) => log_dropped(node, &name, count, why),
+        }
+    }
+}
+
+pub(crate) fn of(node: &Node) -> Keying {
+    let make = || {
+        let state = State::new(node.bind(&AnyPid::unbound(node.instance().clone(), 0)));
+        Driver::new(node, "starlings.keyed".to_owned(), HANDING_ON_SINCE, state, Kinds::default())
+    };
+    Arc::clone(&*node.extension::<Keying>(make))
+}
+
+/// The server of the service, to stand under the node's own supervisor.
+#[must_use]
+pub fn child() -> ChildSpec {
+    starlings_replication::child("keyed", |node| of(node) as Arc<dyn Service>)
+}
+
+/// Has a node that is about to shut down take no more slots.
+pub fn withdraw(node: &Node) {
+    of(node).apply(State::withdraw);
+}
+
+/// How many values of slots that it has given up are on a node.
+#[must_use]
+pub fn count_values(node: &Node) -> usize {
+    of(node).read(|state| state.names().count_values())
+}
+
+/// Whether values of keyed actors wait on a node for a successor that is to be expected.
+#[must_use]
+pub fn is_handing_on(node: &Node) -> bool {
+    of(node).read(State::is_handing_on)
+}

@@ -1,0 +1,107 @@
+//! Values that the owners of a name hand on: from the actor that ends to the names, and from there to its successor.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use starlings_replication::until_ready;
+use starlings_runtime::{AnyPid, Handoff, Node, OnConflict, Plain};
+
+use super::{Names, NamesError, candidates};
+use crate::key::{Key, Metadata};
+use crate::proto::names::{News, State, Value};
+
+/// How long `init` waits for a node that has values for it, and sends nothing. 3 s: a batch that was lost is sent again
+/// after 1 s, and `init` has 5 s by default. A value that comes later is an event.
+const VALUES_WAIT_MAX: Duration = Duration::from_secs(3);
+
+/// The handoffs of the living actors that were started with a name, by name and serial.
+#[derive(Debug, Default)]
+pub(super) struct Successors(Mutex<BTreeMap<(Key, u64), Arc<Handoff>>>);
+
+impl Successors {
+    /// Acts on what has happened to values.
+    pub(super) fn take_news(&self, node: &Node, state: &mut State) {
+        for news in state.take_news() {
+            match news {
+                News::Values(name) => self.serve(state, name),
+                News::Metadata(_) => {}
+                News::Dropped { name, count, why } => log_dropped(node, &name, count, why),
+            }
+        }
+    }
+
+    /// Gives the values for a name to its owner, if that is one of these actors.
+    fn serve(&self, state: &mut State, name: Key) {
+        let Some(owner) = state.whereis(&name).filter(|owner| owner.pid.is_local()) else { return };
+        let actor = (name, owner.pid.serial());
+        let Some(handoff) = self.0.lock().get(&actor).cloned() else { return };
+        state.take_values(&actor.0).into_iter().for_each(|value| handoff.give(value.encoded));
+    }
+}
+
+/// Logs that values are lost.
+#[doc(hidden)]
+pub fn log_dropped(node: &Node, name: &Key, count: usize, why: &str) {
+    tracing::warn!(node = %node.name(), name = %Plain(name), count, why, "values that were handed on are lost");
+}
+
+impl Names {
+    /// Gives a name to a local actor that is about to start, with what earlier owners have handed on.
+    ///
+    /// # Errors
+    /// As [`Names::register`].
+    #[doc(hidden)]
+    pub fn register_successor(
+        &self,
+        name: &str,
+        pid: &AnyPid,
+        on_conflict: OnConflict,
+    ) -> Result<Arc<Handoff>, NamesError> {
+        let (name, handoff) = (Key::new(name)?, Arc::<Handoff>::default());
+        let actor = (name.clone(), pid.serial());
+        self.0.shell().successors.0.lock().insert(actor.clone(), Arc::clone(&handoff));
+        // First: so its values are left before its name is taken back.
+        let names = self.clone();
+        self.0.node().at_end(pid, move || names.on_ended(&actor));
+        self.put(&name, pid, Metadata::EMPTY, on_conflict.into(), false)?;
+        if self.0.read(|state| state.expected(&name).is_some()) {
+            handoff.wait_for(Box::pin(self.clone().arrived(name)));
+        }
+        Ok(handoff)
+    }
+
+    /// How many values are on this node.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn count_values(&self) -> usize {
+        self.0.read(State::count_values)
+    }
+
+    /// Whether values wait here for an owner on another node, or for one of the candidates there.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_handing_on(&self) -> bool {
+        let names: Vec<_> = self.0.read(|state| state.names_with_values().cloned().collect());
+        names.iter().map(Key::as_str).any(|name| match self.whereis(name) {
+            Some(owner) => !owner.is_local(),
+            None => candidates(self.0.node(), name).iter().any(|(pid, _)| !pid.is_local()),
+        })
+    }
+
+    fn on_ended(&self, actor: &(Key, u64)) {
+        self.0.apply(|state, _, _| {
+            let handoff = self.0.shell().successors.0.lock().remove(actor);
+            let left = handoff.into_iter().flat_map(|handoff| handoff.take_left());
+            let values = left.map(|encoded| Value { key: String::new(), encoded });
+            state.hand_on(&actor.0, values.collect());
+        });
+    }
+
+    async fn arrived(self, name: Key) {
+        let began = self.0.now();
+        let is_late = |heard_at: Duration| began.max(heard_at) + VALUES_WAIT_MAX <= self.0.now();
+        until_ready(|| self.0.read(|state| state.expected(&name)).is_none_or(is_late)).await;
+    }
+}

@@ -1,0 +1,31 @@
+//! Which other nodes publish a fact under a key.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use starlings_replication::proto::facts::Home;
+use starlings_runtime::NodeInstance;
+
+use crate::key::Key;
+
+/// The nodes by key.
+#[derive(Debug, Default)]
+pub(super) struct Publishers(BTreeMap<Key, Vec<Arc<Home>>>);
+
+impl Publishers {
+    /// Notes that a node publishes the fact, or does not any more.
+    pub(super) fn set(&mut self, key: &Key, home: &Arc<Home>, publishes: bool) {
+        let homes = self.0.entry(key.clone()).or_default();
+        homes.retain(|other| !Arc::ptr_eq(other, home));
+        homes.extend(publishes.then(|| Arc::clone(home)));
+        if homes.is_empty() {
+            self.0.remove(key);
+        }
+    }
+
+    /// The connected nodes that publish it.
+    pub(super) fn of(&self, key: &Key) -> impl Iterator<Item = &NodeInstance> {
+        let homes = self.0.get(key).into_iter().flatten();
+        homes.filter(|home| !home.is_gone()).map(|home| home.instance())
+    }
+}

@@ -1,0 +1,185 @@
+//! What the successor of an owner needs of the names: its values, and whether it is gone.
+
+use std::time::Duration;
+
+use starlings_replication::proto::{Input, Output};
+use starlings_runtime::{AnyPid, NodeInstance};
+
+use super::handoffs::{HANDING_ON_SINCE, THANKS, VALUES, Value};
+use super::{Claims, Fact, LEFT_BY, Outbox, State};
+use crate::key::Key;
+
+/// What has happened beside the [events](super::Event) about owners.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum News {
+    /// Values for a name have come, here or to another node, or have gone.
+    Values(Key),
+    /// A name has kept its owner, and may have other metadata.
+    Metadata(Key),
+    /// Values were dropped.
+    Dropped {
+        /// For which name they were.
+        name: Key,
+        /// How many.
+        count: usize,
+        /// Why.
+        why: &'static str,
+    },
+}
+
+impl State {
+    /// Leaves values for the owner of a name, or for the next one. The caller withdraws its claim after this, so that
+    /// no node sees the name free and nothing left.
+    pub fn hand_on(&mut self, name: &Key, values: Vec<Value>) {
+        self.hand_on_unbounded(name, values);
+        while let Some(oldest) = self.handoffs.surplus() {
+            self.drop_values(&oldest, "too many values wait for successors");
+        }
+    }
+
+    /// The same for values that have a bound of their own: none are dropped for them.
+    pub fn hand_on_unbounded(&mut self, name: &Key, values: Vec<Value>) {
+        self.handoffs.add(name, values);
+        self.route_values(name);
+    }
+
+    /// How many values are on this node.
+    #[must_use]
+    pub fn count_values(&self) -> usize {
+        self.handoffs.count()
+    }
+
+    /// Takes the values for a name that are on this node.
+    pub fn take_values(&mut self, name: &Key) -> Vec<Value> {
+        let values = self.handoffs.take(name);
+        if !values.is_empty() {
+            self.publish_left(name);
+        }
+        values
+    }
+
+    /// The names whose values are on this node; some come twice.
+    pub fn names_with_values(&self) -> impl Iterator<Item = &Key> {
+        self.handoffs.names()
+    }
+
+    /// Whether values for a name are on this node.
+    #[must_use]
+    pub fn has_values(&self, name: &Key) -> bool {
+        self.handoffs.has(name)
+    }
+
+    /// Whether values for a name wait on other nodes, or are on their way there; if so, when any values came last from
+    /// one of these, or zero.
+    #[must_use]
+    pub fn expected(&self, name: &Key) -> Option<Duration> {
+        self.handoffs.expected(name)
+    }
+
+    /// Whether the last owner of a free name may still have it: its node is lost and one of the other candidates sees
+    /// it, or that node is back and its claims are on their way.
+    ///
+    /// The first call about a lost node asks the others, and their answers take a round trip.
+    pub fn is_in_doubt<'a>(
+        &mut self,
+        now: Duration,
+        last: &NodeInstance,
+        candidates: impl Iterator<Item = &'a AnyPid>,
+    ) -> bool {
+        if last == self.me() || self.facts.home(last).is_some() {
+            return self.facts.lacks(last);
+        }
+        let others: Vec<_> =
+            candidates.map(AnyPid::instance).filter(|it| *it != self.me()).collect();
+        !others.is_empty()
+            && self.sightings.ask(now, &mut self.facts, last).any(|by| others.contains(&by))
+    }
+
+    /// Takes what has happened since the last call.
+    pub fn take_news(&mut self) -> Vec<News> {
+        std::mem::take(&mut self.news)
+    }
+
+    /// Sends the values for a name on their way to its owner, if there is one.
+    pub(super) fn route_values(&mut self, name: &Key) {
+        if !self.handoffs.has(name) {
+            return;
+        }
+        let to = self.whereis(name).map(|owner| owner.home().instance().clone());
+        self.handoffs.route(name, to.as_ref());
+        if to.is_some_and(|to| to != *self.me() && !self.handoffs.takes_values(&to)) {
+            return self.drop_values(name, "the node of the successor runs an earlier build");
+        }
+        self.publish_left(name);
+        self.news.push(News::Values(name.clone()));
+    }
+
+    /// Handles an input for the values; `true` if it is a message that is for them alone.
+    pub(super) fn on_handoff(
+        &mut self,
+        now: Duration,
+        input: &Input<'_>,
+        outbox: &mut Outbox,
+    ) -> bool {
+        match input {
+            Input::Up { home, version } if *version >= HANDING_ON_SINCE => {
+                self.handoffs.on_up(home.instance());
+            }
+            Input::Down(peer) => {
+                for name in self.handoffs.on_down(peer) {
+                    // The names of that node go later, and their values are routed then.
+                    if self.whereis(&name).is_some_and(|owner| owner.home().instance() != *peer) {
+                        self.route_values(&name);
+                    }
+                }
+            }
+            Input::Refused(peer) => self.handoffs.on_refused(now, peer),
+            Input::Leaving => self.handoffs.set_leaving(true),
+            Input::Elapsed => {
+                let sends = self.handoffs.sends(now).into_iter();
+                outbox.extend(sends.map(|(to, bytes)| Output::Send { to: vec![to], bytes }));
+            }
+            Input::Received { from, message } if message.number == VALUES => {
+                let Some((values, _)) = message.read() else {
+                    outbox.push(Output::refusal(from, message, "its values are malformed"));
+                    return true;
+                };
+                let (names, me) = (&self.names, self.facts.me().instance());
+                let is_own = |name: &Key| {
+                    names
+                        .get(name)
+                        .and_then(Claims::owner)
+                        .is_some_and(|it| it.pid.instance() == me)
+                };
+                for (name, values) in self.handoffs.on_values(now, from, values, is_own) {
+                    self.hand_on(&name, values);
+                    self.handoffs.note_received(&name);
+                }
+                return true;
+            }
+            Input::Received { from, message } if message.number == THANKS => {
+                let number = message.read().map(|(number, _)| number);
+                let names = number.map(|number| self.handoffs.on_thanks(from, number));
+                for name in names.into_iter().flatten() {
+                    self.publish_left(&name);
+                    self.news.push(News::Values(name));
+                }
+                return true;
+            }
+            Input::Up { .. } | Input::Received { .. } | Input::Ended(_) => {}
+        }
+        false
+    }
+
+    fn drop_values(&mut self, name: &Key, why: &'static str) {
+        let count = self.take_values(name).len();
+        self.news.extend((count > 0).then(|| News::Dropped { name: name.clone(), count, why }));
+    }
+
+    fn publish_left(&mut self, name: &Key) {
+        // The successor of a node that owns too many facts does not wait, and gets the values as events.
+        let _ =
+            self.facts.put((LEFT_BY, name.clone()), self.handoffs.has(name).then_some(Fact::Left));
+    }
+}

@@ -1,0 +1,236 @@
+//! Values that one life of an actor hands on to the next, which may run on another node.
+//!
+//! A [`Handoff`] stands between one life and the service that carries its values: the cluster names, or the host of
+//! keyed actors. The service gives it what earlier lives have left, and takes from it what is left at the end.
+//!
+//! Invariant: a value leaves a handoff once: with the birth of an actor whose `init` has read it, as an event that the
+//! actor sees, or back to the service.
+
+use std::collections::VecDeque;
+use std::fmt;
+use std::sync::{Arc, Weak};
+
+use bytes::Bytes;
+use parking_lot::Mutex;
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+
+use crate::actor::info::Info;
+use crate::life::cell::AnyCell;
+use crate::life::draining::Debt;
+use crate::node::Node;
+use crate::plain::Plain;
+use crate::reason::ExitReason;
+use crate::remote::carrier::BoxFuture;
+use crate::remote::decoding::{Source, decode_from};
+use crate::remote::wire::{Form, decode_kept, encode_kept};
+
+/// Largest value that an actor hands on. Bytes, encoded; a larger one is refused. 8 MiB: its successor waits for it, and
+/// a network of 100 Mbit/s carries that within a second.
+pub const HAND_ON_BYTES_MAX: usize = 8 << 20;
+
+/// Why a value was not handed on, or not taken. Nothing has changed.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
+pub enum HandOnError {
+    /// No earlier life has left a value.
+    #[error("no value was handed on")]
+    Nothing,
+    /// The actor has no next life in the cluster.
+    #[error("the actor was started with neither a cluster name nor a key")]
+    NoSuccessor,
+    /// The encoded value is larger than [`HAND_ON_BYTES_MAX`].
+    #[error("{bytes} bytes are more than the {bytes_max} of a value that is handed on")]
+    TooLarge {
+        /// Its size.
+        bytes: usize,
+        /// The limit.
+        bytes_max: usize,
+    },
+    /// The value does not encode, or is of another type.
+    #[error("bad value: {}", Plain(.0))]
+    BadValue(String),
+}
+
+/// A value that another life of the actor has handed on, and that `init` has not taken: an event.
+///
+/// Two lives run at once in a partition. When the parts meet, one life ends, and the other one gets its value in this
+/// way. Without an `#[info]` method for it, the value is dropped with a warning.
+pub struct HandedOn {
+    node: Node,
+    value: Encoded,
+}
+
+impl HandedOn {
+    /// The value.
+    ///
+    /// # Errors
+    /// `BadValue`: it is not a `T`. That is logged, since the value goes with this event.
+    pub fn read<T: DeserializeOwned>(&self) -> Result<T, HandOnError> {
+        self.value.read(&self.node).inspect_err(|error| {
+            tracing::warn!(node = %self.node.name(), %error, "a value that was handed on is not read");
+        })
+    }
+}
+
+/// A value on its way from one life to the next. Cheap to clone. Its fields are sent.
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Encoded {
+    /// What kinds its parts are of.
+    pub form: Form,
+    /// The value.
+    pub bytes: Bytes,
+}
+
+impl Encoded {
+    fn new<T: Serialize + ?Sized>(value: &T) -> Result<Self, HandOnError> {
+        let (bytes, form) = encode_kept(value).map_err(HandOnError::BadValue)?;
+        if bytes.len() > HAND_ON_BYTES_MAX {
+            return Err(HandOnError::TooLarge { bytes: bytes.len(), bytes_max: HAND_ON_BYTES_MAX });
+        }
+        Ok(Self { form, bytes: bytes.into_boxed_slice().into() })
+    }
+
+    fn read<T: DeserializeOwned>(&self, node: &Node) -> Result<T, HandOnError> {
+        let source = Source { node, from: node.own_peer() };
+        decode_from(source, || decode_kept(&self.bytes, self.form)).map_err(HandOnError::BadValue)
+    }
+}
+
+/// What one life of an actor was handed, and what it hands on.
+#[derive(Default)]
+pub struct Handoff(Mutex<Values>);
+
+#[derive(Default)]
+struct Values {
+    /// Of earlier lives, and not seen yet.
+    given: VecDeque<Encoded>,
+    /// What `init` has read: it goes back if the start fails.
+    read: Vec<Encoded>,
+    left: Option<Encoded>,
+    /// What `init` waits for.
+    arrival: Option<BoxFuture<'static, ()>>,
+    /// From its birth on.
+    actor: Option<Weak<dyn AnyCell>>,
+    is_idle: bool,
+    /// The actor holds one share of it, and each reply that it owes another.
+    debt: Weak<Debt>,
+}
+
+/// Stands in the mailbox for a value. So a value is not lost with the mailbox.
+#[derive(Debug)]
+pub(crate) struct Given;
+
+/// For the service.
+impl Handoff {
+    /// Has `init` wait for values that are on their way.
+    pub fn wait_for(&self, arrival: BoxFuture<'static, ()>) {
+        self.0.lock().arrival = Some(arrival);
+    }
+
+    /// Gives the actor a value of another life.
+    pub fn give(&self, value: Encoded) {
+        let mut values = self.0.lock();
+        values.given.push_back(value);
+        let actor = values.actor.as_ref().and_then(Weak::upgrade);
+        drop(values);
+        actor.inspect(|actor| actor.push_info(Info::new(Given)));
+    }
+
+    /// How many messages the actor has taken; `None` while it is at work, while messages or callers wait for it, and
+    /// before its birth.
+    #[must_use]
+    pub fn handled_at_rest(&self) -> Option<u64> {
+        let values = self.0.lock();
+        let actor = values.actor.as_ref().filter(|_| values.debt.strong_count() <= 1)?.upgrade();
+        drop(values);
+        let fill = actor?.fill();
+        (fill.is_waiting && fill.postponed == 0).then_some(fill.handled)
+    }
+
+    /// Why the actor has ended, while it is being buried.
+    #[must_use]
+    pub fn exit_reason(&self) -> Option<ExitReason> {
+        let actor = self.0.lock().actor.as_ref()?.upgrade();
+        actor?.core().ended()
+    }
+
+    /// Has a drain end the actor with the reason `Idle`.
+    pub fn note_idle(&self) {
+        self.0.lock().is_idle = true;
+    }
+
+    /// What is left for the next life, once this one has ended: its own value first.
+    #[must_use]
+    pub fn take_left(&self) -> Vec<Encoded> {
+        let Values { given, read, left, actor, .. } = std::mem::take(&mut *self.0.lock());
+        let left = left.filter(|_| actor.is_some());
+        left.into_iter().chain(read).chain(given).collect()
+    }
+}
+
+/// For the actor.
+impl Handoff {
+    pub(crate) fn take_arrival(&self) -> Option<BoxFuture<'static, ()>> {
+        self.0.lock().arrival.take()
+    }
+
+    pub(crate) fn note_debt(&self, debt: &Arc<Debt>) {
+        self.0.lock().debt = Arc::downgrade(debt);
+    }
+
+    pub(crate) fn leave<T: Serialize + ?Sized>(&self, value: &T) -> Result<(), HandOnError> {
+        let value = Encoded::new(value)?;
+        self.0.lock().left = Some(value);
+        Ok(())
+    }
+
+    pub(crate) fn read<T: DeserializeOwned>(&self, node: &Node) -> Result<T, HandOnError> {
+        let first = self.0.lock().given.front().cloned();
+        // Outside of the lock: this runs the program's code.
+        let value = first.ok_or(HandOnError::Nothing)?.read(node)?;
+        let mut values = self.0.lock();
+        let first = values.given.pop_front().filter(|_| values.actor.is_none());
+        values.read.extend(first);
+        Ok(value)
+    }
+
+    /// `init` has succeeded: what it has not read comes as events.
+    pub(crate) fn note_born(&self, actor: &Arc<dyn AnyCell>) {
+        let mut values = self.0.lock();
+        (values.actor, values.read) = (Some(Arc::downgrade(actor)), Vec::new());
+        let count = values.given.len();
+        drop(values);
+        (0..count).for_each(|_| actor.push_info(Info::new(Given)));
+    }
+
+    /// The event for a [`Given`], unless a handler has read the value meanwhile.
+    pub(crate) fn take_event(&self, node: &Node) -> Option<Info> {
+        let value = self.0.lock().given.pop_front()?;
+        Some(Info::failure(HandedOn { node: node.clone(), value }))
+    }
+
+    /// The exit reason of the actor if it is drained, unless that is the usual one.
+    pub(crate) fn drain_reason(&self) -> Option<ExitReason> {
+        self.0.lock().is_idle.then(|| ExitReason::custom("Idle", "no message has come"))
+    }
+}
+
+impl fmt::Debug for HandedOn {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_tuple("HandedOn").field(&self.value).finish()
+    }
+}
+
+/// Without the program's bytes, since events are logged.
+impl fmt::Debug for Encoded {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} bytes", self.bytes.len())
+    }
+}
+
+impl fmt::Debug for Handoff {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("Handoff")
+    }
+}
