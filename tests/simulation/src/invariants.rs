@@ -14,6 +14,8 @@
 //! | what is counted is read or taken, and once | promise `cache.types` | `cache_counters` |
 //! | a loaded value is not older than the latest removal | promise `cache.load` | `cache_loads` |
 //! | events play back to the map; own writes show at once | promise `cache.watch`; `delta_subscriber_test` | `cache_events` |
+//! | a child has one copy on connected nodes, and the shares of slots are even | promises `keyed.one`, `keyed.even` | `one_copy` |
+//! | what a child hands on is read by another life | promises `handoff.kept`, `handoff.merged` | `values_kept` |
 
 pub mod cache_agreement;
 pub mod cache_answers;
@@ -24,6 +26,8 @@ pub mod cache_truth;
 pub mod conflict_once;
 pub mod monitor_replay;
 pub mod no_resurrection;
+pub mod one_copy;
 pub mod one_owner;
 pub mod registry_agreement;
 pub mod registry_own_writes;
+pub mod values_kept;

@@ -110,6 +110,12 @@ impl<M: Machine> World<M> {
         self.paths.sessions.get(&key).is_some_and(|s| s.up.get(side) == Some(&true))
     }
 
+    /// Whether both nodes have been told of a session that still carries messages.
+    #[must_use]
+    pub fn is_linked(&self, node: usize, peer: usize) -> bool {
+        self.paths.sessions.get(&pair(node, peer).0).is_some_and(|s| s.up == [true; 2] && !s.ended)
+    }
+
     pub(super) fn is_up(&self, node: usize, peer: usize, number: u64) -> bool {
         let (key, _) = pair(node, peer);
         self.is_connected(node, peer)

@@ -10,5 +10,6 @@ macro_rules! say {
 
 mod cache;
 mod membership;
+mod placement;
 mod registry;
 mod session;

@@ -1,0 +1,111 @@
+//! Each value that a child hands on is read by another life, and none stays with the names.
+//!
+//! A value may be lost with a node that is killed, and with one that shuts down and reaches no candidate that stays.
+//! It is dropped if the successor runs an earlier build.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use starlings_runtime::NodeInstance;
+
+use crate::invariant::Invariant;
+use crate::machines::placement::{Command, Event, Node, Placer, Stage};
+use crate::world::{Input, Step, World};
+
+/// How long it takes until a node knows of a candidate: more than a round trip.
+const KNOWN_AFTER: Duration = Duration::from_millis(200);
+
+/// The invariant.
+#[derive(Debug, Default)]
+pub struct ValuesKept {
+    /// Whether a value may come twice, or as an event.
+    has_faults: bool,
+    /// Whether messages take so long that a shutdown may not wait for them.
+    is_slow: bool,
+    /// The values of each child that no life has read, and that are not lost for a reason.
+    unread: BTreeMap<u16, BTreeSet<u64>>,
+    /// For each node that shuts down, the candidates that have stayed and that it has reached ever since it began to.
+    reached: BTreeMap<usize, Vec<usize>>,
+    /// When a node has got its session with a peer, or the peer has become a candidate after that.
+    met_at: BTreeMap<(usize, NodeInstance), Duration>,
+}
+
+impl ValuesKept {
+    /// Without faults, each value is read once, and by `init`. Where messages are lost, a shutdown may give up.
+    #[must_use]
+    pub fn new(has_faults: bool, is_slow: bool) -> Self {
+        Self { has_faults, is_slow, ..Self::default() }
+    }
+
+    fn note_reach<P: Placer>(&mut self, world: &World<Node<P>>, step: &Step<Node<P>>) {
+        if let Input::NodeUp(peer) = &step.input {
+            self.met_at.insert((step.node, peer.clone()), step.at);
+        } else if let Input::Command(Command::Begin) = step.input {
+            let of_it = self.met_at.iter_mut().filter(|((_, peer), _)| *peer == step.instance);
+            of_it.for_each(|(_, at)| *at = step.at);
+        } else if let Input::Command(Command::Leave) = step.input {
+            let met_at = |peer| self.met_at.get(&(step.node, world.instance(peer)?.clone()));
+            let mut known = world.alive();
+            known.retain(|peer| met_at(*peer).is_some_and(|at| *at + KNOWN_AFTER <= step.at));
+            self.reached.entry(step.node).or_insert(known);
+        } else if let Input::Command(Command::Kill) = step.input {
+            self.reached.remove(&step.node);
+        }
+        let stays = |node| world.machine(node).is_some_and(|it| it.cx.stage == Stage::Stays);
+        for (node, peers) in &mut self.reached {
+            peers.retain(|peer| stays(*peer) && world.is_linked(*node, *peer));
+        }
+    }
+}
+
+impl<P: Placer> Invariant<Node<P>> for ValuesKept {
+    fn name(&self) -> &'static str {
+        "values are kept"
+    }
+
+    fn after_step(&mut self, world: &World<Node<P>>, step: &Step<Node<P>>) -> Result<(), String> {
+        self.note_reach(world, step);
+        let reaches = self.reached.get(&step.node).is_some_and(|peers| !peers.is_empty());
+        for event in &step.events {
+            match *event {
+                Event::Left(child, value) => {
+                    self.unread.entry(child).or_default().insert(value);
+                }
+                Event::Read(child, value) | Event::Late(child, value) => {
+                    let is_first = self.unread.entry(child).or_default().remove(&value);
+                    if !self.has_faults && (!is_first || *event == Event::Late(child, value)) {
+                        return Err(format!("a value comes twice, or late: {event:?}"));
+                    }
+                }
+                Event::Stranded(child) if self.is_slow || !reaches => {
+                    self.unread.remove(&child);
+                }
+                Event::Dropped(child, why) if why.contains("earlier") => {
+                    self.unread.remove(&child);
+                }
+                Event::Began(_)
+                | Event::Ended(_)
+                | Event::Dropped(..)
+                | Event::Stranded(_)
+                | Event::Sent(_)
+                | Event::Counted(_) => {}
+            }
+        }
+        Ok(())
+    }
+
+    fn at_rest(&mut self, world: &World<Node<P>>) -> Result<(), String> {
+        if let Some((child, values)) = self.unread.iter().find(|(_, values)| !values.is_empty()) {
+            return Err(format!("values of child {child} are lost: {values:?}"));
+        }
+        for node in (0..world.len()).filter_map(|node| world.machine(node)) {
+            let names = node.placer.names();
+            let awaited =
+                names.names().map(|(name, _)| name).filter(|it| names.expected(it).is_some());
+            if let Some(name) = names.names_with_values().chain(awaited).next() {
+                return Err(format!("values of {name} are left behind"));
+            }
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,443 @@
+//! One node whose children outlive it: as [standbys](Standbys) of a supervisor, or as keyed actors in [slots](Slots).
+//!
+//! This file has what the node does for both: sessions, servers that restart, refused sends, and the shutdown in order.
+//! Children have numbers, and the cluster names `c/0` and so on. Each counts its casts, and hands the count on.
+
+mod life;
+mod slots;
+mod standbys;
+
+use std::collections::BTreeSet;
+use std::fmt;
+use std::time::Duration;
+
+use bytes::Bytes;
+use starlings_registry::Key;
+use starlings_registry::proto::names::{self, HANDING_ON_SINCE};
+use starlings_replication::proto::{Input as KitInput, Output as KitOutput, batch};
+use starlings_runtime::{AnyPid, NodeId, NodeInstance};
+
+pub use life::Life;
+pub use slots::{Slots, Talk};
+pub use standbys::Standbys;
+
+use super::registry::Service;
+use crate::world::{Input, InputOf, Machine, Output, Random};
+
+/// How long a shutdown waits for successors, and for the goodbye of its services: as in the runtime.
+const HAND_ON_WAIT_MAX: Duration = Duration::from_secs(10);
+const SILENCE_MAX: Duration = Duration::from_secs(3);
+
+/// How much longer a step of a shutdown takes than it has to, at most.
+const SLACK_MAX: Duration = Duration::from_millis(400);
+
+/// The cluster name of a child.
+///
+/// # Panics
+/// Never: it is short.
+#[must_use]
+pub fn name(child: u16) -> Key {
+    Key::new(&format!("c/{child}")).expect("a short key")
+}
+
+fn child_of(name: &Key) -> Option<u16> {
+    name.as_str().strip_prefix("c/")?.parse().ok()
+}
+
+/// What is the same on all nodes.
+#[derive(Debug, Clone, Default)]
+pub struct Setup {
+    /// How many children there are.
+    pub children: u16,
+    /// Longest `init`, and longest `terminate`.
+    pub work_max: Duration,
+    /// How far a host lags behind its mailbox at most.
+    pub lag_max: Duration,
+    /// How long the children of a node run on after it has withdrawn.
+    pub drain: Duration,
+    /// The nodes of a build that knows no values.
+    pub earlier: Vec<NodeId>,
+}
+
+/// What the user of a node does.
+#[derive(Debug, Clone)]
+pub enum Command {
+    /// Comes first, before any session.
+    Set(Setup),
+    /// Starts the supervisor, or the host.
+    Begin,
+    /// Has a child count one.
+    Cast(u16),
+    /// A child of this node stops by itself.
+    Exit(u16),
+    /// Evens the slots out at once.
+    Spread,
+    /// Kills the host and its actors, which have handed on their counts before.
+    KillHost,
+    /// The servers are away for so long: messages are lost, and nothing is sent.
+    Restart(Duration),
+    /// From now on, so many of a thousand messages are refused on their way out.
+    Refuse(u32),
+    /// Begins the shutdown.
+    Leave,
+    /// The node is about to be killed: it reports what is lost with it.
+    Kill,
+}
+
+/// What a node tells its user. Most have the number of a child.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Event {
+    /// `init` begins.
+    Began(u16),
+    /// The child has ended, or is killed.
+    Ended(u16),
+    /// The child has handed on the value with this number.
+    Left(u16, u64),
+    /// `init` has read a value.
+    Read(u16, u64),
+    /// A value has come as an event.
+    Late(u16, u64),
+    /// The names have dropped values, for this reason.
+    Dropped(u16, &'static str),
+    /// Values are on the node as it ends.
+    Stranded(u16),
+    /// A cast is on its way.
+    Sent(u16),
+    /// The child has counted one.
+    Counted(u16),
+}
+
+/// What a node says to another.
+#[derive(Clone)]
+pub enum Message {
+    /// A batch of a service.
+    Batch(Service, Bytes),
+    /// Between callers, hosts and actors.
+    Talk(Talk),
+    /// The node has shut down, and ends the session in order.
+    Bye,
+}
+
+/// How far a node is in its life.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Stage {
+    /// Its program has not begun.
+    Boots,
+    /// It is a candidate.
+    Stays,
+    /// It has withdrawn, and its children run until then.
+    Drains(Duration),
+    /// Its children stop.
+    Stops,
+    /// It waits for successors, until then.
+    HandsOn(Duration),
+    /// It waits until its peers know that it leaves.
+    Lingers(Duration),
+    /// Its services say goodbye, until then.
+    Closes(Duration),
+    /// It has ended at that moment.
+    Gone(Duration),
+}
+
+/// The pure machines that place the children, with the little of their drivers that they need.
+pub trait Placer {
+    /// Whether all candidates have the same number of children in the end.
+    const EVENS_OUT: bool;
+
+    /// Of a node that has just started.
+    fn new(me: &AnyPid) -> Self;
+
+    /// Does what the user asks of it. At `Leave`, it withdraws.
+    fn command(&mut self, cx: &mut Cx, command: &Command);
+
+    /// Hands an input to one of its services; to none, if it does not have that one.
+    fn handle(&mut self, cx: &mut Cx, service: Service, input: &KitInput<'_>);
+
+    /// Takes a message that is for no service.
+    fn on_talk(&mut self, _cx: &mut Cx, _from: &NodeInstance, _talk: Talk) {}
+
+    /// Has its actors do what is due.
+    fn advance(&mut self, cx: &mut Cx);
+
+    /// When its actors have something to do.
+    fn deadline(&self) -> Option<Duration>;
+
+    /// When its services have.
+    fn service_deadline(&self) -> Option<Duration>;
+
+    /// Asks its children to stop.
+    fn stop(&mut self, cx: &mut Cx);
+
+    /// Whether they have.
+    fn has_stopped(&self) -> bool;
+
+    /// Whether a shutdown has to wait for a successor.
+    fn is_handing_on(&self) -> bool;
+
+    /// Its names.
+    fn names(&self) -> &names::State;
+
+    /// The life of a child on this node.
+    fn life(&self, child: u16) -> Option<&Life>;
+}
+
+/// The node.
+#[derive(Debug)]
+pub struct Node<P> {
+    /// What is under test.
+    pub placer: P,
+    /// All else.
+    pub cx: Cx,
+}
+
+/// What a placer has of its node.
+#[derive(Debug)]
+pub struct Cx {
+    /// What it was told first.
+    pub setup: Setup,
+    /// How far it is.
+    pub stage: Stage,
+    me: AnyPid,
+    now: Duration,
+    random: Random,
+    serial: u64,
+    up: BTreeSet<NodeInstance>,
+    /// The nodes that have said goodbye.
+    shut_down: BTreeSet<NodeInstance>,
+    serves_at: Duration,
+    refuses_permille: u32,
+    refused: Vec<(Service, NodeInstance)>,
+    outputs: Vec<Output<Message, Event>>,
+}
+
+impl Cx {
+    fn spawn(&mut self) -> AnyPid {
+        self.serial += 1;
+        self.me.sibling(self.serial)
+    }
+
+    fn say(&mut self, event: Event) {
+        self.outputs.push(Output::Event(event));
+    }
+
+    fn tell(&mut self, to: &NodeInstance, message: Message) {
+        self.outputs.push(Output::Send { to: to.clone(), message });
+    }
+
+    /// A moment within a time. Few different ones: ten thousand children do not take ten thousand steps.
+    fn within(&mut self, time: Duration) -> Duration {
+        self.now + time * u32::try_from(self.random.below(5)).unwrap_or(0) / 4
+    }
+
+    fn version_of(&self, node: &NodeId) -> u32 {
+        HANDING_ON_SINCE - u32::from(self.setup.earlier.contains(node))
+    }
+
+    /// Performs the output of a service; gives it back if it is an event.
+    fn perform<E>(&mut self, service: Service, output: KitOutput<E>) -> Option<E> {
+        match output {
+            KitOutput::Event(event) => return Some(event),
+            KitOutput::Refuse { why, .. } => panic!("a message is not understood: {why}"),
+            KitOutput::Send { to, bytes } => {
+                for to in to {
+                    if self.random.chance(self.refuses_permille) {
+                        self.refused.push((service, to));
+                    } else {
+                        self.tell(&to, Message::Batch(service, bytes.clone()));
+                    }
+                }
+            }
+        }
+        None
+    }
+}
+
+impl<P: Placer> Node<P> {
+    fn handle_both(&mut self, input: &KitInput<'_>) {
+        for service in [Service::Groups, Service::Names] {
+            self.placer.handle(&mut self.cx, service, input);
+        }
+    }
+
+    fn on_command(&mut self, command: Command) {
+        let cx = &mut self.cx;
+        match (&command, cx.stage) {
+            (Command::Set(setup), _) => cx.setup = setup.clone(),
+            (Command::Restart(time), _) => cx.serves_at = cx.now + *time,
+            (Command::Refuse(permille), _) => cx.refuses_permille = *permille,
+            (Command::Begin, Stage::Boots) => cx.stage = Stage::Stays,
+            (Command::KillHost, Stage::Stays) if P::EVENS_OUT => cx.stage = Stage::Boots,
+            (Command::Leave, Stage::Boots | Stage::Stays) => {
+                cx.stage = Stage::Drains(cx.setup.drain + cx.within(SLACK_MAX));
+            }
+            (Command::Kill, _) => return self.end(),
+            (Command::Begin | Command::KillHost | Command::Leave, _) => return,
+            (Command::Cast(_) | Command::Exit(_) | Command::Spread, _) => {}
+        }
+        self.placer.command(cx, &command);
+    }
+
+    fn on_message(&mut self, from: &NodeInstance, message: Message) {
+        match message {
+            Message::Batch(service, bytes) if self.cx.serves_at <= self.cx.now => {
+                for message in batch::read(&bytes).expect("a batch") {
+                    let knows = self.cx.version_of(self.cx.me.node()) >= HANDING_ON_SINCE;
+                    assert!(knows || message.number <= 2, "an earlier build is sent values");
+                    let input = KitInput::Received { from, message };
+                    self.placer.handle(&mut self.cx, service, &input);
+                }
+            }
+            Message::Batch(..) => {}
+            Message::Talk(talk) => self.placer.on_talk(&mut self.cx, from, talk),
+            Message::Bye => {
+                self.cx.shut_down.insert(from.clone());
+                self.on_down(from);
+            }
+        }
+    }
+
+    fn on_down(&mut self, peer: &NodeInstance) {
+        if self.cx.up.remove(peer) {
+            self.handle_both(&KitInput::Down(peer));
+        }
+    }
+
+    /// Takes the next step of a shutdown, if it is due. Gives whether it was.
+    fn shut_down(&mut self) -> bool {
+        use starlings_replication::proto::Machine as _;
+        let now = self.cx.now;
+        match self.cx.stage {
+            Stage::Drains(until) if until <= now => {
+                self.cx.stage = Stage::Stops;
+                self.placer.stop(&mut self.cx);
+            }
+            Stage::Stops if self.placer.has_stopped() => {
+                self.cx.stage = Stage::HandsOn(now + HAND_ON_WAIT_MAX);
+            }
+            Stage::HandsOn(until) if until <= now || !self.placer.is_handing_on() => {
+                self.cx.stage = Stage::Lingers(self.cx.within(SLACK_MAX));
+            }
+            Stage::Lingers(until) if until <= now => {
+                self.cx.stage = Stage::Closes(now + SILENCE_MAX);
+                self.handle_both(&KitInput::Leaving);
+            }
+            Stage::Closes(until) if until <= now || self.placer.names().has_left() => {
+                self.handle_both(&KitInput::Elapsed);
+                self.cx.up.clone().iter().for_each(|peer| self.cx.tell(peer, Message::Bye));
+                self.end();
+            }
+            Stage::Boots | Stage::Stays | Stage::Drains(_) | Stage::Stops => return false,
+            Stage::HandsOn(_) | Stage::Lingers(_) | Stage::Closes(_) | Stage::Gone(_) => {
+                return false;
+            }
+        }
+        true
+    }
+
+    fn end(&mut self) {
+        self.cx.stage = Stage::Gone(self.cx.now);
+        self.placer.command(&mut self.cx, &Command::Kill);
+        let stranded = self.placer.names().names_with_values().filter_map(child_of);
+        stranded.for_each(|child| self.cx.say(Event::Stranded(child)));
+    }
+
+    fn is_gone(&self) -> bool {
+        matches!(self.cx.stage, Stage::Gone(_))
+    }
+}
+
+impl<P: Placer> Machine for Node<P> {
+    type Message = Message;
+    type Command = Command;
+    type Event = Event;
+
+    fn new(me: NodeInstance, seed: u64) -> Self {
+        let me = AnyPid::unbound(me, 0);
+        let (setup, now, serial, up, shut_down, serves_at, refused, outputs) = Default::default();
+        let (placer, stage, random) = (P::new(&me), Stage::Boots, Random::new(seed));
+        let cx = Cx {
+            setup,
+            stage,
+            me,
+            now,
+            random,
+            serial,
+            up,
+            shut_down,
+            serves_at,
+            refuses_permille: 0,
+            refused,
+            outputs,
+        };
+        Self { placer, cx }
+    }
+
+    fn handle(
+        &mut self,
+        now: Duration,
+        input: InputOf<Self>,
+        outputs: &mut Vec<Output<Message, Event>>,
+    ) {
+        self.cx.now = now;
+        match input {
+            Input::NodeUp(peer) if self.is_gone() => self.cx.tell(&peer, Message::Bye),
+            _ if self.is_gone() => {}
+            Input::Command(command) => self.on_command(command),
+            Input::Received { from, message } => self.on_message(&from, message),
+            Input::NodeUp(peer) => {
+                let version = self.cx.version_of(&peer.node);
+                self.cx.up.insert(peer.clone());
+                self.handle_both(&KitInput::Up { home: AnyPid::unbound(peer, 0), version });
+            }
+            Input::NodeDown(peer) => self.on_down(&peer),
+            Input::Elapsed if self.cx.serves_at <= now => self.handle_both(&KitInput::Elapsed),
+            Input::Elapsed => {}
+        }
+        while !self.is_gone() {
+            while let Some((service, peer)) = self.cx.refused.pop() {
+                self.placer.handle(&mut self.cx, service, &KitInput::Refused(&peer));
+            }
+            self.placer.advance(&mut self.cx);
+            if !self.shut_down() {
+                break;
+            }
+        }
+        outputs.append(&mut self.cx.outputs);
+    }
+
+    fn deadline(&self) -> Option<Duration> {
+        let stage = match self.cx.stage {
+            Stage::Gone(_) => return None,
+            Stage::Drains(until)
+            | Stage::HandsOn(until)
+            | Stage::Lingers(until)
+            | Stage::Closes(until) => Some(until),
+            Stage::Boots | Stage::Stays | Stage::Stops => None,
+        };
+        let services = self.placer.service_deadline().map(|at| at.max(self.cx.serves_at));
+        [stage, services, self.placer.deadline()].into_iter().flatten().min()
+    }
+
+    fn dump(&self) -> String {
+        let (names, Cx { stage, up, setup, .. }) = (self.placer.names(), &self.cx);
+        let owners = names.names().take(40).map(|(name, it)| format!("{name}={}", it.pid.node()));
+        let lives = (0..setup.children).filter(|child| self.placer.life(*child).is_some());
+        let (owners, lives): (Vec<_>, Vec<_>) = (owners.collect(), lives.take(40).collect());
+        let values: Vec<_> = names.names_with_values().take(40).collect();
+        format!("{stage:?}, up {up:?}\n    names {owners:?}\n    runs {lives:?}, has {values:?}")
+    }
+}
+
+/// Without the bytes, which would take most of a run's time to print.
+impl fmt::Debug for Message {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Batch(service, bytes) => {
+                let numbers = batch::read(bytes).into_iter().flatten().map(|it| it.number);
+                write!(f, "{service:?} {:?}, {} bytes", numbers.collect::<Vec<_>>(), bytes.len())
+            }
+            Self::Talk(talk) => talk.fmt(f),
+            Self::Bye => f.write_str("Bye"),
+        }
+    }
+}

@@ -1,0 +1,114 @@
+//! One life of a child: its `init` and its `terminate` take time, and it reads values as a handoff gives them.
+
+use std::time::Duration;
+
+use starlings_registry::proto::names::{HANDING_ON_SINCE, Value};
+use starlings_runtime::{AnyPid, Encoded, decode_kept, encode_kept};
+
+use super::{Cx, Event};
+
+/// An actor that counts.
+#[derive(Debug)]
+pub struct Life {
+    /// Its casts, and those of the lives whose values it has read.
+    pub count: u64,
+    pub(super) pid: AnyPid,
+    child: u16,
+    phase: Phase,
+    /// What it has not read yet.
+    given: Vec<Value>,
+    is_asked_to_stop: bool,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Phase {
+    Starts(Duration),
+    Runs,
+    Stops(Duration),
+}
+
+impl Life {
+    /// Whether it handles messages.
+    #[must_use]
+    pub fn runs(&self) -> bool {
+        self.phase == Phase::Runs
+    }
+
+    /// Begins `init`, which reads the first value.
+    pub(super) fn begin(cx: &mut Cx, child: u16, pid: AnyPid, given: Vec<Value>) -> Self {
+        cx.say(Event::Began(child));
+        let phase = Phase::Starts(cx.within(cx.setup.work_max));
+        let mut life = Self { count: 0, pid, child, phase, given, is_asked_to_stop: false };
+        if !life.given.is_empty() {
+            let first = life.given.remove(0);
+            life.read(cx, &first, Event::Read);
+        }
+        life
+    }
+
+    pub(super) fn give(&mut self, cx: &mut Cx, values: Vec<Value>) {
+        self.given.extend(values);
+        if self.runs() {
+            std::mem::take(&mut self.given).iter().for_each(|it| self.read(cx, it, Event::Late));
+        }
+    }
+
+    pub(super) fn cast(&mut self, cx: &mut Cx) {
+        if self.runs() {
+            self.count += 1;
+            cx.say(Event::Counted(self.child));
+        }
+    }
+
+    /// One that starts stops after that.
+    pub(super) fn stop(&mut self, cx: &mut Cx) {
+        self.is_asked_to_stop = true;
+        if self.runs() {
+            self.phase = Phase::Stops(cx.within(cx.setup.work_max));
+        }
+    }
+
+    /// Does what is due. Gives what it leaves, if it has ended.
+    pub(super) fn advance(&mut self, cx: &mut Cx) -> Option<Vec<Value>> {
+        if matches!(self.phase, Phase::Starts(until) if until <= cx.now) {
+            self.phase = Phase::Runs;
+            self.give(cx, Vec::new());
+            if self.is_asked_to_stop {
+                self.stop(cx);
+            }
+        }
+        matches!(self.phase, Phase::Stops(until) if until <= cx.now).then(|| self.end(cx))
+    }
+
+    /// Gives its own value, and those that it has not read.
+    pub(super) fn end(&mut self, cx: &mut Cx) -> Vec<Value> {
+        if cx.version_of(cx.me.node()) >= HANDING_ON_SINCE {
+            let number = cx.random.number();
+            let (bytes, form) = encode_kept(&(number, self.count)).expect("two numbers");
+            let encoded = Encoded { form, bytes: bytes.into() };
+            self.given.insert(0, Value { key: String::new(), encoded });
+            cx.say(Event::Left(self.child, number));
+        }
+        self.kill(cx)
+    }
+
+    /// Gives the values that it has not read.
+    pub(super) fn kill(&mut self, cx: &mut Cx) -> Vec<Value> {
+        cx.say(Event::Ended(self.child));
+        std::mem::take(&mut self.given)
+    }
+
+    pub(super) const fn deadline(&self) -> Option<Duration> {
+        match self.phase {
+            Phase::Starts(until) | Phase::Stops(until) => Some(until),
+            Phase::Runs => None,
+        }
+    }
+
+    fn read(&mut self, cx: &mut Cx, value: &Value, event: fn(u16, u64) -> Event) {
+        let Encoded { form, bytes } = &value.encoded;
+        let (number, count): (u64, u64) = decode_kept(bytes, *form).expect("two numbers");
+        self.count = self.count.saturating_add(count);
+        cx.say(event(self.child, number));
+    }
+}

@@ -1,0 +1,206 @@
+//! Standbys and slots under random faults. `cases` has the runs that are told step by step.
+
+#![expect(clippy::unwrap_used, clippy::indexing_slicing, reason = "a test fails by a panic")]
+
+mod cases;
+mod cluster;
+
+use std::time::Duration;
+
+use starlings_simulation::machines::placement::{Command, Placer, Slots, Stage, Standbys};
+use starlings_simulation::world::{Life, Random, run_all, seeds};
+
+use cluster::{Cluster, Faults, TICK};
+
+/// Ticks of a run in which something may happen: 40 s, so that slots are evened out in some.
+const TICKS: usize = 400;
+
+/// How often each thing happens at a tick, in a thousand. Each is absent from a third of the runs.
+fn rates(random: &mut Random, faults: Faults) -> [u32; 11] {
+    let most = [
+        (Faults::None, 40),
+        (Faults::None, 30),
+        (Faults::None, 900),
+        (Faults::Kills, 20),
+        (Faults::Kills, 20),
+        (Faults::Kills, 50),
+        (Faults::Cuts, 15),
+        (Faults::Cuts, 20),
+        (Faults::Cuts, 60),
+        (Faults::Losses, 60),
+        (Faults::Losses, 20),
+    ];
+    most.map(|(from, most)| {
+        let is_on = from <= faults && random.chance(667);
+        if is_on { u32::try_from(random.below(most)).unwrap() } else { 0 }
+    })
+}
+
+/// Gives each thing its chance.
+fn strike<P: Placer>(cluster: &mut Cluster<P>, rates: [u32; 11]) {
+    let (len, random) = (cluster.world.len(), &mut cluster.random);
+    let [leave, spread, cast, kill, kill_host, exit, part, cut, flap, restart, refuse] =
+        rates.map(|rate| random.chance(rate));
+    let node = random.index(len);
+    let other = (node + 1 + random.index(len - 1)) % len;
+    let side: Vec<_> = (0..len).filter(|_| random.chance(500)).collect();
+    let child = u16::try_from(random.below(cluster.setup.children.into())).unwrap();
+    let (heal, join) = (random.chance(15), random.chance(80));
+    let life = if random.chance(300) { Life::Renamed } else { Life::Next };
+    let leaving = if random.chance(300) { side.clone() } else { vec![node] };
+    let commands = [
+        (cast, Command::Cast(child)),
+        (exit, Command::Exit(child)),
+        (restart, Command::Restart(random.between(TICK / 100, 10 * TICK))),
+        (refuse, Command::Refuse(u32::try_from(random.below(400)).unwrap())),
+    ];
+    for (_, command) in commands.into_iter().filter(|(happens, _)| *happens) {
+        cluster.world.command(node, command);
+    }
+    for node in leaving.into_iter().filter(|_| leave) {
+        if cluster.may_go(node) {
+            cluster.world.command(node, Command::Leave);
+        }
+    }
+    if kill && cluster.may_go(node) {
+        cluster.kill(node);
+    }
+    if kill_host && P::EVENS_OUT && cluster.stage(node) == Some(Stage::Stays) {
+        cluster.world.command(node, Command::KillHost);
+        cluster.boot(node);
+    }
+    if join {
+        cluster.join(other, life);
+    }
+    if spread {
+        cluster.tell_all(&Command::Spread);
+    }
+    let world = &mut cluster.world;
+    part.then(|| world.partition(&side));
+    cut.then(|| world.cut_one_way(node, other));
+    flap.then(|| world.drop_session(node, other));
+    heal.then(|| world.heal());
+}
+
+fn run<P: Placer>(label: &'static str, seed: u64, faults: Faults) -> Cluster<P> {
+    let mut random = Random::new(!seed);
+    let size = (2 + random.index(5), u16::try_from(1 + random.below(16)).unwrap());
+    let (mut cluster, rates) =
+        (Cluster::new(label, seed, size, faults), rates(&mut random, faults));
+    for _ in 0..TICKS {
+        strike(&mut cluster, rates);
+        cluster.tick();
+    }
+    cluster.rest();
+    if faults == Faults::None {
+        let tally = cluster.tally();
+        cluster.expect(tally.beside == 0, "no child starts beside another copy");
+        cluster.expect(!P::EVENS_OUT || tally.sent == tally.counted, "no cast is lost");
+        cluster.expect(cluster.count() == tally.counted, "no count is lost");
+    }
+    cluster
+}
+
+fn swarm<P: Placer>(label: &'static str, faults: Faults) {
+    let seeds = seeds(80);
+    let runs = run_all(&seeds, |seed| {
+        let cluster = run::<P>(label, seed, faults);
+        let tally = cluster.tally();
+        [cluster.world.steps(), tally.starts, tally.beside, tally.late]
+    });
+    let [steps, starts, beside, late] =
+        [0, 1, 2, 3].map(|it| runs.iter().map(|run| run[it]).sum::<u64>());
+    say!(
+        "{label}: {} seeds, {steps} steps, {starts} starts, {beside} beside a copy, {late} late values",
+        seeds.len()
+    );
+    assert!(faults >= Faults::Cuts || beside * 1000 < starts, "{beside} of {starts} beside a copy");
+}
+
+// promise: handoff.kept
+#[test]
+fn standbys_without_faults() {
+    swarm::<Standbys>("standbys_without_faults", Faults::None);
+}
+
+#[test]
+fn standbys_under_kills() {
+    swarm::<Standbys>("standbys_under_kills", Faults::Kills);
+}
+
+// promise: handoff.merged
+#[test]
+fn standbys_under_cuts() {
+    swarm::<Standbys>("standbys_under_cuts", Faults::Cuts);
+}
+
+#[test]
+fn standbys_under_losses() {
+    swarm::<Standbys>("standbys_under_losses", Faults::Losses);
+}
+
+// promise: keyed.move
+// promise: keyed.even
+#[test]
+fn slots_without_faults() {
+    swarm::<Slots>("slots_without_faults", Faults::None);
+}
+
+// promise: keyed.one
+#[test]
+fn slots_under_kills() {
+    swarm::<Slots>("slots_under_kills", Faults::Kills);
+}
+
+// promise: keyed.one
+// promise: keyed.even
+#[test]
+fn slots_under_cuts() {
+    swarm::<Slots>("slots_under_cuts", Faults::Cuts);
+}
+
+#[test]
+fn slots_under_losses() {
+    swarm::<Slots>("slots_under_losses", Faults::Losses);
+}
+
+/// Goal: values get past nodes that take a name and give it up again before these have arrived.
+/// Method: all nodes but one begin to leave within a second of each other. In half of the runs one is killed first, so
+/// that successors wait for its turn.
+// promise: handoff.kept
+#[test]
+fn several_nodes_leave_at_once() {
+    fn run<P: Placer>(seed: u64) {
+        let faults = if seed.is_multiple_of(2) { Faults::None } else { Faults::Kills };
+        let mut cluster = Cluster::<P>::new("several_nodes_leave", seed, (5, 12), faults);
+        cluster.run_secs(2);
+        (faults == Faults::Kills).then(|| cluster.kill(3));
+        for node in 0..4 {
+            cluster.world.command(node, Command::Leave);
+            let pause = cluster.random.between(Duration::ZERO, 10 * TICK);
+            cluster.world.run_for(pause);
+        }
+        cluster.rest();
+    }
+    run_all(&seeds(40), run::<Standbys>);
+    run_all(&seeds(40), run::<Slots>);
+}
+
+/// A node gave a slot away, whose taker left at once. It took the slot back, and opened it while the values were still
+/// on their way there and back.
+// promise: keyed.move
+#[test]
+fn a_slot_that_comes_back_waits_for_its_values() {
+    run::<Slots>("a_slot_that_comes_back", 1563, Faults::None);
+}
+
+#[test]
+fn placement_repeats_itself() {
+    fn hash<P: Placer>(seed: u64) -> u64 {
+        run::<P>("placement_repeats_itself", seed, Faults::Losses).world.trace_hash()
+    }
+    for hash in [hash::<Standbys>, hash::<Slots>] {
+        assert_eq!(hash(3), hash(3));
+        assert_ne!(hash(3), hash(4));
+    }
+}
