@@ -103,7 +103,13 @@ fn verdict(workload: &Workload, row: &Row, ours: f64) -> String {
             format!("at most {}", figure(workload.unit, *most)),
             ours <= *most,
         )),
-        Target::Times(..) | Target::AtMostTimes(..) | Target::AtMost(_) => None,
+        Target::AtLeast(least) if is_ours => Some((
+            format!("at least {}", figure(workload.unit, *least)),
+            ours >= *least,
+        )),
+        Target::Times(..) | Target::AtMostTimes(..) | Target::AtMost(_) | Target::AtLeast(_) => {
+            None
+        }
     });
     let targets: Vec<_> = targets
         .map(|(target, met)| format!("{target}: {}", if met { "met" } else { "short" }))

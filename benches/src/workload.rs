@@ -58,6 +58,12 @@ pub enum Bench {
     NodeLost,
     /// A node with so many names and members that is lost and connected again, until all are known.
     NodeReturn,
+    /// Keyed actors of the callers' node, each started by one call.
+    KeyedStart,
+    /// The same on another node, one after the other.
+    KeyedFind,
+    /// Calls to one key on another node, one after the other.
+    KeyedCall,
     /// Entries put into a cache, each under a key of its own.
     CachePut,
     /// Entries read.
@@ -122,6 +128,8 @@ impl Bench {
                 | Self::RemoteCall64
                 | Self::RemoteSpawn
                 | Self::RemoteSpawn64
+                | Self::KeyedFind
+                | Self::KeyedCall
                 | Self::LatencyUnderBulk
                 | Self::MonitorStorm
         )
@@ -165,6 +173,8 @@ pub enum Target {
     AtMostTimes(Subject, f64),
     /// This figure, or less.
     AtMost(f64),
+    /// This figure, or more.
+    AtLeast(f64),
 }
 
 pub struct Workload {
@@ -212,7 +222,7 @@ const GLOBAL_DIVISOR: u64 = 10;
 const LOCAL: &[Subject] = &[Starlings, Tokio, Ractor, Kameo, Erlang];
 const REMOTE: &[Subject] = &[Starlings, Tokio, RactorCluster, KameoRemote, Erlang];
 
-pub static WORKLOADS: [Workload; 40] = [
+pub static WORKLOADS: [Workload; 44] = [
     Workload {
         bench: Bench::LocalCast,
         name: "local_cast",
@@ -475,6 +485,42 @@ pub static WORKLOADS: [Workload; 40] = [
         row: "node_return",
         unit: Unit::Seconds,
         count: 100_000,
+        subjects: &[Starlings],
+        targets: &[],
+    },
+    Workload {
+        bench: Bench::KeyedStart,
+        name: "keyed_start",
+        row: "keyed",
+        unit: Unit::PerSecond,
+        count: 128_000,
+        subjects: &[Starlings],
+        targets: &[Target::AtLeast(100_000.0)],
+    },
+    Workload {
+        bench: Bench::KeyedStart,
+        name: "keyed_start_1m",
+        row: "keyed",
+        unit: Unit::PerSecond,
+        count: 1_280_000,
+        subjects: &[Starlings],
+        targets: &[Target::AtLeast(100_000.0)],
+    },
+    Workload {
+        bench: Bench::KeyedFind,
+        name: "keyed_find",
+        row: "keyed",
+        unit: Unit::PerSecond,
+        count: 10_000,
+        subjects: &[Starlings],
+        targets: &[],
+    },
+    Workload {
+        bench: Bench::KeyedCall,
+        name: "keyed_call",
+        row: "keyed",
+        unit: Unit::PerSecond,
+        count: 20_000,
         subjects: &[Starlings],
         targets: &[],
     },

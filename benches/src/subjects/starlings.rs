@@ -1,6 +1,7 @@
 //! Starlings, through its facade.
 
 pub mod cache;
+mod keyed;
 mod mesh;
 mod monitors;
 pub mod registry;
@@ -47,6 +48,10 @@ pub fn measure(bench: Bench, count: u64) -> child::Result<f64> {
         Bench::TimersFire => child::run(timers::fire(count)),
         Bench::SupervisorRestart => child::run(supervision::restart(count)),
         Bench::SupervisorChildren => child::run(supervision::children(count)),
+        Bench::KeyedStart => child::run(async move {
+            let node = node().await?;
+            keyed::start(&node, node.name(), count).await
+        }),
         Bench::Mesh => child::run(mesh::start(count)),
         Bench::MeshIdle => child::run(mesh::idle(count)),
         _ => not_measured(Subject::Starlings, bench),
@@ -54,7 +59,8 @@ pub fn measure(bench: Bench, count: u64) -> child::Result<f64> {
 }
 
 async fn node() -> child::Result<Node> {
-    Ok(Node::builder("bench@localhost").start().await?)
+    let builder = Node::builder("bench@localhost").function(keyed::declare);
+    Ok(builder.start().await?)
 }
 
 /// A counter with room for `count` messages and the call behind them.

@@ -8,7 +8,7 @@ use bytes::Bytes;
 use starlings::prelude::*;
 use starlings::{CallError, CastError, NodeId};
 
-use super::{PATIENCE, cache, monitors, registry};
+use super::{PATIENCE, cache, keyed, monitors, registry};
 use crate::child::{
     self, CALLERS, LARGE_BYTES, PAGE_BYTES, SMALL_BYTES, Server, by_all, check, payload, rate,
     serve_at, weight,
@@ -48,6 +48,7 @@ pub async fn node(name: &str) -> child::Result<Node> {
         .spawnable::<monitors::Host>()
         .spawnable::<registry::Observer>()
         .spawnable::<cache::Filler>()
+        .function(keyed::declare)
         .start()
         .await?)
 }
@@ -79,6 +80,8 @@ pub fn measure(bench: Bench, count: u64) -> child::Result<Figure> {
             Bench::RemoteCall64 => pair.call_64(count).await,
             Bench::RemoteSpawn => pair.spawn(count).await,
             Bench::RemoteSpawn64 => pair.spawn_64(count).await,
+            Bench::KeyedFind => Ok(keyed::find(&pair.node, &pair.place, count).await?.into()),
+            Bench::KeyedCall => keyed::call(&pair.node, &pair.place, count).await,
             Bench::LatencyUnderBulk => bulk::latency(&pair, count).await,
             Bench::MonitorStorm => {
                 let Pair {

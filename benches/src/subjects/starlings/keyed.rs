@@ -1,0 +1,101 @@
+//! Keyed actors: on the caller's node, and on that of another process.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::time::{Duration, Instant};
+
+use starlings::prelude::*;
+use starlings::{Evening, Kind, NodeId};
+
+use super::PATIENCE;
+use crate::child::{self, CALLERS, by_all, check, rate};
+use crate::figure::Figure;
+
+pub struct Tally(u64);
+
+#[actor(name = "benches.tally")]
+impl Tally {
+    fn init() -> Self {
+        Self(0)
+    }
+    #[call]
+    fn count(&mut self) -> u64 {
+        self.0 += 1;
+        self.0
+    }
+}
+
+/// Declares the kind on a node.
+#[remote(name = "benches.declare")]
+pub async fn declare(node: &Node) -> bool {
+    let tallies = Keyed::<Tally>::by(drop)
+        .max_actors(usize::MAX)
+        .into_child("tallies");
+    let supervisor = Supervisor::one_for_one().child(tallies);
+    supervisor.start(node).await.is_ok()
+}
+
+/// The kind, once a node has all its slots.
+async fn kind_on(node: &Node, place: &NodeId) -> child::Result<Kind<Tally>> {
+    let is_declared = node.on(place).run(declare, ()).await?;
+    check("the declarations", is_declared.into(), 1)?;
+    let began = Instant::now();
+    while !node.kinds().iter().any(|it| it.evening == Evening::Even) {
+        if began.elapsed() > PATIENCE {
+            return Err("the slots did not open".into());
+        }
+        tokio::time::sleep(Duration::from_millis(1)).await;
+    }
+    Ok(node.keyed("tallies"))
+}
+
+/// First calls to new keys, by many callers at once.
+pub async fn start(node: &Node, place: &NodeId, count: u64) -> child::Result<f64> {
+    let (kind, keys) = (kind_on(node, place).await?, Arc::new(AtomicU64::new(0)));
+    let caller = |each| first_calls(kind.clone(), Arc::clone(&keys), each);
+    let start = Instant::now();
+    let sum = by_all(CALLERS, count, caller).await?;
+    let rate = rate(count, start);
+    check("the answers", sum, count)?;
+    Ok(rate)
+}
+
+/// First calls to new keys, one after the other.
+pub async fn find(node: &Node, place: &NodeId, count: u64) -> child::Result<f64> {
+    let kind = kind_on(node, place).await?;
+    let start = Instant::now();
+    let sum = first_calls(kind, Arc::default(), count).await?;
+    let rate = rate(count, start);
+    check("the answers", sum, count)?;
+    Ok(rate)
+}
+
+/// Calls to one key, one after the other, in turn with as many to its pid.
+pub async fn call(node: &Node, place: &NodeId, count: u64) -> child::Result<Figure> {
+    let kind = kind_on(node, place).await?;
+    let pid = kind.via("key").pid().await?;
+    let (mut by_key, mut by_pid, mut last) = (0.0, 0.0, 0);
+    for _ in 0..count / 100 {
+        let start = Instant::now();
+        for _ in 0..100 {
+            kind.via("key").call(|tally| tally.count()).await?;
+        }
+        let middle = Instant::now();
+        for _ in 0..100 {
+            last = pid.count().await?;
+        }
+        by_key += (middle - start).as_secs_f64();
+        by_pid += middle.elapsed().as_secs_f64();
+    }
+    check("the count", last, 2 * count)?;
+    Ok(Figure::from(count as f64 / by_key).beside("of_calls_by_pid", by_pid / by_key))
+}
+
+async fn first_calls(kind: Kind<Tally>, keys: Arc<AtomicU64>, count: u64) -> child::Result<u64> {
+    let mut sum = 0;
+    for _ in 0..count {
+        let key = keys.fetch_add(1, Relaxed).to_string();
+        sum += kind.via(key).call(|tally| tally.count()).await?;
+    }
+    Ok(sum)
+}
