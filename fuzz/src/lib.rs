@@ -41,6 +41,7 @@ pub const TARGETS: &[Target] = &[
     Target { name: "directory", run: targets::services::directory, seeds: seeds::directory },
     Target { name: "groups", run: targets::services::groups, seeds: seeds::groups },
     Target { name: "names", run: targets::services::names, seeds: seeds::names },
+    Target { name: "keyed", run: targets::services::keyed, seeds: seeds::keyed },
     Target { name: "cache", run: targets::services::cache, seeds: seeds::cache },
 ];
 

@@ -24,7 +24,7 @@ mod services;
 
 pub use mesh::{inspector, mesh};
 pub use pipes::{certificates, proxy, upgrade, websocket};
-pub use services::{batches, cache, directory, feeds, groups, names};
+pub use services::{batches, cache, directory, feeds, groups, keyed, names};
 
 fn encoded(message: &impl serde::Serialize) -> Vec<u8> {
     let mut bytes = Vec::new();

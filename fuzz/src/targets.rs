@@ -19,7 +19,7 @@
 //! | `pid` | a pid as bytes or text | it survives the way back |
 //! | `batch` | a batch of messages between services | it can be written again |
 //! | `feed` | what happens to the facts of two nodes, and to the messages between them | in the end each knows the facts of the other, and both are silent |
-//! | `directory`, `groups`, `names` | batches of two peers that come and go, to the machine of the service | it sends to its peers only, is never due for ever, and nothing is left of a node that is gone |
+//! | `directory`, `groups`, `names`, `keyed` | batches of two peers that come and go, to the machine of the service | it sends to its peers only, is never due for ever, and nothing is left of a node that is gone |
 //! | `cache` | messages to the machine of a cache | a write of the node's own is read |
 
 pub mod bodies;
@@ -34,4 +34,4 @@ pub mod node;
 pub mod pid;
 pub mod pipes;
 pub mod services;
-mod story;
+pub(crate) mod story;

@@ -6,17 +6,19 @@ use bytes::Bytes;
 use serde::Serialize;
 use starlings_cache::proto::state::{Now, Outbox, Put, State};
 use starlings_registry::proto::FactKey;
-use starlings_registry::proto::names::{Claim, Fact, Seen};
+use starlings_registry::proto::names::{Claim, Fact, Seen, Value};
 use starlings_registry::{Key, Metadata};
 use starlings_replication::proto::batch::{self, Batch, Need};
 use starlings_replication::proto::feed::{Feed, HAVE};
 use starlings_replication::proto::readers::Have;
 use starlings_replication::proto::{Input, Machine as _, Output};
+use starlings_runtime::Encoded;
 
 use super::encoded;
 use crate::joined;
 use crate::targets::handshake::instance;
-use crate::targets::services::refused;
+use crate::targets::services::{declared, refused};
+use crate::targets::story::home;
 
 /// A step of a peer that says this: see `targets::story`.
 const SAYS: u8 = 0;
@@ -116,8 +118,28 @@ pub fn names() -> Vec<Vec<u8>> {
         vec![claims("boss", 1, claim(1, 0, None)), claims("other", 2, claim(2, 0, None))],
         vec![((u64::MAX, key("marks")), Some(marks))],
         vec![((0, key("boss")), Some(Fact::Seen(vec![seen])))],
+        vec![((u64::MAX - 1, key("boss")), Some(Fact::Left))],
+        vec![((u64::MAX - 2, key("c@h#1")), Some(Fact::Misses(instance("c@h"))))],
+        vec![((u64::MAX - 3, key("d@h#1")), Some(Fact::Sees))],
         vec![claims("boss", 3, claim(4, 2, replaced("a@h", 1))), ((1, key("boss")), None)],
     ]))
+}
+
+/// What the host of a kind says: it has all slots, closes them, and sends their values.
+pub fn keyed() -> Vec<Vec<u8>> {
+    let (mut state, mut outbox) = (declared("b@h"), Vec::new());
+    state.handle(Duration::ZERO, Input::Up { home: home("a@h"), version: 2 }, &mut outbox);
+    state.handle(Duration::ZERO, Input::Elapsed, &mut outbox);
+    state.stop(Duration::ZERO, &key("carts"), &mut outbox);
+    state.handle(Duration::ZERO, Input::Elapsed, &mut outbox);
+    let sent = outbox.into_iter().filter_map(|output| match output {
+        Output::Send { bytes, .. } => Some(bytes),
+        Output::Refuse { .. } | Output::Event(_) => None,
+    });
+    let value =
+        Value { key: "alice".to_owned(), encoded: Encoded { form: 1, bytes: "tea".into() } };
+    let values = Batch::of(3, Need::Required, &(1_u64, vec![(key("carts/2"), vec![value])]));
+    stories(&sent.chain([values, Batch::of(4, Need::Required, &1_u64)]).collect::<Vec<_>>())
 }
 
 /// What a replica of a cache says: it has more than a new one, and then writes, removes and is asked for a copy.
@@ -181,7 +203,8 @@ pub fn cache() -> Vec<Vec<u8>> {
 
 /// Whether the machines understand all but what is of a later build.
 pub(super) fn check() {
-    for (name, seeds) in [("directory", directory()), ("groups", groups()), ("names", names())] {
+    let all = [("directory", directory()), ("groups", groups()), ("names", names())];
+    for (name, seeds) in all.into_iter().chain([("keyed", keyed())]) {
         let refused: Vec<_> = seeds.iter().map(|story| refused(name, story)).collect();
         assert_eq!(refused, [0, 0, 1], "{name}");
     }

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use starlings_cache::proto::state::{Now, Put, State};
+use starlings_keyed::proto::{self as keyed, Shape};
 use starlings_registry::proto::{groups, names};
 use starlings_registry::{Key, Metadata};
 use starlings_replication::proto::batch::{self, Batch, Need};
@@ -31,6 +32,7 @@ pub(crate) fn refused(service: &str, bytes: &[u8]) -> usize {
         "directory" => Story::of(bytes, Directory::new(me)).refused,
         "groups" => Story::of(bytes, groups::State::new(me)).refused,
         "cache" => Story::of(bytes, State::new(me.instance().clone(), 1)).refused,
+        "keyed" => Story::of(bytes, declared("a@h")).refused,
         _ => Story::of(bytes, names::State::new(me)).refused,
     }
 }
@@ -80,6 +82,21 @@ pub fn names(bytes: &[u8]) {
         1 => assert_eq!(left, []),
         _ => panic!("it was lost {losses} times"),
     }
+}
+
+/// A node that has declared a kind while it was alone.
+pub(crate) fn declared(node: &str) -> keyed::State {
+    let (mut state, kind) = (keyed::State::new(home(node)), Key::new("carts").expect("a key"));
+    let (shape, host) = (Shape { slots: 4, actor: "cart".to_owned() }, home(node).sibling(1));
+    state.declare(Duration::ZERO, (&kind, shape), &host, &mut Vec::new()).expect("it is the first");
+    state
+}
+
+/// Messages about slots, their hosts and their values.
+pub fn keyed(bytes: &[u8]) {
+    let kinds = Story::of(bytes, declared("a@h")).machine.report(Duration::ZERO);
+    let mut nodes = kinds.iter().flat_map(|kind| kind.nodes.keys());
+    assert!(nodes.all(|node| node.as_str() == "a@h"), "nothing is left of a node that is gone");
 }
 
 /// Messages of replicas of a cache.

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use starlings_registry::proto::names::HANDING_ON_SINCE;
 use starlings_replication::proto::{Input, Machine, Output, batch};
 use starlings_runtime::{AnyPid, Incarnation, NodeInstance};
 
@@ -89,7 +90,7 @@ impl<M: Machine> Story<M> {
             self.connected.retain(|life| life.node != peer.node);
             self.connected.insert(peer);
         }
-        self.handle(Input::Up { home, version: 1 });
+        self.handle(Input::Up { home, version: HANDING_ON_SINCE });
     }
 
     fn disconnect(&mut self, peer: &NodeInstance) {
