@@ -31,6 +31,7 @@ programs! {
     interop
     names
     remote_spawn
+    services
     state_machine
     supervision
     surface

@@ -1,0 +1,61 @@
+//! The first service, as it is written for the last release: a standby for a node of today. Compiled only.
+
+use std::error::Error;
+use std::time::Duration;
+
+use starlings::prelude::*;
+use tokio::signal::unix::{SignalKind, signal};
+
+struct Till {
+    sold: u64,
+}
+
+#[actor(name = "shop.till")]
+impl Till {
+    fn init() -> Self {
+        Self { sold: 0 }
+    }
+
+    #[call]
+    fn sell(&mut self, cx: &mut Cx<Self>) -> String {
+        self.sold += 1;
+        format!("ticket {} from {}", self.sold, cx.node().name())
+    }
+}
+
+#[tokio::main]
+async fn main() -> Result<(), Box<dyn Error>> {
+    // First: in a container, a signal that comes before its handler is lost.
+    let mut stop = signal(SignalKind::terminate())?;
+    let mut interrupt = signal(SignalKind::interrupt())?;
+
+    let args: Vec<String> = std::env::args().skip(1).collect();
+    let [name, address, other, other_address] = &args[..] else {
+        return Err("usage: NAME ADDRESS OTHER_NAME OTHER_ADDRESS".into());
+    };
+    let builder = Node::builder(name).listen(address).cookie(std::env::var("COOKIE")?);
+    let builder = builder.keep_connected(other, other_address);
+    let node = builder.start().await?;
+
+    // After this, the names of the other node are known, if it runs.
+    node.ready().await;
+    let child = spec::<Till>(()).cluster_name("till");
+    let shop = Supervisor::one_for_one().child(child).start(&node).await?;
+
+    let till = node.names().via::<Till>("till");
+    let mut customers = tokio::time::interval(Duration::from_secs(1));
+    let mut shop_ended = node.monitor(&shop);
+    loop {
+        tokio::select! {
+            _ = customers.tick() => match till.call(|till| till.sell()).await {
+                Ok(ticket) => println!("{ticket}"),
+                Err(error) => println!("no ticket: {error}"),
+            },
+            _ = stop.recv() => break,
+            _ = interrupt.recv() => break,
+            down = &mut shop_ended => return Err(format!("the shop closed: {}", down.reason).into()),
+        }
+    }
+    node.shutdown_within(Duration::from_secs(8)).await;
+    Ok(())
+}
