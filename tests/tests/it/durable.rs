@@ -239,6 +239,7 @@ async fn a_file_that_is_moved_is_made_again_and_one_of_others_stays() {
     }
     std::fs::remove_file(&file).unwrap();
     until(DEADLINE, async || file.exists()).await.expect("also while nothing is written");
+    saved(&cache).await;
     // By another way to the same folder.
     let around = folder.path().join("..").join(folder.path().file_name().unwrap()).join("c.redb");
     assert_eq!(open(&a, &around).await.unwrap().len(), cache.len());
