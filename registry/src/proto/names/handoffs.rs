@@ -25,7 +25,7 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use starlings_replication::proto::batch::{Batch, Need};
 use starlings_replication::proto::facts::Home;
-use starlings_runtime::{Encoded, NodeInstance};
+use starlings_runtime::{Encoded, NodeId, NodeInstance};
 
 use super::publishers::Publishers;
 use crate::key::Key;
@@ -215,6 +215,11 @@ impl Handoffs {
         }
         let flight = self.flights.get(peer).into_iter();
         flight.flat_map(|flight| flight.values.by_name.keys().cloned()).collect()
+    }
+
+    /// The lives of a node that take values.
+    pub(super) fn lives_of(&self, node: &NodeId) -> Vec<NodeInstance> {
+        self.peers.keys().filter(|life| life.node == *node).cloned().collect()
     }
 
     pub(super) fn takes_values(&self, peer: &NodeInstance) -> bool {

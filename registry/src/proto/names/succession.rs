@@ -123,17 +123,18 @@ impl State {
         outbox: &mut Outbox,
     ) -> bool {
         match input {
-            Input::Up { home, version } if *version >= HANDING_ON_SINCE => {
-                self.handoffs.on_up(home.instance());
-            }
-            Input::Down(peer) => {
-                for name in self.handoffs.on_down(peer) {
-                    // The names of that node go later, and their values are routed then.
-                    if self.whereis(&name).is_some_and(|owner| owner.home().instance() != *peer) {
-                        self.route_values(&name);
+            Input::Up { home, version } => {
+                // As for the facts, the latest life of a node counts.
+                let lives = self.handoffs.lives_of(home.node());
+                if lives.iter().all(|life| life <= home.instance()) {
+                    let earlier = lives.iter().filter(|life| *life < home.instance());
+                    earlier.for_each(|life| self.on_peer_down(life));
+                    if *version >= HANDING_ON_SINCE {
+                        self.handoffs.on_up(home.instance());
                     }
                 }
             }
+            Input::Down(peer) => self.on_peer_down(peer),
             Input::Refused(peer) => self.handoffs.on_refused(now, peer),
             Input::Leaving => self.handoffs.set_leaving(true),
             Input::Elapsed => {
@@ -167,9 +168,18 @@ impl State {
                 }
                 return true;
             }
-            Input::Up { .. } | Input::Received { .. } | Input::Ended(_) => {}
+            Input::Received { .. } | Input::Ended(_) => {}
         }
         false
+    }
+
+    fn on_peer_down(&mut self, peer: &NodeInstance) {
+        for name in self.handoffs.on_down(peer) {
+            // The names of that node go later, and their values are routed then.
+            if self.whereis(&name).is_some_and(|owner| owner.home().instance() != peer) {
+                self.route_values(&name);
+            }
+        }
     }
 
     fn drop_values(&mut self, name: &Key, why: &'static str) {
