@@ -42,7 +42,7 @@ pub struct Cx<A: Actor> {
     rare: Option<Box<Rare>>,
 }
 
-/// What most actors do without. In the context itself, it would take each actor 128 bytes: the allocator's next size.
+/// What most actors do without. Boxed, since the context is a part of each actor's task.
 #[derive(Default)]
 struct Rare {
     owed: Owed,
