@@ -29,27 +29,7 @@ use crate::until::until;
 use crate::wire::{LANES_MIN, VERSION_MAX, VERSION_MIN, Versions};
 
 #[cfg(test)]
-mod addresses;
-#[cfg(test)]
-mod bad_input;
-#[cfg(test)]
-mod by_hand;
-#[cfg(test)]
-mod compression;
-#[cfg(test)]
-mod connecting;
-#[cfg(test)]
-mod idle;
-#[cfg(test)]
-mod lanes;
-#[cfg(test)]
-mod long_messages;
-#[cfg(test)]
-mod pauses;
-#[cfg(test)]
 mod tests;
-#[cfg(test)]
-mod transcript;
 
 mod config;
 
@@ -338,6 +318,12 @@ impl Transport {
     #[must_use]
     pub fn members(&self) -> Vec<(NodeInstance, String)> {
         self.membership.as_ref().map(|membership| membership.members()).unwrap_or_default()
+    }
+
+    /// Whether the node takes part in gossip.
+    #[must_use]
+    pub const fn has_gossip(&self) -> bool {
+        self.membership.is_some()
     }
 
     /// The counters of the membership; `None` without one.

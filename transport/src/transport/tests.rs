@@ -1,5 +1,16 @@
 //! Sessions between nodes of this process, over every pipe.
 
+mod addresses;
+mod bad_input;
+mod by_hand;
+mod compression;
+mod connecting;
+mod idle;
+mod lanes;
+mod long_messages;
+mod pauses;
+mod transcript;
+
 use std::sync::{Arc, mpsc};
 use std::time::Duration;
 

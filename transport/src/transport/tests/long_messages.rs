@@ -7,7 +7,7 @@ use std::task::{Context, Waker};
 use bytes::Bytes;
 use starlings_runtime::{DownReason, Envelope, LaneKey, Outlet, OutletError, Urgency};
 
-use super::TransportConfig;
+use crate::TransportConfig;
 use crate::frame::ENVELOPE_BYTES_MAX;
 use crate::pack::Compress;
 use crate::pipe::MemoryNetwork;

@@ -8,7 +8,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::sync::Mutex;
 use tokio::time::{Instant, sleep, timeout};
 
-use super::TransportConfig;
+use crate::TransportConfig;
 use crate::pipe::{MemoryNetwork, ReadHalf, WriteHalf};
 use crate::testing::{Event, Net, Node};
 use crate::wire::LANES_MIN;

@@ -5,13 +5,13 @@ use std::time::Duration;
 use starlings_runtime::{Backoff, ConnectError, DownReason, NodeId};
 use tokio::time::{Instant, timeout};
 
-use super::{AllowPeers, AutoConnect};
 use crate::dial;
 use crate::hub::TURNS;
 use crate::keep::keep;
 use crate::pipe::MemoryNetwork;
 use crate::proto::book::ANSWER_MAX;
 use crate::testing::{Event, Net, Node, PATIENCE};
+use crate::{AllowPeers, AutoConnect};
 
 fn backoff() -> Backoff {
     Backoff::new(Duration::from_millis(1), Duration::from_millis(20))

@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use starlings_runtime::DownReason;
 
-use super::{AutoConnect, TransportConfig};
 use crate::pipe::MemoryNetwork;
 use crate::testing::{Event, Net, Node};
+use crate::{AutoConnect, TransportConfig};
 
 const AFTER: Duration = Duration::from_millis(100);
 

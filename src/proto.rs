@@ -1,3 +1,0 @@
-//! The pure decisions of the node itself.
-
-pub(crate) mod mesh;
