@@ -8,9 +8,7 @@ use starlings_discovery::{
     parse,
 };
 use starlings_runtime::{ChildSpec, Node};
-use starlings_transport::Transport;
-
-use crate::system::reconnect;
+use starlings_transport::{Transport, reconnect};
 
 /// Strategies for nodes that are started without one: texts, with white space between them.
 const DISCOVER: &str = "STARLINGS_DISCOVER";
@@ -26,10 +24,6 @@ pub(crate) struct Finding {
     /// Where names are served, or that there are none; without either, the environment decides.
     pub(crate) names: Option<Option<SocketAddr>>,
 }
-
-/// The discovery of a node, as an extension of it.
-#[derive(Debug)]
-struct Found(Option<Arc<Discovery>>);
 
 impl Finding {
     pub(crate) const fn is_wanted(&self) -> bool {
@@ -64,7 +58,7 @@ impl Finding {
             let here = Here::new(node.instance().clone(), address, transport.seal(PURPOSE), mapper);
             let discovery = Discovery::new(here, Arc::clone(transport), strategies, reconnect());
             children.push(discovery.child());
-            node.extension(|| Found(Some(discovery)));
+            node.extension(|| discovery);
         }
         Ok(children)
     }
@@ -112,12 +106,12 @@ fn named_place() -> Result<Option<Option<SocketAddr>>, UrlError> {
 
 /// What each strategy of a node knows.
 pub(crate) fn report(node: &Node) -> Vec<Looking> {
-    let found = node.extension(|| Found(None));
-    found.0.as_ref().map(|discovery| discovery.report()).unwrap_or_default()
+    let found = node.find_extension::<Arc<Discovery>>();
+    found.map(|discovery| discovery.report()).unwrap_or_default()
 }
 
 /// Whether all strategies have looked, and what they have found was tried.
 pub(crate) fn is_settled(node: &Node) -> bool {
-    let found = node.extension(|| Found(None));
-    found.0.as_ref().is_none_or(|discovery| discovery.is_settled())
+    let found = node.find_extension::<Arc<Discovery>>();
+    found.is_none_or(|discovery| discovery.is_settled())
 }

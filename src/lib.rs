@@ -68,17 +68,11 @@
 pub mod pipe;
 
 mod builder;
-mod contacts;
 mod finding;
-#[cfg(starlings_fuzz)]
-#[doc(hidden)]
-pub mod fuzzing;
 mod inspector;
 #[cfg(doctest)]
 mod manual;
-mod mesh;
 mod node_ext;
-mod proto;
 mod system;
 mod topics;
 mod until;

@@ -13,32 +13,26 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use parking_lot::Mutex;
+use starlings_discovery::{contacts, mesh};
 use starlings_registry::{DEFAULT_SCOPE, Groups, Names, STANDBYS_SCOPE, fanout};
 use starlings_replication::{Services, leaving, until_ready};
 use starlings_runtime::{
-    Backoff, BoxFuture, Carrier, Cx, ExitReason, Monitor, Node, NodeId, Supervisor, SupervisorSpec,
-    actor, spec,
+    BoxFuture, Carrier, Cx, ExitReason, Monitor, Node, NodeId, Supervisor, SupervisorSpec, actor,
+    spec,
 };
-use starlings_transport::{Pipe, Spawner, StartError, Transport, TransportConfig};
+use starlings_transport::{Pipe, Spawner, StartError, Transport, TransportConfig, reconnect};
 use tokio::runtime::Handle;
 
 use self::joiner::Joiner;
 use crate::builder::StartNodeError;
-use crate::contacts::contacts;
 use crate::finding::{self, Finding};
 use crate::inspector::Inspector;
-use crate::mesh::mesh;
 
 /// The local name of the supervisor of a node's own services.
 const SYSTEM: &str = "starlings.node";
 
 /// The local name of the supervisor of its sessions.
 const SESSIONS: &str = "starlings.sessions";
-
-/// The delays before a peer that is kept connected is dialled again.
-pub(crate) fn reconnect() -> Backoff {
-    Backoff::new(Duration::from_millis(100), Duration::from_secs(30))
-}
 
 /// Another node, as the builder was given it.
 pub(crate) struct Peer {
@@ -94,7 +88,7 @@ pub(crate) async fn start(
     if let Some(transport) = &transport {
         let listener = spec::<Listener>(Arc::clone(transport)).id("listener").transient();
         let mut sessions = Supervisor::one_for_one().name(SESSIONS).child(listener);
-        if transport.membership_metrics().is_some() {
+        if transport.has_gossip() {
             let membership = spec::<Membership>(Arc::clone(transport));
             sessions = sessions.child(membership.id("membership").transient());
             system = system.child(contacts(Arc::clone(transport)));
@@ -136,15 +130,10 @@ async fn open_transport(
     config.spawner = Some(supervised_on(node));
     let transport = Transport::start(config, node.ingress(), pipe).await?;
     node.counters().set_refused_connections(transport.refused_connections());
-    let transports = Arc::clone(&transport);
-    node.extension(|| Reachable(Some(transports)));
+    node.extension(|| Arc::clone(&transport));
     node.set_carrier(Arc::clone(&transport) as Arc<dyn Carrier>);
     Ok(transport)
 }
-
-/// The transport of a node, as an extension of it.
-#[derive(Debug)]
-struct Reachable(Option<Arc<Transport>>);
 
 /// Why the heartbeat was not changed. It stays as it was.
 #[derive(Debug, thiserror::Error)]
@@ -163,8 +152,7 @@ pub(crate) fn set_heartbeat(
     interval: Duration,
     missed_max: u32,
 ) -> Result<(), HeartbeatError> {
-    let reachable = node.extension(|| Reachable(None));
-    let transport = reachable.0.as_ref().ok_or(HeartbeatError::NoTransport)?;
+    let transport = transport(node).ok_or(HeartbeatError::NoTransport)?;
     Ok(transport.set_heartbeat(interval, missed_max)?)
 }
 
@@ -176,14 +164,15 @@ pub(crate) async fn ready(node: &Node) {
 
 /// Whether each strategy has looked for nodes, and each node to stay connected with was dialled.
 fn has_searched(node: &Node) -> bool {
-    let reachable = node.extension(|| Reachable(None));
-    let has_tried_all = || reachable.0.as_ref().is_none_or(|transport| transport.has_tried_all());
-    finding::is_settled(node) && has_tried_all()
+    finding::is_settled(node) && transport(node).is_none_or(|transport| transport.has_tried_all())
 }
 
 pub(crate) fn address(node: &Node) -> Option<String> {
-    let reachable = node.extension(|| Reachable(None));
-    reachable.0.as_ref()?.local_address().map(ToOwned::to_owned)
+    transport(node)?.local_address().map(ToOwned::to_owned)
+}
+
+fn transport(node: &Node) -> Option<Arc<Transport>> {
+    node.find_extension::<Arc<Transport>>().as_deref().cloned()
 }
 
 /// Runs sessions as children of `sessions`, and dials, which are short, as plain tasks. The listener and the

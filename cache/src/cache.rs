@@ -28,9 +28,8 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use starlings_registry::KeyError;
 use starlings_replication::proto::subscriptions::TooMany;
-use starlings_replication::{Closed, Driver, Service, Services, Shell, until_ready};
+use starlings_replication::{Closed, Driver, Effects, KeyError, Service, Services, until_ready};
 use starlings_runtime::{AnyPid, ExitReason, Form, Node, NodeId, Plain, decode_kept, encode_kept};
 use tokio::sync::Notify;
 
@@ -60,7 +59,7 @@ const CHANGED_AT_ONCE: usize = 256;
 /// A cache, as seen from one node. Cheap to clone.
 #[derive(Clone)]
 pub struct Cache {
-    driver: Arc<Driver<State, CacheShell>>,
+    driver: Arc<Driver<State, CacheEffects>>,
     table: Arc<Table>,
     loads: Arc<Loads>,
 }
@@ -122,7 +121,7 @@ impl From<TooMany> for CacheError {
 
 /// What surrounds the state of a cache.
 #[derive(Debug)]
-struct CacheShell {
+struct CacheEffects {
     cache: String,
     /// Wakes those who wait for acknowledgements.
     confirmed: Notify,
@@ -134,7 +133,7 @@ struct CacheShell {
     driver: OnceLock<Weak<Driver<State, Self>>>,
 }
 
-impl Shell<State> for CacheShell {
+impl Effects<State> for CacheEffects {
     fn on_event(&self, node: &Node, state: &mut State, event: Event) {
         match event {
             Event::Changed { before, after, watches } => {
@@ -211,15 +210,15 @@ pub struct CacheStats {
 impl Cache {
     fn new(node: &Node, name: &str, state: State) -> Self {
         let table = Arc::clone(state.table());
-        let shell = CacheShell {
+        let effects = CacheEffects {
             cache: name.to_owned(),
             confirmed: Notify::new(),
             saving: AtomicUsize::new(0),
             streams: Mutex::default(),
             driver: OnceLock::new(),
         };
-        let driver = Driver::new(node, format!("starlings.cache/{name}"), VERSION, state, shell);
-        let _ = driver.shell().driver.set(Arc::downgrade(&driver));
+        let driver = Driver::new(node, format!("starlings.cache/{name}"), VERSION, state, effects);
+        let _ = driver.effects().driver.set(Arc::downgrade(&driver));
         Self { driver, table, loads: Arc::default() }
     }
 
@@ -230,7 +229,7 @@ impl Cache {
     /// Its name.
     #[must_use]
     pub fn name(&self) -> &str {
-        &self.driver.shell().cache
+        &self.driver.effects().cache
     }
 
     /// Waits until this node has looked for others, as `node.ready()` does, and this replica has everything that the
@@ -600,7 +599,7 @@ impl Cache {
         let holding = self.service().holding();
         let (hits, misses) = self.table.hits().unzip();
         let (unsaved, replicas) = self.driver.read(|state| {
-            let saving = self.driver.shell().saving.load(Relaxed);
+            let saving = self.driver.effects().saving.load(Relaxed);
             (state.unsaved() + saving, state.replicas())
         });
         let (entries, behind) = (self.len(), holding.behind);

@@ -10,9 +10,7 @@ use std::time::Duration;
 
 use starlings_replication::Services;
 use starlings_runtime::{ChildSpec, Cx, NodeInstance, Timeout, actor, spec};
-use starlings_transport::Transport;
-
-use crate::system::reconnect;
+use starlings_transport::{Transport, reconnect};
 
 /// How often the members are compared with the sessions. A name registered meanwhile shows elsewhere that much later.
 const LOOK_INTERVAL: Duration = Duration::from_secs(1);
@@ -21,7 +19,8 @@ const LOOK_INTERVAL: Duration = Duration::from_secs(1);
 const LOOKS_AGAIN: u32 = 60;
 
 /// The actor, to stand under the supervisor of the node's own services.
-pub(crate) fn contacts(transport: Arc<Transport>) -> ChildSpec {
+#[must_use]
+pub fn contacts(transport: Arc<Transport>) -> ChildSpec {
     spec::<Contacts>(transport).id("contacts")
 }
 

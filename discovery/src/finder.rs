@@ -144,7 +144,7 @@ impl Finder {
             }
         }
         self.handle(input, cx);
-        if self.discovery.transport.membership_metrics().is_some() {
+        if self.discovery.transport.has_gossip() {
             self.join();
         }
     }
@@ -193,7 +193,7 @@ impl Finder {
                     self.asks.insert(cx.task(asked), address);
                 }
                 // Gossip connects with nodes when they are used.
-                Output::Follow(..) if discovery.transport.membership_metrics().is_some() => {}
+                Output::Follow(..) if discovery.transport.has_gossip() => {}
                 Output::Follow(node, address) => {
                     tracing::info!(node = %cx.node().name(), peer = %node, address, "node found");
                     discovery.transport.follow(node, Some(address), discovery.backoff);

@@ -8,20 +8,29 @@
 //!     finder        the actor that does so, through the transport's address book
 //!
 //!     mapper        the names of a machine: two of its nodes serve them all
+//!     mesh          connects the peers of a node with each other
+//!     contacts      with gossip, connects a node with those that its facts are for
 //! ```
 //!
 //! A strategy only says where nodes may be. The transport dials them, and keeps them connected.
 
 pub mod proto;
 
+mod contacts;
 mod finder;
+#[cfg(starlings_fuzz)]
+#[doc(hidden)]
+pub mod fuzzing;
 mod interfaces;
 mod mapper;
+mod mesh;
 mod strategy;
 
+pub use contacts::contacts;
 pub use finder::{Discovery, Looking};
 pub use interfaces::is_local;
 pub use mapper::{Locator, Mapper, NAMES_PORT, NAMES_PURPOSE, Named, names_at};
+pub use mesh::mesh;
 #[cfg(feature = "dns")]
 pub use strategy::DnsQuery;
 pub use strategy::{

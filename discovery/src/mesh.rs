@@ -1,21 +1,20 @@
 //! Connects the peers of this node with each other, and this node with their peers.
 //!
-//! [`crate::proto::mesh`] decides which messages are sent. It follows sessions, and not the directory of services: a
+//! `proto::mesh` decides which messages are sent. It follows sessions, and not the directory of services: a
 //! session may be lost before the peer has said what it runs, and is then made again.
 
 use std::net::SocketAddr;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use starlings_discovery::is_local;
 use starlings_replication::proto::{self as kit, Machine};
-use starlings_replication::{Driver, Service, Shell, child};
+use starlings_replication::{Driver, Effects, Service, child};
 use starlings_runtime::{AnyPid, ChildSpec, Follower, Node, NodeEvent, NodeId, NodeInstance};
-use starlings_transport::Transport;
+use starlings_transport::{Transport, reconnect};
 
+use crate::is_local;
 use crate::proto::mesh::wire::Message;
 use crate::proto::mesh::{Input, Output, State};
-use crate::system::reconnect;
 
 /// The local name of the server, the same on all nodes.
 const MESH: &str = "starlings.mesh";
@@ -35,7 +34,8 @@ pub(crate) enum Wish {
 type Mesh = Driver<State, Dialler>;
 
 /// The server of the mesh, to stand under the supervisor of the node's own services.
-pub(crate) fn mesh(node: &Node, transport: Arc<Transport>, advertise: Option<String>) -> ChildSpec {
+#[must_use]
+pub fn mesh(node: &Node, transport: Arc<Transport>, advertise: Option<String>) -> ChildSpec {
     let address = advertise.or_else(|| transport.told_address());
     let all = transport.address_of_all().filter(|_| address.is_none());
     let port = all.map(|all| all.port());
@@ -91,7 +91,7 @@ fn step(state: &mut State, now: Duration, input: Input, outbox: &mut Vec<kit::Ou
 #[derive(Debug)]
 struct Dialler(Arc<Transport>);
 
-impl Shell<State> for Dialler {
+impl Effects<State> for Dialler {
     fn on_event(&self, node: &Node, _: &mut State, wish: Wish) {
         match wish {
             Wish::Follow { node, address } => self.0.follow(node, address, reconnect()),

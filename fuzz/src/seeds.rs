@@ -202,7 +202,7 @@ pub fn check() {
     }
     services::check();
     for message in mesh().into_iter().flat_map(taken) {
-        let mut node = starlings::fuzzing::Mesh::new(&instance("a@h").node);
+        let mut node = starlings_discovery::fuzzing::Mesh::new(&instance("a@h").node);
         assert!(node.receive(&instance("b@h"), &message), "{message:?}");
     }
     let through = proxy().iter().filter_map(|answer| proxy_answer(answer, 1)).collect::<Vec<_>>();

@@ -100,7 +100,7 @@ impl<A: Remote> Kind<A> {
 
 impl KeyedActors for Node {
     fn keyed<A: Remote>(&self, kind: &str) -> Kind<A> {
-        let routes = kind_of(kind).map(|kind| service::of(self).shell().routes(&kind));
+        let routes = kind_of(kind).map(|kind| service::of(self).effects().routes(&kind));
         let shared = Shared { node: self.clone(), name: kind.to_owned(), routes };
         Kind { shared: Arc::new(shared), actor: PhantomData }
     }

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use parking_lot::Mutex;
 use starlings_registry::proto::names::HANDING_ON_SINCE;
 use starlings_registry::{Key, log_dropped};
-use starlings_replication::{Driver, Service, Shell};
+use starlings_replication::{Driver, Effects, Service};
 use starlings_runtime::{AnyPid, ChildSpec, Node, Plain};
 
 use crate::proto::{Event, State};
@@ -29,7 +29,7 @@ impl Kinds {
     }
 }
 
-impl Shell<State> for Kinds {
+impl Effects<State> for Kinds {
     fn on_event(&self, node: &Node, _: &mut State, event: Event) {
         match event {
             Event::Shaped(kind, shape) => {

@@ -4,7 +4,7 @@
 //!   Groups (handle) ──▶ driver ──▶ proto::groups ◀──▶ the same service of other nodes
 //!        │ reads           │ events
 //!        ▼                 ▼
-//!   a table of groups ◀── shell ──▶ subscribers
+//!   a table of groups ◀── effects ──▶ subscribers
 //! ```
 
 mod fanout;
@@ -17,7 +17,7 @@ use std::sync::Arc;
 use dashmap::DashMap;
 use parking_lot::Mutex;
 use starlings_replication::proto::Output;
-use starlings_replication::{Closed, Driver, Service, Shell, child};
+use starlings_replication::{Closed, Driver, Effects, Service, child};
 use starlings_runtime::{
     Actor, AnyPid, Call, CallError, CastError, ChildSpec, Node, PendingCall, Pid, Remote,
     encode_cast,
@@ -35,7 +35,7 @@ const VERSION: u32 = 1;
 
 /// The groups of one scope, as seen from one node. Cheap to clone.
 #[derive(Clone)]
-pub struct Groups(Arc<Driver<State, GroupsShell>>);
+pub struct Groups(Arc<Driver<State, GroupsEffects>>);
 
 /// Why a join, leave or monitor did nothing.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -88,13 +88,13 @@ struct Scopes(Mutex<BTreeMap<String, Groups>>);
 
 /// What surrounds the groups of a scope.
 #[derive(Debug)]
-struct GroupsShell {
+struct GroupsEffects {
     scope: String,
     /// The groups that have members, for readers.
     table: DashMap<Key, Arc<Group>, foldhash::fast::RandomState>,
 }
 
-impl Shell<State> for GroupsShell {
+impl Effects<State> for GroupsEffects {
     fn on_event(&self, node: &Node, state: &mut State, event: Event) {
         match event {
             Event::Opened(group, members) => drop(self.table.insert(group, members)),
@@ -130,7 +130,7 @@ impl Shell<State> for GroupsShell {
     }
 }
 
-impl GroupsShell {
+impl GroupsEffects {
     fn perform(&self, node: &Node, state: &mut State, outbox: Outbox) {
         for output in outbox {
             if let Output::Event(event) = output {
@@ -151,9 +151,9 @@ impl Groups {
             return groups.clone();
         }
         let me = node.bind(&AnyPid::unbound(node.instance().clone(), 0));
-        let shell = GroupsShell { scope: scope.to_owned(), table: DashMap::default() };
+        let effects = GroupsEffects { scope: scope.to_owned(), table: DashMap::default() };
         let name = format!("starlings.groups/{scope}");
-        let groups = Self(Driver::new(node, name, VERSION, State::new(me), shell));
+        let groups = Self(Driver::new(node, name, VERSION, State::new(me), effects));
         scopes.insert(scope.to_owned(), groups.clone());
         groups
     }
@@ -243,7 +243,7 @@ impl Groups {
     /// group, also while others join. Read from a table, without a message.
     #[must_use]
     pub fn look(&self, group: &str) -> Members {
-        let found = self.0.shell().table.get(group);
+        let found = self.0.effects().table.get(group);
         found.map(|group| group.members()).unwrap_or_default()
     }
 
@@ -319,7 +319,7 @@ impl Groups {
     ) -> Result<usize, CastError> {
         let key = Key::new(group).map_err(|error| CastError::BadMessage(error.to_string()))?;
         let cast = fanout::Cast {
-            scope: &self.0.shell().scope,
+            scope: &self.0.effects().scope,
             group: &key,
             cast: encode_cast::<A>(message)?,
         };
@@ -349,7 +349,7 @@ impl Groups {
     }
 
     fn group(&self, group: &str) -> Option<Arc<Group>> {
-        self.0.shell().table.get(group).map(|group| Arc::clone(&group))
+        self.0.effects().table.get(group).map(|group| Arc::clone(&group))
     }
 
     fn subscribe(
@@ -371,13 +371,13 @@ impl Groups {
     }
 
     fn check_open(&self) -> Result<(), GroupsError> {
-        self.0.check_open().map_err(|Closed| GroupsError::NoScope(self.0.shell().scope.clone()))
+        self.0.check_open().map_err(|Closed| GroupsError::NoScope(self.0.effects().scope.clone()))
     }
 }
 
 impl fmt::Debug for Groups {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_tuple("Groups").field(&self.0.shell().scope).finish()
+        f.debug_tuple("Groups").field(&self.0.effects().scope).finish()
     }
 }
 

@@ -5,6 +5,7 @@ use std::fmt;
 use std::sync::Arc;
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
+pub use starlings_replication::KeyError;
 
 /// Longest key. Bytes; longer ones are refused when made and when decoded. 512: twice a node name, and a batch
 /// of changes has many of them.
@@ -21,23 +22,6 @@ pub struct Key(Arc<str>);
 /// Bytes that a name carries for its readers, at most [`METADATA_BYTES_MAX`]. Cheap to clone.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Metadata(Option<Arc<[u8]>>);
-
-/// A key or metadata out of bounds.
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[non_exhaustive]
-pub enum KeyError {
-    /// A key has at least one byte.
-    #[error("the key is empty")]
-    Empty,
-    /// More than the limit.
-    #[error("{bytes} bytes are more than {bytes_max}")]
-    TooLong {
-        /// Its size.
-        bytes: usize,
-        /// The limit.
-        bytes_max: usize,
-    },
-}
 
 fn check(bytes: usize, bytes_max: usize) -> Result<(), KeyError> {
     if bytes > bytes_max { Err(KeyError::TooLong { bytes, bytes_max }) } else { Ok(()) }

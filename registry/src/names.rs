@@ -5,7 +5,7 @@
 //!   Names (handle) ──▶ driver ──▶ proto::names ◀──▶ the same service of other nodes
 //!        │ reads          │ events
 //!        ▼                ▼
-//!   a table of owners ◀── shell ──▶ losers of conflicts
+//!   a table of owners ◀── effects ──▶ losers of conflicts
 //! ```
 
 mod claiming;
@@ -22,7 +22,7 @@ use std::sync::Arc;
 use dashmap::DashMap;
 use parking_lot::Mutex;
 use starlings_replication::proto::facts::Home;
-use starlings_replication::{Closed, Driver, Service, Shell, child};
+use starlings_replication::{Closed, Driver, Effects, Service, child};
 use starlings_runtime::{
     Actor, AnyPid, CallError, ChildSpec, ExitReason, Node, NodeInstance, OnConflict, Pid, Plain,
     Spawn, SpawnError,
@@ -45,7 +45,7 @@ const VERSION: u32 = HANDING_ON_SINCE;
 
 /// The names of one scope, as seen from one node. Cheap to clone.
 #[derive(Clone)]
-pub struct Names(Arc<Driver<State, NamesShell>>);
+pub struct Names(Arc<Driver<State, NamesEffects>>);
 
 /// Why a name was not registered or unregistered. Nothing was changed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -80,7 +80,7 @@ struct Scopes(Mutex<BTreeMap<String, Names>>);
 
 /// What surrounds the names of a scope.
 #[derive(Debug)]
-struct NamesShell {
+struct NamesEffects {
     scope: String,
     /// The owners, for readers, and the nodes from which this one knows them.
     owners: DashMap<Key, (AnyPid, Arc<Home>), foldhash::fast::RandomState>,
@@ -90,7 +90,7 @@ struct NamesShell {
     successors: Successors,
 }
 
-impl Shell<State> for NamesShell {
+impl Effects<State> for NamesEffects {
     fn on_event(&self, node: &Node, _: &mut State, event: Event) {
         match event {
             Event::Changed { name, owner: Some((pid, home)) } => {
@@ -127,7 +127,7 @@ impl Shell<State> for NamesShell {
     }
 }
 
-impl NamesShell {
+impl NamesEffects {
     fn set_policy(&self, name: &Key, policy: Policy) {
         let mut policies = self.policies.lock();
         if policy.is_default() {
@@ -150,9 +150,10 @@ impl Names {
         }
         let me = node.bind(&AnyPid::unbound(node.instance().clone(), 0));
         let (owners, policies, watchers, successors) = Default::default();
-        let shell = NamesShell { scope: scope.to_owned(), owners, policies, watchers, successors };
+        let effects =
+            NamesEffects { scope: scope.to_owned(), owners, policies, watchers, successors };
         let name = format!("starlings.names/{scope}");
-        let names = Self(Driver::new(node, name, VERSION, State::new(me), shell));
+        let names = Self(Driver::new(node, name, VERSION, State::new(me), effects));
         scopes.insert(scope.to_owned(), names.clone());
         names
     }
@@ -279,7 +280,7 @@ impl Names {
     /// The actor that has a name. Read from a table, without a message. Source: `global:whereis_name/1`.
     #[must_use]
     pub fn whereis(&self, name: &str) -> Option<AnyPid> {
-        let found = self.0.shell().owners.get(name)?;
+        let found = self.0.effects().owners.get(name)?;
         let (pid, home) = &*found;
         (!home.is_gone()).then(|| pid.clone())
     }
@@ -324,8 +325,8 @@ impl Names {
         policy: Policy,
         takes_over: bool,
     ) -> Result<(), NamesError> {
-        let (node, shell) = (self.0.node(), self.0.shell());
-        self.0.check_open().map_err(|Closed| NamesError::NoScope(shell.scope.clone()))?;
+        let (node, effects) = (self.0.node(), self.0.effects());
+        self.0.check_open().map_err(|Closed| NamesError::NoScope(effects.scope.clone()))?;
         let pid = node.bind(pid);
         if pid.is_local() {
             // First: so its end takes the name back before anybody gets its `Down`.
@@ -340,7 +341,7 @@ impl Names {
             } else {
                 state.register(now, name.clone(), &pid, metadata, outbox)?;
             }
-            shell.set_policy(name, policy);
+            effects.set_policy(name, policy);
             Ok(())
         })
     }
@@ -348,7 +349,7 @@ impl Names {
 
 impl fmt::Debug for Names {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_tuple("Names").field(&self.0.shell().scope).finish()
+        f.debug_tuple("Names").field(&self.0.effects().scope).finish()
     }
 }
 

@@ -34,7 +34,7 @@ const REPORTED_MAX: usize = 1024;
 const GLANCE_MAX: Duration = Duration::from_millis(2);
 
 /// What surrounds the machine of a service.
-pub trait Shell<M: Machine>: Send + Sync + fmt::Debug + Sized + 'static {
+pub trait Effects<M: Machine>: Send + Sync + fmt::Debug + Sized + 'static {
     /// Performs an event. The machine is locked: this must not wait.
     fn on_event(&self, node: &Node, machine: &mut M, event: M::Event);
 
@@ -62,9 +62,9 @@ pub struct Closed;
 
 /// A service of one node.
 #[derive(Debug)]
-pub struct Driver<M: Machine, S: Shell<M>> {
+pub struct Driver<M: Machine, S: Effects<M>> {
     node: Node,
-    shell: S,
+    effects: S,
     /// The local name of the server, the same on all nodes.
     name: String,
     version: u32,
@@ -149,13 +149,13 @@ pub trait Service: Send + Sync + fmt::Debug + 'static {
     fn needs(&self, peer: &NodeInstance) -> bool;
 }
 
-impl<M: Machine, S: Shell<M>> Driver<M, S> {
+impl<M: Machine, S: Effects<M>> Driver<M, S> {
     /// A service that does not run yet.
     #[must_use]
-    pub fn new(node: &Node, name: String, version: u32, machine: M, shell: S) -> Arc<Self> {
+    pub fn new(node: &Node, name: String, version: u32, machine: M, effects: S) -> Arc<Self> {
         Arc::new(Self {
             node: node.clone(),
-            shell,
+            effects,
             name,
             version,
             machine: Mutex::new(machine),
@@ -180,8 +180,15 @@ impl<M: Machine, S: Shell<M>> Driver<M, S> {
 
     /// What surrounds the machine.
     #[must_use]
+    pub const fn effects(&self) -> &S {
+        &self.effects
+    }
+
+    #[doc(hidden)]
+    #[deprecated = "use `effects`"]
+    #[must_use]
     pub const fn shell(&self) -> &S {
-        &self.shell
+        &self.effects
     }
 
     /// The time of its machine.
@@ -255,7 +262,7 @@ impl<M: Machine, S: Shell<M>> Driver<M, S> {
         let mut sends = Vec::new();
         for output in outbox {
             match output {
-                Output::Event(event) => self.shell.on_event(&self.node, machine, event),
+                Output::Event(event) => self.effects.on_event(&self.node, machine, event),
                 Output::Send { to, bytes } => sends.push((to, bytes)),
                 Output::Refuse { from, number, is_required, why } => {
                     self.report(&from.node, number, why);
@@ -266,7 +273,7 @@ impl<M: Machine, S: Shell<M>> Driver<M, S> {
                 }
             }
         }
-        self.shell.on_handled(&self.node, machine);
+        self.effects.on_handled(&self.node, machine);
         sends
     }
 
@@ -326,7 +333,7 @@ fn poke(node: &Node, name: &str) {
     }
 }
 
-impl<M: Machine, S: Shell<M>> Service for Driver<M, S> {
+impl<M: Machine, S: Effects<M>> Service for Driver<M, S> {
     fn name(&self) -> &str {
         &self.name
     }
@@ -375,7 +382,7 @@ impl<M: Machine, S: Shell<M>> Service for Driver<M, S> {
     }
 
     fn answer(self: Arc<Self>, from: &NodeInstance, question: &[u8]) -> Vec<u8> {
-        self.shell.answer(&self, from, question)
+        self.effects.answer(&self, from, question)
     }
 
     fn run(self: Arc<Self>) {

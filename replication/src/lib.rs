@@ -25,8 +25,11 @@ mod server;
 mod services;
 mod until_ready;
 
-pub use driver::{Closed, Driver, Service, Shell};
+#[doc(hidden)]
+pub use driver::Effects as Shell;
+pub use driver::{Closed, Driver, Effects, Service};
 pub use proto::holding::Holding;
+pub use proto::key::KeyError;
 pub use server::{Opening, Server, ask, cast, child, leaving};
 pub use services::{Services, announce, holdings};
 pub use until_ready::until_ready;

@@ -8,6 +8,7 @@ pub mod directory;
 pub mod facts;
 pub mod feed;
 pub mod holding;
+pub mod key;
 pub mod readers;
 pub mod reading;
 pub mod subscriptions;

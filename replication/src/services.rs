@@ -14,7 +14,7 @@ use starlings_runtime::{
 };
 use tokio::time::timeout;
 
-use crate::driver::{Driver, Service, Shell};
+use crate::driver::{Driver, Effects, Service};
 use crate::proto::Input;
 use crate::proto::batch::{self, Batch, MESSAGES_MAX, Need};
 use crate::proto::directory::{Directory, Event};
@@ -122,7 +122,7 @@ impl Opened {
     }
 }
 
-impl Shell<Directory> for Opened {
+impl Effects<Directory> for Opened {
     fn on_event(&self, _: &Node, _: &mut Directory, event: Event) {
         let service = self.all.read().get(&event.service).cloned();
         if let Some(service) = service {
@@ -176,7 +176,7 @@ impl Services {
     /// Whether a service of this node has something to share.
     #[must_use]
     pub fn are_shared(&self) -> bool {
-        self.directory.shell().each().iter().any(|service| service.needs(self.node.instance()))
+        self.directory.effects().each().iter().any(|service| service.needs(self.node.instance()))
     }
 
     /// Sets how this is found out: whether the node has looked for all others that it is to meet at first, and has
@@ -208,20 +208,20 @@ impl Services {
     /// Whether the services have everything that connected nodes had to share at first.
     #[must_use]
     pub fn are_ready(&self) -> bool {
-        self.directory.shell().each().iter().all(|service| service.is_ready())
+        self.directory.effects().each().iter().all(|service| service.is_ready())
     }
 
     /// Whether all connected nodes have what the services say about actors of this one: names and groups.
     #[must_use]
     pub fn are_actors_known(&self) -> bool {
-        let mut services = self.directory.shell().each().into_iter();
+        let mut services = self.directory.effects().each().into_iter();
         services.all(|service| !service.follows_remote() || service.holding().behind.is_empty())
     }
 
     /// Has all services say goodbye while the sessions still stand: see [`Input::Leaving`]. They refuse commands from
     /// then on, and other nodes see them run until the sessions end.
     pub async fn leave(&self) {
-        leave(&self.directory.shell().each()).await;
+        leave(&self.directory.effects().each()).await;
     }
 
     /// The connected nodes that run a service, by the local name of its server.
@@ -235,7 +235,7 @@ impl Services {
         if service.name() == DIRECTORY {
             return;
         }
-        self.directory.shell().add(service);
+        self.directory.effects().add(service);
         self.directory.apply(|directory, _, outbox| {
             if directory.open(service.name(), service.version(), outbox).is_err() {
                 tracing::error!(
@@ -249,14 +249,14 @@ impl Services {
     pub(crate) fn close(&self, service: &Arc<dyn Service>) {
         service.set_open(false);
         self.directory.apply(|directory, _, outbox| directory.close(service.name(), outbox));
-        self.directory.shell().remove(service.name());
+        self.directory.effects().remove(service.name());
     }
 
     fn follow(self: &Arc<Self>) {
         let services = Arc::downgrade(self);
         self.node.hold_while(move |peer| {
             let services = services.upgrade();
-            services.is_some_and(|s| s.directory.shell().each().iter().any(|s| s.needs(peer)))
+            services.is_some_and(|s| s.directory.effects().each().iter().any(|s| s.needs(peer)))
         });
         // The node keeps this for as long as it runs, and the services keep the node.
         let following = Following { services: Arc::downgrade(self), strangers: Mutex::default() };
@@ -265,7 +265,7 @@ impl Services {
 
     fn lacks(&self, peer: &NodeInstance) -> bool {
         self.directory.lacks(peer)
-            || self.directory.shell().each().iter().any(|service| service.lacks(peer))
+            || self.directory.effects().each().iter().any(|service| service.lacks(peer))
     }
 }
 
@@ -319,7 +319,7 @@ impl Follower for Following {
     fn on_end(&self, pid: &AnyPid) {
         if let Some(services) = self.services.upgrade() {
             let followers: Vec<_> =
-                services.directory.shell().followers.read().values().cloned().collect();
+                services.directory.effects().followers.read().values().cloned().collect();
             followers.iter().for_each(|service| service.handle(Input::Ended(pid)));
         }
     }

@@ -17,10 +17,10 @@ const LAYERS: &[(&str, &[&str])] = &[
     ("runtime/macros", &[]),
     ("runtime", &["starlings-macros"]),
     ("transport", &["starlings-runtime"]),
-    ("discovery", &["starlings-runtime", "starlings-transport"]),
+    ("discovery", &["starlings-replication", "starlings-runtime", "starlings-transport"]),
     ("replication", &["starlings-runtime"]),
     ("registry", &["starlings-replication", "starlings-runtime"]),
-    ("cache", &["starlings-registry", "starlings-replication", "starlings-runtime"]),
+    ("cache", &["starlings-replication", "starlings-runtime"]),
     (
         "keyed",
         &["starlings-cache", "starlings-registry", "starlings-replication", "starlings-runtime"],

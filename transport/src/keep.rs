@@ -21,6 +21,12 @@ const LOST_MAX: Duration = Duration::from_secs(24 * 60 * 60);
 /// tell of it again.
 const HEARD_MAX: Duration = Duration::from_secs(5 * 60);
 
+/// The delays before a peer that is kept connected is dialled again.
+#[must_use]
+pub fn reconnect() -> Backoff {
+    Backoff::new(Duration::from_millis(100), Duration::from_secs(30))
+}
+
 /// Keeps a session with `node`, until the hub does not want it any more, or the node stops.
 ///
 /// # Cancel safety

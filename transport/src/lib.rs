@@ -51,6 +51,7 @@ mod until;
 pub use cookie::{Cookie, Prover, Said};
 pub use frame::{ENVELOPE_BYTES_MAX, FRAME_BYTES_MAX, READ_BYTES};
 pub use greet::{GREETING_BYTES_MAX, HANDSHAKE_BYTES_MAX, HANDSHAKE_TIMEOUT};
+pub use keep::reconnect;
 pub use lane::{LANE_BYTES_HARD, LANE_BYTES_SOFT};
 pub use listener::HANDSHAKES_MAX;
 pub use membership::{MembershipConfig, MembershipError};

@@ -92,7 +92,7 @@ impl Cache {
 
     /// Ends all streams, when the cache is closed.
     pub(super) fn end_streams(&self) {
-        let streams = std::mem::take(&mut *self.driver.shell().streams.lock());
+        let streams = std::mem::take(&mut *self.driver.effects().streams.lock());
         streams.values().for_each(|stream| self.driver.node().stop(stream, ExitReason::Normal));
     }
 
@@ -128,7 +128,7 @@ impl Forwarder {
         let Following { cache, keys, changes } = following;
         let pid: AnyPid = cx.pid().as_ref().clone();
         // Before it is known that the cache is open: whoever closes it sees this, or this sees that it is closed.
-        cache.driver.shell().streams.lock().insert(pid.serial(), pid.clone());
+        cache.driver.effects().streams.lock().insert(pid.serial(), pid.clone());
         let (_, snapshot) = cache.watch_keys(keys, &pid)?;
         // There is room: it is the first.
         let _ = changes.send(CacheChange::Snapshot(snapshot)).await;
@@ -151,7 +151,7 @@ impl Forwarder {
     }
 
     fn terminate(&mut self, _reason: &ExitReason, cx: &mut Cx<Self>) {
-        self.cache.driver.shell().streams.lock().remove(&cx.pid().as_ref().serial());
+        self.cache.driver.effects().streams.lock().remove(&cx.pid().as_ref().serial());
     }
 }
 

@@ -66,7 +66,7 @@ impl Cache {
         let is_counted =
             matches!(by, Confirm::Nodes(_)) || timeout(within, services.met()).await.is_ok();
         loop {
-            let confirmed = self.driver.shell().confirmed.notified();
+            let confirmed = self.driver.effects().confirmed.notified();
             let mut confirmed = std::pin::pin!(confirmed);
             confirmed.as_mut().enable();
             let (has, all) = self.driver.read(|state: &State| state.confirmed(written));

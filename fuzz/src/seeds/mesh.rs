@@ -11,7 +11,7 @@ use crate::targets::handshake::instance;
 
 /// What the nodes of a mesh say, in a row.
 pub fn mesh() -> Vec<Vec<u8>> {
-    let messages = starlings::fuzzing::mesh_messages(&instance("d@h"));
+    let messages = starlings_discovery::fuzzing::mesh_messages(&instance("d@h"));
     vec![joined(&messages), joined(&[messages.clone(), messages].concat())]
 }
 

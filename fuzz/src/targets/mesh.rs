@@ -1,6 +1,6 @@
 //! What the nodes of a mesh say to each other, and what an inspector answers.
 
-use starlings::fuzzing::Mesh;
+use starlings_discovery::fuzzing::Mesh;
 use starlings::runtime::{ActorInfo, append, decode};
 use starlings::{NodeStats, TreeNode};
 

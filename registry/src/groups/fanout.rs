@@ -8,7 +8,7 @@ use std::time::Duration;
 use serde_bytes::Bytes;
 use starlings_replication::proto::batch::{Batch, Need};
 use starlings_replication::proto::{Input, Machine, Output};
-use starlings_replication::{Driver, Service, Shell, cast, child};
+use starlings_replication::{Driver, Effects, Service, cast, child};
 use starlings_runtime::{CastError, ChildSpec, MethodKey, Node, NodeInstance};
 
 use super::Groups;
@@ -89,7 +89,7 @@ impl Machine for Receiver {
 #[derive(Debug)]
 struct Deliver;
 
-impl Shell<Receiver> for Deliver {
+impl Effects<Receiver> for Deliver {
     fn on_event(&self, node: &Node, _: &mut Receiver, event: Received) {
         let (scope, group, method, payload) = event;
         deliver(node, &scope, &group, method, &payload);

@@ -61,7 +61,7 @@ impl Names {
     ) -> Result<Arc<Handoff>, NamesError> {
         let (name, handoff) = (Key::new(name)?, Arc::<Handoff>::default());
         let actor = (name.clone(), pid.serial());
-        self.0.shell().successors.0.lock().insert(actor.clone(), Arc::clone(&handoff));
+        self.0.effects().successors.0.lock().insert(actor.clone(), Arc::clone(&handoff));
         // First: so its values are left before its name is taken back.
         let names = self.clone();
         self.0.node().at_end(pid, move || names.on_ended(&actor));
@@ -92,7 +92,7 @@ impl Names {
 
     fn on_ended(&self, actor: &(Key, u64)) {
         self.0.apply(|state, _, _| {
-            let handoff = self.0.shell().successors.0.lock().remove(actor);
+            let handoff = self.0.effects().successors.0.lock().remove(actor);
             let left = handoff.into_iter().flat_map(|handoff| handoff.take_left());
             let values = left.map(|encoded| Value { key: String::new(), encoded });
             state.hand_on(&actor.0, values.collect());

@@ -74,7 +74,7 @@ impl Names {
         on_change: Box<OnChange>,
     ) -> Option<Box<dyn Candidacy>> {
         let (name, on_change) = (Key::new(name).ok()?, Arc::<OnChange>::from(on_change));
-        let watchers = &self.0.shell().watchers;
+        let watchers = &self.0.effects().watchers;
         watchers.0.lock().entry(name.clone()).or_default().push(Arc::clone(&on_change));
         let (names, groups) = (self.clone(), Groups::of(self.0.node(), STANDBYS_SCOPE));
         let supervisor = supervisor.clone();
@@ -130,7 +130,7 @@ impl Candidacy for Candidate {
 impl Drop for Candidate {
     fn drop(&mut self) {
         self.leave();
-        let mut all = self.names.0.shell().watchers.0.lock();
+        let mut all = self.names.0.effects().watchers.0.lock();
         if let Some(watchers) = all.get_mut(&self.name) {
             watchers.retain(|watcher| !Arc::ptr_eq(watcher, &self.on_change));
             if watchers.is_empty() {

@@ -30,7 +30,7 @@ impl Machine for Calm {
 #[derive(Debug)]
 struct Quiet;
 
-impl Shell<Calm> for Quiet {
+impl Effects<Calm> for Quiet {
     fn on_event(&self, _: &Node, _: &mut Calm, (): ()) {}
 }
 

@@ -27,7 +27,7 @@ impl<const REMOTE: bool> Machine for Ends<REMOTE> {
 #[derive(Debug)]
 struct Quiet;
 
-impl<M: Machine> Shell<M> for Quiet {
+impl<M: Machine> Effects<M> for Quiet {
     fn on_event(&self, _: &Node, _: &mut M, _: M::Event) {}
 }
 

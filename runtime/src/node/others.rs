@@ -94,6 +94,14 @@ impl Node {
         }
     }
 
+    /// The value of a type that [`Node::extension`] has made, if it has.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn find_extension<T: Any + Send + Sync>(&self) -> Option<Arc<T>> {
+        let found = Arc::clone(&*self.0.extensions.get(&TypeId::of::<T>())?);
+        found.downcast().ok()
+    }
+
     /// The peer of the session with a node; connects first if necessary.
     pub(crate) async fn reach(&self, node: &NodeId) -> Result<Arc<Peer>, ConnectError> {
         if let Some(peer) = self.connected_peer(node) {

@@ -14,7 +14,7 @@ use starlings::{AnyPid, until};
 use starlings_replication::proto::batch::{Batch, Message, Need, encode};
 use starlings_replication::proto::facts::{Changed, Facts};
 use starlings_replication::proto::{Input, Machine, Output};
-use starlings_replication::{Driver, Service, Shell, cast, child};
+use starlings_replication::{Driver, Effects, Service, cast, child};
 use starlings_runtime::NodeInstance;
 
 const PATIENCE: Duration = Duration::from_secs(20);
@@ -105,7 +105,7 @@ where
 #[derive(Debug)]
 struct Quiet;
 
-impl<M: Machine> Shell<M> for Quiet {
+impl<M: Machine> Effects<M> for Quiet {
     fn on_event(&self, _: &Node, _: &mut M, _: M::Event) {}
 }
 

@@ -50,7 +50,7 @@ impl Saves {
             Some(store) => store,
             None => saving.open()?,
         };
-        let count = &cache.driver.shell().saving;
+        let count = &cache.driver.effects().saving;
         let owed = std::mem::take(&mut saving.owed);
         let unsaved = cache.driver.apply(|state, _, _| {
             count.store(owed.len() + state.unsaved(), Relaxed);
