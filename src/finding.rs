@@ -4,8 +4,8 @@ use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 
 use starlings_discovery::{
-    Discovery, Here, Locator, Looking, Machine, Mapper, NAMES_PURPOSE, PURPOSE, Strategy, UrlError,
-    parse,
+    Discovery, LocalNode, Locator, Machine, Mapper, NAMES_PURPOSE, PURPOSE, Strategy,
+    StrategyStatus, UrlError, parse,
 };
 use starlings_runtime::{ChildSpec, Node};
 use starlings_transport::{Transport, reconnect};
@@ -55,7 +55,8 @@ impl Finding {
         if !strategies.is_empty() {
             let any = || transport.address_of_all().map(|all| all.to_string());
             let address = advertise.cloned().or_else(|| transport.told_address()).or_else(any);
-            let here = Here::new(node.instance().clone(), address, transport.seal(PURPOSE), mapper);
+            let here =
+                LocalNode::new(node.instance().clone(), address, transport.seal(PURPOSE), mapper);
             let discovery = Discovery::new(here, Arc::clone(transport), strategies, reconnect());
             children.push(discovery.child());
             node.extension(|| discovery);
@@ -105,7 +106,7 @@ fn named_place() -> Result<Option<Option<SocketAddr>>, UrlError> {
 }
 
 /// What each strategy of a node knows.
-pub(crate) fn report(node: &Node) -> Vec<Looking> {
+pub(crate) fn report(node: &Node) -> Vec<StrategyStatus> {
     let found = node.find_extension::<Arc<Discovery>>();
     found.map(|discovery| discovery.report()).unwrap_or_default()
 }

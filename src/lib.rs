@@ -73,6 +73,7 @@ mod inspector;
 #[cfg(doctest)]
 mod manual;
 mod node_ext;
+mod renamed;
 mod system;
 mod topics;
 mod until;

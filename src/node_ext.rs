@@ -3,7 +3,7 @@
 use std::future::Future;
 use std::time::Duration;
 
-use starlings_discovery::Looking;
+use starlings_discovery::StrategyStatus;
 use starlings_replication::Holding;
 use starlings_runtime::{CallError, Node, NodeId, Pid};
 
@@ -28,7 +28,7 @@ pub trait NodeExt {
     /// What each strategy knows that looks for other nodes: see
     /// [`NodeBuilder::discover`](crate::NodeBuilder::discover).
     #[must_use]
-    fn discovery(&self) -> Vec<Looking>;
+    fn discovery(&self) -> Vec<StrategyStatus>;
 
     /// Changes how often the node sends a heartbeat, and after how many missed ones a peer counts as dead,
     /// for the sessions that are up and for later ones. The longer times of both ends count, as with
@@ -62,7 +62,7 @@ impl NodeExt for Node {
         system::address(self)
     }
 
-    fn discovery(&self) -> Vec<Looking> {
+    fn discovery(&self) -> Vec<StrategyStatus> {
         finding::report(self)
     }
 

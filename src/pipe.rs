@@ -6,4 +6,5 @@
 //! [`TcpPipe`] is the default, and [`MemoryPipe`] is for tests. TLS, QUIC and WebSocket are [features](crate#features).
 //! Gossip ([`NodeBuilder::gossip`](crate::NodeBuilder::gossip)) works over TCP and TLS.
 
+pub use starlings_runtime::BoxFuture;
 pub use starlings_transport::pipe::*;

@@ -68,11 +68,16 @@ pub mod discovery {
     pub use starlings_discovery::DnsQuery;
     pub use starlings_discovery::proto::places::Place;
     pub use starlings_discovery::{
-        Dns, Here, Hosts, LookError, Looking, Machine, Multicast, NAMES_PORT, Named, Strategy,
-        UrlError, names_at,
+        DiscoveryError, Dns, Hosts, LocalNode, Machine, Multicast, NAMES_PORT, NamedNode, Strategy,
+        StrategyStatus, UrlError, names_at,
     };
     #[cfg(feature = "kubernetes")]
     pub use starlings_discovery::{Kubernetes, Rancher};
+    pub use starlings_runtime::BoxFuture;
+
+    #[doc(hidden)]
+    #[expect(deprecated, reason = "programs import them from here")]
+    pub use crate::renamed::{Here, LookError, Looking, Named};
 }
 
 /// Names of the cluster: one actor each, found from every node.

@@ -12,7 +12,7 @@ use starlings_transport::Transport;
 use tokio::time::Instant;
 
 use crate::proto::places::{Input, Output, Place, State};
-use crate::strategy::{Here, LookError, Strategy};
+use crate::strategy::{DiscoveryError, LocalNode, Strategy};
 
 /// How long a strategy may look. After it, the look has failed.
 const LOOK_MAX: Duration = Duration::from_secs(10);
@@ -21,7 +21,7 @@ const LOOK_MAX: Duration = Duration::from_secs(10);
 #[derive(Debug)]
 pub struct Discovery {
     transport: Arc<Transport>,
-    here: Here,
+    here: LocalNode,
     strategies: Vec<Arc<dyn Strategy>>,
     /// How each is written in a config.
     urls: Vec<String>,
@@ -31,10 +31,10 @@ pub struct Discovery {
     state: Mutex<State>,
 }
 
-/// What a strategy knows.
+/// What a strategy has found, and when it looks again.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
-pub struct Looking {
+pub struct StrategyStatus {
     /// How the strategy is written in a config.
     pub strategy: String,
     /// The addresses that it has found, and the nodes that were there.
@@ -49,7 +49,7 @@ impl Discovery {
     /// Nothing is looked for before the actor of [`Discovery::child`] runs.
     #[must_use]
     pub fn new(
-        here: Here,
+        here: LocalNode,
         transport: Arc<Transport>,
         strategies: Vec<Arc<dyn Strategy>>,
         backoff: Backoff,
@@ -73,7 +73,7 @@ impl Discovery {
 
     /// What each strategy knows.
     #[must_use]
-    pub fn report(&self) -> Vec<Looking> {
+    pub fn report(&self) -> Vec<StrategyStatus> {
         let (state, now) = (self.state.lock(), self.start.elapsed());
         let all = self.urls.iter().zip(state.sources());
         let report = all.map(|(url, source)| {
@@ -81,7 +81,7 @@ impl Discovery {
                 let node = place.node.as_ref().or_else(|| state.node_at(&place.address));
                 (place.address.clone(), node.cloned())
             };
-            Looking {
+            StrategyStatus {
                 strategy: url.clone(),
                 places: source.places.iter().map(place).collect(),
                 error: source.error.clone(),
@@ -97,7 +97,7 @@ impl Discovery {
 struct Elapsed;
 
 /// What a strategy has found, why some of it does not count, and how long after it is asked again.
-type Looked = Result<(Vec<Place>, Option<String>, Duration), LookError>;
+type Looked = Result<(Vec<Place>, Option<String>, Duration), DiscoveryError>;
 
 /// Does what the state decides. Its tasks end with it; the next one begins anew.
 #[derive(Debug)]
@@ -229,7 +229,7 @@ impl Finder {
         let look = async move {
             let found = tokio::time::timeout(LOOK_MAX, used.look(&here)).await;
             let mut found =
-                found.map_err(|_| LookError(format!("no answer within {LOOK_MAX:?}")))??;
+                found.map_err(|_| DiscoveryError(format!("no answer within {LOOK_MAX:?}")))??;
             let mut refused = None;
             found.retain(|Place { address, .. }| {
                 let checked = transport.check(address);

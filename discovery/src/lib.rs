@@ -27,14 +27,14 @@ mod mesh;
 mod strategy;
 
 pub use contacts::contacts;
-pub use finder::{Discovery, Looking};
+pub use finder::{Discovery, StrategyStatus};
 pub use interfaces::is_local;
-pub use mapper::{Locator, Mapper, NAMES_PORT, NAMES_PURPOSE, Named, names_at};
+pub use mapper::{Locator, Mapper, NAMES_PORT, NAMES_PURPOSE, NamedNode, names_at};
 pub use mesh::mesh;
 #[cfg(feature = "dns")]
 pub use strategy::DnsQuery;
 pub use strategy::{
-    Dns, Here, Hosts, LookError, Machine, Multicast, PURPOSE, Strategy, UrlError, parse,
+    DiscoveryError, Dns, Hosts, LocalNode, Machine, Multicast, PURPOSE, Strategy, UrlError, parse,
 };
 #[cfg(feature = "kubernetes")]
 pub use strategy::{Kubernetes, Rancher};

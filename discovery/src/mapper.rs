@@ -34,7 +34,7 @@ mod wire;
 
 use server::{Server, names_max};
 use wire::{ANSWER_BYTES_MAX, Answer, Entry, Request, receive, send};
-pub use wire::{NAMES_PURPOSE, Named};
+pub use wire::{NAMES_PURPOSE, NamedNode};
 
 /// The port at which the names of a machine are served.
 pub const NAMES_PORT: u16 = 4368;
@@ -141,7 +141,7 @@ impl Mapper {
 
     fn me(&self) -> Option<Entry> {
         let (cluster, node) = (self.cluster, self.node.node.to_string());
-        let named = Named { cluster, node, address: self.address.clone()? };
+        let named = NamedNode { cluster, node, address: self.address.clone()? };
         Some(Entry::sealed(named, self.node.incarnation, &self.seal))
     }
 
@@ -380,7 +380,7 @@ const fn reserve(mut place: SocketAddr) -> SocketAddr {
 ///
 /// # Errors
 /// Nobody serves names there.
-pub async fn names_at(place: impl ToSocketAddrs) -> io::Result<Vec<Named>> {
+pub async fn names_at(place: impl ToSocketAddrs) -> io::Result<Vec<NamedNode>> {
     let mut failed = io::ErrorKind::AddrNotAvailable.into();
     let places: Vec<_> = timeout(ANSWER_MAX, lookup_host(place)).await??.collect();
     for place in places.iter().copied().chain(places.iter().copied().map(reserve)) {

@@ -41,10 +41,10 @@ const INTERVAL: Duration = Duration::from_secs(5);
 /// The same for what costs no more than a file or a message of this machine.
 const INTERVAL_LOCAL: Duration = Duration::from_secs(1);
 
-/// The node that looks.
+/// The node for which a strategy looks for others.
 #[derive(Debug, Clone)]
-pub struct Here {
-    /// This life of it.
+pub struct LocalNode {
+    /// Its name and incarnation.
     pub node: NodeInstance,
     /// Where it listens. The host is unspecified if that is on all interfaces, and there is none if it does not.
     pub address: Option<String>,
@@ -52,7 +52,7 @@ pub struct Here {
     pub(crate) mapper: Option<Arc<Mapper>>,
 }
 
-impl Here {
+impl LocalNode {
     /// `seal` is the cluster's, for [`PURPOSE`].
     #[must_use]
     pub const fn new(
@@ -70,8 +70,11 @@ pub trait Strategy: Send + Sync + fmt::Debug + 'static {
     /// How it is written in a config, such as `dns:shop.internal:4040`. It names the strategy in logs.
     fn url(&self) -> String;
 
-    /// Looks for nodes. An error changes nothing of what is known.
-    fn look(&self, here: &Here) -> BoxFuture<'static, Result<Vec<Place>, LookError>>;
+    /// Looks for nodes.
+    ///
+    /// # Errors
+    /// The source cannot be read. What was found before is kept, and the strategy is asked again.
+    fn look(&self, here: &LocalNode) -> BoxFuture<'static, Result<Vec<Place>, DiscoveryError>>;
 
     /// How long after an answer it is asked again.
     fn interval(&self) -> Duration {
@@ -82,17 +85,17 @@ pub trait Strategy: Send + Sync + fmt::Debug + 'static {
 /// Why a strategy could not find out where nodes are.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{}", Plain(.0))]
-pub struct LookError(pub String);
+pub struct DiscoveryError(pub String);
 
-impl LookError {
+impl DiscoveryError {
     fn of(error: impl fmt::Display) -> Self {
         Self(error.to_string())
     }
 }
 
 /// A file as text, without white space around it.
-async fn read(path: &Path) -> Result<String, LookError> {
-    let failed = |error: &dyn fmt::Display| LookError(format!("{}: {error}", path.display()));
+async fn read(path: &Path) -> Result<String, DiscoveryError> {
+    let failed = |error: &dyn fmt::Display| DiscoveryError(format!("{}: {error}", path.display()));
     let bytes = tokio::fs::read(path).await.map_err(|error| failed(&error))?;
     let text = String::from_utf8(text::decode(&bytes).into_owned());
     Ok(text.map_err(|error| failed(&error))?.trim().to_owned())

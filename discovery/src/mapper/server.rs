@@ -19,7 +19,7 @@ use tokio::sync::Semaphore;
 use tokio::time::{sleep, timeout};
 
 use super::ANSWER_MAX;
-use super::wire::{Answer, Entry, Named, REQUEST_BYTES_MAX, Request, receive, send};
+use super::wire::{Answer, Entry, NamedNode, REQUEST_BYTES_MAX, Request, receive, send};
 
 /// Names that are served. Count. Each holds a connection, so a process that may have few descriptors serves less: see
 /// [`names_max`].
@@ -141,10 +141,10 @@ impl Server {
     }
 
     /// For nodes of the first release, which check nothing: of several with one name the likeliest.
-    fn named(&self) -> Vec<Named> {
+    fn named(&self) -> Vec<NamedNode> {
         let (names, mut likeliest) = (self.names.lock(), BTreeMap::new());
         for held in names.values() {
-            let Named { cluster, node, .. } = &held.entry.named;
+            let NamedNode { cluster, node, .. } = &held.entry.named;
             let likelihood = |held: &Held| (held.proven, held.entry.proof.is_some());
             let known = likeliest.entry((cluster, node)).or_insert(held);
             if likelihood(held) > likelihood(known) {

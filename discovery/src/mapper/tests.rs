@@ -114,7 +114,7 @@ async fn a_name_without_the_cookie_leads_nowhere() {
     let place = place();
     let serves = start(mapper(place, 1, "a"));
     until_names(place, &["a:1"]).await;
-    let named = |cookie| Named {
+    let named = |cookie| NamedNode {
         cluster: [cookie; 16],
         node: "b@localhost".to_owned(),
         address: "stranger:1".to_owned(),
@@ -126,9 +126,11 @@ async fn a_name_without_the_cookie_leads_nowhere() {
     assert_eq!(asks.locate(&b).unwrap().await, None);
     let why = asks.explain(&b).await.unwrap();
     assert!(why.contains("docs/upgrades.md"), "{why}");
-    let _other =
-        register(place, Request::Register(Named { node: "c@localhost".to_owned(), ..named(2) }))
-            .await;
+    let _other = register(
+        place,
+        Request::Register(NamedNode { node: "c@localhost".to_owned(), ..named(2) }),
+    )
+    .await;
     let why = asks.explain(&node("c", 1).node).await.unwrap();
     assert!(why.contains("the cookies differ"), "{why}");
     let real = start(mapper(place, 1, "b"));
@@ -167,7 +169,7 @@ async fn a_node_gets_in_when_strangers_hold_all_places() {
     });
     let stranger = |number: u32| {
         let (node, address) = (format!("{number}@h"), "x:1".to_owned());
-        register(place, Request::Register(Named { cluster: [9; 16], node, address }))
+        register(place, Request::Register(NamedNode { cluster: [9; 16], node, address }))
     };
     let known = mapper(place, 1, "b").me().unwrap();
     let _known = register(place, Request::Announce(known.clone())).await;
@@ -246,7 +248,7 @@ async fn of_4096_registrations_of_strangers_few_are_kept_and_no_long_one() {
         let server = Arc::clone(&server);
         async move { server.serve(&listener, PLACES).await }
     });
-    let stranger = |node, address| Request::Register(Named { cluster: [9; 16], node, address });
+    let stranger = |node, address| Request::Register(NamedNode { cluster: [9; 16], node, address });
     for (name, address) in [(254, 1), (1, 129), (1 << 20, 1)] {
         let long = stranger("n".repeat(name) + "@h", "x".repeat(address));
         assert!(ask(place, &long).await.is_err(), "{name}, {address}");

@@ -25,9 +25,9 @@ const ADDRESS_BYTES_MAX: usize = 128;
 /// What the names are sealed for.
 pub const NAMES_PURPOSE: &str = "starlings names 1 ";
 
-/// A node that listens.
+/// A node that a port mapper lists.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Named {
+pub struct NamedNode {
     /// Tells nodes with other cookies apart.
     pub cluster: [u8; 16],
     /// Its name.
@@ -39,7 +39,7 @@ pub struct Named {
 /// A name with the proof that its node knows the cookie.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Entry {
-    pub(super) named: Named,
+    pub(super) named: NamedNode,
     /// `None`: of a node of the first release.
     pub(super) proof: Option<Proof>,
 }
@@ -52,7 +52,7 @@ pub(super) struct Proof {
 }
 
 impl Entry {
-    pub(super) fn sealed(named: Named, incarnation: Incarnation, seal: &Seal) -> Self {
+    pub(super) fn sealed(named: NamedNode, incarnation: Incarnation, seal: &Seal) -> Self {
         let mut sealed = covered(&named, incarnation);
         seal.seal(&mut sealed);
         let tag = sealed.last_chunk().copied().unwrap_or_default();
@@ -68,12 +68,12 @@ impl Entry {
     }
 
     pub(super) fn is_short(&self) -> bool {
-        let Named { node, address, .. } = &self.named;
+        let NamedNode { node, address, .. } = &self.named;
         node.len() <= NODE_NAME_BYTES_MAX && address.len() <= ADDRESS_BYTES_MAX
     }
 }
 
-fn covered(Named { node, address, .. }: &Named, incarnation: Incarnation) -> Vec<u8> {
+fn covered(NamedNode { node, address, .. }: &NamedNode, incarnation: Incarnation) -> Vec<u8> {
     // Texts and numbers can always be encoded.
     postcard::to_allocvec(&(node, address, incarnation)).unwrap_or_default()
 }
@@ -82,7 +82,7 @@ fn covered(Named { node, address, .. }: &Named, incarnation: Incarnation) -> Vec
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) enum Request {
     /// Serve this name until the connection ends. Nodes of the first release say it, and are told it.
-    Register(Named),
+    Register(NamedNode),
     /// Give all names, without proofs.
     List,
     /// As `Register`, with a proof.
@@ -97,7 +97,7 @@ pub(super) enum Answer {
     Registered,
     /// Another process has the name.
     Taken,
-    Names(Vec<Named>),
+    Names(Vec<NamedNode>),
     Entries(Vec<Entry>),
 }
 

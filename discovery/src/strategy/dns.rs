@@ -3,7 +3,7 @@
 use starlings_runtime::BoxFuture;
 
 use super::url::with_port;
-use super::{Here, LookError, Strategy};
+use super::{DiscoveryError, LocalNode, Strategy};
 use crate::proto::places::Place;
 
 #[cfg(feature = "dns")]
@@ -39,10 +39,10 @@ impl Strategy for Dns {
         format!("dns:{}:{}", self.name, self.port)
     }
 
-    fn look(&self, _: &Here) -> BoxFuture<'static, Result<Vec<Place>, LookError>> {
+    fn look(&self, _: &LocalNode) -> BoxFuture<'static, Result<Vec<Place>, DiscoveryError>> {
         let Self { name, port } = self.clone();
         Box::pin(async move {
-            let found = tokio::net::lookup_host((name, port)).await.map_err(LookError::of)?;
+            let found = tokio::net::lookup_host((name, port)).await.map_err(DiscoveryError::of)?;
             Ok(found.map(|at| Place::at(at.ip(), at.port())).collect())
         })
     }

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use starlings_runtime::BoxFuture;
 
-use super::{Here, INTERVAL_LOCAL, LookError, Strategy, read};
+use super::{DiscoveryError, INTERVAL_LOCAL, LocalNode, Strategy, read};
 use crate::proto::places::Place;
 
 /// The nodes of a list, or of a file.
@@ -54,10 +54,10 @@ fn words(text: &str) -> impl Iterator<Item = &str> {
     words.filter(|word| !word.is_empty())
 }
 
-fn place(word: &str) -> Result<Place, LookError> {
+fn place(word: &str) -> Result<Place, DiscoveryError> {
     let (node, address) = word.split_once('=').map_or((None, word), |(node, at)| (Some(node), at));
     let node =
-        node.map(|node| node.parse().map_err(|error| LookError(format!("{node:?}: {error}"))));
+        node.map(|node| node.parse().map_err(|error| DiscoveryError(format!("{node:?}: {error}"))));
     Ok(Place { address: address.to_owned(), node: node.transpose()? })
 }
 
@@ -69,7 +69,7 @@ impl Strategy for Hosts {
         }
     }
 
-    fn look(&self, _: &Here) -> BoxFuture<'static, Result<Vec<Place>, LookError>> {
+    fn look(&self, _: &LocalNode) -> BoxFuture<'static, Result<Vec<Place>, DiscoveryError>> {
         let from = self.0.clone();
         Box::pin(async move {
             match from {

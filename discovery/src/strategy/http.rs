@@ -17,7 +17,7 @@ use tokio::net::TcpStream;
 use tokio::task::JoinSet;
 use tokio_rustls::TlsConnector;
 
-use super::LookError;
+use super::DiscoveryError;
 
 /// Longest answer, or line of it. Bytes. 500 pods have some 10 MB.
 const BYTES_MAX: usize = 64 << 20;
@@ -47,8 +47,12 @@ pub(super) struct Answer {
 
 impl Server {
     /// Gives what is at a path; an error if the status is not 200.
-    pub(super) async fn ask(&self, path: &str, token: Option<&str>) -> Result<Answer, LookError> {
-        let failed = |error: &dyn std::fmt::Display| LookError(format!("{self}: {error}"));
+    pub(super) async fn ask(
+        &self,
+        path: &str,
+        token: Option<&str>,
+    ) -> Result<Answer, DiscoveryError> {
+        let failed = |error: &dyn std::fmt::Display| DiscoveryError(format!("{self}: {error}"));
         let place = (&*self.host, self.port);
         let stream = TcpStream::connect(place).await.map_err(|error| failed(&error))?;
         let Some(tls) = &self.tls else { return self.ask_over(stream, path, token).await };
@@ -63,8 +67,8 @@ impl Server {
         stream: impl AsyncRead + AsyncWrite + Unpin + Send + 'static,
         path: &str,
         token: Option<&str>,
-    ) -> Result<Answer, LookError> {
-        let failed = |error: &dyn std::fmt::Display| LookError(format!("{self}: {error}"));
+    ) -> Result<Answer, DiscoveryError> {
+        let failed = |error: &dyn std::fmt::Display| DiscoveryError(format!("{self}: {error}"));
         let (mut requests, connection) =
             handshake(TokioIo::new(stream)).await.map_err(|error| failed(&causes(&error)))?;
         let mut running = JoinSet::new();
@@ -124,7 +128,7 @@ impl Answer {
     ///
     /// # Cancel safety
     /// Nothing is lost if the future is dropped.
-    pub(super) async fn line(&mut self) -> Result<Option<Vec<u8>>, LookError> {
+    pub(super) async fn line(&mut self) -> Result<Option<Vec<u8>>, DiscoveryError> {
         loop {
             let unseen = self.read.iter().skip(self.searched);
             if let Some(at) = unseen.clone().position(|byte| *byte == b'\n') {
@@ -143,22 +147,22 @@ impl Answer {
     }
 
     /// The whole body.
-    pub(super) async fn whole(mut self) -> Result<Vec<u8>, LookError> {
+    pub(super) async fn whole(mut self) -> Result<Vec<u8>, DiscoveryError> {
         while self.more().await? {}
         Ok(self.read)
     }
 
-    pub(super) async fn json<T: DeserializeOwned>(self) -> Result<T, LookError> {
+    pub(super) async fn json<T: DeserializeOwned>(self) -> Result<T, DiscoveryError> {
         let bytes = self.whole().await?;
         serde_json::from_slice(&bytes)
-            .map_err(|error| LookError(format!("not understood: {error}")))
+            .map_err(|error| DiscoveryError(format!("not understood: {error}")))
     }
 
-    async fn more(&mut self) -> Result<bool, LookError> {
+    async fn more(&mut self) -> Result<bool, DiscoveryError> {
         let Some(frame) = self.body.frame().await else { return Ok(false) };
-        if let Ok(data) = frame.map_err(|error| LookError(causes(&error)))?.into_data() {
+        if let Ok(data) = frame.map_err(|error| DiscoveryError(causes(&error)))?.into_data() {
             if self.read.len() + data.len() > BYTES_MAX {
-                return Err(LookError(format!("the answer has more than {BYTES_MAX} bytes")));
+                return Err(DiscoveryError(format!("the answer has more than {BYTES_MAX} bytes")));
             }
             self.read.extend_from_slice(&data);
         }

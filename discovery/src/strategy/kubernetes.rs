@@ -26,7 +26,7 @@ use tokio::time::{Instant, timeout_at};
 
 use super::http::{Answer, Server};
 use super::url::{options, with_port};
-use super::{Here, INTERVAL, LookError, Strategy, read};
+use super::{DiscoveryError, INTERVAL, LocalNode, Strategy, read};
 use crate::proto::places::Place;
 use objects::{List, Objects};
 
@@ -172,7 +172,7 @@ impl Query {
         &self,
         followed: &mut Option<Followed>,
         is_watching: &AtomicBool,
-    ) -> Result<Vec<Place>, LookError> {
+    ) -> Result<Vec<Place>, DiscoveryError> {
         let is_first = followed.is_none();
         if let Some(known) = followed {
             let Err(error) = self.watch(known).await else {
@@ -189,7 +189,7 @@ impl Query {
         known.objects.places(self.port)
     }
 
-    async fn list(&self) -> Result<Objects, LookError> {
+    async fn list(&self) -> Result<Objects, DiscoveryError> {
         let (mut objects, mut page) = (Objects::default(), String::new());
         loop {
             let list: List = self.ask(&format!("&limit={PAGE}{page}")).await?.json().await?;
@@ -199,14 +199,14 @@ impl Query {
         match &self.kind {
             // Even one without pods has a slice.
             Kind::Service(name) if objects.is_empty() => {
-                Err(LookError(format!("there is no service {name:?}, or it selects no pods")))
+                Err(DiscoveryError(format!("there is no service {name:?}, or it selects no pods")))
             }
             Kind::Service(_) | Kind::Pods(_) => Ok(objects),
         }
     }
 
     /// Waits for changes, for a while.
-    async fn watch(&self, known: &mut Followed) -> Result<(), LookError> {
+    async fn watch(&self, known: &mut Followed) -> Result<(), DiscoveryError> {
         let mut end = Instant::now() + ROUND;
         let (answer, since) = match &mut known.watch {
             Some(watch) => watch,
@@ -217,7 +217,8 @@ impl Query {
                     WATCH.as_secs()
                 );
                 let asked = timeout_at(end, self.ask(&query)).await;
-                let answer = asked.map_err(|_| LookError("no answer to a watch".to_owned()))??;
+                let answer =
+                    asked.map_err(|_| DiscoveryError("no answer to a watch".to_owned()))??;
                 none.insert((answer, Instant::now()))
             }
         };
@@ -231,7 +232,7 @@ impl Query {
                     continue;
                 }
                 Err(_) if since.elapsed() < WATCH + ROUND => return Ok(()),
-                Err(_) | Ok(Ok(None)) => LookError("the watch has ended at once".to_owned()),
+                Err(_) | Ok(Ok(None)) => DiscoveryError("the watch has ended at once".to_owned()),
                 Ok(Err(error)) => error,
             };
             if since.elapsed() < WATCH_MIN {
@@ -242,7 +243,7 @@ impl Query {
         }
     }
 
-    async fn ask(&self, query: &str) -> Result<Answer, LookError> {
+    async fn ask(&self, query: &str) -> Result<Answer, DiscoveryError> {
         let read = async |name: &str| read(&self.account.join(name)).await;
         let namespace = match &self.namespace {
             Some(namespace) => namespace.clone(),
@@ -274,7 +275,7 @@ impl Strategy for Kubernetes {
         format!("kubernetes:{name}{port}{}", namespace.unwrap_or_default())
     }
 
-    fn look(&self, _: &Here) -> BoxFuture<'static, Result<Vec<Place>, LookError>> {
+    fn look(&self, _: &LocalNode) -> BoxFuture<'static, Result<Vec<Place>, DiscoveryError>> {
         let (query, followed) = (self.query.clone(), Arc::clone(&self.followed));
         let is_watching = Arc::clone(&self.is_watching);
         Box::pin(async move { query.look(&mut *followed.lock().await, &is_watching).await })
@@ -287,28 +288,28 @@ impl Strategy for Kubernetes {
 }
 
 /// Where pods are told that the API server is.
-fn told_server() -> Result<(String, u16), LookError> {
+fn told_server() -> Result<(String, u16), DiscoveryError> {
     let variable = |name: &str| {
         std::env::var(name)
-            .map_err(|_| LookError(format!("{name} is not set: this process is in no pod")))
+            .map_err(|_| DiscoveryError(format!("{name} is not set: this process is in no pod")))
     };
     let port = variable("KUBERNETES_SERVICE_PORT")?;
     let port =
-        port.parse().map_err(|_| LookError(format!("KUBERNETES_SERVICE_PORT is {port:?}")))?;
+        port.parse().map_err(|_| DiscoveryError(format!("KUBERNETES_SERVICE_PORT is {port:?}")))?;
     Ok((variable("KUBERNETES_SERVICE_HOST")?, port))
 }
 
 /// Trusts servers with certificates of these authorities, as PEM.
-fn trusting(authorities: &str) -> Result<ClientConfig, LookError> {
+fn trusting(authorities: &str) -> Result<ClientConfig, DiscoveryError> {
     let mut roots = RootCertStore::empty();
     for authority in CertificateDer::pem_slice_iter(authorities.as_bytes()) {
-        roots.add(authority.map_err(LookError::of)?).map_err(LookError::of)?;
+        roots.add(authority.map_err(DiscoveryError::of)?).map_err(DiscoveryError::of)?;
     }
     if roots.is_empty() {
-        return Err(LookError("there is no certificate in ca.crt".to_owned()));
+        return Err(DiscoveryError("there is no certificate in ca.crt".to_owned()));
     }
     let config = ClientConfig::builder_with_provider(provider());
-    let config = config.with_safe_default_protocol_versions().map_err(LookError::of)?;
+    let config = config.with_safe_default_protocol_versions().map_err(DiscoveryError::of)?;
     Ok(config.with_root_certificates(roots).with_no_client_auth())
 }
 

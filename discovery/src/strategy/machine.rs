@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use starlings_runtime::{BoxFuture, NodeId};
 
-use super::{Here, INTERVAL_LOCAL, LookError, Strategy};
+use super::{DiscoveryError, INTERVAL_LOCAL, LocalNode, Strategy};
 use crate::proto::places::Place;
 
 /// The nodes of this machine that have the same cookie: see [`Mapper`](crate::Mapper).
@@ -16,12 +16,12 @@ impl Strategy for Machine {
         "machine:".to_owned()
     }
 
-    fn look(&self, here: &Here) -> BoxFuture<'static, Result<Vec<Place>, LookError>> {
+    fn look(&self, here: &LocalNode) -> BoxFuture<'static, Result<Vec<Place>, DiscoveryError>> {
         let mapper = here.mapper.clone();
         Box::pin(async move {
             let mapper =
-                mapper.ok_or_else(|| LookError("this node has no port mapper".to_owned()))?;
-            let named = mapper.look().await.map_err(LookError::of)?;
+                mapper.ok_or_else(|| DiscoveryError("this node has no port mapper".to_owned()))?;
+            let named = mapper.look().await.map_err(DiscoveryError::of)?;
             let place = |(node, address): (NodeId, String)| Place { address, node: Some(node) };
             Ok(named.into_iter().map(place).collect())
         })

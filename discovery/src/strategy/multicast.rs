@@ -22,7 +22,7 @@ use tokio::net::UdpSocket;
 use tokio::sync::Mutex;
 use tokio::time::{Instant, sleep_until};
 
-use super::{Here, LookError, Strategy};
+use super::{DiscoveryError, LocalNode, Strategy};
 use crate::interfaces::interfaces;
 use crate::proto::places::{PLACES_MAX, Place};
 
@@ -91,13 +91,13 @@ impl Strategy for Multicast {
         }
     }
 
-    fn look(&self, here: &Here) -> BoxFuture<'static, Result<Vec<Place>, LookError>> {
+    fn look(&self, here: &LocalNode) -> BoxFuture<'static, Result<Vec<Place>, DiscoveryError>> {
         let (group, listening, here) = (self.group, Arc::clone(&self.listening), here.clone());
         Box::pin(async move {
             let mut listening = listening.lock().await;
             if listening.is_none() {
                 let opened = Listening::open(group);
-                *listening = Some(opened.map_err(|error| LookError(error.to_string()))?);
+                *listening = Some(opened.map_err(|error| DiscoveryError(error.to_string()))?);
             }
             match listening.as_mut() {
                 Some(listening) => Ok(listening.round(&here).await),
@@ -203,7 +203,7 @@ impl Listening {
     }
 
     /// Says where this node is, and listens for a while.
-    async fn round(&mut self, here: &Here) -> Vec<Place> {
+    async fn round(&mut self, here: &LocalNode) -> Vec<Place> {
         let is_first = self.number == 0;
         if !is_first {
             // An interface may have come or gone.
@@ -243,7 +243,7 @@ impl Listening {
     }
 
     /// Says where this node is, on each interface. By IPv4 last, so that this address counts where both are heard.
-    async fn say(&mut self, here: &Here, asks: bool) {
+    async fn say(&mut self, here: &LocalNode, asks: bool) {
         let is_here = here.address.as_ref().and_then(|address| address.parse::<SocketAddr>().ok());
         // Nobody else can use such an address.
         let only_here = is_here.is_some_and(|address| address.ip().is_loopback());
@@ -333,13 +333,13 @@ mod tests {
 
     use super::*;
 
-    fn here(name: &str, cookie: &[u8]) -> Here {
+    fn here(name: &str, cookie: &[u8]) -> LocalNode {
         let node = NodeInstance {
             node: format!("{name}@h").parse().unwrap(),
             incarnation: Incarnation(1),
         };
         let seal = Seal::new(&Cookie::new(cookie), PURPOSE);
-        Here::new(node, Some(format!("127.0.0.1:{}", name.len())), seal, None)
+        LocalNode::new(node, Some(format!("127.0.0.1:{}", name.len())), seal, None)
     }
 
     fn group() -> Multicast {
@@ -358,7 +358,7 @@ mod tests {
         let [a, b, stranger] = [(); 3].map(|()| Multicast::new(group.group).unwrap());
         let (one, other) = (here("a", b"secret"), here("bb", b"secret"));
         assert_eq!(a.look(&one).await, Ok(Vec::new()));
-        let finds = async |by: &Multicast, here: &Here, found: &str| {
+        let finds = async |by: &Multicast, here: &LocalNode, found: &str| {
             while by.look(here).await != Ok(vec![place(found)]) {}
         };
         let both = async { tokio::join!(finds(&a, &one, "bb"), finds(&b, &other, "a")) };

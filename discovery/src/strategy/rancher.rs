@@ -7,7 +7,7 @@ use starlings_runtime::BoxFuture;
 
 use super::http::Server;
 use super::url::{options, with_port};
-use super::{Here, LookError, Strategy};
+use super::{DiscoveryError, LocalNode, Strategy};
 use crate::proto::places::Place;
 
 /// Where the metadata service is.
@@ -63,7 +63,7 @@ impl Strategy for Rancher {
         format!("rancher:{}", self.port)
     }
 
-    fn look(&self, _: &Here) -> BoxFuture<'static, Result<Vec<Place>, LookError>> {
+    fn look(&self, _: &LocalNode) -> BoxFuture<'static, Result<Vec<Place>, DiscoveryError>> {
         let Self { port, server: (host, at) } = self.clone();
         Box::pin(async move {
             let server = Server { host, port: at, tls: None };

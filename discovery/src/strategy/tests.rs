@@ -5,9 +5,9 @@ use starlings_transport::Cookie;
 
 use super::*;
 
-pub(super) fn here() -> Here {
+pub(super) fn here() -> LocalNode {
     let node = NodeInstance { node: "a@h".parse().unwrap(), incarnation: Incarnation(1) };
-    Here::new(node, None, Seal::new(&Cookie::new(*b"secret"), PURPOSE), None)
+    LocalNode::new(node, None, Seal::new(&Cookie::new(*b"secret"), PURPOSE), None)
 }
 
 /// Goal: a file of hosts is the same however it was saved.

@@ -19,6 +19,7 @@ mod conflicts;
 mod cookies;
 mod discovery;
 mod durable;
+mod earlier_forms;
 mod ends;
 mod failover;
 mod faults;

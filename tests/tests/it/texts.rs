@@ -2,7 +2,7 @@
 
 use std::process::Stdio;
 
-use starlings::discovery::LookError;
+use starlings::discovery::DiscoveryError;
 use starlings::{CacheError, LoadError};
 use starlings_transport::proto::membership::Address;
 
@@ -17,7 +17,7 @@ fn assert_plain(shown: &str) {
 #[test]
 fn errors_of_caches_and_strategies_and_addresses_of_members_are_plain() {
     let text = || TEXT.to_owned();
-    assert_plain(&LookError(text()).to_string());
+    assert_plain(&DiscoveryError(text()).to_string());
     assert_plain(&CacheError::BadValue(text()).to_string());
     assert_plain(&CacheError::Storage { path: text(), why: text() }.to_string());
     assert_plain(&LoadError::<String>::Load(text().into()).to_string());

@@ -15,7 +15,7 @@ use tokio::time::Instant;
 
 use crate::proto::places::{PLACES_MAX, Place};
 use crate::strategy::url::{options, with_port};
-use crate::strategy::{Here, INTERVAL, LookError, Strategy};
+use crate::strategy::{DiscoveryError, INTERVAL, LocalNode, Strategy};
 
 /// How long a server may take for an answer. It is asked a second time after that.
 const ANSWER_MAX: Duration = Duration::from_secs(2);
@@ -86,9 +86,9 @@ impl DnsQuery {
 }
 
 impl Question {
-    fn resolver(&self) -> Result<TokioResolver, LookError> {
+    fn resolver(&self) -> Result<TokioResolver, DiscoveryError> {
         let mut builder = match self.server {
-            None => TokioResolver::builder_tokio().map_err(LookError::of)?,
+            None => TokioResolver::builder_tokio().map_err(DiscoveryError::of)?,
             Some(at) => {
                 // Consul leaves records out over UDP, and does not say so.
                 let mut server = NameServerConfig::tcp(at.ip());
@@ -102,10 +102,10 @@ impl Question {
         if self.server.is_some() {
             options.use_hosts_file = ResolveHosts::Never;
         }
-        builder.build().map_err(LookError::of)
+        builder.build().map_err(DiscoveryError::of)
     }
 
-    async fn ask(&self) -> Result<Found, LookError> {
+    async fn ask(&self) -> Result<Found, DiscoveryError> {
         let resolver = self.resolver()?;
         match self.port {
             Some(port) => addresses(&resolver, &self.name, port).await,
@@ -113,8 +113,8 @@ impl Question {
         }
     }
 
-    async fn services(&self, resolver: &TokioResolver) -> Result<Found, LookError> {
-        let found = resolver.srv_lookup(&*self.name).await.map_err(LookError::of)?;
+    async fn services(&self, resolver: &TokioResolver) -> Result<Found, DiscoveryError> {
+        let found = resolver.srv_lookup(&*self.name).await.map_err(DiscoveryError::of)?;
         let hosts_file = tokio::fs::read_to_string("/etc/hosts").await.unwrap_or_default();
         let (mut places, mut asked) = (Vec::new(), JoinSet::new());
         for record in found.answers().iter().take(PLACES_MAX) {
@@ -140,7 +140,7 @@ impl Question {
         }
         let (mut valid_until, mut failed) = (Instant::from_std(found.valid_until()), Vec::new());
         while let Some(answer) = asked.join_next().await {
-            match answer.map_err(LookError::of)? {
+            match answer.map_err(DiscoveryError::of)? {
                 Ok((found, until)) => {
                     places.extend(found);
                     valid_until = valid_until.min(until);
@@ -165,8 +165,12 @@ fn is_absolute(host: &str, hosts_file: &str) -> bool {
     host.contains('.') && !hosts_file.split_whitespace().any(|name| name.eq_ignore_ascii_case(host))
 }
 
-async fn addresses(resolver: &TokioResolver, name: &str, port: u16) -> Result<Found, LookError> {
-    let found = resolver.lookup_ip(name).await.map_err(LookError::of)?;
+async fn addresses(
+    resolver: &TokioResolver,
+    name: &str,
+    port: u16,
+) -> Result<Found, DiscoveryError> {
+    let found = resolver.lookup_ip(name).await.map_err(DiscoveryError::of)?;
     let places = found.iter().map(|ip| Place::at(ip, port)).collect();
     Ok((places, found.valid_until().into()))
 }
@@ -179,7 +183,7 @@ impl Strategy for DnsQuery {
         format!("dns:{name}{port}{server}")
     }
 
-    fn look(&self, _: &Here) -> BoxFuture<'static, Result<Vec<Place>, LookError>> {
+    fn look(&self, _: &LocalNode) -> BoxFuture<'static, Result<Vec<Place>, DiscoveryError>> {
         let (question, again_after) = (self.question.clone(), Arc::clone(&self.again_after));
         Box::pin(async move {
             let (places, valid_until) = question.ask().await?;

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::Deserialize;
 
 use crate::proto::places::Place;
-use crate::strategy::LookError;
+use crate::strategy::DiscoveryError;
 
 /// The name of the port of nodes, where a service has several.
 const PORT_NAME: &str = "starlings";
@@ -127,9 +127,9 @@ impl Objects {
     }
 
     /// Notes what a line of a watch says; whether the places may have changed.
-    pub(super) fn apply(&mut self, line: &[u8]) -> Result<bool, LookError> {
+    pub(super) fn apply(&mut self, line: &[u8]) -> Result<bool, DiscoveryError> {
         let event = serde_json::from_slice(line)
-            .map_err(|error| LookError(format!("a change was not understood: {error}")))?;
+            .map_err(|error| DiscoveryError(format!("a change was not understood: {error}")))?;
         let (object, is_there) = match event {
             Event::Added(object) | Event::Modified(object) => (object, true),
             Event::Deleted(object) => (object, false),
@@ -137,7 +137,7 @@ impl Objects {
                 self.version = metadata.resource_version;
                 return Ok(false);
             }
-            Event::Error(reason) => return Err(LookError(reason.message)),
+            Event::Error(reason) => return Err(DiscoveryError(reason.message)),
         };
         let name = object.metadata.name.clone();
         if let Some(version) = &object.metadata.resource_version {
@@ -157,7 +157,7 @@ impl Objects {
     }
 
     /// Where nodes are, if they listen on this port or on that of the service.
-    pub(super) fn places(&self, port: Option<u16>) -> Result<Vec<Place>, LookError> {
+    pub(super) fn places(&self, port: Option<u16>) -> Result<Vec<Place>, DiscoveryError> {
         let (mut places, mut failed) = (Vec::new(), None);
         for object in self.objects.values().filter(|object| !object.hosts.is_empty()) {
             match port.map_or_else(|| object.port(), Ok) {
@@ -189,7 +189,7 @@ impl Object {
 
 impl Hosts {
     /// The only port over TCP, or the one that is named `starlings`.
-    fn port(&self) -> Result<u16, LookError> {
+    fn port(&self) -> Result<u16, DiscoveryError> {
         let is_tcp = |port: &&Port| port.protocol.as_ref().is_none_or(|it| it == "TCP");
         let all: Vec<_> = self.ports.iter().filter(is_tcp).collect();
         let named = all.iter().find(|port| port.name.as_deref() == Some(PORT_NAME));
@@ -197,7 +197,7 @@ impl Hosts {
         named.or(only).and_then(|port| port.port).ok_or_else(|| {
             let names = all.iter().filter_map(|port| port.name.as_deref()).collect::<Vec<_>>();
             let has = if names.is_empty() { "no port".into() } else { names.join(", ") };
-            LookError(format!(
+            DiscoveryError(format!(
                 "the service has {has}: name one {PORT_NAME:?}, or write `kubernetes:NAME:PORT`"
             ))
         })

@@ -7,7 +7,7 @@ use std::path::Path;
 use std::process::{Child, Command, Stdio};
 
 use serde_json::json;
-use starlings::discovery::Looking;
+use starlings::discovery::StrategyStatus;
 use starlings::prelude::*;
 use tempfile::TempDir;
 use tokio::time::Instant;
@@ -98,7 +98,7 @@ fn nodes_behind_a_name_find_each_other() {
 }
 
 /// What a node knows once this holds.
-async fn until(node: &Node, holds: impl Fn(&[Looking]) -> bool) -> Vec<Looking> {
+async fn until(node: &Node, holds: impl Fn(&[StrategyStatus]) -> bool) -> Vec<StrategyStatus> {
     let deadline = Instant::now() + DEADLINE;
     loop {
         let known = node.discovery();

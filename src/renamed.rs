@@ -1,0 +1,26 @@
+//! The earlier names of types, which programs still use.
+//!
+//! A deprecated `use` warns nobody, and a type alias has no constructor. So the alias stands for the type, and a glob
+//! brings the constructor of the same name, for expressions and patterns.
+
+mod constructors {
+    pub use starlings_discovery::DiscoveryError as LookError;
+}
+
+pub use constructors::*;
+
+/// The earlier name of [`LocalNode`](crate::discovery::LocalNode).
+#[deprecated = "renamed to `LocalNode`"]
+pub type Here = starlings_discovery::LocalNode;
+
+/// The earlier name of [`DiscoveryError`](crate::discovery::DiscoveryError).
+#[deprecated = "renamed to `DiscoveryError`"]
+pub type LookError = starlings_discovery::DiscoveryError;
+
+/// The earlier name of [`StrategyStatus`](crate::discovery::StrategyStatus).
+#[deprecated = "renamed to `StrategyStatus`"]
+pub type Looking = starlings_discovery::StrategyStatus;
+
+/// The earlier name of [`NamedNode`](crate::discovery::NamedNode).
+#[deprecated = "renamed to `NamedNode`"]
+pub type Named = starlings_discovery::NamedNode;
