@@ -54,7 +54,7 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
     until(SOON, async || here.get_bytes(b"user:2").is_none()).await?;
     println!("user:2 is gone on both");
 
-    here.put_for("user:3", &"short", Some(Duration::from_millis(50)))?;
+    here.put_with_ttl("user:3", &"short", Duration::from_millis(50))?;
     until(SOON, async || here.get_bytes(b"user:3").is_none() && there.len() == 1).await?;
     println!("user:3 has expired on both");
     a.shutdown().await;

@@ -34,7 +34,7 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
 
     let callers = (0..1000).map(|_| {
         let (prices, socket) = (here.clone(), socket.clone());
-        tokio::spawn(async move { prices.get_with("tea", None, load(&socket, "tea")).await })
+        tokio::spawn(async move { prices.get_or_load("tea", load(&socket, "tea")).await })
     });
     for caller in callers.collect::<Vec<_>>() {
         assert_eq!(caller.await??, 7);
@@ -50,7 +50,7 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
     ask(&socket, "SET tea 8").await?;
     here.remove("tea");
     until(SOON, async || !there.contains("tea")).await?;
-    let price = there.get_with("tea", None, load(&socket, "tea")).await?;
+    let price = there.get_or_load("tea", load(&socket, "tea")).await?;
     println!("{} loads the new price: {price}", b.name());
     assert_eq!((price, LOADS.load(Ordering::Relaxed)), (8, 2));
     a.shutdown().await;

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
+use starlings::RunError;
 use starlings::prelude::*;
-use starlings::{CallError, RunError};
 
 /// What a cart costs. A `Result` is an output like any other: it is not the error of the run.
 #[remote(name = "example.total")]

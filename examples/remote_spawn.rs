@@ -46,7 +46,7 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
     let down = monitor.await;
     println!("{} is down: {}", down.pid, down.reason);
     let refused = greeter.greet("nobody".to_owned()).await;
-    assert_eq!(refused, Err(starlings::CallError::NoProc));
+    assert_eq!(refused, Err(CallError::NoProc));
     println!("a call to it now fails at once: {refused:?}");
 
     a.shutdown().await;

@@ -45,7 +45,7 @@ async fn crash(node: &Node, name: &str) -> u32 {
         };
         match node.pid::<Fragile>(&pid).work().await {
             Ok(jobs) => last = jobs,
-            Err(starlings::CallError::Down(_)) => return last,
+            Err(CallError::Down(_)) => return last,
             Err(_) => tokio::task::yield_now().await,
         }
     }
@@ -63,7 +63,7 @@ async fn settled(supervisor: &Pid<Supervisor>, id: &str, restarts: u64) -> Vec<C
     }
 }
 
-fn fragile(id: &str) -> starlings::ChildSpec {
+fn fragile(id: &str) -> ChildSpec {
     spec::<Fragile>(id.to_owned()).id(id).name(id)
 }
 

@@ -68,6 +68,7 @@
 pub mod pipe;
 
 mod builder;
+mod connect;
 mod finding;
 mod inspector;
 #[cfg(doctest)]
@@ -90,8 +91,8 @@ pub use until::{NeverTrue, until};
 #[expect(deprecated, reason = "programs import them from here")]
 pub use node_ext::{address, inspector, set_heartbeat};
 
-// The items of the modules, for programs that import them from the root.
-#[doc(hidden)]
+// The items of the modules, for programs that import them from the root. Without `no_inline`, rustdoc lists them all.
+#[doc(hidden, no_inline)]
 pub use {
     actors::*, caches::*, groups::*, inspection::*, keyed::*, names::*, nodes::*, spawning::*,
     supervision::*, timers::*,
@@ -99,11 +100,16 @@ pub use {
 
 /// What programs import: `use starlings::prelude::*;`
 pub mod prelude {
-    pub use crate::actors::{AnyPid, Cx, Down, Exit, ExitReason, Pid, Reply, Result};
+    pub use crate::actors::{
+        AnyPid, CallError, CastError, Cx, Down, Exit, ExitReason, Pid, Reply, Result,
+    };
     pub use crate::caches::{Cache, OpenCaches};
     pub use crate::keyed::{Keyed, KeyedActors};
     pub use crate::names::Registry;
     pub use crate::nodes::{NodeEvent, NodeExt, NodeId, StartNode};
-    pub use crate::supervision::{Placement, Supervisor, SupervisorMethods, spec, spec_on};
+    pub use crate::spawning::SpawnError;
+    pub use crate::supervision::{
+        ChildSpec, Placement, Supervisor, SupervisorMethods, spec, spec_on,
+    };
     pub use crate::{Node, actor, remote};
 }

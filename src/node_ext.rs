@@ -1,18 +1,48 @@
 //! What a running node offers beyond the runtime.
 
+use std::fmt;
 use std::future::Future;
 use std::time::Duration;
 
 use starlings_discovery::StrategyStatus;
+use starlings_registry::{Groups, Names};
 use starlings_replication::Holding;
 use starlings_runtime::{CallError, Node, NodeId, Pid};
 
+use crate::connect::ConnectTo;
 use crate::finding;
 use crate::inspector::{self, Inspector};
 use crate::system::{self, HeartbeatError};
 
 /// Methods of a [`Node`] that was started by [`Node::builder`](crate::StartNode::builder).
+///
+/// It is for [`Node`] alone, and gains methods: do not implement it.
 pub trait NodeExt {
+    /// Connects to the node with this name, a text or a [`NodeId`]; succeeds at once if it is connected already. When
+    /// it returns, the names and groups of that node are known here, as with [`Node::connect`].
+    ///
+    /// ```
+    /// # use starlings::prelude::*;
+    /// # async fn doc(node: Node) -> Result<(), starlings::ConnectError> {
+    /// // A node of this machine, or one whose address is known.
+    /// node.connect_to("bank@localhost").await?;
+    /// node.connect_to("bank@h2").at("h2.example.org:4040").await?;
+    /// # Ok(()) }
+    /// ```
+    ///
+    /// # Errors
+    /// Awaiting it gives any [`ConnectError`](crate::ConnectError), and `BadAddress` also for a name that is not
+    /// `name@host`. No session exists then.
+    fn connect_to(&self, peer: impl fmt::Display) -> ConnectTo;
+
+    /// The cluster's names of a scope. Nodes see each other's names in scopes that both run: [`Names::child`].
+    #[must_use]
+    fn names_in(&self, scope: &str) -> Names;
+
+    /// The process groups of a scope. Nodes see each other's members in scopes that both run: [`Groups::child`].
+    #[must_use]
+    fn groups_in(&self, scope: &str) -> Groups;
+
     /// The address at which other nodes can dial this one, `host:port`; `None` if it does not listen.
     #[must_use]
     fn address(&self) -> Option<String>;
@@ -25,7 +55,7 @@ pub trait NodeExt {
     /// is connected and does not answer holds this up; `tokio::time::timeout` bounds it.
     fn ready(&self) -> impl Future<Output = ()> + Send;
 
-    /// What each strategy knows that looks for other nodes: see
+    /// What each strategy of discovery has found: see
     /// [`NodeBuilder::discover`](crate::NodeBuilder::discover).
     #[must_use]
     fn discovery(&self) -> Vec<StrategyStatus>;
@@ -58,6 +88,18 @@ pub trait NodeExt {
 }
 
 impl NodeExt for Node {
+    fn connect_to(&self, peer: impl fmt::Display) -> ConnectTo {
+        ConnectTo::new(self.clone(), peer.to_string())
+    }
+
+    fn names_in(&self, scope: &str) -> Names {
+        Names::in_scope(self, scope)
+    }
+
+    fn groups_in(&self, scope: &str) -> Groups {
+        Groups::in_scope(self, scope)
+    }
+
     fn address(&self) -> Option<String> {
         system::address(self)
     }

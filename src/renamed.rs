@@ -4,7 +4,8 @@
 //! brings the constructor of the same name, for expressions and patterns.
 
 mod constructors {
-    pub use starlings_discovery::DiscoveryError as LookError;
+    pub use starlings_discovery::LookError;
+    pub use starlings_registry::Full;
 }
 
 pub use constructors::*;
@@ -24,3 +25,11 @@ pub type Looking = starlings_discovery::StrategyStatus;
 /// The earlier name of [`NamedNode`](crate::discovery::NamedNode).
 #[deprecated = "renamed to `NamedNode`"]
 pub type Named = starlings_discovery::NamedNode;
+
+/// The earlier name of [`Claim`](crate::names::Claim).
+#[deprecated = "renamed to `Claim`"]
+pub type Claiming = starlings_registry::Claim;
+
+/// The earlier name of [`TooManyFacts`](crate::names::TooManyFacts).
+#[deprecated = "renamed to `TooManyFacts`"]
+pub type Full = starlings_registry::TooManyFacts;

@@ -3,11 +3,11 @@
 /// Actors: their traits and context, pids, messages and calls, and how these fail.
 pub mod actors {
     pub use starlings_runtime::{
-        Actor, AnyPid, CAPACITY_DEFAULT, Call, CallError, CastError, Cx, Down, Event, Exit,
-        ExitReason, HAND_ON_BYTES_MAX, HandOnError, HandedOn, Info, Monitor, MonitorRef, Overflow,
-        PendingCall, Pid, PidParseError, PidText, PidTextError, REASON_BYTES_MAX, REMOTE_BYTES_MAX,
-        RegisterError, Remote, Reply, Result, Spawnable, TRACE_TARGET, Trace, TraceContext,
-        TraceContextError,
+        Actor, AnyPid, CALL_TIMEOUT_DEFAULT, CALL_TIMEOUT_MAX, CAPACITY_DEFAULT, Call, CallError,
+        CastError, Cx, Down, Event, Exit, ExitReason, HAND_ON_BYTES_MAX, HandOnError, HandedOn,
+        Info, Monitor, MonitorRef, Overflow, PendingCall, Pid, PidParseError, PidText,
+        PidTextError, REASON_BYTES_MAX, REMOTE_BYTES_MAX, RegisterError, Remote, Reply, Result,
+        Spawnable, TRACE_TARGET, Trace, TraceContext, TraceContextError,
     };
 }
 
@@ -28,8 +28,8 @@ pub mod timers {
 /// Starting actors and running functions, on this node or another.
 pub mod spawning {
     pub use starlings_runtime::{
-        MonitoredSpawn, MultiRun, On, RemoteFunction, Run, RunError, Running, Spawn, SpawnError,
-        Spawning,
+        MonitoredSpawn, MultiRun, On, RemoteFunction, Run, RunError, Running,
+        SPAWN_TIMEOUT_DEFAULT, Spawn, SpawnError, Spawning,
     };
 }
 
@@ -50,14 +50,15 @@ pub mod nodes {
     };
     /// How quickly gossip probes members, suspects them and spreads news: the part `timings` of
     /// [`MembershipConfig`].
-    pub use starlings_transport::proto::membership::{
-        Config as GossipTimings, Parts as GossipParts,
-    };
+    pub use starlings_transport::proto::membership::Config as GossipTimings;
+    /// Which refinements of gossip are on: the part `parts` of [`GossipTimings`].
+    pub use starlings_transport::proto::membership::Parts as GossipParts;
     pub use starlings_transport::{
         AutoConnect, Compress, Cookie, MembershipConfig, MembershipError, StartError,
     };
 
     pub use crate::builder::{NodeBuilder, StartNode, StartNodeError};
+    pub use crate::connect::ConnectTo;
     pub use crate::node_ext::NodeExt;
     pub use crate::system::HeartbeatError;
 }
@@ -82,11 +83,15 @@ pub mod discovery {
 
 /// Names of the cluster: one actor each, found from every node.
 pub mod names {
-    pub use starlings_registry::Full;
     pub use starlings_registry::{
-        Claiming, Key, KeyError, Metadata, NameConflict, NameError, Names, NamesError, OnConflict,
-        RESOLVE_MAX, Registry, Standbys, Via,
+        Claim, DEFAULT_SCOPE, FACTS_BYTES_MAX, FACTS_MAX, KEY_BYTES_MAX, Key, KeyError,
+        METADATA_BYTES_MAX, Metadata, NameConflict, NameError, Names, NamesError, OnConflict,
+        RESOLVE_MAX, Registry, Standbys, TooManyFacts, Via,
     };
+
+    #[doc(hidden)]
+    #[expect(deprecated, reason = "programs import them from here")]
+    pub use crate::renamed::{Claiming, Full};
 }
 
 /// Keyed actors: one for each key in the cluster, started by its first message.
@@ -98,26 +103,30 @@ pub mod keyed {
 
 /// Process groups: many actors under one key, on all nodes.
 pub mod groups {
-    pub use starlings_registry::Full;
     pub use starlings_registry::{
         Change, GroupError, GroupEvent, GroupLagged, Groups, GroupsError, Members, MonitorId, Pick,
-        TooManyMonitors,
+        TooManyFacts, TooManyMonitors,
     };
+
+    #[doc(hidden)]
+    #[expect(deprecated, reason = "programs import them from here")]
+    pub use crate::renamed::Full;
 }
 
 /// The replicated cache.
 pub mod caches {
     pub use starlings_cache::{
-        Cache, CacheChange, CacheChanged, CacheEntry, CacheError, CacheLagged, CacheMap,
-        CacheOpening, CacheSet, CacheStats, Changes, Confirm, LoadError, OpenCaches, PutError,
-        Snapshot, WatchId,
+        CACHE_NAME_BYTES_MAX, Cache, CacheChange, CacheChanged, CacheEntry, CacheError,
+        CacheLagged, CacheMap, CacheOpening, CacheSet, CacheStats, Changes, Confirm,
+        KEY_BYTES_MAX as CACHE_KEY_BYTES_MAX, KEYS_MAX as CACHE_KEYS_MAX, LoadError, OpenCaches,
+        PutError, Snapshot, VALUE_BYTES_MAX as CACHE_VALUE_BYTES_MAX, WATCHES_MAX, WatchId,
     };
 }
 
 /// Inspecting a node, this one or another.
 pub mod inspection {
     pub use starlings_replication::Holding;
-    pub use starlings_runtime::{ActorInfo, Counters, Counts};
+    pub use starlings_runtime::{ActorInfo, Counters, Counts, Plain};
 
     pub use crate::inspector::{Inspector, InspectorMethods, NodeStats, TreeNode};
 }

@@ -34,6 +34,9 @@ pub struct NeverTrue {
 /// # Ok(()) }
 /// ```
 ///
+/// In a task that is spawned, give the condition what it needs with `async move ||`: the compiler may refuse one that
+/// borrows, with "implementation of `Send` is not general enough".
+///
 /// # Errors
 /// [`NeverTrue`], which names the line that called.
 ///

@@ -53,7 +53,7 @@ pub const CACHE_NAME_BYTES_MAX: usize = 200;
 /// The version of what caches say to other nodes.
 const VERSION: u32 = 1;
 
-/// Entries that [`Cache::clear`] and [`Cache::put_all`] change at once. Count. Others can use the cache in between.
+/// Entries that [`Cache::try_clear`] and [`Cache::put_all`] change at once. Count. Others can use the cache in between.
 const CHANGED_AT_ONCE: usize = 256;
 
 /// A cache, as seen from one node. Cheap to clone.
@@ -113,6 +113,7 @@ pub enum CacheError {
     },
 }
 
+#[doc(hidden)]
 impl From<TooMany> for CacheError {
     fn from(_: TooMany) -> Self {
         Self::TooManyWatches
@@ -193,11 +194,11 @@ impl CacheEntry {
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct CacheStats {
-    /// Entries.
+    /// How many keys have a value.
     pub entries: usize,
     /// How often a key was found; counted if the cache has a bound.
     pub hits: Option<u64>,
-    /// How often it was not.
+    /// How often a key was not found; counted if the cache has a bound.
     pub misses: Option<u64>,
     /// Changes that are not on disc yet, if the cache has a file.
     pub unsaved: usize,
@@ -291,14 +292,37 @@ impl Cache {
     /// `BadValue` if it does not serialize, or leaves out a field by `#[serde(skip_serializing_if)]`, `Refused`, and
     /// `NotOpen`; nothing is changed.
     pub fn put<T: Serialize + ?Sized>(&self, key: &str, value: &T) -> Result<(), CacheError> {
-        self.put_for(key, value, None)
+        self.put_value(key, value, None)
     }
 
     /// As [`Cache::put`]; the entry lives for `ttl` on every replica, whatever the clocks of the nodes show.
     ///
     /// # Errors
     /// As [`Cache::put`].
+    pub fn put_with_ttl<T: Serialize + ?Sized>(
+        &self,
+        key: &str,
+        value: &T,
+        ttl: Duration,
+    ) -> Result<(), CacheError> {
+        self.put_value(key, value, Some(ttl))
+    }
+
+    /// Sets a key, for a time or for ever.
+    ///
+    /// # Errors
+    /// As [`Cache::put`].
+    #[deprecated = "use `put_with_ttl`, or `put` in place of `None`"]
     pub fn put_for<T: Serialize + ?Sized>(
+        &self,
+        key: &str,
+        value: &T,
+        ttl: Option<Duration>,
+    ) -> Result<(), CacheError> {
+        self.put_value(key, value, ttl)
+    }
+
+    fn put_value<T: Serialize + ?Sized>(
         &self,
         key: &str,
         value: &T,
@@ -339,12 +363,33 @@ impl Cache {
         })
     }
 
-    /// Has an entry live for `ttl` from now on, on every replica, or for ever; `false` if there is none, or if it is a
-    /// counter. It is a write, of the value that this node sees.
+    /// Has an entry live for `ttl` from now on, on every replica; `false` if the key has no value, or is a counter. It is
+    /// a write, of the value that this node sees.
     ///
     /// # Errors
     /// `NotOpen`.
+    pub fn set_ttl(&self, key: &str, ttl: Duration) -> Result<bool, CacheError> {
+        self.put_again(key, Some(ttl))
+    }
+
+    /// As [`Cache::set_ttl`]; the entry does not expire.
+    ///
+    /// # Errors
+    /// `NotOpen`.
+    pub fn clear_ttl(&self, key: &str) -> Result<bool, CacheError> {
+        self.put_again(key, None)
+    }
+
+    /// Has an entry live for `ttl` from now on, or for ever.
+    ///
+    /// # Errors
+    /// `NotOpen`.
+    #[deprecated = "use `set_ttl`, or `clear_ttl` in place of `None`"]
     pub fn touch(&self, key: &str, ttl: Option<Duration>) -> Result<bool, CacheError> {
+        self.put_again(key, ttl)
+    }
+
+    fn put_again(&self, key: &str, ttl: Option<Duration>) -> Result<bool, CacheError> {
         let find = || self.table.get(key.as_bytes()).filter(|entry| !entry.is_share());
         while let Some(entry) = find().filter(|entry| !entry.is_over(self.driver.now())) {
             let put = Put { value: entry.value(), form: entry.form(), ttl };
@@ -530,28 +575,50 @@ impl Cache {
     }
 
     /// Removes what is seen of a key, here at once, and tells all replicas; `false` if there is nothing, and if the cache is
-    /// closed: then [`Cache::confirm`] refuses. A put that did not know of the removal wins over it.
+    /// closed, which [`Cache::try_remove`] tells apart. A put that did not know of the removal wins over it.
     pub fn remove(&self, key: &str) -> bool {
         self.remove_bytes(key.as_bytes())
     }
 
     /// As [`Cache::remove`], for any key.
     pub fn remove_bytes(&self, key: &[u8]) -> bool {
-        self.try_remove(key).unwrap_or(false)
+        self.try_remove_bytes(key).unwrap_or(false)
     }
 
-    fn try_remove(&self, key: &[u8]) -> Result<bool, CacheError> {
+    /// As [`Cache::remove`], but a closed cache is an error.
+    ///
+    /// # Errors
+    /// `NotOpen`; nothing is changed.
+    pub fn try_remove(&self, key: &str) -> Result<bool, CacheError> {
+        self.try_remove_bytes(key.as_bytes())
+    }
+
+    /// As [`Cache::try_remove`], for any key.
+    ///
+    /// # Errors
+    /// As [`Cache::try_remove`].
+    pub fn try_remove_bytes(&self, key: &[u8]) -> Result<bool, CacheError> {
         self.apply(|state, now, outbox| {
             state.remove(key, outbox).is_some_and(|entry| !entry.is_over(now.at))
         })
     }
 
     /// Removes all entries that are seen, one after the other, for all replicas.
-    pub fn clear(&self) {
-        let _ = self.apply_all(self.table.entries().collect(), |state, _, some, outbox| {
+    ///
+    /// # Errors
+    /// `NotOpen`. If the cache is closed meanwhile, some entries are removed.
+    pub fn try_clear(&self) -> Result<(), CacheError> {
+        self.check_open()?;
+        self.apply_all(self.table.entries().collect(), |state, _, some, outbox| {
             some.iter().for_each(|entry| drop(state.remove(entry.key(), outbox)));
             Ok(())
-        });
+        })
+    }
+
+    /// Removes all entries that are seen; does nothing if the cache is closed.
+    #[deprecated = "use `try_clear`, which reports a closed cache"]
+    pub fn clear(&self) {
+        let _ = self.try_clear();
     }
 
     /// The keys at this moment, in order. Keys that are not text are left out.
@@ -692,13 +759,25 @@ impl Cache {
         &self,
         act: impl FnOnce(&mut State, Now, &mut Outbox) -> T,
     ) -> Result<T, CacheError> {
-        let closed = |Closed| CacheError::NotOpen(self.name().to_owned());
         let wall_ms = wall_ms();
         // Checked under the lock: what is written after the cache was closed would not be saved.
         self.driver.apply(|state, at, outbox| {
-            self.driver.check_open().map_err(closed)?;
+            self.check_open()?;
             Ok(act(state, Now { at, wall_ms }, outbox))
         })
+    }
+
+    fn check_open(&self) -> Result<(), CacheError> {
+        self.driver.check_open().map_err(|Closed| CacheError::NotOpen(self.name().to_owned()))
+    }
+}
+
+impl<'a> IntoIterator for &'a Cache {
+    type Item = CacheEntry;
+    type IntoIter = Box<dyn Iterator<Item = CacheEntry> + Send + 'a>;
+
+    fn into_iter(self) -> Self::IntoIter {
+        Box::new(self.iter())
     }
 }
 

@@ -12,4 +12,4 @@ pub use cache::{
     CacheMap, CacheOpening, CacheSet, CacheStats, Changes, Confirm, LoadError, OpenCaches,
     Snapshot, WATCHES_MAX, WatchId, children,
 };
-pub use proto::state::PutError;
+pub use proto::state::{KEY_BYTES_MAX, KEYS_MAX, PutError, VALUE_BYTES_MAX};

@@ -38,3 +38,9 @@ pub use strategy::{
 };
 #[cfg(feature = "kubernetes")]
 pub use strategy::{Kubernetes, Rancher};
+
+// The earlier names.
+#[doc(hidden)]
+pub use {
+    DiscoveryError as LookError, LocalNode as Here, NamedNode as Named, StrategyStatus as Looking,
+};

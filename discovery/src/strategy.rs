@@ -46,7 +46,7 @@ const INTERVAL_LOCAL: Duration = Duration::from_secs(1);
 pub struct LocalNode {
     /// Its name and incarnation.
     pub node: NodeInstance,
-    /// Where it listens. The host is unspecified if that is on all interfaces, and there is none if it does not.
+    /// Where it listens. The host is unspecified if it listens on all interfaces; `None` if it does not listen.
     pub address: Option<String>,
     pub(crate) seal: Seal,
     pub(crate) mapper: Option<Arc<Mapper>>,
@@ -54,6 +54,7 @@ pub struct LocalNode {
 
 impl LocalNode {
     /// `seal` is the cluster's, for [`PURPOSE`].
+    #[doc(hidden)]
     #[must_use]
     pub const fn new(
         node: NodeInstance,

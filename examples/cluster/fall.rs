@@ -1,7 +1,7 @@
 use tokio::time::Instant;
 
 use starlings::prelude::*;
-use starlings::{CallError, ChildInfo, until};
+use starlings::{ChildInfo, until};
 
 use crate::story::{Story, check};
 use crate::worker::{Worker, WorkerMethods as _};

@@ -25,8 +25,8 @@ impl<'a> Story<'a> {
         let (two, three): (NodeId, NodeId) = ("two@localhost".parse()?, "three@localhost".parse()?);
         let (second_process, two_address) = start(&two).await?;
         let (third_process, three_address) = start(&three).await?;
-        node.connect(&two, Some(&two_address)).await?;
-        node.connect(&three, Some(&three_address)).await?;
+        node.connect_to(&two).at(&two_address).await?;
+        node.connect_to(&three).at(&three_address).await?;
         let here = node.spawn::<Worker>(()).await?;
         let second = node.on(&two).spawn::<Worker>(()).await?;
         let third = node.on(&three).spawn::<Worker>(()).await?;

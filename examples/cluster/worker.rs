@@ -14,7 +14,7 @@ impl Worker {
 
     #[call]
     async fn meet(&self, peer: NodeId, address: String, cx: &mut Cx<Self>) -> Result<(), String> {
-        cx.node().connect(&peer, Some(&address)).await.map_err(|error| error.to_string())
+        cx.node().connect_to(&peer).at(address).await.map_err(|error| error.to_string())
     }
 
     /// Takes a name, as soon as its owner is dead.

@@ -9,7 +9,7 @@ use crate::proto::KIND_BYTES_MAX;
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum KeyedError {
-    /// The name of the kind is none.
+    /// The name of the kind is not valid: see [`Keyed::into_child`](crate::Keyed::into_child).
     #[error("the name of a kind has 1 to {KIND_BYTES_MAX} bytes, and no slash")]
     BadKind,
     /// The key is empty, or too long.

@@ -66,7 +66,7 @@ pub struct Kind<A> {
 pub(crate) struct Shared {
     pub(crate) node: Node,
     pub(crate) name: String,
-    /// `None` if the name is none.
+    /// `None` if the name is not valid.
     pub(crate) routes: Option<Arc<Routes>>,
 }
 

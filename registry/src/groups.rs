@@ -10,14 +10,12 @@
 mod fanout;
 mod pick;
 
-use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
 
 use dashmap::DashMap;
-use parking_lot::Mutex;
 use starlings_replication::proto::Output;
-use starlings_replication::{Closed, Driver, Effects, Service, child};
+use starlings_replication::{Closed, Driver, Effects, Scoped};
 use starlings_runtime::{
     Actor, AnyPid, Call, CallError, CastError, ChildSpec, Node, PendingCall, Pid, Remote,
     encode_cast,
@@ -30,9 +28,6 @@ use crate::proto::groups::{
 pub use fanout::fanout;
 pub use pick::Pick;
 
-/// The version of what groups say to other nodes.
-const VERSION: u32 = 1;
-
 /// The groups of one scope, as seen from one node. Cheap to clone.
 #[derive(Clone)]
 pub struct Groups(Arc<Driver<State, GroupsEffects>>);
@@ -41,10 +36,10 @@ pub struct Groups(Arc<Driver<State, GroupsEffects>>);
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum GroupsError {
-    /// The key of the group is none.
+    /// The key of the group is empty or too long.
     #[error(transparent)]
     BadKey(#[from] KeyError),
-    /// Only local pids join and leave, and leave what they joined; or there are too many facts.
+    /// The pid is of another node, or is no member, or this node has too many memberships.
     #[error(transparent)]
     Refused(#[from] GroupError),
     /// The actor has ended.
@@ -67,7 +62,7 @@ pub struct GroupEvent {
     pub group: Key,
     /// Whether it joined or left.
     pub change: Change,
-    /// Who.
+    /// The actor that joined or left.
     pub pid: AnyPid,
 }
 
@@ -82,16 +77,21 @@ pub struct GroupLagged {
     pub members: Vec<(Key, AnyPid)>,
 }
 
-/// The scopes of one node, kept with it.
-#[derive(Debug, Default)]
-struct Scopes(Mutex<BTreeMap<String, Groups>>);
-
 /// What surrounds the groups of a scope.
 #[derive(Debug)]
 struct GroupsEffects {
     scope: String,
     /// The groups that have members, for readers.
     table: DashMap<Key, Arc<Group>, foldhash::fast::RandomState>,
+}
+
+impl Scoped<State> for GroupsEffects {
+    const NAME: &'static str = "groups";
+    const VERSION: u32 = 1;
+
+    fn create(scope: &str, me: AnyPid) -> (State, Self) {
+        (State::new(me), Self { scope: scope.to_owned(), table: DashMap::default() })
+    }
 }
 
 impl Effects<State> for GroupsEffects {
@@ -143,41 +143,37 @@ impl GroupsEffects {
 impl Groups {
     /// The groups of a scope on a node. Nodes see each other's members in scopes that both run:
     /// [`Groups::child`].
+    #[deprecated = "use `node.groups_in(scope)`"]
     #[must_use]
     pub fn of(node: &Node, scope: &str) -> Self {
-        let scopes = node.extension(Scopes::default);
-        let mut scopes = scopes.0.lock();
-        if let Some(groups) = scopes.get(scope) {
-            return groups.clone();
-        }
-        let me = node.bind(&AnyPid::unbound(node.instance().clone(), 0));
-        let effects = GroupsEffects { scope: scope.to_owned(), table: DashMap::default() };
-        let name = format!("starlings.groups/{scope}");
-        let groups = Self(Driver::new(node, name, VERSION, State::new(me), effects));
-        scopes.insert(scope.to_owned(), groups.clone());
-        groups
+        Self::in_scope(node, scope)
+    }
+
+    /// What `node.groups_in(scope)` gives.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn in_scope(node: &Node, scope: &str) -> Self {
+        Self(GroupsEffects::scope(node, scope))
     }
 
     /// The groups of a scope, if the node has ever asked for them.
     fn find(node: &Node, scope: &str) -> Option<Self> {
-        node.extension(Scopes::default).0.lock().get(scope).cloned()
+        GroupsEffects::find(node, scope).map(Self)
     }
 
     /// Takes local actors that are about to end out of the groups of all scopes: see [`State::retire`].
     #[doc(hidden)]
     pub fn retire(node: &Node, ends: &dyn Fn(&AnyPid) -> bool) {
-        let scopes: Vec<_> = node.extension(Scopes::default).0.lock().values().cloned().collect();
-        scopes
-            .iter()
-            .for_each(|groups| groups.0.apply(|state, _, outbox| state.retire(ends, outbox)));
+        for driver in GroupsEffects::scopes(node) {
+            driver.apply(|state, _, outbox| state.retire(ends, outbox));
+        }
     }
 
     /// The server of a scope, to stand under a supervisor. It may be killed at any time: members and monitors are
     /// kept, and what it missed meanwhile is made up for. When its supervisor stops it, the node leaves the scope.
     #[must_use]
     pub fn child(scope: &str) -> ChildSpec {
-        let (id, scope) = (format!("groups/{scope}"), scope.to_owned());
-        child(id, move |node| Self::of(node, &scope).0 as Arc<dyn Service>)
+        GroupsEffects::child(scope)
     }
 
     /// Makes a local actor a member; joined n times, it must leave n times. It leaves when it ends.
@@ -270,8 +266,15 @@ impl Groups {
 
     /// All groups that have members, in order. Source: `pg:which_groups/1`.
     #[must_use]
-    pub fn groups(&self) -> Vec<String> {
+    pub fn list(&self) -> Vec<String> {
         self.0.read(|state| state.groups().map(|group| group.as_str().to_owned()).collect())
+    }
+
+    /// All groups that have members, in order.
+    #[deprecated = "renamed to `list`"]
+    #[must_use]
+    pub fn groups(&self) -> Vec<String> {
+        self.list()
     }
 
     /// Has a local actor get a [`GroupEvent`] for every change of a group from now on, and gives the members at this
@@ -372,6 +375,15 @@ impl Groups {
 
     fn check_open(&self) -> Result<(), GroupsError> {
         self.0.check_open().map_err(|Closed| GroupsError::NoScope(self.0.effects().scope.clone()))
+    }
+}
+
+impl<'a> IntoIterator for &'a Members {
+    type Item = AnyPid;
+    type IntoIter = Box<dyn Iterator<Item = AnyPid> + Send + 'a>;
+
+    fn into_iter(self) -> Self::IntoIter {
+        Box::new(self.iter())
     }
 }
 

@@ -2,6 +2,7 @@
 
 use std::borrow::Borrow;
 use std::fmt;
+use std::str::FromStr;
 use std::sync::Arc;
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
@@ -19,8 +20,8 @@ pub const METADATA_BYTES_MAX: usize = 4096;
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Key(Arc<str>);
 
-/// Bytes that a name carries for its readers, at most [`METADATA_BYTES_MAX`]. Cheap to clone.
-#[derive(Debug, Clone, PartialEq, Eq)]
+/// Bytes that a name or a member of a group carries for its readers, at most [`METADATA_BYTES_MAX`]. Cheap to clone.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Hash)]
 pub struct Metadata(Option<Arc<[u8]>>);
 
 fn check(bytes: usize, bytes_max: usize) -> Result<(), KeyError> {
@@ -78,6 +79,20 @@ impl Metadata {
     #[must_use]
     pub fn as_bytes(&self) -> &[u8] {
         self.0.as_deref().unwrap_or_default()
+    }
+}
+
+impl AsRef<[u8]> for Metadata {
+    fn as_ref(&self) -> &[u8] {
+        self.as_bytes()
+    }
+}
+
+impl FromStr for Key {
+    type Err = KeyError;
+
+    fn from_str(text: &str) -> Result<Self, KeyError> {
+        Self::new(text)
     }
 }
 

@@ -11,13 +11,17 @@ pub mod proto;
 pub use groups::{GroupEvent, GroupLagged, Groups, GroupsError, Pick, fanout};
 pub use key::{KEY_BYTES_MAX, Key, KeyError, METADATA_BYTES_MAX, Metadata};
 pub use names::{
-    Claiming, NameConflict, Names, NamesError, RESOLVE_MAX, STANDBYS_SCOPE, Standbys, Via,
-    candidates, log_dropped,
+    Claim, NameConflict, Names, NamesError, RESOLVE_MAX, STANDBYS_SCOPE, Standbys, Via, candidates,
+    log_dropped,
 };
 pub use proto::groups::{Change, GroupError, Members, MonitorId, TooManyMonitors};
 pub use proto::names::NameError;
-pub use starlings_replication::proto::facts::Full;
+pub use starlings_replication::proto::facts::{FACTS_BYTES_MAX, FACTS_MAX, TooManyFacts};
 pub use starlings_runtime::OnConflict;
+
+// The earlier names.
+#[doc(hidden)]
+pub use {Claim as Claiming, TooManyFacts as Full};
 
 use starlings_runtime::Node;
 
@@ -35,10 +39,10 @@ pub trait Registry {
 
 impl Registry for Node {
     fn groups(&self) -> Groups {
-        Groups::of(self, DEFAULT_SCOPE)
+        Groups::in_scope(self, DEFAULT_SCOPE)
     }
 
     fn names(&self) -> Names {
-        Names::of(self, DEFAULT_SCOPE)
+        Names::in_scope(self, DEFAULT_SCOPE)
     }
 }

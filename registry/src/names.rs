@@ -22,7 +22,7 @@ use std::sync::Arc;
 use dashmap::DashMap;
 use parking_lot::Mutex;
 use starlings_replication::proto::facts::Home;
-use starlings_replication::{Closed, Driver, Effects, Service, child};
+use starlings_replication::{Closed, Driver, Effects, Scoped};
 use starlings_runtime::{
     Actor, AnyPid, CallError, ChildSpec, ExitReason, Node, NodeInstance, OnConflict, Pid, Plain,
     Spawn, SpawnError,
@@ -30,7 +30,7 @@ use starlings_runtime::{
 
 use crate::key::{Key, KeyError, Metadata};
 use crate::proto::names::{Event, HANDING_ON_SINCE, NameError, Outbox, State};
-pub use claiming::Claiming;
+pub use claiming::Claim;
 use conflict::Policy;
 pub use conflict::{NameConflict, RESOLVE_MAX};
 use handoff::Successors;
@@ -39,9 +39,6 @@ use remote::Question;
 use standby::Watchers;
 pub use standby::{STANDBYS_SCOPE, Standbys, candidates};
 pub use via::Via;
-
-/// The version of what names say to other nodes.
-const VERSION: u32 = HANDING_ON_SINCE;
 
 /// The names of one scope, as seen from one node. Cheap to clone.
 #[derive(Clone)]
@@ -74,10 +71,6 @@ pub enum NamesError {
     NoScope(String),
 }
 
-/// The scopes of one node, kept with it.
-#[derive(Debug, Default)]
-struct Scopes(Mutex<BTreeMap<String, Names>>);
-
 /// What surrounds the names of a scope.
 #[derive(Debug)]
 struct NamesEffects {
@@ -88,6 +81,16 @@ struct NamesEffects {
     policies: Mutex<BTreeMap<Key, Policy>>,
     watchers: Watchers,
     successors: Successors,
+}
+
+impl Scoped<State> for NamesEffects {
+    const NAME: &'static str = "names";
+    const VERSION: u32 = HANDING_ON_SINCE;
+
+    fn create(scope: &str, me: AnyPid) -> (State, Self) {
+        let (owners, policies, watchers, successors) = Default::default();
+        (State::new(me), Self { scope: scope.to_owned(), owners, policies, watchers, successors })
+    }
 }
 
 impl Effects<State> for NamesEffects {
@@ -141,29 +144,24 @@ impl NamesEffects {
 impl Names {
     /// The names of a scope on a node. Nodes see each other's names in scopes that both run:
     /// [`Names::child`].
+    #[deprecated = "use `node.names_in(scope)`"]
     #[must_use]
     pub fn of(node: &Node, scope: &str) -> Self {
-        let scopes = node.extension(Scopes::default);
-        let mut scopes = scopes.0.lock();
-        if let Some(names) = scopes.get(scope) {
-            return names.clone();
-        }
-        let me = node.bind(&AnyPid::unbound(node.instance().clone(), 0));
-        let (owners, policies, watchers, successors) = Default::default();
-        let effects =
-            NamesEffects { scope: scope.to_owned(), owners, policies, watchers, successors };
-        let name = format!("starlings.names/{scope}");
-        let names = Self(Driver::new(node, name, VERSION, State::new(me), effects));
-        scopes.insert(scope.to_owned(), names.clone());
-        names
+        Self::in_scope(node, scope)
+    }
+
+    /// What `node.names_in(scope)` gives.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn in_scope(node: &Node, scope: &str) -> Self {
+        Self(NamesEffects::scope(node, scope))
     }
 
     /// The server of a scope, to stand under a supervisor. It may be killed at any time: names are kept, and what it
     /// missed meanwhile is made up for. When its supervisor stops it, the node leaves the scope.
     #[must_use]
     pub fn child(scope: &str) -> ChildSpec {
-        let (id, scope) = (format!("names/{scope}"), scope.to_owned());
-        child(id, move |node| Self::of(node, &scope).0 as Arc<dyn Service>)
+        NamesEffects::child(scope)
     }
 
     /// Gives a name to a local actor, unless an actor is seen to have it. The name goes when the actor ends.
@@ -175,13 +173,14 @@ impl Names {
     /// # Errors
     /// Any [`NamesError`]; nothing is changed.
     pub fn register(&self, name: &str, pid: &impl AsRef<AnyPid>) -> Result<(), NamesError> {
-        self.register_with(name, pid, Metadata::EMPTY, OnConflict::default())
+        self.put(&Key::new(name)?, pid.as_ref(), Metadata::EMPTY, Policy::default(), false)
     }
 
     /// As [`Names::register`], with metadata, and with a choice of what a lost conflict does.
     ///
     /// # Errors
     /// Any [`NamesError`]; nothing is changed.
+    #[deprecated = "use `claim(name, pid).metadata(metadata).notify().await`, with the options that apply"]
     pub fn register_with(
         &self,
         name: &str,
@@ -203,11 +202,17 @@ impl Names {
 
     /// Gives a name to an actor of any node, with options:
     ///
-    /// ```ignore
-    /// node.names().claim("leader", &pid).metadata(metadata).notify().await?;
     /// ```
-    pub fn claim(&self, name: &str, pid: &impl AsRef<AnyPid>) -> Claiming {
-        Claiming::new(self.clone(), name, self.0.node().bind(pid.as_ref()))
+    /// # use starlings_registry::{Metadata, NamesError, Registry};
+    /// # async fn doc(node: starlings_runtime::Node, pid: starlings_runtime::AnyPid) -> Result<(), NamesError> {
+    /// node.names().claim("leader", &pid).metadata(Metadata::new(b"eu")?).notify().await?;
+    /// # Ok(()) }
+    /// ```
+    ///
+    /// # Errors
+    /// Awaiting it gives any [`NamesError`]. After `Call` the actor may have the name or not.
+    pub fn claim(&self, name: &str, pid: &impl AsRef<AnyPid>) -> Claim {
+        Claim::new(self.clone(), name, self.0.node().bind(pid.as_ref()))
     }
 
     /// The actor that has a name, or a new one: `spawn` starts only if nobody has the name. When two nodes do so at
@@ -308,12 +313,19 @@ impl Names {
 
     /// All names, in order, with their owners.
     #[must_use]
-    pub fn names(&self) -> Vec<(String, AnyPid)> {
+    pub fn list(&self) -> Vec<(String, AnyPid)> {
         let bind = |pid: &AnyPid| self.0.node().bind(pid);
         self.0.read(|state| {
             let names = state.names();
             names.map(|(name, owner)| (name.as_str().to_owned(), bind(&owner.pid))).collect()
         })
+    }
+
+    /// All names, in order, with their owners.
+    #[deprecated = "renamed to `list`"]
+    #[must_use]
+    pub fn names(&self) -> Vec<(String, AnyPid)> {
+        self.list()
     }
 
     /// Gives a name to a local actor.

@@ -21,6 +21,7 @@
 pub mod proto;
 
 mod driver;
+mod scopes;
 mod server;
 mod services;
 mod until_ready;
@@ -30,6 +31,7 @@ pub use driver::Effects as Shell;
 pub use driver::{Closed, Driver, Effects, Service};
 pub use proto::holding::Holding;
 pub use proto::key::KeyError;
+pub use scopes::Scoped;
 pub use server::{Opening, Server, ask, cast, child, leaving};
 pub use services::{Services, announce, holdings};
 pub use until_ready::until_ready;

@@ -26,8 +26,7 @@ use std::net::SocketAddr;
 use std::process::ExitCode;
 
 use starlings::discovery::{NAMES_PORT, names_at};
-use starlings::runtime::Plain;
-use starlings::{Node, StartNode as _};
+use starlings::{Node, NodeExt as _, NodeId, Plain, StartNode as _};
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tracing_subscriber::EnvFilter;
 
@@ -121,7 +120,7 @@ async fn run(args: Args) -> Result<ExitCode, Box<dyn Error>> {
         if input.is_terminal() { "Type help for the commands, Ctrl-D to leave.\n" } else { "" };
     output.greet(&Whoami::of(&node), hint)?;
     for (peer, address) in &args.connect {
-        if let Err(error) = node.connect(&peer.parse()?, None).await {
+        if let Err(error) = node.connect_to(peer.parse::<NodeId>()?).await {
             let goes_on = if address.is_some() { "; the shell keeps trying" } else { "" };
             complain(format_args!("{error}{goes_on}"));
         }

@@ -6,7 +6,7 @@ use std::io::{self, Write as _};
 use serde::Serialize;
 use serde_json::Value;
 use starlings::PidText;
-use starlings::runtime::Plain;
+use starlings::Plain;
 
 use crate::commands::nodes::Whoami;
 use crate::failure::Failure;

@@ -7,7 +7,7 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use serde_json::Value;
-use starlings::{AnyPid, Node, PidTextError};
+use starlings::{AnyPid, Node, NodeExt as _, PidTextError};
 
 use crate::failure::Failure;
 
@@ -73,7 +73,7 @@ impl Pids {
         }
         match self.node.parse_pid(text) {
             Err(PidTextError::NoConnection(node)) => {
-                let connected = self.node.connect(&node, None).await;
+                let connected = self.node.connect_to(&node).await;
                 connected.map_err(|_| PidTextError::NoConnection(node))?;
                 Ok(self.node.parse_pid(text)?)
             }

@@ -1,7 +1,7 @@
 //! One shell: the node, the actor that is its mailbox, and the state between commands.
 
 use serde_json::Value;
-use starlings::{AnyPid, Cx, Exit, ExitReason, Node, NodeId, Pid, SpawnError};
+use starlings::{AnyPid, Cx, Exit, ExitReason, Node, NodeExt as _, NodeId, Pid, SpawnError};
 use tokio::sync::oneshot;
 
 use crate::commands::{self, Run};
@@ -123,7 +123,7 @@ impl Session {
         if place == self.node.name() || self.node.connected_instance(place).is_some() {
             return Ok(());
         }
-        let connected = self.node.connect(place, None).await;
+        let connected = self.node.connect_to(place).await;
         connected.map_err(|_| SpawnError::NoConnection(place.clone()))
     }
 }

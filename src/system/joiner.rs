@@ -19,7 +19,7 @@ impl JoinGroup for Joiner {
         group: &str,
         pid: &AnyPid,
     ) -> Result<(), String> {
-        let groups = Groups::of(node, scope.unwrap_or(DEFAULT_SCOPE));
+        let groups = Groups::in_scope(node, scope.unwrap_or(DEFAULT_SCOPE));
         groups.join(group, pid).map_err(|error| error.to_string())
     }
 

@@ -52,10 +52,10 @@ impl Cache {
         CacheMap { cache: self.clone(), prefix: prefix(name), value: PhantomData }
     }
 
-    fn remove_all(&self, prefix: &[u8]) {
-        for entry in self.prefix(prefix) {
-            self.remove_bytes(entry.key());
-        }
+    fn remove_all(&self, prefix: &[u8]) -> Result<(), CacheError> {
+        self.check_open()?;
+        let entries = self.prefix(prefix);
+        entries.iter().try_for_each(|entry| self.try_remove_bytes(entry.key()).map(drop))
     }
 }
 
@@ -98,7 +98,7 @@ impl<T: Serialize + DeserializeOwned> CacheSet<T> {
     /// # Errors
     /// `BadValue` if it does not serialize, and `NotOpen`.
     pub fn remove(&self, element: &T) -> Result<bool, CacheError> {
-        self.cache.try_remove(&self.key(element)?)
+        self.cache.try_remove_bytes(&self.key(element)?)
     }
 
     /// Whether an element is there.
@@ -123,8 +123,17 @@ impl<T: Serialize + DeserializeOwned> CacheSet<T> {
     }
 
     /// Removes the elements that are seen.
+    ///
+    /// # Errors
+    /// As [`Cache::try_clear`].
+    pub fn try_clear(&self) -> Result<(), CacheError> {
+        self.cache.remove_all(&self.prefix)
+    }
+
+    /// Removes the elements that are seen; does nothing if the cache is closed.
+    #[deprecated = "use `try_clear`, which reports a closed cache"]
     pub fn clear(&self) {
-        self.cache.remove_all(&self.prefix);
+        let _ = self.try_clear();
     }
 }
 
@@ -159,9 +168,17 @@ impl<V: Serialize + DeserializeOwned> CacheMap<V> {
         self.cache.entry(&self.key(field)).map(|entry| entry.read()).transpose()
     }
 
-    /// Removes a field; `false` if it had no value.
+    /// Removes a field; `false` if it had no value, and if the cache is closed.
     pub fn remove(&self, field: &str) -> bool {
         self.cache.remove_bytes(&self.key(field))
+    }
+
+    /// As [`CacheMap::remove`], but a closed cache is an error.
+    ///
+    /// # Errors
+    /// As [`Cache::try_remove`].
+    pub fn try_remove(&self, field: &str) -> Result<bool, CacheError> {
+        self.cache.try_remove_bytes(&self.key(field))
     }
 
     /// The fields that are text, with their values, in order.
@@ -179,8 +196,17 @@ impl<V: Serialize + DeserializeOwned> CacheMap<V> {
     }
 
     /// Removes the fields that are seen.
+    ///
+    /// # Errors
+    /// As [`Cache::try_clear`].
+    pub fn try_clear(&self) -> Result<(), CacheError> {
+        self.cache.remove_all(&self.prefix)
+    }
+
+    /// Removes the fields that are seen; does nothing if the cache is closed.
+    #[deprecated = "use `try_clear`, which reports a closed cache"]
     pub fn clear(&self) {
-        self.cache.remove_all(&self.prefix);
+        let _ = self.try_clear();
     }
 }
 

@@ -21,7 +21,7 @@ use crate::proto::state::State;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Confirm {
-    /// So many.
+    /// At least this number of nodes.
     Nodes(usize),
     /// More than half of the nodes of the cache.
     Majority,

@@ -111,7 +111,7 @@ impl Cache {
         Ok(Ok(Loading { cache: self, key, load, outcome }))
     }
 
-    /// The value of a key; if there is none, `load` gives it, and it is put for `ttl`.
+    /// The value of a key; if there is none, `load` gives it, and it is put.
     ///
     /// Of all callers on this node that miss the same key at once, one loads, and the others wait for it. If the one that
     /// loads panics, or is cancelled, another one does.
@@ -124,7 +124,57 @@ impl Cache {
     ///
     /// # Cancel safety
     /// When the future is dropped, nothing is put, and another caller loads.
+    pub async fn get_or_load<T, E>(
+        &self,
+        key: &str,
+        load: impl Future<Output = Result<T, E>>,
+    ) -> Result<T, LoadError<E>>
+    where
+        T: Serialize + DeserializeOwned,
+        E: Send + Sync + 'static,
+    {
+        self.read_or_load(key, None, load).await
+    }
+
+    /// As [`Cache::get_or_load`]; a value that is loaded lives for `ttl`.
+    ///
+    /// # Errors
+    /// Any [`LoadError`].
+    ///
+    /// # Cancel safety
+    /// As [`Cache::get_or_load`].
+    pub async fn get_or_load_for<T, E>(
+        &self,
+        key: &str,
+        ttl: Duration,
+        load: impl Future<Output = Result<T, E>>,
+    ) -> Result<T, LoadError<E>>
+    where
+        T: Serialize + DeserializeOwned,
+        E: Send + Sync + 'static,
+    {
+        self.read_or_load(key, Some(ttl), load).await
+    }
+
+    /// The value of a key; if there is none, `load` gives it, and it is put for a time or for ever.
+    ///
+    /// # Errors
+    /// Any [`LoadError`].
+    #[deprecated = "use `get_or_load_for`, or `get_or_load` in place of `None`"]
     pub async fn get_with<T, E>(
+        &self,
+        key: &str,
+        ttl: Option<Duration>,
+        load: impl Future<Output = Result<T, E>>,
+    ) -> Result<T, LoadError<E>>
+    where
+        T: Serialize + DeserializeOwned,
+        E: Send + Sync + 'static,
+    {
+        self.read_or_load(key, ttl, load).await
+    }
+
+    async fn read_or_load<T, E>(
         &self,
         key: &str,
         ttl: Option<Duration>,

@@ -67,7 +67,7 @@ impl Default for Multicast {
 }
 
 impl Multicast {
-    /// By another group of IPv4; `None` if it is none. Its port counts for IPv6 too.
+    /// Uses another multicast group of IPv4; `None` if the address is not such a group. Its port counts for IPv6 too.
     #[must_use]
     pub fn new(group: SocketAddrV4) -> Option<Self> {
         group.ip().is_multicast().then(|| Self { group, ..Self::default() })

@@ -54,7 +54,7 @@ fn look(groups: &Groups, monitor: MonitorId) {
 #[tokio::test]
 async fn a_full_subscriber_is_made_no_snapshot() {
     let (node, begun, end) = (node(), Arc::new(Notify::new()), Arc::new(Notify::new()));
-    let groups = Groups::of(&node, "test");
+    let groups = Groups::in_scope(&node, "test");
     groups.0.set_open(true);
     let slow = node.spawn::<Slow>(()).await.unwrap();
     let (monitor, _) = groups.monitor_scope(&slow).unwrap();

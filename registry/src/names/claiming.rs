@@ -13,7 +13,7 @@ use crate::key::{Key, Metadata};
 
 /// The registration of a name: awaiting it carries it out. Made by [`Names::claim`].
 #[must_use = "the name is registered when this is awaited"]
-pub struct Claiming {
+pub struct Claim {
     names: Names,
     name: String,
     pid: AnyPid,
@@ -22,7 +22,7 @@ pub struct Claiming {
     takes_over: bool,
 }
 
-impl Claiming {
+impl Claim {
     pub(super) fn new(names: Names, name: &str, pid: AnyPid) -> Self {
         let (metadata, policy) = (Metadata::EMPTY, Policy::default());
         Self { names, name: name.to_owned(), pid, metadata, policy, takes_over: false }
@@ -96,7 +96,7 @@ impl Claiming {
     }
 }
 
-impl IntoFuture for Claiming {
+impl IntoFuture for Claim {
     type Output = Result<(), NamesError>;
     type IntoFuture = Pin<Box<dyn Future<Output = Self::Output> + Send>>;
 
@@ -105,8 +105,8 @@ impl IntoFuture for Claiming {
     }
 }
 
-impl fmt::Debug for Claiming {
+impl fmt::Debug for Claim {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Claiming").field("name", &self.name).field("pid", &self.pid).finish()
+        f.debug_struct("Claim").field("name", &self.name).field("pid", &self.pid).finish()
     }
 }

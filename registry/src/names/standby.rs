@@ -23,7 +23,7 @@ pub const STANDBYS_SCOPE: &str = "starlings.standbys";
 #[doc(hidden)]
 #[must_use]
 pub fn candidates(node: &Node, name: &str) -> Vec<(AnyPid, u8)> {
-    let members = Groups::of(node, STANDBYS_SCOPE).look(name);
+    let members = Groups::in_scope(node, STANDBYS_SCOPE).look(name);
     let all = members.with_metadata();
     all.filter_map(|(pid, metadata)| Some((pid, *metadata.as_bytes().first()?))).collect()
 }
@@ -53,7 +53,7 @@ impl Names {
             next.sort_by_key(|(pid, standing)| Reverse(weight(pid, *standing)));
             Standbys { name, owner, next: next.into_iter().map(|(pid, _)| pid).collect() }
         };
-        Groups::of(node, STANDBYS_SCOPE).groups().into_iter().map(of).collect()
+        Groups::in_scope(node, STANDBYS_SCOPE).list().into_iter().map(of).collect()
     }
 
     /// Whether the last owner of a free name may still have it.
@@ -76,7 +76,7 @@ impl Names {
         let (name, on_change) = (Key::new(name).ok()?, Arc::<OnChange>::from(on_change));
         let watchers = &self.0.effects().watchers;
         watchers.0.lock().entry(name.clone()).or_default().push(Arc::clone(&on_change));
-        let (names, groups) = (self.clone(), Groups::of(self.0.node(), STANDBYS_SCOPE));
+        let (names, groups) = (self.clone(), Groups::in_scope(self.0.node(), STANDBYS_SCOPE));
         let supervisor = supervisor.clone();
         Some(Box::new(Candidate { names, groups, name, supervisor, on_change, standing: None }))
     }

@@ -17,7 +17,7 @@ use std::time::Duration;
 
 use parking_lot::{Mutex, RwLock};
 use starlings_replication::Holding;
-use starlings_replication::proto::facts::{Changed, Facts, Full, Home};
+use starlings_replication::proto::facts::{Changed, Facts, Home, TooManyFacts};
 use starlings_replication::proto::subscriptions::{Subscriptions, TooMany};
 use starlings_replication::proto::{Input, Machine, Output};
 use starlings_runtime::{AnyPid, NodeInstance};
@@ -83,9 +83,9 @@ pub enum GroupError {
     /// The pid is not a member.
     #[error("the pid is not a member")]
     NotJoined,
-    /// See [`Full`].
+    /// See [`TooManyFacts`].
     #[error(transparent)]
-    Full(#[from] Full),
+    Full(#[from] TooManyFacts),
 }
 
 /// A group that has members, for readers.

@@ -29,7 +29,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use starlings_replication::Holding;
-use starlings_replication::proto::facts::{Changed, Facts, Full, Home};
+use starlings_replication::proto::facts::{Changed, Facts, Home, TooManyFacts};
 use starlings_replication::proto::{Input, Machine, Output};
 use starlings_runtime::{AnyPid, NodeInstance};
 
@@ -194,9 +194,9 @@ pub enum NameError {
         /// Who.
         owner: AnyPid,
     },
-    /// See [`Full`].
+    /// See [`TooManyFacts`].
     #[error(transparent)]
-    Full(#[from] Full),
+    Full(#[from] TooManyFacts),
 }
 
 /// The names of one scope on one node.

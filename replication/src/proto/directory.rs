@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use starlings_runtime::{AnyPid, NodeInstance};
 
-use super::facts::{Changed, Facts, Full};
+use super::facts::{Changed, Facts, TooManyFacts};
 use super::{Input, Machine, Output};
 
 /// A service runs on this node and on another one, or does not any more.
@@ -40,13 +40,13 @@ impl Directory {
     /// This node runs a service from now on.
     ///
     /// # Errors
-    /// [`Full`]; nothing has changed.
+    /// [`TooManyFacts`]; nothing has changed.
     pub fn open(
         &mut self,
         service: &str,
         version: u32,
         outbox: &mut Vec<Output<Event>>,
-    ) -> Result<(), Full> {
+    ) -> Result<(), TooManyFacts> {
         if self.facts.put(service.to_owned(), Some(version))? {
             self.report(service, Some, outbox);
         }

@@ -86,7 +86,10 @@ impl Home {
 /// The node owns [`FACTS_MAX`] facts already, or they would exceed [`FACTS_BYTES_MAX`]; nothing was changed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("the node owns {FACTS_MAX} facts already, or they would exceed {} MiB", FACTS_BYTES_MAX >> 20)]
-pub struct Full;
+pub struct TooManyFacts;
+
+#[doc(hidden)]
+pub use TooManyFacts as Full;
 
 /// A fact of another node is new, different or gone.
 #[derive(Debug, Clone)]
@@ -172,13 +175,15 @@ where
     /// Sets a fact of this node, or removes it, for all nodes. Whether that changed anything.
     ///
     /// # Errors
-    /// [`Full`]; nothing has changed.
-    pub fn put(&mut self, key: K, value: Option<V>) -> Result<bool, Full> {
+    /// [`TooManyFacts`]; nothing has changed.
+    pub fn put(&mut self, key: K, value: Option<V>) -> Result<bool, TooManyFacts> {
         if self.own.len() >= FACTS_MAX && value.is_some() && self.own.get(&key).is_none() {
-            return Err(Full);
+            return Err(TooManyFacts);
         }
         match &value {
-            Some(value) if !self.weights.set(&key, value, FACTS_BYTES_MAX) => return Err(Full),
+            Some(value) if !self.weights.set(&key, value, FACTS_BYTES_MAX) => {
+                return Err(TooManyFacts);
+            }
             Some(_) => {}
             None => self.weights.remove(&key),
         }

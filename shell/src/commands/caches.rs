@@ -68,19 +68,31 @@ fn write(cache: &Cache, key: &str, value: &Value, ttl: Option<Duration>) -> Resu
         // A counter stays one.
         let change = wanted.checked_sub(current).filter(|_| ttl.is_none());
         if change.is_none_or(|change| cache.count(key, change).is_err()) {
-            cache.put_for(key, &wanted, ttl)?;
+            put_typed(cache, key, &wanted, ttl)?;
         }
     } else if let Some(wanted) = unsigned.and(value.as_u64()) {
-        cache.put_for(key, &wanted, ttl)?;
+        put_typed(cache, key, &wanted, ttl)?;
     } else if let Some(wanted) = text {
-        cache.put_for(key, wanted, ttl)?;
+        put_typed(cache, key, wanted, ttl)?;
     } else if let Some(wanted) = truth {
-        cache.put_for(key, &wanted, ttl)?;
+        put_typed(cache, key, &wanted, ttl)?;
     } else {
         let why = "a service has put a value of another type there: remove it first";
         return Err(Failure::new("BadValue", why));
     }
     Ok(())
+}
+
+fn put_typed<T: serde::Serialize + ?Sized>(
+    cache: &Cache,
+    key: &str,
+    value: &T,
+    ttl: Option<Duration>,
+) -> Result<(), Failure> {
+    Ok(match ttl {
+        Some(ttl) => cache.put_with_ttl(key, value, ttl),
+        None => cache.put(key, value),
+    }?)
 }
 
 /// How many nodes are to have a write; `None` for this one alone.

@@ -39,7 +39,7 @@ pub(super) fn local(session: &mut Session, mut words: Words<'_>) -> Outcome {
 
 pub(super) fn list(session: &mut Session, words: Words<'_>) -> Outcome {
     words.end()?;
-    Ok(session.node.groups().groups().into())
+    Ok(session.node.groups().list().into())
 }
 
 pub(super) fn monitor(session: &mut Session, mut words: Words<'_>) -> Outcome {

@@ -5,8 +5,8 @@ use std::iter::Peekable;
 
 use serde::Serialize;
 use serde_json::{Value, json};
+use starlings::Plain;
 use starlings::nodes::NodeExt as _;
-use starlings::runtime::Plain;
 use starlings::{InspectorMethods as _, NodeStats, TreeNode};
 
 use crate::failure::Failure;

@@ -65,7 +65,7 @@ pub(super) async fn global_unregister(session: &mut Session, mut words: Words<'_
 
 pub(super) fn global_list(session: &mut Session, words: Words<'_>) -> Outcome {
     words.end()?;
-    let names = session.node.names().names();
+    let names = session.node.names().list();
     Ok(table(session, names).into())
 }
 

@@ -31,6 +31,7 @@ programs! {
     interop
     names
     remote_spawn
+    scopes
     services
     state_machine
     supervision

@@ -58,13 +58,13 @@ async fn start(network: &MemoryNetwork, name: &str) -> Node {
 fn view(node: &Node, without: &Node) -> BTreeSet<String> {
     let (groups, names) = (node.groups(), node.names());
     let mut lines = BTreeSet::new();
-    for group in groups.groups() {
+    for group in groups.list() {
         let members = groups.look(&group);
         for (pid, data) in members.with_metadata().filter(|(pid, _)| pid.node() != without.name()) {
             lines.insert(format!("{pid:?} in {group} {:?}", data.as_bytes()));
         }
     }
-    for (name, owner) in names.names() {
+    for (name, owner) in names.list() {
         let data = names.metadata(&name).unwrap();
         lines.insert(format!("{owner:?} is {name} {:?}", data.as_bytes()));
     }

@@ -158,7 +158,7 @@ async fn a_missing_value_is_loaded_once() {
     let callers: Vec<_> = (0..1000)
         .map(|_| {
             let (cache, load) = (cache.clone(), load(Ok(7)));
-            tokio::spawn(async move { cache.get_with("key", None, load).await })
+            tokio::spawn(async move { cache.get_or_load("key", load).await })
         })
         .collect();
     for caller in callers {
@@ -168,22 +168,21 @@ async fn a_missing_value_is_loaded_once() {
 
     let stuck = cache.clone();
     let stuck = tokio::spawn(async move {
-        stuck.get_with("other", None, std::future::pending::<Result<u32, String>>()).await
+        stuck.get_or_load("other", std::future::pending::<Result<u32, String>>()).await
     });
     let waiting = {
         let (cache, load) = (cache.clone(), load(Ok(8)));
-        tokio::spawn(async move { cache.get_with("other", None, load).await })
+        tokio::spawn(async move { cache.get_or_load("other", load).await })
     };
     stuck.abort();
     assert_eq!(waiting.await.unwrap().unwrap(), 8);
     let panics = cache.clone();
-    let panicked =
-        async move { panics.get_with("third", None, async { panic!("in a load") }).await };
+    let panicked = async move { panics.get_or_load("third", async { panic!("in a load") }).await };
     let panicked: Result<Result<u32, LoadError<String>>, _> = tokio::spawn(panicked).await;
     assert!(panicked.is_err());
-    let failed = cache.get_with("third", None, load(Err("no database".to_owned()))).await;
+    let failed = cache.get_or_load("third", load(Err("no database".to_owned()))).await;
     assert!(matches!(failed, Err(LoadError::Load(error)) if *error == "no database"));
-    assert_eq!(cache.get_with("third", None, load(Ok(9))).await.unwrap(), 9);
+    assert_eq!(cache.get_or_load("third", load(Ok(9))).await.unwrap(), 9);
 }
 
 /// Goal: right after nodes have met, a write waits for the replicas of all, and for no longer than they take.
@@ -246,7 +245,7 @@ async fn a_removal_before_nodes_meet_reaches_loaded_values() {
     let network = MemoryNetwork::default();
     let (a, b) = (start(&network, "a").await, start(&network, "b").await);
     let (here, there) = (a.open_cache("c").await.unwrap(), b.open_cache("c").await.unwrap());
-    there.get_with("key", None, async { Ok::<_, String>(1) }).await.unwrap();
+    there.get_or_load("key", async { Ok::<_, String>(1) }).await.unwrap();
     assert!(!here.remove("key"), "there is none yet");
     connect(&a, &b).await;
     until(DEADLINE, async || there.get::<i32>("key") == Ok(None)).await.unwrap();
@@ -366,7 +365,7 @@ async fn counters_sets_and_maps_keep_the_changes_of_all() {
     let is_gone =
         async || others.contains(&"red".to_owned()) == Ok(false) && same.get("age") == Ok(None);
     until(DEADLINE, is_gone).await.unwrap();
-    same.clear();
+    same.try_clear().unwrap();
     until(DEADLINE, async || user.fields() == Ok(vec![])).await.unwrap();
     assert_eq!(here.update::<i64>("visits", |visits| Some(visits? * 2)), Ok(Some(40)));
 }
@@ -388,7 +387,7 @@ async fn a_value_that_is_not_kept_is_loaded_once() {
                     drop(go.acquire().await);
                     Ok::<_, std::io::Error>(page)
                 };
-                cache.get_with("page", None, load).await.unwrap().len()
+                cache.get_or_load("page", load).await.unwrap().len()
             }
         };
         let mut callers: Vec<_> = (0..50).map(|_| Box::pin(load(cache.clone()))).collect();
@@ -417,7 +416,7 @@ async fn what_is_put_is_newer_than_what_is_loaded() {
         cache.put("key", &2).unwrap();
         Ok::<_, std::io::Error>(1)
     };
-    assert_eq!(cache.get_with("key", None, load).await.unwrap(), 2);
+    assert_eq!(cache.get_or_load("key", load).await.unwrap(), 2);
     assert_eq!(cache.get("key"), Ok(Some(2)));
     // Handles that are left change nothing, and say so.
     let left = cache.clone();
@@ -433,13 +432,13 @@ async fn an_entry_is_touched_everywhere() {
     let (a, b) = (start(&network, "a").await, start(&network, "b").await);
     let (here, there) = (a.open_cache("c").await.unwrap(), b.open_cache("c").await.unwrap());
     connect(&a, &b).await;
-    here.put_for("key", &1, Some(Duration::from_secs(2))).unwrap();
+    here.put_with_ttl("key", &1, Duration::from_secs(2)).unwrap();
     until(DEADLINE, async || there.contains("key")).await.unwrap();
-    assert_eq!((there.touch("key", None), there.touch("other", None)), (Ok(true), Ok(false)));
-    here.put_for("last", &1, Some(Duration::from_secs(3))).unwrap();
+    assert_eq!((there.clear_ttl("key"), there.clear_ttl("other")), (Ok(true), Ok(false)));
+    here.put_with_ttl("last", &1, Duration::from_secs(3)).unwrap();
     until(DEADLINE, async || !here.contains("last")).await.unwrap();
     assert_eq!((here.get("key"), there.get("key")), (Ok(Some(1)), Ok(Some(1))));
-    assert_eq!(here.touch("key", Some(Duration::ZERO)), Ok(true));
+    assert_eq!(here.set_ttl("key", Duration::ZERO), Ok(true));
     until(DEADLINE, async || !there.contains("key")).await.unwrap();
 }
 
@@ -611,13 +610,13 @@ async fn times_may_be_as_long_as_they_can_be() {
         b.open_cache("c").await.unwrap(),
     );
     until(DEADLINE, async || here.stats().replicas == 1).await.unwrap();
-    here.put_for("key", &1, Some(Duration::MAX)).unwrap();
+    here.put_with_ttl("key", &1, Duration::MAX).unwrap();
     here.confirm(Confirm::All, Duration::MAX).await.unwrap();
     assert_eq!((here.get("key"), there.get("key")), (Ok(Some(1)), Ok(Some(1))));
-    assert_eq!(there.touch("key", Some(Duration::MAX)), Ok(true));
+    assert_eq!(there.set_ttl("key", Duration::MAX), Ok(true));
     there.confirm(Confirm::All, Duration::MAX).await.unwrap();
     assert_eq!(
-        here.get_with("other", Some(Duration::MAX), async { Ok::<_, u8>(2) }).await.ok(),
+        here.get_or_load_for("other", Duration::MAX, async { Ok::<_, u8>(2) }).await.ok(),
         Some(2)
     );
 }

@@ -47,10 +47,10 @@ async fn a_node_whose_clock_was_set_back_shares_names_and_groups() {
         for incarnation in [u64::MAX, 1] {
             let b = live(&network, incarnation).await;
             b.connect(a.name(), Some("memory:a")).await.unwrap();
-            assert_eq!(Names::of(&b, DEFAULT_SCOPE).whereis("here"), Some(b.bind(here.any())));
+            assert_eq!(b.names_in(DEFAULT_SCOPE).whereis("here"), Some(b.bind(here.any())));
             let there = b.spawn::<Worker>(()).await.unwrap();
-            Names::of(&b, DEFAULT_SCOPE).register("there", &there).unwrap();
-            Groups::of(&b, DEFAULT_SCOPE).join("workers", &there).unwrap();
+            b.names_in(DEFAULT_SCOPE).register("there", &there).unwrap();
+            b.groups_in(DEFAULT_SCOPE).join("workers", &there).unwrap();
             let member = a.bind(there.any());
             let is_shared = |a: &Node| {
                 let is_member = *a.groups().members("workers") == [member.clone()];

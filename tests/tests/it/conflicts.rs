@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex};
 
 use starlings::pipe::MemoryNetwork;
 use starlings::prelude::*;
-use starlings::{Claiming, Monitor, NameConflict, until};
+use starlings::{Claim, Monitor, NameConflict, until};
 
 use crate::network::{connect, on_all, start};
 use crate::shell::DEADLINE;
@@ -54,7 +54,7 @@ struct Place {
 }
 
 /// Two nodes meet, each with a leader that has claimed the name in this way. Gives the winner, then the loser.
-async fn meet(claim: impl Fn(Claiming) -> Claiming) -> [Place; 2] {
+async fn meet(claim: impl Fn(Claim) -> Claim) -> [Place; 2] {
     let network = MemoryNetwork::default();
     let nodes = [start(&network, "a").await, start(&network, "b").await];
     let mut places = Vec::new();
@@ -81,7 +81,7 @@ async fn the_loser_ends_by_default() {
 // promise: name.conflict
 #[tokio::test(flavor = "multi_thread")]
 async fn a_loser_that_is_notified_lives_on() {
-    let [winner, loser] = meet(Claiming::notify).await;
+    let [winner, loser] = meet(Claim::notify).await;
     until(DEADLINE, async || loser.leader.conflicts().await.unwrap() == 1).await.unwrap();
     assert_eq!(winner.leader.conflicts().await, Ok(0));
     assert_eq!(loser.leader.conflicts().await, Ok(1));

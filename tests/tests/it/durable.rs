@@ -34,7 +34,7 @@ async fn a_node_comes_back_with_its_entries_and_gets_what_changed() {
     for number in 0..1000 {
         here.put(&format!("key-{number}"), &number).unwrap();
     }
-    here.put_for("short", &1, Some(Duration::from_millis(1))).unwrap();
+    here.put_with_ttl("short", &1, Duration::from_millis(1)).unwrap();
     here.count("visits", 3).unwrap();
     until(DEADLINE, async || there.len() >= 1001).await.unwrap();
     a.shutdown().await;
@@ -302,7 +302,7 @@ async fn the_first_format_is_read() {
         cache.put("text", "value").unwrap();
         cache.put_bytes(b"bytes", &[1, 2, 3], None).unwrap();
         cache.count("visits", 3).unwrap();
-        cache.put_for("long", &1, Some(Duration::from_secs(u64::from(u32::MAX)))).unwrap();
+        cache.put_with_ttl("long", &1, Duration::from_secs(u64::from(u32::MAX))).unwrap();
         cache.put("gone", &1).unwrap();
         cache.remove("gone");
         cache.close().await.unwrap();

@@ -107,7 +107,7 @@ async fn each_failover_with_five_standbys_runs_one_init() {
         on_all(&nodes, |node| candidates(node, "leader").len() == 6).await;
         assert_eq!(log.count("init"), 1 + failover);
     }
-    assert_eq!(nodes[0].groups().groups(), [""; 0], "programs see no candidates");
+    assert_eq!(nodes[0].groups().list(), [""; 0], "programs see no candidates");
 }
 
 #[tokio::test(flavor = "multi_thread")]

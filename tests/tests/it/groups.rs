@@ -119,7 +119,7 @@ fn members(node: &Node) -> BTreeSet<(String, AnyPid)> {
     let of = |group: String| {
         groups.look(&group).iter().map(|pid| (group.clone(), pid)).collect::<Vec<_>>()
     };
-    groups.groups().into_iter().flat_map(of).collect()
+    groups.list().into_iter().flat_map(of).collect()
 }
 
 // promise: group.metadata
@@ -293,7 +293,7 @@ async fn a_scope_that_is_stopped_leaves_and_comes_back_with_its_living_members()
     let nodes = cluster(&network, ["a", "b"]).await;
     let [a, b] = &nodes;
     let worker = a.spawn::<Worker>(()).await.unwrap();
-    let refused = Groups::of(a, SCOPE).join(GROUP, &worker);
+    let refused = a.groups_in(SCOPE).join(GROUP, &worker);
     assert_eq!(refused, Err(GroupsError::NoScope(SCOPE.to_owned())));
 
     let mut supervisors = Vec::new();
@@ -302,21 +302,21 @@ async fn a_scope_that_is_stopped_leaves_and_comes_back_with_its_living_members()
         supervisors.push(scope.start(node).await.unwrap());
     }
     let [living, ended] = [worker, a.spawn::<Worker>(()).await.unwrap()];
-    Groups::of(a, SCOPE).join_all(GROUP, &[&living, &ended], Metadata::EMPTY).unwrap();
-    let seen = |count| move || async move { Groups::of(b, SCOPE).look(GROUP).len() == count };
+    a.groups_in(SCOPE).join_all(GROUP, &[&living, &ended], Metadata::EMPTY).unwrap();
+    let seen = |count| move || async move { b.groups_in(SCOPE).look(GROUP).len() == count };
     until(DEADLINE, seen(2)).await.unwrap();
 
     let id = format!("groups/{SCOPE}");
     supervisors[0].terminate_child(id.clone()).await.unwrap().unwrap();
     until(DEADLINE, seen(0)).await.unwrap();
-    let refused = Groups::of(a, SCOPE).join(GROUP, &living);
+    let refused = a.groups_in(SCOPE).join(GROUP, &living);
     assert_eq!(refused, Err(GroupsError::NoScope(SCOPE.to_owned())));
     a.kill(&ended);
     until(DEADLINE, async || !a.is_alive(ended.any())).await.unwrap();
 
     supervisors[0].restart_child(id).await.unwrap().unwrap();
     until(DEADLINE, seen(1)).await.unwrap();
-    assert_eq!(Groups::of(b, SCOPE).members(GROUP)[..], [living.any().clone()]);
+    assert_eq!(b.groups_in(SCOPE).members(GROUP)[..], [living.any().clone()]);
     assert_eq!(b.nodes().len(), 1, "the nodes stay connected");
 }
 

@@ -4,8 +4,8 @@
 use std::time::Duration;
 
 use starlings::prelude::*;
-use starlings::{AnyPid, CallError, CastError, DownReason, Groups, MembershipConfig, Names};
-use tokio::time::{Instant, sleep};
+use starlings::{AnyPid, CallError, CastError, DownReason, MembershipConfig, until};
+use tokio::time::sleep;
 
 /// Long enough that a busy machine does not close what is used meanwhile.
 const AFTER: Duration = Duration::from_millis(400);
@@ -60,17 +60,9 @@ async fn tally(from: &Node, to: &Node) -> Pid<Tally> {
     from.pid(&text.parse::<AnyPid>().unwrap())
 }
 
-async fn until(what: &str, mut holds: impl AsyncFnMut() -> bool) {
-    let deadline = Instant::now() + PATIENCE;
-    while !holds().await {
-        assert!(Instant::now() < deadline, "it never is so that {what}");
-        sleep(Duration::from_millis(5)).await;
-    }
-}
-
 /// Waits until gossip has told of the node, and it answers.
 async fn answers(tally: &Pid<Tally>) {
-    until("it answers", async || tally.all().await.is_ok()).await;
+    until(PATIENCE, async || tally.all().await.is_ok()).await.expect("it answers");
 }
 
 fn is_connected(a: &Node, b: &Node) -> bool {
@@ -78,7 +70,9 @@ fn is_connected(a: &Node, b: &Node) -> bool {
 }
 
 async fn closes(a: &Node, b: &Node) {
-    until("they are not connected", async || !is_connected(a, b) && !is_connected(b, a)).await;
+    until(PATIENCE, async || !is_connected(a, b) && !is_connected(b, a))
+        .await
+        .expect("they are not connected");
 }
 
 /// Waits for several times as long as it takes to close a session, as seen by one that is closed twice.
@@ -195,18 +189,20 @@ async fn names_and_groups_keep_their_sessions_and_lose_nobody() {
     let there = tally(&b, &c).await;
     answers(&there).await;
     let here = c.pid::<Tally>(there.any());
-    let groups = |node: &Node| Groups::of(node, "default");
+    let groups = |node: &Node| node.groups_in("default");
     groups(&c).join("tallies", &here).unwrap();
-    until("b sees the member", async || groups(&b).members("tallies").len() == 1).await;
+    until(PATIENCE, async || groups(&b).members("tallies").len() == 1)
+        .await
+        .expect("b sees the member");
     stays([&b, &c], [&a, &b]).await;
     assert_eq!(groups(&b).members("tallies").len(), 1);
     groups(&c).leave("tallies", &here).unwrap();
     closes(&b, &c).await;
 
     answers(&there).await;
-    let names = |node: &Node| Names::of(node, "default");
+    let names = |node: &Node| node.names_in("default");
     names(&c).register("tally", &here).unwrap();
-    until("b sees the name", async || names(&b).whereis("tally").is_some()).await;
+    until(PATIENCE, async || names(&b).whereis("tally").is_some()).await.expect("b sees the name");
     stays([&b, &c], [&a, &b]).await;
     assert!(names(&b).whereis("tally").is_some());
     c.exit(&here, ExitReason::error("done"));
@@ -222,7 +218,9 @@ async fn peers_that_are_kept_connected_and_a_mesh_keep_their_sessions() {
     let mesh = Node::builder("mesh@localhost").listen("127.0.0.1:0").cookie("it");
     let mesh = mesh.start().await.unwrap();
     b.connect(mesh.name(), Some(&mesh.address().unwrap())).await.unwrap();
-    until("d is connected", async || is_connected(&d, &c) && is_connected(&c, &d)).await;
+    until(PATIENCE, async || is_connected(&d, &c) && is_connected(&c, &d))
+        .await
+        .expect("d is connected");
     stays([&c, &d], [&a, &c]).await;
     stays([&b, &mesh], [&a, &b]).await;
 }
@@ -236,8 +234,7 @@ async fn who_leaves_after_the_session_was_closed_is_no_connection() {
     closes(&b, &c).await;
     c.shutdown().await;
     let name = c.name().clone();
-    until("it is no connection", async || {
-        there.all().await == Err(CallError::NoConnection(name.clone()))
-    })
-    .await;
+    until(PATIENCE, async || there.all().await == Err(CallError::NoConnection(name.clone())))
+        .await
+        .expect("it is no connection");
 }

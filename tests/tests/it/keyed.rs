@@ -165,7 +165,7 @@ async fn each_key_has_one_actor_whichever_node_asks() {
         others.insert(node_of(format!("{key}/game")).await);
     }
     assert_eq!((games.len(), others.len()), (1, 3));
-    assert_eq!(nodes[3].names().names(), [], "programs see no slots");
+    assert_eq!(nodes[3].names().list(), [], "programs see no slots");
 }
 
 // promise: keyed.direct

@@ -2,8 +2,7 @@
 
 use starlings::pipe::MemoryNetwork;
 use starlings::prelude::*;
-use starlings::{AutoConnect, ConnectError, NodeBuilder, NodeId};
-use tokio::time::Instant;
+use starlings::{AutoConnect, ConnectError, NodeBuilder, NodeId, until};
 
 use crate::shell::DEADLINE;
 
@@ -31,11 +30,8 @@ async fn meshed(nodes: &[&Node]) {
 
 /// Waits until what is connected with a node fulfils a condition.
 async fn sees(node: &Node, is_met: impl Fn(&[NodeId]) -> bool) {
-    let deadline = Instant::now() + DEADLINE;
-    while !is_met(&node.nodes()) {
-        assert!(Instant::now() < deadline, "{} has {:?}", node.name(), node.nodes());
-        tokio::time::sleep(std::time::Duration::from_millis(5)).await;
-    }
+    let waited = until(DEADLINE, async || is_met(&node.nodes())).await;
+    assert!(waited.is_ok(), "{} has {:?}", node.name(), node.nodes());
 }
 
 /// A node at `memory:NAME`.
@@ -95,11 +91,7 @@ async fn names_reach_nodes_that_were_met_through_another() {
     connect(&c, &b).await;
     let idle = a.spawn::<Idle>(()).await.unwrap();
     a.names().register("boss", idle.any()).unwrap();
-    let deadline = Instant::now() + DEADLINE;
-    while c.names().whereis("boss").is_none() {
-        assert!(Instant::now() < deadline, "the name did not come");
-        tokio::time::sleep(std::time::Duration::from_millis(5)).await;
-    }
+    until(DEADLINE, async || c.names().whereis("boss").is_some()).await.unwrap();
     b.shutdown().await;
     meshed(&[&a, &c]).await;
     assert_eq!(c.names().whereis("boss").as_ref(), Some(idle.any()));

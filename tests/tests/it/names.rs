@@ -171,14 +171,14 @@ async fn a_name_needs_a_node_that_runs_its_scope() {
     let network = MemoryNetwork::default();
     let [a, b] = cluster(&network, ["a", "b"]).await;
     let (here, there) = (leader(&a).await, leader(&b).await);
-    let names = Names::of(&a, SCOPE);
+    let names = a.names_in(SCOPE);
     let missing = Err(NamesError::NoScope(SCOPE.to_owned()));
     assert_eq!(names.register(NAME, &here), missing);
 
     Supervisor::one_for_one().child(Names::child(SCOPE)).start(&a).await.unwrap();
     assert_eq!(names.claim(NAME, &there).await, Err(NamesError::Call(CallError::NoProc)));
     names.register(NAME, &here).unwrap();
-    assert_eq!(Names::of(&b, SCOPE).whereis(NAME), None);
+    assert_eq!(b.names_in(SCOPE).whereis(NAME), None);
 }
 
 /// Goal: a service that anybody may start runs once.
@@ -273,7 +273,7 @@ async fn a_name_that_is_given_up_during_a_partition_stays_free() {
     for name in [NAME, "kept"] {
         a.names().register(name, &owner).unwrap();
     }
-    on_all(&nodes, |node| node.names().names().len() == 2).await;
+    on_all(&nodes, |node| node.names().list().len() == 2).await;
     network.part("a", "b");
     on_all(&nodes, |node| node.nodes().is_empty()).await;
     until(DEADLINE, async || is_free(b)).await.expect("the owner cannot be reached");
@@ -281,7 +281,7 @@ async fn a_name_that_is_given_up_during_a_partition_stays_free() {
     network.heal("a", "b");
     connect(b, a).await;
     for node in &nodes {
-        assert_eq!(node.names().names(), [("kept".to_owned(), owner.any().clone())]);
+        assert_eq!(node.names().list(), [("kept".to_owned(), owner.any().clone())]);
     }
 }
 
@@ -301,11 +301,11 @@ async fn the_names_of_thousands_that_end_at_once_become_free() {
             leaders.push(leader);
         }
     }
-    let counts = |node: &Node| (node.names().names().len(), node.groups().look("all").len());
+    let counts = |node: &Node| (node.names().list().len(), node.groups().look("all").len());
     on_all(&nodes, |node| counts(node) == (3 * COUNT, 3 * COUNT)).await;
     leaders.iter().for_each(|leader| nodes[0].kill(leader));
     on_all(&nodes, |node| counts(node) == (0, 0)).await;
-    assert!(nodes.iter().all(|node| node.groups().groups().is_empty()));
+    assert!(nodes.iter().all(|node| node.groups().list().is_empty()));
 }
 
 /// Sequence: a node joins while another one registers names, and some of their owners end.
@@ -325,12 +325,12 @@ async fn a_node_that_joins_in_the_middle_of_registrations_knows_all_of_them() {
             }
         }
     });
-    on_all(&nodes[..1], |node| node.names().names().len() > COUNT / 20).await;
+    on_all(&nodes[..1], |node| node.names().list().len() > COUNT / 20).await;
     connect(&nodes[1], &nodes[0]).await;
     registering.await.unwrap();
     let living: BTreeSet<_> = (0..COUNT).filter(|n| n % 2 == 1).map(|n| n.to_string()).collect();
     let known = |node: &Node| -> BTreeSet<String> {
-        node.names().names().into_iter().map(|(name, _)| name).collect()
+        node.names().list().into_iter().map(|(name, _)| name).collect()
     };
     on_all(&nodes, |node| known(node) == living).await;
 }

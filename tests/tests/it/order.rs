@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use serde_bytes::ByteBuf;
 use starlings::prelude::*;
-use starlings::{AnyPid, CallError, PendingCall, TaskDone};
+use starlings::{AnyPid, CallError, PendingCall, TaskDone, until};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 
@@ -235,11 +235,12 @@ async fn round(a: &Node, b: &Node, pair: u32, round: u32) {
     let teller = a.spawn::<Teller>((round, far, name)).await.unwrap();
     scribe.begin(teller.any().clone()).await.unwrap();
     let asked = (0..SIGNALS).filter(|number| is_answer(round, *number)).count() as u64;
-    let has_all = || {
-        let info = a.actor_info(teller.any()).unwrap();
+    let (node, pid) = (a.clone(), teller.any().clone());
+    let has_all = async move || {
+        let info = node.actor_info(&pid).unwrap();
         info.handled == asked && info.watchers == 1 && info.links.len() == 1
     };
-    until("the teller is asked", has_all).await;
+    until(PATIENCE, has_all).await.expect("the teller is asked");
     teller.tell().unwrap();
     let deadline = Instant::now() + PATIENCE;
     let complaints = loop {
@@ -250,14 +251,6 @@ async fn round(a: &Node, b: &Node, pair: u32, round: u32) {
         sleep(Duration::from_millis(1)).await;
     };
     assert_eq!(complaints, <[String; 0]>::default(), "round {round} of pair {pair}");
-}
-
-async fn until(what: &str, holds: impl Fn() -> bool) {
-    let deadline = Instant::now() + PATIENCE;
-    while !holds() {
-        assert!(Instant::now() < deadline, "it never is so that {what}");
-        sleep(Duration::from_millis(1)).await;
-    }
 }
 
 /// Goal: whatever one actor sends another comes in the order sent: casts to its pid and its name, calls,
@@ -273,7 +266,7 @@ async fn all_that_an_actor_sends_to_another_comes_in_order() {
     };
     let (a, b) = (start("a@localhost").await, start("b@localhost").await);
     a.connect(b.name(), Some(&b.address().unwrap())).await.unwrap();
-    until("both are connected", || b.nodes().contains(a.name())).await;
+    until(PATIENCE, async || b.nodes().contains(a.name())).await.expect("both are connected");
     let mut pairs = JoinSet::new();
     for pair in 0..PAIRS {
         let (a, b) = (a.clone(), b.clone());

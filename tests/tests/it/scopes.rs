@@ -4,8 +4,7 @@
 use std::time::Duration;
 
 use starlings::prelude::*;
-use starlings::{AnyPid, Groups, Names, SpawnError};
-use tokio::time::{Instant, sleep};
+use starlings::{AnyPid, Groups, Names, SpawnError, until};
 
 const PATIENCE: Duration = Duration::from_secs(20);
 
@@ -84,15 +83,7 @@ async fn pair() -> (Node, Node) {
 }
 
 fn jobs(node: &Node) -> Groups {
-    Groups::of(node, SCOPE)
-}
-
-async fn until(what: &str, mut holds: impl AsyncFnMut() -> bool) {
-    let deadline = Instant::now() + PATIENCE;
-    while !holds().await {
-        assert!(Instant::now() < deadline, "it never is so that {what}");
-        sleep(Duration::from_millis(5)).await;
-    }
+    node.groups_in(SCOPE)
 }
 
 /// Goal: a child is in the group of the scope that its spawn names when that is answered, on its own
@@ -107,20 +98,22 @@ async fn a_spawn_joins_its_group_in_the_scope_that_it_names() {
         let on = node.name().clone();
         let child = a.on(&on).spawn::<Member>(()).group_in(SCOPE, "g").await.unwrap();
         assert_eq!(jobs(node).local_members("g"), [node.bind(child.any())]);
-        assert_eq!(node.groups().groups(), [""; 0], "nobody is in the default scope");
+        assert_eq!(node.groups().list(), [""; 0], "nobody is in the default scope");
         let mut here = vec![child.into()];
         for asked in [Asked::GroupThenMonitor, Asked::MonitorThenGroup] {
             here.push(parent.bear(on.clone(), asked, "g".to_owned()).await.unwrap());
             let here: Vec<_> = here.iter().map(|pid| node.bind(pid)).collect();
             assert_eq!(jobs(node).local_members("g"), here, "{asked:?}");
         }
-        assert_eq!(node.groups().groups(), [""; 0], "nor are these");
+        assert_eq!(node.groups().list(), [""; 0], "nor are these");
         born.extend(here);
     }
     for node in [&a, &b] {
         let all: Vec<_> = born.iter().map(|pid| node.bind(pid)).collect();
-        until("all are seen in the scope", async || *jobs(node).members("g") == all).await;
-        assert_eq!(node.groups().groups(), [""; 0]);
+        until(PATIENCE, async || *jobs(node).members("g") == all)
+            .await
+            .expect("all are seen in the scope");
+        assert_eq!(node.groups().list(), [""; 0]);
     }
 
     // And so does a child of a supervisor.
@@ -130,13 +123,15 @@ async fn a_spawn_joins_its_group_in_the_scope_that_it_names() {
     let child: Vec<_> = children.into_iter().filter_map(|child| child.pid).collect();
     assert_eq!((child.len(), jobs(&a).local_members("children")), (1, child));
     a.kill(&supervisor);
-    until("it has left", async || jobs(&a).groups() == ["g"]).await;
+    for node in [&a, &b] {
+        until(PATIENCE, async || jobs(node).list() == ["g"]).await.expect("it has left");
+    }
 
     // The default scope has a name too, and is the one of `group`.
     let named = b.spawn::<Member>(()).group_in("default", "h").await.unwrap();
     let other = parent.bear(b.name().clone(), Asked::MonitorThenDefault, "h".to_owned()).await;
     assert_eq!(b.groups().local_members("h"), [named.any().clone(), b.bind(&other.unwrap())]);
-    assert_eq!(jobs(&b).groups(), ["g"]);
+    assert!(jobs(&b).members("h").is_empty());
 
     // The monitor stands with the group, and who dies is in it no longer.
     let (first, last) = (&born[1], &born[5]);
@@ -145,11 +140,11 @@ async fn a_spawn_joins_its_group_in_the_scope_that_it_names() {
     }
     let killed = |pid: &AnyPid| (pid.clone(), ExitReason::Killed);
     let told = async || parent.downs().await.unwrap();
-    until("both downs are told", async || told().await.len() == 2).await;
+    until(PATIENCE, async || told().await.len() == 2).await.expect("both downs are told");
     let mut downs = told().await;
     downs.sort_by_key(|(pid, _)| pid != first);
     assert_eq!(downs, [killed(first), killed(last)]);
-    until("they have left", async || jobs(&a).members("g").len() == 4).await;
+    until(PATIENCE, async || jobs(&a).members("g").len() == 4).await.expect("they have left");
     assert!(!jobs(&a).members("g").iter().any(|pid| pid == first || pid == last));
 }
 
@@ -177,14 +172,14 @@ async fn a_spawn_into_a_group_that_cannot_be_is_refused_and_leaves_no_child() {
 async fn names_of_two_scopes_do_not_see_each_other() {
     let (a, b) = pair().await;
     let (one, two) = (a.spawn::<Member>(()).await.unwrap(), b.spawn::<Member>(()).await.unwrap());
-    let names = |node: &Node, scope: &str| Names::of(node, scope);
+    let names = |node: &Node, scope: &str| node.names_in(scope);
     names(&a, SCOPE).register("boss", &one).unwrap();
     let seen = |node: &Node, scope: &str| names(node, scope).whereis("boss");
-    until("it is seen there", async || seen(&b, SCOPE).is_some()).await;
+    until(PATIENCE, async || seen(&b, SCOPE).is_some()).await.expect("it is seen there");
     assert_eq!(seen(&b, "default"), None);
     assert_eq!(seen(&a, "default"), None);
     names(&b, "default").register("boss", &two).unwrap();
-    until("so is the other", async || seen(&a, "default").is_some()).await;
+    until(PATIENCE, async || seen(&a, "default").is_some()).await.expect("so is the other");
     for node in [&a, &b] {
         assert_eq!(seen(node, SCOPE), Some(node.bind(one.any())));
         assert_eq!(seen(node, "default"), Some(node.bind(two.any())));

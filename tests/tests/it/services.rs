@@ -1,12 +1,9 @@
 //! The node's own services, killed one by one: what they keep is still there, and new nodes can
 //! connect.
 
-use std::time::Duration;
-
 use serde_json::{Value, json};
 use starlings::prelude::*;
-use starlings::{ConnectError, SpawnError};
-use tokio::time::Instant;
+use starlings::{ConnectError, SpawnError, until};
 
 use crate::gossip::{self, Echo, EchoMethods as _, asks};
 use crate::shell::{DEADLINE, Shell};
@@ -123,15 +120,6 @@ fn the_transport_guard_comes_back() {
     survives_the_death_of("transport");
 }
 
-/// Waits until `holds`.
-async fn eventually(what: &str, mut holds: impl AsyncFnMut() -> bool) {
-    let deadline = Instant::now() + DEADLINE;
-    while !holds().await {
-        assert!(Instant::now() < deadline, "never happened: {what}");
-        tokio::time::sleep(Duration::from_millis(5)).await;
-    }
-}
-
 /// The child with this id of a supervisor with this name, if both run.
 async fn child(node: &Node, supervisor: &str, id: &str) -> Option<AnyPid> {
     let supervisor = node.pid::<Supervisor>(&node.whereis(supervisor)?);
@@ -143,13 +131,10 @@ async fn child(node: &Node, supervisor: &str, id: &str) -> Option<AnyPid> {
 async fn kill(node: &Node, supervisor: &str, id: &str) -> Option<AnyPid> {
     let before = child(node, supervisor, id).await?;
     node.kill(&before);
-    let mut after = None;
-    eventually("it is back, or will not be", async || {
-        after = child(node, supervisor, id).await.filter(|after| *after != before);
-        after.is_some() || node.whereis(supervisor).is_none()
-    })
-    .await;
-    after
+    let after = async || child(node, supervisor, id).await.filter(|after| *after != before);
+    let is_settled = async || after().await.is_some() || node.whereis(supervisor).is_none();
+    until(DEADLINE, is_settled).await.expect("it is back, or will not be");
+    after().await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -194,8 +179,8 @@ async fn a_node_whose_services_end_for_good_shuts_down() {
         assert_eq!(ended.await.reason, ExitReason::Shutdown);
         let reason = heard.await.reason;
         assert!([ExitReason::Shutdown, ExitReason::NoConnection].contains(&reason), "{reason}");
-        eventually("its actors end", async || b.actors_count() == 0).await;
-        eventually("its peer sees it go", async || a.nodes().is_empty()).await;
+        until(DEADLINE, async || b.actors_count() == 0).await.expect("its actors end");
+        until(DEADLINE, async || a.nodes().is_empty()).await.expect("its peer sees it go");
         assert_eq!(b.spawn::<Echo>(String::new()).await, Err(SpawnError::ShuttingDown));
         let again = a.connect(b.name(), to_b).await;
         assert!(again.is_err(), "nobody is let in: {again:?}");

@@ -143,7 +143,7 @@ where
     child::run(async move {
         let node = node("client@localhost").await?;
         let place: NodeId = SERVER.parse()?;
-        node.connect(&place, Some(&server.address())).await?;
+        node.connect_to(&place).at(server.address()).await?;
         let filler = node.on(&place).spawn::<Filler>(()).await?;
         measure(Pair {
             node,
@@ -188,7 +188,8 @@ impl Pair {
         )?;
         cache.put("another", &1)?;
         self.node
-            .connect(&self.place, Some(&self.server.address()))
+            .connect_to(&self.place)
+            .at(self.server.address())
             .await?;
         let filler = self.node.on(&self.place).spawn::<Filler>(()).await?;
         while filler.fill(0).await? != count + 1 {
@@ -215,7 +216,7 @@ impl Pair {
             tokio::time::sleep(Duration::from_millis(10)).await;
         }
         let cleared = cache.clone();
-        tokio::task::spawn_blocking(move || cleared.clear()).await?;
+        tokio::task::spawn_blocking(move || cleared.try_clear()).await??;
         is_over.store(true, Relaxed);
         let longest = prober.join().map_err(|_| "a put failed")?;
         Ok(longest.as_secs_f64())

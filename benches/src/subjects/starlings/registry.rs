@@ -103,7 +103,7 @@ pub fn measure(bench: Bench, count: u64) -> child::Result<f64> {
         let mut observers = Vec::new();
         for (name, server) in [SERVER, SERVER_2].iter().zip(&servers) {
             let place: NodeId = name.parse()?;
-            node.connect(&place, Some(&server.address())).await?;
+            node.connect_to(&place).at(server.address()).await?;
             observers.push(node.on(&place).spawn::<Observer>(()).await?);
         }
         let three = Three {
@@ -280,11 +280,12 @@ impl Three {
         }
         let start = Instant::now();
         self.node
-            .connect(lost, Some(&self.servers[0].address()))
+            .connect_to(lost)
+            .at(self.servers[0].address())
             .await?;
         self.see_held(count).await;
         let taken = start.elapsed();
-        let names = self.node.names().names().len() as u64;
+        let names = self.node.names().list().len() as u64;
         check("the names", names, count)?;
         Ok(taken.as_secs_f64())
     }

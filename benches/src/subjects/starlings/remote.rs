@@ -66,7 +66,7 @@ pub fn measure(bench: Bench, count: u64) -> child::Result<Figure> {
     child::run(async move {
         let node = node("client@localhost").await?;
         let place: NodeId = SERVER.parse()?;
-        node.connect(&place, Some(&server.address())).await?;
+        node.connect_to(&place).at(server.address()).await?;
         let mut pair = Pair {
             node,
             place,

@@ -5,7 +5,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use starlings_runtime::{AnyPid, Incarnation, NodeInstance};
 
-use super::{COPY_BYTES_MAX, Changed, FACTS_BYTES_MAX, Facts, Full, Outbox, SLICE};
+use super::{COPY_BYTES_MAX, Changed, FACTS_BYTES_MAX, Facts, Outbox, SLICE, TooManyFacts};
 use crate::proto::batch;
 use crate::proto::{Input, Output};
 
@@ -106,13 +106,13 @@ fn a_node_that_is_full_of_bytes_refuses_large_facts_until_there_is_room() {
     let (mut a, large) = (Facts::new(home("a@h")), large());
     let of = |len| Some(Bytes::from(vec![0; len]));
     (0..32_u32).for_each(|key| assert_eq!(a.put(key, large.clone()), Ok(true)));
-    assert_eq!(a.put(32, of(127)), Err(Full));
+    assert_eq!(a.put(32, of(127)), Err(TooManyFacts));
     assert_eq!(a.put(32, of(126)), Ok(true), "a small one");
-    assert_eq!(a.put(32, of(127)), Err(Full), "that would grow");
+    assert_eq!(a.put(32, of(127)), Err(TooManyFacts), "that would grow");
     assert_eq!(a.own().get(&32), of(126).as_ref());
     assert_eq!(a.put(0, large.clone()), Ok(false), "in place of itself");
     for (key, less) in [(0, None), (1, of(1))] {
-        assert_eq!(a.put(40 + key, large.clone()), Err(Full));
+        assert_eq!(a.put(40 + key, large.clone()), Err(TooManyFacts));
         a.put(key, less).unwrap();
         assert_eq!(a.put(40 + key, large.clone()), Ok(true));
     }

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use serde::de::DeserializeOwned;
 use starlings::pipe::MemoryNetwork;
 use starlings::prelude::*;
-use starlings::{Metadata, OnConflict, until};
+use starlings::{Metadata, until};
 use starlings_registry::Key;
 use starlings_registry::proto::names::Fact;
 use starlings_registry::proto::{FactKey, groups, names};
@@ -117,7 +117,7 @@ async fn this_build_is_recorded_if_that_is_asked_for() {
         writer.groups().join_with(WORKERS, worker, data.clone()).unwrap();
         writer.groups().join("others", worker).unwrap();
     }
-    writer.names().register_with(OWNED, &workers[0], data, OnConflict::Notify).unwrap();
+    writer.names().claim(OWNED, &workers[0]).metadata(data).notify().await.unwrap();
     writer.names().register("other", &workers[0]).unwrap();
     until(PATIENCE, async || is_complete(&player)).await.unwrap();
     writer.groups().leave(WORKERS, &workers[1]).unwrap();

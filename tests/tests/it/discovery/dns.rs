@@ -98,16 +98,11 @@ fn nodes_behind_a_name_find_each_other() {
 }
 
 /// What a node knows once this holds.
-async fn until(node: &Node, holds: impl Fn(&[StrategyStatus]) -> bool) -> Vec<StrategyStatus> {
-    let deadline = Instant::now() + DEADLINE;
-    loop {
-        let known = node.discovery();
-        if holds(&known) {
-            return known;
-        }
-        assert!(Instant::now() < deadline, "{known:?}");
-        tokio::task::yield_now().await;
-    }
+async fn known_once(node: &Node, holds: impl Fn(&[StrategyStatus]) -> bool) -> Vec<StrategyStatus> {
+    let waited = starlings::until(DEADLINE, async || holds(&node.discovery())).await;
+    let known = node.discovery();
+    assert!(waited.is_ok(), "{known:?}");
+    known
 }
 
 /// Goal: answers of all kinds are read, and a server that fails changes nothing of what is known.
@@ -134,8 +129,9 @@ async fn answers_of_all_kinds_are_read() {
         builder = builder.discover(format!("dns:{name}?server={}", dns.address));
     }
     let node = builder.discover(format!("dns:a.test:1?server={broken_at}")).start().await.unwrap();
-    let known =
-        until(&node, |known| known.iter().all(|it| it.error.is_some() || !it.places.is_empty()));
+    let known = known_once(&node, |known| {
+        known.iter().all(|it| it.error.is_some() || !it.places.is_empty())
+    });
     let known = known.await;
     let places = |at: usize| known[at].places.iter().map(|(at, _)| at.as_str()).collect::<Vec<_>>();
     assert_eq!(places(0), ["127.0.0.1:1", "[::1]:1"]);
@@ -144,7 +140,7 @@ async fn answers_of_all_kinds_are_read() {
     assert!(known[3].error.is_some() && known[4].error.is_some(), "{known:?}");
 
     drop(dns);
-    let known = until(&node, |known| known[0].error.is_some()).await;
+    let known = known_once(&node, |known| known[0].error.is_some()).await;
     assert_eq!(known[0].places.len(), 2);
 }
 

@@ -1,0 +1,42 @@
+//! A connection to another node that is asked for by its name as text.
+
+use std::future::IntoFuture;
+
+use starlings_runtime::{BoxFuture, ConnectError, Node, NodeId, NodeIdError};
+
+/// A request to connect to a node: awaiting it carries it out. Made by
+/// [`NodeExt::connect_to`](crate::NodeExt::connect_to).
+#[derive(Debug)]
+#[must_use = "the node connects when this is awaited"]
+pub struct ConnectTo {
+    node: Node,
+    peer: String,
+    address: Option<String>,
+}
+
+impl ConnectTo {
+    pub(crate) const fn new(node: Node, peer: String) -> Self {
+        Self { node, peer, address: None }
+    }
+
+    /// Dials this address: `host:port`, unless the node's [pipe](crate::pipe) has another form.
+    pub fn at(mut self, address: impl Into<String>) -> Self {
+        self.address = Some(address.into());
+        self
+    }
+}
+
+impl IntoFuture for ConnectTo {
+    type Output = Result<(), ConnectError>;
+    type IntoFuture = BoxFuture<'static, Self::Output>;
+
+    fn into_future(self) -> Self::IntoFuture {
+        let Self { node, peer, address } = self;
+        Box::pin(async move {
+            let peer = peer.parse::<NodeId>().map_err(|error: NodeIdError| {
+                ConnectError::BadAddress { address: peer, why: error.to_string() }
+            })?;
+            node.connect(&peer, address.as_deref()).await
+        })
+    }
+}
