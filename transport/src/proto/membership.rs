@@ -207,6 +207,14 @@ impl State {
         self.probe.as_ref().map(Probe::target)
     }
 
+    /// The refutation number of this node, or that of another one in its table. For simulations.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn refutation_of(&self, node: &NodeId) -> Option<u32> {
+        let own = (*node == self.me.member.node).then_some(self.me.refutation);
+        own.or_else(|| Some(self.members.get(node)?.refutation))
+    }
+
     /// How many members the cluster has, this one included.
     #[must_use]
     pub fn members_len(&self) -> usize {

@@ -61,6 +61,13 @@ fn swarm(seed: u64) -> (u64, u64) {
     (net.trace_hash(), net.steps)
 }
 
+/// Host 0 had judged host 6, which refuted that on the other side of a partition, and crashed. The partition healed
+/// 11 s later, before all of that side had judged it: so host 0 heard the refutation, had it up, and judged it again.
+#[test]
+fn refutation_that_outlives_its_member_costs_one_more_verdict() {
+    swarm(1075);
+}
+
 /// Goal: two halves that were apart find each other again by themselves, all of them, whether or not
 /// a seed is on either side.
 /// Method: 40 hosts, halves for two minutes, so that each half has the other down; the only seed has

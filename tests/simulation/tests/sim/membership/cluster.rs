@@ -1,7 +1,5 @@
 //! A cluster that is there from the start: without it, runs of a thousand hosts would mostly be joins.
 
-#![expect(clippy::unwrap_used, reason = "a simulation that contradicts itself has to end")]
-
 use std::time::Duration;
 
 use starlings_transport::proto::membership::{Config, Input, Output};
@@ -50,9 +48,8 @@ impl Net {
 
     /// A host hears something without the network.
     fn tell(&mut self, host: usize, bytes: &[u8]) {
-        let me = self.instance(host);
         for output in self.ask(host, Input::Received(bytes.to_vec())) {
-            self.oracle.observe(self.now, host, &me, &output).unwrap();
+            self.observe(host, &output);
         }
     }
 }

@@ -125,7 +125,16 @@ impl Net {
         let mut outbox = Vec::new();
         let state = self.hosts[host].state.as_mut().unwrap();
         state.handle(self.now, input, &mut outbox);
+        self.oracle.note_refutation(host, state.refutation_of(&name(host)).unwrap());
         outbox
+    }
+
+    /// Shows the oracle an output of a host that runs.
+    pub(super) fn observe(&mut self, host: usize, output: &Output) {
+        let (me, state) = (self.instance(host), self.hosts[host].state.as_ref().unwrap());
+        if let Err(why) = self.oracle.observe(self.now, host, (&me, state), output) {
+            self.fail(&why);
+        }
     }
 
     /// Starts a host that does not run, as a new life of its name.
@@ -249,9 +258,7 @@ impl Net {
         if input == Input::Leave {
             self.oracle.ended(self.now, host, true);
         }
-        let outputs = self.ask(host, input);
-        let me = self.instance(host);
-        for output in outputs {
+        for output in self.ask(host, input) {
             if let Output::Send { to, bytes } = output {
                 self.transmit(host, index(&to), bytes);
                 continue;
@@ -259,8 +266,8 @@ impl Net {
             self.line(&format!("{:?} {host} {output:?}", self.now));
             if output == Output::Left {
                 self.hosts[host].state = None;
-            } else if let Err(why) = self.oracle.observe(self.now, host, &me, &output) {
-                self.fail(&why);
+            } else {
+                self.observe(host, &output);
             }
         }
         self.plan(host);

@@ -6,7 +6,7 @@
 //! | a verdict has two accusers, who have accused that very life | the same; Orleans, two votes |
 //! | it has one only if the judge has heard no member for the time of a probe | the same |
 //! | who has left has left, who is superseded has a later life | the same |
-//! | a life that is over does not come back | the same |
+//! | a life that is over comes back only by a refutation of its own that is news to the observer | the same, invariant |
 //! | every member sees every crash, in a bounded time | SWIM, completeness |
 //! | no member that runs and is reached gets a verdict (counted) | SWIM, accuracy |
 
@@ -16,11 +16,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use starlings_runtime::{NodeId, NodeInstance};
-use starlings_transport::proto::membership::{Output, Reason};
-
-/// After the end of a life, for how long who has seen it down may still hear old news of it that was
-/// later than that: a refutation that crossed the verdict.
-const STALE: Duration = Duration::from_secs(10);
+use starlings_transport::proto::membership::{Output, Reason, State};
 
 /// What a probe takes at least, with the default times.
 const PROBE: Duration = Duration::from_secs(1);
@@ -29,15 +25,18 @@ const PROBE: Duration = Duration::from_secs(1);
 struct Life {
     /// When it ended, if it has; whether with a leave.
     ended: Option<(Duration, bool)>,
+    /// The refutation number that it has reached.
+    refutation: u32,
 }
 
 #[derive(Debug)]
 pub(crate) struct Oracle {
     /// By host, all its lives: the first has incarnation 1.
     lives: Vec<Vec<Life>>,
-    /// By observer and subject: the life that it has up, or 0; and the last one that it has had down.
+    /// By observer and subject: the life that it has up, or 0.
     up: Vec<Vec<u64>>,
-    down: Vec<Vec<u64>>,
+    /// The same: the last life that it has had down, and up to which refutation number.
+    down: Vec<Vec<(u64, u32)>>,
     accused: BTreeSet<(usize, usize, u64)>,
     /// By observer: when it last heard somebody that it has up.
     heard: Vec<Duration>,
@@ -56,7 +55,7 @@ impl Oracle {
         Self {
             lives: vec![Vec::new(); len],
             up: vec![vec![0; len]; len],
-            down: vec![vec![0; len]; len],
+            down: vec![vec![(0, 0); len]; len],
             accused: BTreeSet::new(),
             heard: vec![Duration::ZERO; len],
             detections: Vec::new(),
@@ -71,7 +70,7 @@ impl Oracle {
         self.lives[host].push(Life::default());
         assert_eq!(self.lives[host].len() as u64, incarnation);
         self.up[host].fill(0);
-        self.down[host].fill(0);
+        self.down[host].fill((0, 0));
     }
 
     pub(crate) fn ended(&mut self, now: Duration, host: usize, has_left: bool) {
@@ -80,6 +79,12 @@ impl Oracle {
         }
         if !has_left {
             self.up[host].fill(0);
+        }
+    }
+
+    pub(crate) fn note_refutation(&mut self, host: usize, refutation: u32) {
+        if let Some(life) = self.lives[host].last_mut() {
+            life.refutation = refutation;
         }
     }
 
@@ -94,11 +99,12 @@ impl Oracle {
         &mut self,
         now: Duration,
         observer: usize,
-        me: &NodeInstance,
+        (me, state): (&NodeInstance, &State),
         output: &Output,
     ) -> Result<(), String> {
+        let refutation = |member: &NodeInstance| state.refutation_of(&member.node).unwrap_or(0);
         match output {
-            Output::Up { member, .. } => self.on_up(now, observer, member),
+            Output::Up { member, .. } => self.on_up(observer, member, refutation(member)),
             Output::Suspected { member, accuser } => {
                 if *accuser == me.node {
                     self.accusations += 1;
@@ -106,7 +112,9 @@ impl Oracle {
                 }
                 Ok(())
             }
-            Output::Down { member, reason } => self.on_down(now, observer, member, reason),
+            Output::Down { member, reason } => {
+                self.on_down(now, observer, (member, refutation(member)), reason)
+            }
             Output::Superseded { by } => {
                 Err(format!("{observer} runs and takes itself for superseded by {by}"))
             }
@@ -116,9 +124,9 @@ impl Oracle {
 
     fn on_up(
         &mut self,
-        now: Duration,
         observer: usize,
         member: &NodeInstance,
+        refutation: u32,
     ) -> Result<(), String> {
         let (subject, life) = (index(&member.node), member.incarnation.0);
         let what = format!("{observer} has {subject}, life {life}, up");
@@ -128,14 +136,15 @@ impl Oracle {
         }
         *up = life;
         self.ups += 1;
-        let down = self.down[observer][subject];
+        let (down, down_up_to) = self.down[observer][subject];
         if life < down {
             return Err(format!("{what} after life {down}"));
         }
-        let ended = self.life(subject, life)?.ended;
-        let is_over = |since: Duration| since + STALE < now;
-        if life == down && ended.is_some_and(|(since, left)| left || is_over(since)) {
-            return Err(format!("{what} again after its end: {ended:?}"));
+        let Life { ended, refutation: last } = *self.life(subject, life)?;
+        let is_news = down_up_to < refutation && refutation <= last;
+        if life == down && ended.is_some() && !is_news {
+            let numbers = format!("{refutation} of {last}, down up to {down_up_to}");
+            return Err(format!("{what} again after its end: {ended:?}, refutation {numbers}"));
         }
         Ok(())
     }
@@ -144,7 +153,7 @@ impl Oracle {
         &mut self,
         now: Duration,
         observer: usize,
-        member: &NodeInstance,
+        (member, refutation): (&NodeInstance, u32),
         reason: &Reason,
     ) -> Result<(), String> {
         let (subject, life) = (index(&member.node), member.incarnation.0);
@@ -154,7 +163,9 @@ impl Oracle {
         if up != life {
             return Err(format!("{what}, and has life {up} up"));
         }
-        self.down[observer][subject] = life;
+        // Only a verdict can be refuted.
+        let up_to = if matches!(reason, Reason::Verdict { .. }) { refutation } else { u32::MAX };
+        self.down[observer][subject] = (life, up_to);
         let ended = self.life(subject, life)?.ended;
         match reason {
             Reason::Left if ended.is_some_and(|(_, left)| left) => Ok(()),
