@@ -10,10 +10,9 @@ use starlings_simulation::invariants::cache_events::CacheEvents;
 use starlings_simulation::invariants::cache_loads::CacheLoads;
 use starlings_simulation::invariants::cache_truth::CacheTruth;
 use starlings_simulation::machines::cache::{Command, Node};
-use starlings_simulation::world::{Chaos, Life, Random, Weather, World, run_all, seeds};
+use starlings_simulation::world::{Life, Random, Weather, World};
 
-/// Long enough for the slowest session to come up, and for what was lost to be repeated.
-const REST: Duration = Duration::from_secs(400);
+use crate::swarm::{Trace, Users, assert_repeats, run_under_faults, swarm};
 
 /// Keys that are fought over and watched.
 const WATCHED: u64 = 6;
@@ -32,7 +31,7 @@ fn key(kind: &str, number: impl std::fmt::Display) -> String {
 }
 
 /// What the users of a run do, and how often.
-struct Users {
+struct Programs {
     random: Random,
     /// The values in the database.
     database: BTreeMap<String, u64>,
@@ -42,15 +41,17 @@ struct Users {
     loads: u64,
     bulks: u64,
     restarts: u64,
+    /// In a thousand rounds: nodes that leave in order, or come back.
+    goes: u32,
 }
 
-impl Users {
-    fn new(seed: u64) -> Self {
+impl Programs {
+    fn new(seed: u64, goes: u32) -> Self {
         let mut random = Random::new(seed ^ 0x0005_e705);
         let mut often = |most| if random.chance(700) { random.below(most) } else { 0 };
         let (removals, counts, loads) = (often(400), often(300), often(100));
         let (bulks, restarts) = (often(12), often(30));
-        Self { random, database: BTreeMap::new(), removals, counts, loads, bulks, restarts }
+        Self { random, database: BTreeMap::new(), removals, counts, loads, bulks, restarts, goes }
     }
 
     /// What the user of one node does.
@@ -144,8 +145,34 @@ fn leave(world: &mut World<Node>, node: usize) {
     world.crash(node);
 }
 
-/// One run: its hash and its steps.
-fn run(label: &'static str, seed: u64, weather: fn(&mut Random) -> Weather) -> (u64, u64) {
+impl Users<Node> for Programs {
+    /// Long enough for the slowest session to come up, and for what was lost to be repeated.
+    const REST: Duration = Duration::from_secs(400);
+
+    fn round(&mut self, random: &mut Random, world: &mut World<Node>, pause: Duration) -> Duration {
+        let len = world.len();
+        if random.chance(self.goes) {
+            come_and_go(random, world);
+        }
+        self.act(world, random.index(len));
+        // Some things take minutes, and some a day, in which few nodes say little.
+        match random.below(1000) {
+            0 if len < 4 => {
+                // Nobody is deaf for a day, and asked again each second.
+                (0..len).for_each(|node| drop(world.command(node, Command::Serve(true))));
+                Duration::from_secs(26 * 3600)
+            }
+            1..10 => Duration::from_secs(random.below(1200)),
+            _ => pause,
+        }
+    }
+
+    fn calm() -> Vec<Command> {
+        vec![Command::Refuse(0), Command::Serve(true)]
+    }
+}
+
+fn run(label: &'static str, seed: u64, weather: fn(&mut Random) -> Weather) -> Trace {
     let mut random = Random::new(seed);
     let weather = weather(&mut random);
     let len = 2 + random.index(6);
@@ -171,7 +198,6 @@ fn run(label: &'static str, seed: u64, weather: fn(&mut Random) -> Weather) -> (
             }
         }
     }
-    let (mut chaos, mut users) = (Chaos::new(seed), Users::new(seed));
     if random.chance(300) {
         // Others meet a replica that has something since long.
         for number in 0..BULK {
@@ -181,38 +207,7 @@ fn run(label: &'static str, seed: u64, weather: fn(&mut Random) -> Weather) -> (
         world.run_for(Duration::from_secs(12));
     }
     let goes = if random.chance(500) { 30 } else { 0 };
-    let pause = Duration::from_millis(1 + random.below(400));
-    for _ in 0..150 {
-        chaos.strike(&mut world);
-        if random.chance(goes) {
-            come_and_go(&mut random, &mut world);
-        }
-        users.act(&mut world, random.index(len));
-        // Some things take minutes, and some a day, in which few nodes say little.
-        let pause = match random.below(1000) {
-            0 if len < 4 => {
-                // Nobody is deaf for a day, and asked again each second.
-                (0..len).for_each(|node| drop(world.command(node, Command::Serve(true))));
-                Duration::from_secs(26 * 3600)
-            }
-            1..10 => Duration::from_secs(random.below(1200)),
-            _ => pause,
-        };
-        world.run_for(random.between(Duration::ZERO, pause));
-    }
-    for node in 0..len {
-        world.command(node, Command::Refuse(0));
-        world.command(node, Command::Serve(true));
-    }
-    Chaos::calm(&mut world, REST);
-    world.rest();
-    (world.trace_hash(), world.steps())
-}
-
-fn swarm(label: &'static str, weather: fn(&mut Random) -> Weather) {
-    let seeds = seeds(200);
-    let steps: u64 = run_all(&seeds, |seed| run(label, seed, weather).1).into_iter().sum();
-    say!("{label}: {} seeds, {steps} steps, 0 violations", seeds.len());
+    run_under_faults(seed, random, world, Programs::new(seed, goes))
 }
 
 // promise: cache.local
@@ -221,19 +216,18 @@ fn swarm(label: &'static str, weather: fn(&mut Random) -> Weather) {
 // promise: cache.watch
 #[test]
 fn cache() {
-    swarm("cache", Weather::sessions);
+    swarm("cache", |seed| run("cache", seed, Weather::sessions));
 }
 
 // promise: cache.converge
 #[test]
 fn cache_lossy() {
-    swarm("cache_lossy", Weather::lossy);
+    swarm("cache_lossy", |seed| run("cache_lossy", seed, Weather::lossy));
 }
 
 #[test]
 fn cache_repeats_itself() {
     for weather in [Weather::sessions, Weather::lossy] {
-        assert_eq!(run("cache", 3, weather), run("cache", 3, weather));
-        assert_ne!(run("cache", 3, weather).0, run("cache", 4, weather).0);
+        assert_repeats(|seed| run("cache", seed, weather));
     }
 }

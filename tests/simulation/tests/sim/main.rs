@@ -13,3 +13,4 @@ mod membership;
 mod placement;
 mod registry;
 mod session;
+mod swarm;

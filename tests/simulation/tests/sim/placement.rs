@@ -10,6 +10,7 @@ use std::time::Duration;
 use starlings_simulation::machines::placement::{Command, Placer, Slots, Stage, Standbys};
 use starlings_simulation::world::{Life, Random, run_all, seeds};
 
+use crate::swarm::{Trace, assert_repeats};
 use cluster::{Cluster, Faults, TICK};
 
 /// Ticks of a run in which something may happen: 40 s, so that slots are evened out in some.
@@ -196,11 +197,7 @@ fn a_slot_that_comes_back_waits_for_its_values() {
 
 #[test]
 fn placement_repeats_itself() {
-    fn hash<P: Placer>(seed: u64) -> u64 {
-        run::<P>("placement_repeats_itself", seed, Faults::Losses).world.trace_hash()
-    }
-    for hash in [hash::<Standbys>, hash::<Slots>] {
-        assert_eq!(hash(3), hash(3));
-        assert_ne!(hash(3), hash(4));
-    }
+    let label = "placement_repeats_itself";
+    assert_repeats(|seed| Trace::of(&run::<Standbys>(label, seed, Faults::Losses).world));
+    assert_repeats(|seed| Trace::of(&run::<Slots>(label, seed, Faults::Losses).world));
 }

@@ -13,7 +13,9 @@ use starlings_simulation::invariants::one_owner::OneOwner;
 use starlings_simulation::invariants::registry_agreement::RegistryAgreement;
 use starlings_simulation::invariants::registry_own_writes::RegistryOwnWrites;
 use starlings_simulation::machines::registry::{Command, Event, Node};
-use starlings_simulation::world::{Chaos, Random, Step, Weather, World, seeds};
+use starlings_simulation::world::{Random, Step, Weather, World, seeds};
+
+use crate::swarm::{Trace, Users, assert_repeats, run_under_faults, swarm};
 
 /// Long enough for the slowest repair: detection, a missed digest, and doubled retries.
 const REST: Duration = Duration::from_secs(120);
@@ -54,8 +56,27 @@ fn command(random: &mut Random, node: &Node) -> Vec<Command> {
     }]
 }
 
-/// One run: its hash and its steps.
-fn run(label: &'static str, seed: u64, weather: fn(&mut Random) -> Weather) -> (u64, u64) {
+/// In each round, the program on one node does something.
+struct Programs;
+
+impl Users<Node> for Programs {
+    const REST: Duration = REST;
+
+    fn round(&mut self, random: &mut Random, world: &mut World<Node>, pause: Duration) -> Duration {
+        let node = random.index(world.len());
+        let commands = world.machine(node).map(|machine| command(random, machine));
+        for command in commands.unwrap_or_default() {
+            world.command(node, command);
+        }
+        pause
+    }
+
+    fn calm() -> Vec<Command> {
+        vec![Command::Refuse(0), Command::Serve(true)]
+    }
+}
+
+fn run(label: &'static str, seed: u64, weather: fn(&mut Random) -> Weather) -> Trace {
     let mut random = Random::new(seed);
     let weather = weather(&mut random);
     let len = 2 + random.index(4);
@@ -66,30 +87,7 @@ fn run(label: &'static str, seed: u64, weather: fn(&mut Random) -> Weather) -> (
     world.check(RegistryOwnWrites);
     world.check(RegistryAgreement);
     world.check(OneOwner);
-    let mut chaos = Chaos::new(seed);
-    let pause = Duration::from_millis(1 + random.below(400));
-    for _ in 0..150 {
-        chaos.strike(&mut world);
-        let node = random.index(len);
-        let commands = world.machine(node).map(|machine| command(&mut random, machine));
-        for command in commands.unwrap_or_default() {
-            world.command(node, command);
-        }
-        world.run_for(random.between(Duration::ZERO, pause));
-    }
-    for node in 0..len {
-        world.command(node, Command::Refuse(0));
-        world.command(node, Command::Serve(true));
-    }
-    Chaos::calm(&mut world, REST);
-    world.rest();
-    (world.trace_hash(), world.steps())
-}
-
-fn swarm(label: &'static str, weather: fn(&mut Random) -> Weather) {
-    let seeds = seeds(200);
-    let steps: u64 = seeds.iter().map(|seed| run(label, *seed, weather).1).sum();
-    say!("{label}: {} seeds, {steps} steps, 0 violations", seeds.len());
+    run_under_faults(seed, random, world, Programs)
 }
 
 // promise: group.death
@@ -101,20 +99,19 @@ fn swarm(label: &'static str, weather: fn(&mut Random) -> Weather) {
 // promise: name.death
 #[test]
 fn registry() {
-    swarm("registry", Weather::sessions);
+    swarm("registry", |seed| run("registry", seed, Weather::sessions));
 }
 
 // promise: group.agree
 #[test]
 fn registry_lossy() {
-    swarm("registry_lossy", Weather::careless);
+    swarm("registry_lossy", |seed| run("registry_lossy", seed, Weather::careless));
 }
 
 #[test]
 fn registry_repeats_itself() {
     for weather in [Weather::sessions, Weather::careless] {
-        assert_eq!(run("registry", 3, weather), run("registry", 3, weather));
-        assert_ne!(run("registry", 3, weather).0, run("registry", 4, weather).0);
+        assert_repeats(|seed| run("registry", seed, weather));
     }
 }
 
