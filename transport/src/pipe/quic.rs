@@ -32,7 +32,7 @@ use tokio::time::timeout;
 use self::stream::{Reader, Writer, write_error};
 use super::credentials::{Credentials, channel, identity, server_name};
 use super::handshakes::{Handshakes, PIPE_HANDSHAKES_MAX};
-use super::tcp::{Places, to_listen_on};
+use super::tcp::{Places, dial_by_open, to_listen_on};
 use super::{Connection, DialError, PeerIdentity, Pipe, PipeListener};
 use crate::refusals::Refusals;
 
@@ -113,21 +113,7 @@ impl Pipe for QuicPipe {
         server_name(address).map(drop)
     }
 
-    fn dial_beside(
-        &self,
-        address: &str,
-        remote: Option<&str>,
-    ) -> BoxFuture<'static, Result<Connection, DialError>> {
-        self.open(address, Places::beside(remote))
-    }
-
-    fn dial_elsewhere(
-        &self,
-        address: &str,
-        others: &[String],
-    ) -> BoxFuture<'static, Result<Connection, DialError>> {
-        self.open(address, Places::but(others))
-    }
+    dial_by_open!();
 
     fn listen(&self, address: &str) -> BoxFuture<'static, io::Result<Box<dyn PipeListener>>> {
         let (address, credentials) = (address.to_owned(), self.credentials.clone());

@@ -29,7 +29,15 @@ const UNACKNOWLEDGED_MAX: Duration = Duration::from_secs(60);
 pub struct TcpPipe;
 
 impl TcpPipe {
-    fn open(address: &str, places: Places) -> BoxFuture<'static, Result<Connection, DialError>> {
+    #[expect(
+        clippy::unused_self,
+        reason = "`dial_by_open` calls it as it does that of other pipes"
+    )]
+    fn open(
+        &self,
+        address: &str,
+        places: Places,
+    ) -> BoxFuture<'static, Result<Connection, DialError>> {
         let address = address.to_owned();
         Box::pin(async move {
             let (stream, remote) = connect(&address, &places).await?;
@@ -43,21 +51,7 @@ impl Pipe for TcpPipe {
         check(address)
     }
 
-    fn dial_beside(
-        &self,
-        address: &str,
-        remote: Option<&str>,
-    ) -> BoxFuture<'static, Result<Connection, DialError>> {
-        Self::open(address, Places::beside(remote))
-    }
-
-    fn dial_elsewhere(
-        &self,
-        address: &str,
-        others: &[String],
-    ) -> BoxFuture<'static, Result<Connection, DialError>> {
-        Self::open(address, Places::but(others))
-    }
+    dial_by_open!();
 
     fn listen(&self, address: &str) -> BoxFuture<'static, io::Result<Box<dyn PipeListener>>> {
         let address = address.to_owned();
@@ -152,6 +146,28 @@ pub(crate) fn check(address: &str) -> Result<(), String> {
         Ok(_) => Ok(()),
     }
 }
+
+/// Both dials of a [`Pipe`] whose addresses name hosts, by its method `open(address, places)`.
+macro_rules! dial_by_open {
+    () => {
+        fn dial_beside(
+            &self,
+            address: &str,
+            remote: Option<&str>,
+        ) -> BoxFuture<'static, Result<Connection, DialError>> {
+            self.open(address, Places::beside(remote))
+        }
+
+        fn dial_elsewhere(
+            &self,
+            address: &str,
+            others: &[String],
+        ) -> BoxFuture<'static, Result<Connection, DialError>> {
+            self.open(address, Places::but(others))
+        }
+    };
+}
+pub(super) use dial_by_open;
 
 /// Which addresses of a host are tried.
 #[derive(Debug, Clone, Default)]

@@ -14,7 +14,7 @@ use tokio_rustls::{TlsAcceptor, TlsConnector, client, server};
 
 use super::credentials::{Credentials, channel, identity, server_name};
 use super::handshakes::Handshakes;
-use super::tcp::{self, Places};
+use super::tcp::{self, Places, dial_by_open};
 use super::{Connection, DialError, PeerIdentity, Pipe, PipeListener};
 use crate::refusals::Refusals;
 use crate::wire::ChannelBinding;
@@ -74,21 +74,7 @@ impl Pipe for TlsPipe {
         server_name(address).map(drop)
     }
 
-    fn dial_beside(
-        &self,
-        address: &str,
-        remote: Option<&str>,
-    ) -> BoxFuture<'static, Result<Connection, DialError>> {
-        self.open(address, Places::beside(remote))
-    }
-
-    fn dial_elsewhere(
-        &self,
-        address: &str,
-        others: &[String],
-    ) -> BoxFuture<'static, Result<Connection, DialError>> {
-        self.open(address, Places::but(others))
-    }
+    dial_by_open!();
 
     fn listen(&self, address: &str) -> BoxFuture<'static, io::Result<Box<dyn PipeListener>>> {
         let (address, credentials) = (address.to_owned(), self.credentials.clone());

@@ -29,7 +29,7 @@ use self::url::Url;
 #[cfg(feature = "tls")]
 use super::credentials::{Binding, Credentials, server_name};
 use super::handshakes::Handshakes;
-use super::tcp::{self, Places};
+use super::tcp::{self, Places, dial_by_open};
 use super::{Connection, DialError, PeerIdentity, Pipe, PipeListener};
 use crate::refusals::Refusals;
 
@@ -190,21 +190,7 @@ impl Pipe for WebSocketPipe {
         self.target(address).map(drop)
     }
 
-    fn dial_beside(
-        &self,
-        address: &str,
-        remote: Option<&str>,
-    ) -> BoxFuture<'static, Result<Connection, DialError>> {
-        self.open(address, Places::beside(remote))
-    }
-
-    fn dial_elsewhere(
-        &self,
-        address: &str,
-        others: &[String],
-    ) -> BoxFuture<'static, Result<Connection, DialError>> {
-        self.open(address, Places::but(others))
-    }
+    dial_by_open!();
 
     fn listen(&self, address: &str) -> BoxFuture<'static, io::Result<Box<dyn PipeListener>>> {
         let (pipe, url) = (self.clone(), self.entrance(address));
