@@ -36,10 +36,10 @@ pub(crate) fn connect<R: Receiver>(
     async move {
         wait(&hub, &node, begun?).await?;
         if let Some(address) = address
-            && !hub.knows(&node)
+            && !hub.book(|book| book.knows(&node))
         {
             // There was a session already, or the other end made it: this address is better than none.
-            hub.learn(&node, address);
+            hub.book(|book| book.give(&node, address));
         }
         Ok(())
     }
@@ -150,7 +150,7 @@ impl<R: Receiver> DialLoop<R> {
             return Some(ConnectError::NotAllowed(self.node.clone()));
         }
         let deadline = Instant::now() + self.hub.settings.connect_timeout;
-        let mut addresses = asked.places(self.hub.addresses(&self.node));
+        let mut addresses = asked.places(self.hub.book(|book| book.addresses(&self.node)));
         let last = addresses.pop();
         for (address, left) in addresses.iter().zip((2..=addresses.len() + 1).rev()) {
             let now = Instant::now();

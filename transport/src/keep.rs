@@ -33,10 +33,10 @@ pub fn reconnect() -> Backoff {
 /// A session that is up lives on, but is not made again.
 pub(crate) async fn keep<R: Receiver>(hub: Arc<Hub<R>>, node: NodeId, backoff: Backoff) {
     let (mut streak, mut missed) = (0, Instant::now());
-    let mut patience = if hub.was_lost(&node) { LOST_MAX } else { HEARD_MAX };
+    let mut patience = if hub.book(|book| book.was_lost(&node)) { LOST_MAX } else { HEARD_MAX };
     let mut told = Told::default();
-    while let Some(keep) = hub.next_keep(&node) {
-        let asks = hub.asks(&node);
+    while let Some(keep) = hub.book(|book| book.next_keep(&node)) {
+        let asks = hub.book(|book| book.asks(&node));
         // Dials for the program do not wait for a turn. With a session that is up, no dial is needed.
         let turn = match keep {
             Keep::Meshed if !hub.is_connected(&node) => hub.turn().await,
@@ -44,7 +44,7 @@ pub(crate) async fn keep<R: Receiver>(hub: Arc<Hub<R>>, node: NodeId, backoff: B
         };
         let outcome = dial::connect_kept(&hub, &node).await;
         drop(turn);
-        hub.tried(&node);
+        hub.book(|book| book.on_tried(&node));
         match outcome {
             Ok(()) => {
                 let up = Instant::now();
@@ -60,18 +60,18 @@ pub(crate) async fn keep<R: Receiver>(hub: Arc<Hub<R>>, node: NodeId, backoff: B
                 if keep == Keep::Asked
                     && let Some(remedy) = told.news(&error)
                 {
-                    let address = hub.addresses(&node).join(", ");
+                    let address = hub.book(|book| book.addresses(&node)).join(", ");
                     tracing::warn!(node = %me, peer = %node, address, %error, remedy,
                         "cannot connect, and keeps trying");
                 }
                 let is_hopeless =
                     matches!(error, ConnectError::NoAddress(_) | ConnectError::NotAllowed(_));
                 if keep == Keep::Meshed && (is_hopeless || missed.elapsed() >= patience) {
-                    hub.release(&node);
+                    hub.book(|book| book.release(&node));
                 }
             }
         }
-        if !hub.is_kept(&node) {
+        if !hub.book(|book| book.is_kept(&node)) {
             continue;
         }
         let pause = backoff.delay(streak, chance());

@@ -210,7 +210,7 @@ impl<R: Receiver> Membership<R> {
     /// heartbeats decide: any node of the cluster can say anything of another one by datagrams.
     fn lose(&self, member: &NodeInstance, reason: &Reason) {
         tracing::info!(peer = %member.node, ?reason, "member down");
-        self.hub.forget_heard(&member.node);
+        self.hub.book(|book| book.forget_heard(&member.node));
     }
 
     /// Handles the passing of time. A member that did not answer a probe is still up if its session is alive.

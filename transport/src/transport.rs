@@ -219,7 +219,7 @@ impl Transport {
         if let Err(why) = self.hub.settings.pipe.check(&address) {
             return Err(ConnectError::BadAddress { address, why });
         }
-        self.hub.learn(&node, address);
+        self.hub.book(|book| book.give(&node, address));
         Ok(())
     }
 
@@ -268,7 +268,9 @@ impl Transport {
     pub fn follow(&self, node: NodeId, address: Option<String>, backoff: Backoff) {
         assert!(backoff.is_valid(), "{backoff:?} is out of its bounds");
         let address = address.filter(|address| self.hub.settings.pipe.check(address).is_ok());
-        if node != self.hub.settings.party.me.node && self.hub.follow(&node, address) {
+        if node != self.hub.settings.party.me.node
+            && self.hub.book(|book| book.follow(&node, address))
+        {
             self.hub.spawn("keep", Box::pin(keep(self.hub.clone(), node, backoff)));
         }
     }
@@ -276,12 +278,12 @@ impl Transport {
     /// Whether each node that this one stays connected with has been dialled once, with success or without.
     #[must_use]
     pub fn has_tried_all(&self) -> bool {
-        self.hub.has_tried_all()
+        self.hub.book(|book| book.has_tried_all())
     }
 
     /// Ends what [`Transport::follow`] began. A node that [`Transport::keep`] keeps stays kept.
     pub fn unfollow(&self, node: &NodeId) {
-        self.hub.unfollow(node);
+        self.hub.book(|book| book.unfollow(node));
     }
 
     /// Accepts connections until the node shuts down. [`Transport::start`] gives this future to the spawner;
@@ -348,7 +350,8 @@ impl Carrier for Transport {
             return Box::pin(dial::connect(hub, node, address));
         };
         // What is known already is dialled first, and does not wait for long.
-        let limit = if hub.knows(&node) { LOCATED_SOON } else { hub.settings.connect_timeout };
+        let is_known = hub.book(|book| book.knows(&node));
+        let limit = if is_known { LOCATED_SOON } else { hub.settings.connect_timeout };
         Box::pin(async move {
             if let Ok(Some(address)) = timeout(limit, located).await {
                 hub.hear(&node, address);
@@ -377,7 +380,7 @@ impl Carrier for Transport {
     }
 
     fn knows(&self, node: &NodeId) -> bool {
-        self.hub.knows(node)
+        self.hub.book(|book| book.knows(node))
     }
 
     fn shutdown(&self) -> BoxFuture<'static, ()> {

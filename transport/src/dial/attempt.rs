@@ -162,7 +162,7 @@ impl<'a, R: Receiver> Attempt<'a, R> {
                 match output {
                     Output::Send(message) => greet::send(connection, &message).await?,
                     Output::Challenged => {
-                        self.hub.answered(self.node);
+                        self.hub.book(|book| book.on_answer(self.node));
                         let node = self.node.clone();
                         let verdict = self.hub.handle(Input::Challenged { node, key: self.key });
                         if let Some(peers::Output::Refused(refusal)) = verdict {

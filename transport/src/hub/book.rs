@@ -7,16 +7,16 @@ use starlings_runtime::{ConnectError, NodeId};
 use tokio::sync::SemaphorePermit;
 
 use super::Hub;
-use crate::proto::book::Keep;
+use crate::proto::book::Book;
 use crate::proto::peers::Input;
 use crate::receiver::Receiver;
 use crate::transport::AutoConnect;
 use crate::until::until;
 
 impl<R: Receiver> Hub<R> {
-    /// The program names the address of a node.
-    pub(crate) fn learn(&self, node: &NodeId, address: String) {
-        self.board.lock().book.give(node, address);
+    /// Reads or changes the book. The hub is locked meanwhile, so `with` must not call it.
+    pub(crate) fn book<T>(&self, with: impl FnOnce(&mut Book) -> T) -> T {
+        with(&mut self.board.lock().book)
     }
 
     /// A dial has found the node at this address. If the program asked for this dial, it counts as the
@@ -35,28 +35,9 @@ impl<R: Receiver> Hub<R> {
         }
     }
 
-    /// Forgets the addresses of a node that other nodes have named.
-    pub(crate) fn forget_heard(&self, node: &NodeId) {
-        self.board.lock().book.forget_heard(node);
-    }
-
-    /// The known addresses of the node, the likeliest first.
-    pub(crate) fn addresses(&self, node: &NodeId) -> Vec<String> {
-        self.board.lock().book.addresses(node)
-    }
-
-    pub(crate) fn knows(&self, node: &NodeId) -> bool {
-        self.board.lock().book.knows(node)
-    }
-
     /// The address of the other end of a session.
     pub(crate) fn remote_of(&self, node: &NodeId) -> Option<String> {
         Some(self.board.lock().live.get(node)?.remote.clone())
-    }
-
-    /// A node that is dialled has sent something.
-    pub(crate) fn answered(&self, node: &NodeId) {
-        self.board.lock().book.on_answer(node);
     }
 
     /// How long a caller waits for a node that was found silent and is dialled.
@@ -86,47 +67,9 @@ impl<R: Receiver> Hub<R> {
         begins
     }
 
-    /// The node was connected with, or that failed.
-    pub(crate) fn tried(&self, node: &NodeId) {
-        self.board.lock().book.on_tried(node);
-    }
-
-    /// Whether that is so for all nodes that this one stays connected with.
-    pub(crate) fn has_tried_all(&self) -> bool {
-        self.board.lock().book.has_tried_all()
-    }
-
-    /// How often the program has asked to stay connected with the node.
-    pub(crate) fn asks(&self, node: &NodeId) -> u32 {
-        self.board.lock().book.asks(node)
-    }
-
     /// Waits until the program asks again.
     pub(crate) async fn asked_again(&self, node: &NodeId, before: u32) {
-        until(&self.wanted, || self.asks(node) != before).await;
-    }
-
-    /// The same for the mesh.
-    pub(crate) fn follow(&self, node: &NodeId, address: Option<String>) -> bool {
-        self.board.lock().book.follow(node, address)
-    }
-
-    pub(crate) fn unfollow(&self, node: &NodeId) {
-        self.board.lock().book.unfollow(node);
-    }
-
-    /// Whether a session with the node was lost since its address is known.
-    pub(crate) fn was_lost(&self, node: &NodeId) -> bool {
-        self.board.lock().book.was_lost(node)
-    }
-
-    pub(crate) fn is_kept(&self, node: &NodeId) -> bool {
-        self.board.lock().book.is_kept(node)
-    }
-
-    /// Why the node is still kept connected. With `None`, that ends.
-    pub(crate) fn next_keep(&self, node: &NodeId) -> Option<Keep> {
-        self.board.lock().book.next_keep(node)
+        until(&self.wanted, || self.book(|book| book.asks(node)) != before).await;
     }
 
     /// The program disconnects from the node. Returns whether there was a session.
@@ -141,10 +84,6 @@ impl<R: Receiver> Hub<R> {
             Input::Disconnect(node.clone())
         });
         is_connected
-    }
-
-    pub(crate) fn release(&self, node: &NodeId) {
-        self.board.lock().book.release(node);
     }
 
     /// Waits for a turn among the dials that no caller waits for.

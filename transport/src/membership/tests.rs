@@ -108,7 +108,11 @@ async fn crash_of_one_of_eight_is_seen_by_all_others() {
     for member in &members {
         member.misses(&gone.id()).await;
         member.counts(6).await;
-        assert_eq!(member.node.hub.addresses(&gone.id()), [""; 0], "its address is forgotten");
+        assert_eq!(
+            member.node.hub.book(|book| book.addresses(&gone.id())),
+            [""; 0],
+            "its address is forgotten"
+        );
     }
     let verdicts: u64 = members.iter().map(|member| member.membership.metrics().verdicts).sum();
     assert_eq!(verdicts, 7, "each has come to its own");

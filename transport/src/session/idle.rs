@@ -24,7 +24,7 @@ impl<R: Receiver> User for Delivery<R> {
         let receiver_needs = self.receiver.get().is_none_or(SessionReceiver::is_needed);
         let node = &self.peer.node;
         // An end that cannot open the session again keeps it.
-        receiver_needs || self.hub.is_kept(node) || !self.hub.may_connect(node)
+        receiver_needs || self.hub.book(|book| book.is_kept(node)) || !self.hub.may_connect(node)
     }
 
     fn resumed(&self) {

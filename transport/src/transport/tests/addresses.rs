@@ -20,15 +20,15 @@ async fn hearsay_comes_after_what_the_program_said() {
     let net = Net::Memory(network.clone());
     let (a, b) = (Node::start(&net, "a").await, Node::start(&net, "b").await);
     network.swallow("x");
-    a.hub.learn(&b.id(), "memory:x".to_owned());
+    a.hub.book(|book| book.give(&b.id(), "memory:x".to_owned()));
     a.hub.hear(&b.id(), b.address.clone());
     dial::connect(a.hub.clone(), b.id(), None).await.unwrap();
-    assert_eq!(a.hub.addresses(&b.id()), ["memory:x", "memory:b"]);
+    assert_eq!(a.hub.book(|book| book.addresses(&b.id())), ["memory:x", "memory:b"]);
     a.disconnect(&b);
     a.hub.lost(&b.id()).await;
     // An address that the program connected to counts from then on.
     a.connect(&b).await.unwrap();
-    assert_eq!(a.hub.addresses(&b.id()), ["memory:b"]);
+    assert_eq!(a.hub.book(|book| book.addresses(&b.id())), ["memory:b"]);
 }
 
 /// Goal: a caller that names the right address does not wait for a dial that leads nowhere.
@@ -44,7 +44,7 @@ async fn address_that_is_asked_for_later_is_tried_at_once() {
     a.connect(&b).await.unwrap();
     assert_eq!(nowhere.await.unwrap(), Ok(()), "it is connected too");
     assert!(from.elapsed() < Duration::from_secs(1), "{:?}", from.elapsed());
-    assert_eq!(a.hub.addresses(&b.id()), ["memory:b"]);
+    assert_eq!(a.hub.book(|book| book.addresses(&b.id())), ["memory:b"]);
 }
 
 /// One address for the nodes `b`, `c` and `d`, as the name of a service may be.
@@ -106,13 +106,13 @@ async fn address_that_is_asked_for_later_spoils_no_dial() {
         let b = Node::start(&net, name).await;
         let address = (!is_known).then(|| b.address.clone());
         if is_known {
-            a.hub.learn(&b.id(), b.address.clone());
+            a.hub.book(|book| book.give(&b.id(), b.address.clone()));
         }
         let connect = |address| dial::connect(a.hub.clone(), b.id(), address);
         let nowhere = || Some("memory:nowhere".to_owned());
         let outcomes = tokio::join!(connect(address), connect(nowhere()), connect(nowhere()));
         assert_eq!(outcomes, (Ok(()), Ok(()), Ok(())), "{name}");
-        assert_eq!(a.hub.addresses(&b.id()), [&*b.address]);
+        assert_eq!(a.hub.book(|book| book.addresses(&b.id())), [&*b.address]);
     }
 }
 
@@ -123,7 +123,8 @@ async fn full_address_book_keeps_nobody_from_connecting() {
     let net = Net::Memory(MemoryNetwork::default());
     let (a, b) = (Node::start(&net, "a").await, Node::start(&net, "b").await);
     for index in 0..ADDRESSES_MAX {
-        a.hub.learn(&format!("n{index}@h").parse().unwrap(), "memory:n".to_owned());
+        a.hub
+            .book(|book| book.give(&format!("n{index}@h").parse().unwrap(), "memory:n".to_owned()));
     }
     a.connect(&b).await.unwrap();
     assert!(a.hub.may_connect(&b.id()));
@@ -136,7 +137,7 @@ async fn known_address_is_tried_too_when_somebody_asks_for_the_node() {
     let net = Net::Memory(MemoryNetwork::default());
     let (a, b) = (Node::start(&net, "a").await, Node::start(&net, "b").await);
     let _takes_no_connection = net.pipe("hole").listen("memory:hole").await.unwrap();
-    a.hub.learn(&b.id(), b.address.clone());
+    a.hub.book(|book| book.give(&b.id(), b.address.clone()));
     let first = dial::connect(a.hub.clone(), b.id(), Some("memory:hole".to_owned()));
     tokio::time::sleep(Duration::from_millis(100)).await;
     assert_eq!(dial::connect(a.hub.clone(), b.id(), None).await, Ok(()));
@@ -149,7 +150,7 @@ async fn dial_goes_on_when_somebody_else_asks_for_the_node() {
     let net = Net::Memory(MemoryNetwork::default());
     let (a, b) = (Node::start(&net, "a").await, "b@h".parse::<NodeId>().unwrap());
     let listener = net.pipe("hole").listen("memory:hole").await.unwrap();
-    a.hub.learn(&b, "memory:hole".to_owned());
+    a.hub.book(|book| book.give(&b, "memory:hole".to_owned()));
     let _first = dial::connect(a.hub.clone(), b.clone(), Some("memory:hole".to_owned()));
     let _taken = listener.accept().await.unwrap();
     let _second = dial::connect(a.hub.clone(), b, None);

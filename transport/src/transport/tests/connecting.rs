@@ -19,7 +19,7 @@ fn backoff() -> Backoff {
 
 /// Has `a` stay connected with `b`.
 fn stay(a: &Node, b: &Node) {
-    a.hub.learn(&b.id(), b.address.clone());
+    a.hub.book(|book| book.give(&b.id(), b.address.clone()));
     assert!(a.hub.keep(&b.id()));
     a.hub.spawn("keep", Box::pin(keep(a.hub.clone(), b.id(), backoff())));
 }
@@ -47,7 +47,7 @@ async fn kept_peer_is_connected_again_until_it_is_disconnected_from() {
         }
         assert!(a.disconnect(&b), "and now this one");
         a.sees_down(&b, DownReason::Disconnected).await;
-        assert!(!a.hub.is_kept(&b.id()));
+        assert!(!a.hub.book(|book| book.is_kept(&b.id())));
         a.connect(&b).await.unwrap();
         assert_eq!(ups(&a), 4, "it is connected only when asked for");
     }
@@ -60,7 +60,7 @@ async fn peer_that_is_not_there_yet_is_dialled_until_it_is() {
     let net = Net::Memory(MemoryNetwork::default());
     let a = Node::start(&net, "a").await;
     let b: NodeId = "b@h".parse().unwrap();
-    a.hub.learn(&b, "memory:b".to_owned());
+    a.hub.book(|book| book.give(&b, "memory:b".to_owned()));
     assert!(a.hub.keep(&b));
     a.hub.spawn("keep", Box::pin(keep(a.hub.clone(), b, backoff())));
     tokio::time::advance(Duration::from_secs(60)).await;
@@ -108,7 +108,7 @@ async fn who_sends_to_a_node_that_was_found_silent_is_told_soon() {
 
 /// Has `a` follow `b`, as a mesh does.
 fn follow(a: &Node, b: &Node, address: Option<&str>) {
-    if a.hub.follow(&b.id(), address.map(ToOwned::to_owned)) {
+    if a.hub.book(|book| book.follow(&b.id(), address.map(ToOwned::to_owned))) {
         a.hub.spawn("keep", Box::pin(keep(a.hub.clone(), b.id(), backoff())));
     }
 }
@@ -131,18 +131,18 @@ async fn peer_of_the_mesh_is_connected_again_unless_it_was_left_in_order() {
         end.sees("the session", |_| end.hub.is_connected(&other.id())).await;
         assert!(end.disconnect(other));
         a.hub.lost(&b.id()).await;
-        assert!(!a.hub.is_kept(&b.id()));
+        assert!(!a.hub.book(|book| book.is_kept(&b.id())));
         follow(&a, &b, Some(&b.address));
-        assert!(!a.hub.is_kept(&b.id()), "it is not followed on hearsay");
+        assert!(!a.hub.book(|book| book.is_kept(&b.id())), "it is not followed on hearsay");
         let before = ups(&a);
         a.connect(&b).await.unwrap();
         assert_eq!(ups(&a), before + 1, "only this connects them");
         follow(&a, &b, None);
-        assert!(a.hub.is_kept(&b.id()));
+        assert!(a.hub.book(|book| book.is_kept(&b.id())));
     }
     b.shut_down().await;
     a.sees_down(&b, DownReason::Shutdown).await;
-    assert!(!a.hub.is_kept(&b.id()));
+    assert!(!a.hub.book(|book| book.is_kept(&b.id())));
 }
 
 /// Sequence: a peer of the mesh is to be dialled, and is disconnected while the dial waits for its turn.
@@ -154,7 +154,7 @@ async fn peer_that_is_disconnected_before_its_turn_is_not_dialled() {
     for _ in 0..TURNS {
         turns.push(a.hub.turn().await);
     }
-    assert!(a.hub.follow(&b.id(), Some(b.address.clone())));
+    assert!(a.hub.book(|book| book.follow(&b.id(), Some(b.address.clone()))));
     let kept = tokio::spawn(keep(a.hub.clone(), b.id(), backoff()));
     tokio::time::sleep(Duration::from_secs(1)).await;
     a.hub.part(&b.id());
@@ -170,7 +170,7 @@ async fn peer_that_is_disconnected_while_it_is_dialled_is_not_connected() {
     let net = Net::Memory(network.clone());
     let (a, b) = (Node::start(&net, "a").await, Node::start(&net, "b").await);
     network.swallow("b");
-    assert!(a.hub.follow(&b.id(), Some(b.address.clone())));
+    assert!(a.hub.book(|book| book.follow(&b.id(), Some(b.address.clone()))));
     let kept = tokio::spawn(keep(a.hub.clone(), b.id(), backoff()));
     let waits = tokio::spawn(dial::connect(a.hub.clone(), b.id(), None));
     tokio::time::sleep(Duration::from_secs(1)).await;
@@ -206,7 +206,7 @@ async fn messages_connect_as_the_rules_say() {
         let a = Node::start_as(&net, "a", 1, |config, _| config.auto_connect = rule).await;
         let b = Node::start(&net, "b").await;
         assert!(!a.hub.may_connect(&b.id()), "its address is not known");
-        a.hub.learn(&b.id(), b.address.clone());
+        a.hub.book(|book| book.give(&b.id(), b.address.clone()));
         assert_eq!(a.hub.may_connect(&b.id()), before, "{rule:?}");
         a.connect(&b).await.unwrap();
         b.sees_up(&a).await;
@@ -295,14 +295,14 @@ async fn peer_that_is_kept_again_is_dialled_at_once() {
         let (a, b) = (Node::start(&net, "a").await, Node::start(&net, "b").await);
         let _takes_no_connection = net.pipe("hole").listen("memory:hole").await.unwrap();
         let hour = Duration::from_secs(3600);
-        a.hub.learn(&b.id(), address.to_owned());
+        a.hub.book(|book| book.give(&b.id(), address.to_owned()));
         assert!(a.hub.keep(&b.id()));
         let keeps = keep(a.hub.clone(), b.id(), Backoff::new(hour, hour));
         a.hub.spawn("keep", Box::pin(keeps));
         tokio::time::sleep(Duration::from_secs(1)).await;
         assert!(!a.disconnect(&b));
         let asked = Instant::now();
-        a.hub.learn(&b.id(), b.address.clone());
+        a.hub.book(|book| book.give(&b.id(), b.address.clone()));
         assert!(!a.hub.keep(&b.id()), "it is seen to");
         a.sees_up(&b).await;
         assert!(asked.elapsed() < Duration::from_secs(1), "{address}");

@@ -26,7 +26,7 @@ async fn start_as(net: &Net, name: &str, change: impl FnOnce(&mut TransportConfi
 
 /// Two connected nodes that know each other's address.
 async fn connected(a: &Node, b: &Node) {
-    b.hub.learn(&a.id(), a.address.clone());
+    b.hub.book(|book| book.give(&a.id(), a.address.clone()));
     a.connect(b).await.unwrap();
     b.sees_up(a).await;
 }
@@ -120,7 +120,7 @@ async fn session_with_a_peer_that_is_kept_stays() {
     assert!(b.hub.keep(&a.id()));
     connected(&a, &b).await;
     stays(&a, &b).await;
-    b.hub.release(&a.id());
+    b.hub.book(|book| book.release(&a.id()));
     a.sees_down(&b, DownReason::Idle).await;
 }
 

@@ -21,7 +21,7 @@ const SLACK: Duration = Duration::from_millis(10);
 /// Has `a` stay connected with `b@h`.
 fn stay(a: &Node) {
     let b: NodeId = "b@h".parse().unwrap();
-    a.hub.learn(&b, "memory:b".to_owned());
+    a.hub.book(|book| book.give(&b, "memory:b".to_owned()));
     assert!(a.hub.keep(&b));
     a.hub.spawn("keep", Box::pin(keep(a.hub.clone(), b, Backoff::new(BASE, MAX))));
 }
