@@ -11,6 +11,7 @@ use syn::{
 };
 
 use crate::expand::travels;
+use crate::parse::wire_name;
 
 /// The options in `#[remote(…)]`.
 struct Options {
@@ -57,7 +58,7 @@ impl Parse for Options {
                     return Err(Error::new(option.span(), help));
                 }
                 input.parse::<Token![=]>()?;
-                options.name = Some(name(input.parse()?)?);
+                options.name = Some(wire_name(input, "a function")?);
             }
             if !input.is_empty() {
                 input.parse::<Token![,]>()?;
@@ -65,14 +66,6 @@ impl Parse for Options {
         }
         Ok(options)
     }
-}
-
-fn name(name: LitStr) -> Result<LitStr> {
-    let bytes = name.value().len();
-    if (1..=255).contains(&bytes) {
-        return Ok(name);
-    }
-    Err(Error::new(name.span(), "the wire name of a function has 1 to 255 bytes"))
 }
 
 fn check(function: &ItemFn) -> Result<()> {

@@ -9,7 +9,7 @@ use concrete::concrete;
 pub(crate) use evolve::Evolves;
 use evolve::{Evolve, check_evolve, evolves, take_evolve};
 use mark::{Guard, Mark, take_mark};
-pub(crate) use options::Options;
+pub(crate) use options::{Options, wire_name};
 use proc_macro2::{Span, TokenStream};
 use syn::spanned::Spanned;
 use syn::{

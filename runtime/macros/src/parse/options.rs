@@ -38,7 +38,7 @@ impl Parse for Options {
                 let option: Ident = input.parse().map_err(|e| Error::new(e.span(), help))?;
                 input.parse::<Token![=]>()?;
                 match option.to_string().as_str() {
-                    "name" => options.name = Some(name(input.parse()?)?),
+                    "name" => options.name = Some(wire_name(input, "an actor")?),
                     "capacity" => options.capacity = Some(input.parse()?),
                     "overflow" => options.overflow = Some(input.parse()?),
                     "thread" => options.thread = input.parse::<LitBool>()?.value,
@@ -54,10 +54,12 @@ impl Parse for Options {
     }
 }
 
-fn name(name: LitStr) -> Result<LitStr> {
+/// Reads the value of the option `name`. `of` says in an error what it names.
+pub(crate) fn wire_name(input: ParseStream<'_>, of: &str) -> Result<LitStr> {
+    let name: LitStr = input.parse()?;
     let bytes = name.value().len();
     if (1..=255).contains(&bytes) {
         return Ok(name);
     }
-    Err(Error::new(name.span(), "the wire name of an actor has 1 to 255 bytes"))
+    Err(Error::new(name.span(), format!("the wire name of {of} has 1 to 255 bytes")))
 }
