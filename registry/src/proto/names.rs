@@ -27,7 +27,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use serde::{Deserialize, Serialize};
 use starlings_replication::Holding;
 use starlings_replication::proto::facts::{Changed, Facts, Home, TooManyFacts};
 use starlings_replication::proto::{Input, Machine, Output};
@@ -38,11 +37,13 @@ use super::{FactKey, about};
 use crate::key::{Key, Metadata};
 pub use claims::Owner;
 use claims::{Claims, Source};
+pub use handoffs::HANDING_ON_SINCE;
 use handoffs::Handoffs;
-pub use handoffs::{HANDING_ON_SINCE, Value};
 use seniority::{Marks, Seniority};
 use sightings::Sightings;
 pub use succession::News;
+pub use wire::{Claim, Fact, MovedFrom, Seen, Value};
+use wire::{LEFT_BY, MARKS_OF, MISSED_BY, SEEN_BY, SIGHTED_BY};
 
 /// How long claims stand against each other until the nodes that see them publish that. Nodes that see each other
 /// settle it within milliseconds.
@@ -59,54 +60,6 @@ const SEEN_MAX: usize = 16;
 /// Nodes of which a takeover says that it has moved the name from their claims: the latest. Count. A name would have to
 /// be moved so often before the first owner hears of it.
 const MOVED_MAX: usize = 16;
-
-/// The key of the fact that holds the marks of a node. No actor has this serial.
-const MARKS_OF: u64 = u64::MAX;
-
-/// The serials in the keys of [`Fact::Left`], [`Fact::Misses`] and [`Fact::Sees`]. No actor has them.
-const LEFT_BY: u64 = u64::MAX - 1;
-const MISSED_BY: u64 = u64::MAX - 2;
-const SIGHTED_BY: u64 = u64::MAX - 3;
-
-/// The serial in the keys of what a node sees. No actor has it.
-const SEEN_BY: u64 = 0;
-
-/// The value of a fact. New variants go last; a node leaves out those that it does not know.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Fact {
-    /// An actor claims a name.
-    Claim(Claim),
-    /// How long the claims of the node have stood.
-    Marks(Marks),
-    /// What claims to a name the node sees, since they stood against each other.
-    Seen(#[serde(with = "wire::seen")] Vec<Seen>),
-    /// Values for the owner of a name wait on the node.
-    Left,
-    /// The node has lost this one, and asks who sees it.
-    Misses(NodeInstance),
-    /// The node is connected with one that another node misses.
-    Sees,
-}
-
-/// The claims from which a name was moved: those of each node up to an order.
-pub type MovedFrom = Box<[(NodeInstance, u64)]>;
-
-/// How an actor's claim compares with others. The pid is in the key of the fact.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Claim {
-    /// Greater than that of every claim which its node had seen when it was made.
-    pub order: u64,
-    /// The level that the claim has from the beginning: one above that of the claim which it replaces.
-    pub level_min: u8,
-    /// The node and serial of the actor whose name was taken on purpose, by `re_register`.
-    pub replaces: Option<Box<(NodeInstance, u64)>>,
-    /// The owner's bytes.
-    pub metadata: Metadata,
-    /// Every claim that was seen when the name was taken on purpose, and those that these had moved it from. So the owner
-    /// of any of them is not in conflict, whichever of several moves it hears of first.
-    #[serde(with = "wire::late")]
-    pub moved_from: MovedFrom,
-}
 
 impl Claim {
     /// Whether the name was moved from a claim, and both are not in conflict.
@@ -125,17 +78,6 @@ impl Claim {
         }
         self
     }
-}
-
-/// The claim of an actor, as another node sees it.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Seen {
-    /// The actor's node.
-    pub node: NodeInstance,
-    /// The actor's serial.
-    pub serial: u64,
-    /// Its claim, with the level that it has reached as the least one.
-    pub claim: Claim,
 }
 
 /// What happens to names.

@@ -22,20 +22,16 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use serde::{Deserialize, Serialize};
 use starlings_replication::proto::batch::{Batch, Need};
 use starlings_replication::proto::facts::Home;
 use starlings_runtime::{Encoded, NodeId, NodeInstance};
 
 use super::publishers::Publishers;
+use super::wire::{THANKS, VALUES, Value, Values};
 use crate::key::Key;
 
 /// The first version of the service that takes values.
 pub const HANDING_ON_SINCE: u32 = 2;
-
-/// The numbers of the messages, behind those of the feed.
-pub(super) const VALUES: u32 = 3;
-pub(super) const THANKS: u32 = 4;
 
 /// Most that waits on one node in one scope. Bytes; beyond it, the values of the name that has waited longest are dropped.
 /// 1 GiB: values for names that nobody takes again would add up for ever.
@@ -61,15 +57,6 @@ const THANKS_WAIT: Duration = Duration::from_millis(250);
 /// Senders whose last number is remembered. Count; beyond it, the one that has been silent longest is forgotten.
 const SENDERS_MAX: usize = 4096;
 
-/// What a life has handed on. Its fields are sent.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Value {
-    /// The key of its actor, if the name is that of a slot; else empty.
-    pub key: String,
-    /// What the actor has left.
-    pub encoded: Encoded,
-}
-
 impl Value {
     /// What a value counts as where values are bounded. Bytes.
     #[must_use]
@@ -80,13 +67,6 @@ impl Value {
     fn weight(&self) -> usize {
         Self::weigh(&self.key, &self.encoded)
     }
-}
-
-/// The body of the message [`VALUES`].
-#[derive(Debug, Serialize, Deserialize)]
-pub(super) struct Values {
-    number: u64,
-    by_name: BTreeMap<Key, Vec<Value>>,
 }
 
 /// The values for one name.

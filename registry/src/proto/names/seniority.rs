@@ -8,7 +8,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use serde::{Deserialize, Serialize};
+pub use super::wire::Marks;
 
 /// How long a claim stands until it has level 1; each further level takes twice as long. 5 s: a node that has just
 /// started or joined has level 0.
@@ -19,10 +19,6 @@ const LEVELS: usize = 16;
 
 /// Shortest time between two looks: claims that were made together reach a level together.
 const LOOK_MIN: Duration = Duration::from_secs(1);
-
-/// For each level from 1 on, the greatest order of the claims that have it.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Marks(Vec<u64>);
 
 impl Marks {
     /// The level of a claim.

@@ -5,7 +5,8 @@ use std::time::Duration;
 use starlings_replication::proto::{Input, Output};
 use starlings_runtime::{AnyPid, NodeInstance};
 
-use super::handoffs::{HANDING_ON_SINCE, THANKS, VALUES, Value};
+use super::handoffs::HANDING_ON_SINCE;
+use super::wire::{THANKS, VALUES, Value};
 use super::{Claims, Fact, LEFT_BY, Outbox, State};
 use crate::key::Key;
 
