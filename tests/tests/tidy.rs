@@ -44,21 +44,31 @@ const LAYERS: &[(&str, &[&str])] = &[
 const LIBRARIES: &[&str] =
     &["src", "runtime", "transport", "discovery", "replication", "registry", "cache", "keyed"];
 
-/// What may not stand in a `proto` folder, and what to do instead.
+/// What may not stand in a `proto` folder, and what to do instead. The same inputs are to give the same outputs: so a
+/// machine asks the system nothing, and walks nothing whose order differs from run to run.
 const IMPURE: &[(&str, &str)] = &[
     ("async ", "drivers wait; a state machine is called"),
     (".await", "drivers wait; a state machine is called"),
     ("tokio::", "time is an argument, tasks are the driver's"),
     ("ractor", "only runtime/src/interop knows it"),
     ("dashmap", "tables for readers are the driver's"),
-    ("std::net", "messages come in as inputs"),
+    ("std::net", "messages come in as inputs; addresses are in core::net, which has no sockets"),
+    ("socket2", "messages come in as inputs"),
+    ("std::fs", "what is saved goes out as a value"),
+    ("std::env", "settings are arguments"),
     ("std::thread", "a state machine has one caller"),
     ("Instant::now", "time is an argument"),
     ("SystemTime", "time is an argument"),
     ("rand::", "randomness is an argument"),
     ("HashMap", "its order differs from run to run: BTreeMap"),
     ("HashSet", "its order differs from run to run: BTreeSet"),
+    ("RandomState", "randomness is an argument"),
+    ("DefaultHashBuilder", "randomness is an argument"),
 ];
+
+/// The files of `proto` folders that may use `hashbrown`: a cache looks its entries up by the million. Its `HashTable`
+/// has no hasher and no seed; it is given the hash of the key, which is the same in every run and on every node.
+const HASH_TABLES: &[&str] = &["cache/src/proto/table/part.rs", "cache/src/proto/bound/policy.rs"];
 
 /// Words that the glossary has another one for.
 const GLOSSARY: &[(&str, &str)] = &[
@@ -120,6 +130,9 @@ fn proto_is_pure() {
             continue;
         }
         complaints.extend(find(&path, &text, IMPURE));
+        if !HASH_TABLES.contains(&&*path) {
+            complaints.extend(find(&path, &text, &[("hashbrown", "BTreeMap; see HASH_TABLES")]));
+        }
     }
     report(&complaints);
 }
