@@ -1,8 +1,11 @@
 //! The places that strategies have found: who is there, and whom to connect with.
 //!
-//! A place without a name is asked which node it is, with a bound on how many are asked at once, and more and more
+//! Each place is asked which node it is, with a bound on how many are asked at once, and more and more
 //! seldom while nobody answers. A node that has left in order is let alone for a while: it may still be found for as
 //! long as it takes to end. Nobody is ever disconnected.
+//!
+//! A place is asked also if its strategy has named the node. That name may be wrong, or its node not there; a node that
+//! is followed is dialled for minutes, whatever the strategy says next, and only the answer tells who is there instead.
 
 use core::net::{IpAddr, SocketAddr};
 use std::collections::{BTreeMap, BTreeSet};
@@ -50,34 +53,34 @@ impl Place {
 pub enum Input {
     /// A strategy has an answer, and wants to be asked again after a while.
     Found {
-        /// Which one.
+        /// The index of the strategy.
         strategy: usize,
         /// All places that it knows.
         places: Vec<Place>,
         /// Why some that it named are no places.
         refused: Option<String>,
-        /// After how long.
+        /// The time until its next look.
         again_after: Duration,
     },
     /// A strategy could not find out. What it knew stays.
     Failed {
-        /// Which one.
+        /// The index of the strategy.
         strategy: usize,
-        /// Why.
+        /// The error of the look, for the operator.
         why: String,
     },
     /// The node at a place has said its name, or nobody has.
     Answered {
-        /// Where.
+        /// The address that was asked.
         address: String,
-        /// Who.
+        /// The name that came back, which only a session proves.
         node: Option<NodeId>,
     },
     /// There is a session with a node.
     Up(NodeId),
     /// There is none any more.
     Down {
-        /// With which node.
+        /// The peer of the session.
         node: NodeId,
         /// Whether it has left.
         is_in_order: bool,
