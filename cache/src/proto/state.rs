@@ -30,8 +30,10 @@ mod counting;
 mod evicting;
 mod loading;
 mod meeting;
+mod merging;
 mod peers;
 mod saving;
+mod serving;
 mod sharing;
 mod watching;
 

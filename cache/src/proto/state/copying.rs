@@ -5,29 +5,27 @@
 //! counts, whatever becomes of the rest: the next copy, from anyone, goes on behind it.
 
 use std::cmp::Reverse;
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
-use bytes::Bytes;
 use starlings_replication::proto::Output;
-use starlings_replication::proto::batch::{Batch, Message, Need, encode};
-use starlings_replication::proto::readers::{Have as Cursor, RETRY_MIN, Readers};
+use starlings_replication::proto::batch::{Message, Need, encode};
+use starlings_replication::proto::readers::RETRY_MIN;
 use starlings_runtime::NodeInstance;
 
 use super::peers::{Difference, Peer};
-use super::sharing::written;
+use super::serving::Serving;
 use super::{Event, Outbox, State};
 use crate::proto::entry::{Dot, Entry};
-use crate::proto::known::{Gone, Known};
+use crate::proto::known::Known;
 use crate::proto::log::Extent;
-use crate::proto::missing::{self, Missing};
-use crate::proto::replicas::{PAST_MAX, ReplicaId};
+use crate::proto::missing::Missing;
+use crate::proto::replicas::PAST_MAX;
 use crate::proto::seen::{Ahead, Vector};
 use crate::proto::table::{PARTS, hashes_of, part_of};
 use crate::proto::wire::{
-    COPIED, COPY, Copied, Copy, Items, Listed, MoreCopy, MoreItem, MorePart, Named, Names, PART,
-    Part, read_body, read_more,
+    COPIED, COPY, Copied, Copy, Listed, MoreCopy, MoreItem, MorePart, Named, PART, Part, read_body,
 };
 
 /// The copies that are on their way.
@@ -38,9 +36,9 @@ pub(super) struct Copies {
     /// To this replica.
     copying: Option<Copying>,
     /// How many were begun for others.
-    answered: u64,
+    pub(super) answered: u64,
     /// To others.
-    serving: BTreeMap<NodeInstance, Serving>,
+    pub(super) serving: BTreeMap<NodeInstance, Serving>,
 }
 
 /// Why a copy is asked for.
@@ -97,58 +95,8 @@ impl Copying {
     }
 }
 
-/// A copy that is on its way to another replica.
-#[derive(Debug)]
-struct Serving {
-    copy: u64,
-    answer: u64,
-    /// The hash behind which it begins.
-    start: Option<u64>,
-    /// What the other one had seen when it asked.
-    has: Vector,
-    /// What this one had seen then; and, by part of the hashes, the writes that were gone and had not come yet.
-    seen: Vector,
-    ahead: Ahead,
-    gone: BTreeMap<usize, Vec<(Dot, Gone)>>,
-    removed: BTreeMap<usize, Vec<(u64, Arc<Vector>)>>,
-    /// The replicas that had left nothing, and their last numbers.
-    past: Vec<(ReplicaId, u64)>,
-    /// What was missing when the copy began, and has been found since, by the hash of its key. It may belong before what
-    /// was sent last.
-    found: BTreeSet<(u64, Dot)>,
-    /// Hashes of keys that are sent next.
-    list: Option<List>,
-    /// How many parts a message may have: the other one looks at all that it has of them, while nobody else uses its cache.
-    parts: usize,
-    readers: Readers,
-}
-
-/// The hashes of all keys from one hash to another, in their order.
-#[derive(Debug)]
-struct List {
-    first: u64,
-    last: u64,
-    hashes: Vec<u64>,
-}
-
 /// Messages of a copy that wait until earlier ones have been read. Count: more than are on their way at once.
 const UNREAD_MAX: usize = 1024;
-
-/// Keys that are compared with a copy at once. Count: some 3 ms if all of them go.
-const COMPARED_AT_ONCE: u64 = 1 << 14;
-
-/// How many parts of a replica with so many keys have no more.
-fn parts_at_once(keys: u64) -> usize {
-    let of_all = COMPARED_AT_ONCE.saturating_mul(PARTS as u64) / keys.max(1);
-    usize::try_from(of_all).unwrap_or(PARTS).clamp(1, PARTS)
-}
-
-/// Sorts what concerns a key into the parts of the hashes.
-fn by_part<T>(all: impl Iterator<Item = T>, hash: impl Fn(&T) -> u64) -> BTreeMap<usize, Vec<T>> {
-    let mut parts = BTreeMap::<_, Vec<T>>::new();
-    all.for_each(|one| parts.entry(part_of(hash(&one))).or_default().push(one));
-    parts
-}
 
 /// The hash before the first one of a part.
 const fn before(part: usize) -> Option<u64> {
@@ -357,191 +305,6 @@ impl State {
         for node in self.copies.serving.keys().cloned().collect::<Vec<_>>() {
             self.serve(now, &node, outbox);
         }
-    }
-
-    /// Another replica asks for a copy.
-    pub(super) fn on_copy(
-        &mut self,
-        now: Duration,
-        from: &NodeInstance,
-        message: &Message<'_>,
-        outbox: &mut Outbox,
-    ) -> Option<()> {
-        let (ask, more) = message.read::<Copy>()?;
-        let more: MoreCopy = read_more(more)?;
-        let mut has = Vector::default();
-        for (id, number) in &ask.seen {
-            if !self.known.replicas.is_past(id, *number) {
-                has.raise(self.known.replicas.place(id)?, *number);
-            }
-        }
-        let known = self.copies.serving.remove(from).filter(|serving| serving.copy == ask.copy);
-        // To the first release, a copy that this replica does not know of begins anew.
-        let after = ask.after.filter(|_| known.is_some() || more.is_any);
-        self.copies.answered += 1;
-        let mut serving = known.unwrap_or_else(|| Serving {
-            copy: ask.copy,
-            answer: self.copies.answered,
-            start: after,
-            has,
-            seen: self.known.seen(),
-            ahead: self.known.ahead.clone(),
-            gone: by_part(self.known.gone(), |(_, gone)| gone.hash),
-            removed: by_part(self.known.removed(), |(hash, _)| *hash),
-            past: self.known.replicas.past().map(|(id, number)| (id.clone(), number)).collect(),
-            found: BTreeSet::new(),
-            list: None,
-            parts: parts_at_once(more.keys),
-            readers: Readers::default(),
-        });
-        serving.readers.add(from.clone(), after);
-        self.copies.serving.insert(from.clone(), serving);
-        self.serve(now, from, outbox);
-        Some(())
-    }
-
-    /// Another replica has got a part.
-    pub(super) fn on_copied(
-        &mut self,
-        now: Duration,
-        from: &NodeInstance,
-        message: &Message<'_>,
-        outbox: &mut Outbox,
-    ) -> Option<()> {
-        let (copied, _) = message.read::<Copied>()?;
-        let serving = self.copies.serving.get_mut(from).filter(|it| it.copy == copied.copy);
-        let Some(serving) = serving else { return Some(()) };
-        if copied.to == Some(u64::MAX) {
-            self.copies.serving.remove(from);
-            return Some(());
-        }
-        let cursor = Cursor { change: copied.to.unwrap_or(0), has_gap: copied.has_gap };
-        serving.readers.on_have(now, from, cursor, u64::MAX);
-        self.serve(now, from, outbox);
-        Some(())
-    }
-
-    /// Sends the next part of a copy, if there is room. Others use the cache before the one after it.
-    fn serve(&mut self, now: Duration, to: &NodeInstance, outbox: &mut Outbox) {
-        let Some(mut serving) = self.copies.serving.remove(to) else { return };
-        if let Some((sent, reader)) = serving.readers.due(now, 0, u64::MAX).pop_first() {
-            let (until, bytes) = self.part(now, &mut serving, sent);
-            serving.readers.note_sent(now, &reader, until, bytes.len() * self.sizes.weight);
-            outbox.push(Output::Send { to: reader, bytes });
-        }
-        self.copies.serving.insert(to.clone(), serving);
-    }
-
-    /// The next part of a copy, and the hash up to which it reaches.
-    fn part(&self, now: Duration, serving: &mut Serving, sent: Option<u64>) -> (u64, Bytes) {
-        let (mut names, mut items) = (Names::default(), Items::default());
-        let answer = serving.answer;
-        let mut more = MorePart { is_exact: true, answer, ..MorePart::default() };
-        let mut seen = Vec::new();
-        if sent == serving.start {
-            // Their names go first: the numbers follow them.
-            for (place, number) in serving.seen.iter() {
-                names.name(place);
-                seen.push(number);
-            }
-            more.past.clone_from(&serving.past);
-        }
-        let unsure = self.known.missing.unsure();
-        more.unsure = unsure.map(|(it, from, to)| (names.name(it), from, to)).collect();
-        let plain = MoreItem::default();
-        let first = sent.map_or(0, |sent| sent.saturating_add(1));
-        let mut to = first;
-        'parts: for part in part_of(first)..PARTS {
-            let (start, end) = hashes_of(part);
-            let (mut next, mut is_named) = (Some(first.max(start)), false);
-            while let Some(from) = next {
-                let list = serving.list.take().filter(|it| (it.first..=it.last).contains(&from));
-                let list = list.unwrap_or_else(|| self.list(from));
-                let begin = list.hashes.partition_point(|hash| *hash < from);
-                for hash in list.hashes.get(begin..).unwrap_or_default() {
-                    if !std::mem::replace(&mut is_named, true) {
-                        items.push(&Listed::Hashes(u8::try_from(part).unwrap_or_default()), &plain);
-                    }
-                    to = *hash;
-                    self.list_writes(now, serving, to, (&mut names, &mut items));
-                    if items.size() >= self.sizes.batch_bytes && to < end {
-                        serving.list = Some(list);
-                        break 'parts;
-                    }
-                }
-                next = (list.last < end).then(|| list.last + 1);
-            }
-            to = end;
-            self.end_part(serving, part, (&mut names, &mut items, &mut more));
-            let is_full = items.size() >= self.sizes.batch_bytes
-                || part + 1 >= part_of(first) + serving.parts;
-            if is_full && part + 1 < PARTS {
-                break;
-            }
-        }
-        let (ids, is_partial) = (names.ids(&self.known.replicas), self.is_partial());
-        let past = Vec::new();
-        let head = Part { copy: serving.copy, ids, seen, from: sent, to, is_partial, past };
-        let mut batch = Batch::default();
-        batch.push(PART, Need::Required, &items.behind(&(head, more)));
-        (to, batch.into_bytes())
-    }
-
-    /// Says of a part of a copy what its writes do not.
-    fn end_part(
-        &self,
-        serving: &Serving,
-        part: usize,
-        (names, items, more): (&mut Names, &mut Items, &mut MorePart),
-    ) {
-        for (dot, Gone { hash, sum }) in serving.gone.get(&part).into_iter().flatten() {
-            let gone = Listed::Gone(names.name(dot.replica), dot.number, *hash);
-            items.push(&gone, &MoreItem { sum: *sum, ..MoreItem::default() });
-        }
-        for (hash, seen) in serving.removed.get(&part).into_iter().flatten() {
-            more.removed.push((*hash, names.vector(seen)));
-        }
-        let index = u8::try_from(part).unwrap_or_default();
-        if self.known.missing.is_found(part) {
-            // Removals in such a part are not remembered: only this tells that what is not listed is gone.
-            more.found.push(index);
-        }
-        for (place, number) in serving.ahead.of(part) {
-            more.ahead.push((index, names.name(place), number));
-        }
-        let (first, last) = hashes_of(part);
-        let found = serving.found.range(missing::all(first, last)).copied();
-        for (hash, dot) in self.known.missing.exact_in(part).chain(found) {
-            more.missing.push((hash, names.name(dot.replica), dot.number));
-        }
-    }
-
-    /// Says of the writes of the keys with a hash what the other replica lacks.
-    fn list_writes(
-        &self,
-        now: Duration,
-        serving: &Serving,
-        hash: u64,
-        (names, items): (&mut Names, &mut Items),
-    ) {
-        for entry in self.content.writes_at(hash) {
-            let Dot { replica, number } = entry.dot();
-            if number <= serving.has.get(replica) && !entry.is_share() {
-                items.push(&Listed::Known(names.name(replica), number), &MoreItem::default());
-            } else if !entry.is_over(now) {
-                written(names, &entry, now, |written, share| {
-                    items.push(
-                        &Listed::Written(written),
-                        &MoreItem { share, ..MoreItem::default() },
-                    );
-                });
-            }
-        }
-    }
-
-    fn list(&self, first: u64) -> List {
-        let (hashes, last) = self.content.hashes_from(first);
-        List { first, last, hashes }
     }
 
     /// What is held of a part: the hash of the key, the write, and whether it is a share.
