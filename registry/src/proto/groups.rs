@@ -36,9 +36,9 @@ pub enum Event {
     Closed(Key),
     /// A change that somebody follows.
     Changed {
-        /// The group.
+        /// The group whose members have changed.
         group: Key,
-        /// The member.
+        /// The actor that has joined or left.
         pid: AnyPid,
         /// What it did.
         change: Change,

@@ -85,7 +85,7 @@ impl Claim {
 pub enum Event {
     /// Another actor has a name, or nobody.
     Changed {
-        /// The name.
+        /// The name whose owner has changed.
         name: Key,
         /// The actor, and the node from which this one knows it: with that node, the owner is gone.
         owner: Option<(AnyPid, Arc<Home>)>,
@@ -93,7 +93,7 @@ pub enum Event {
     /// An actor of this node has lost its name to one that had registered it elsewhere at the same time. Reported
     /// once, by the loser's node alone, after the [`Event::Changed`].
     Conflict {
-        /// The name.
+        /// The name that both had registered.
         name: Key,
         /// The actor of this node.
         loser: AnyPid,
@@ -102,7 +102,7 @@ pub enum Event {
     },
     /// A name of an actor of this node was moved by `re_register` on another node.
     Moved {
-        /// The name.
+        /// The name that was moved.
         name: Key,
         /// The actor of this node.
         from: AnyPid,
@@ -124,7 +124,7 @@ pub enum NameError {
     /// An actor has the name, perhaps the pid itself.
     #[error("the name is taken by {owner}")]
     Taken {
-        /// Who.
+        /// The actor that has the name.
         owner: AnyPid,
     },
     /// Nobody has the name.
@@ -133,7 +133,7 @@ pub enum NameError {
     /// A pid of another node has the name: ask that node.
     #[error("the name belongs to {owner}, of another node")]
     OwnedElsewhere {
-        /// Who.
+        /// The actor that has the name.
         owner: AnyPid,
     },
     /// See [`TooManyFacts`].

@@ -12,9 +12,9 @@ use super::{Claim, MOVED_MAX, MovedFrom};
 /// An actor that claims a name.
 #[derive(Debug, Clone)]
 pub struct Owner {
-    /// The actor.
+    /// The actor, of this node or another one.
     pub pid: AnyPid,
-    /// Its claim.
+    /// What decides between it and others that claim the name.
     pub claim: Claim,
     /// How this node knows of it.
     pub(super) source: Source,

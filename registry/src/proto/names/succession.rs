@@ -22,9 +22,9 @@ pub enum News {
     Dropped {
         /// For which name they were.
         name: Key,
-        /// How many.
+        /// The number of values that are lost.
         count: usize,
-        /// Why.
+        /// The reason, for the log.
         why: &'static str,
     },
 }

@@ -42,6 +42,9 @@ pub enum Fact {
 pub type MovedFrom = Box<[(NodeInstance, u64)]>;
 
 /// How an actor's claim compares with others. The pid is in the key of the fact.
+///
+/// Its fields are frozen: their order and types are its bytes, which nodes of earlier builds read. A new field goes last,
+/// as `moved_from` does; in [`Fact::Seen`], where claims follow each other, it goes behind their list.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Claim {
     /// Greater than that of every claim which its node had seen when it was made.
