@@ -27,6 +27,7 @@ mod content;
 pub mod entry;
 mod expired;
 mod idle;
+mod inflow;
 mod known;
 mod loads;
 mod log;

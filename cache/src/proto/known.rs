@@ -42,6 +42,11 @@ pub(super) struct Known {
 }
 
 impl Known {
+    /// Whether entries may be missing here that nobody has removed.
+    pub(super) fn is_partial(&self) -> bool {
+        self.is_bounded || !self.missing.is_empty()
+    }
+
     /// Whether a write has been here.
     pub(super) fn has(&self, hash: u64, dot: Dot) -> bool {
         dot.number <= self.replicas.seen(dot.replica) || self.ahead.has(hash, dot)

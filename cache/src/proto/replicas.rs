@@ -15,6 +15,7 @@ use starlings_runtime::{Incarnation, NodeInstance};
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::entry::{Dot, Entry};
+use super::inflow::Inflow;
 use super::log::Log;
 
 /// Replicas of which something is left. Count; messages that name further ones are refused. 64 Ki.
@@ -53,20 +54,10 @@ pub(super) struct Replica {
     pub(super) log: Log,
     /// The nodes that get its operations from this one.
     pub(super) readers: Readers,
-    /// The node that was asked for its operations, and when it is asked again.
-    pub(super) relay: Option<(NodeInstance, Duration)>,
-    /// Whether a gap was reported since the last operation arrived.
-    pub(super) has_gap: bool,
-    /// The node that was asked and has forgotten them up to a number.
-    pub(super) short: Option<(NodeInstance, u64)>,
+    pub(super) inflow: Inflow,
 }
 
 impl Replica {
-    /// The number up to which the node that was asked has forgotten its operations.
-    pub(super) fn short_of(&self) -> u64 {
-        self.short.as_ref().map_or(0, |(_, floor)| *floor)
-    }
-
     fn new(id: ReplicaId, seen: u64) -> Self {
         Self {
             id,
@@ -74,9 +65,7 @@ impl Replica {
             changed_at: Duration::ZERO,
             log: Log::behind(seen),
             readers: Readers::default(),
-            relay: None,
-            has_gap: false,
-            short: None,
+            inflow: Inflow::default(),
         }
     }
 }

@@ -52,20 +52,19 @@ use super::clock::{Clock, Stamp};
 use super::content::{Changed, Content};
 use super::entry::{Dot, Entry, Parts};
 use super::expired::Expired;
-use super::idle::Sweep;
 use super::known::Known;
 use super::loads::Loads;
 use super::log::{Extent, Op};
 use super::missing::MISSING_MAX;
 use super::replicas::ReplicaId;
 use super::table::{Table, hash};
-use super::unsent::Unsent;
 use super::watches::Watches;
 use super::wire::{COPIED, COPY, HAVE, LEAVE, OPS, PART, SHORT, WANT};
 use copying::Copies;
-use evicting::Uncounted;
-use peers::Peer;
+use evicting::Eviction;
+use peers::{Peer, Tidying};
 pub use saving::{Saved, Unsaved};
+use serving::Servings;
 pub use watching::{Keys, key_behind};
 
 /// Longest key. Bytes; a put of a longer one is refused. 4 KiB.
@@ -195,16 +194,10 @@ pub struct State {
     known: Known,
     /// The nodes that run the cache, and those that were lost and may come back.
     peers: BTreeMap<NodeInstance, Peer>,
-    /// When it is looked next for what has ended.
-    tidy_at: Duration,
-    /// With how many replicas it is looked earlier.
-    tidy_len: usize,
+    tidying: Tidying,
     copies: Copies,
-    unsent: Unsent,
-    /// Whether more entries have to go for others than have gone so far.
-    is_evicting: bool,
-    uncounted: Option<Uncounted>,
-    sweep: Sweep,
+    servings: Servings,
+    eviction: Eviction,
     loads: Loads,
     watches: Watches,
     /// How many operations were seen, of all replicas together, when changes were taken last.
@@ -228,6 +221,8 @@ impl State {
     /// An empty replica that knows others.
     fn after(mut known: Known, instance: NodeInstance, start: u64) -> Self {
         let me = known.replicas.add(&ReplicaId { instance: instance.clone(), start });
+        // What was asked or answered by an earlier start of the cache may still be on its way.
+        let first_copy = start.wrapping_shl(20);
         Self {
             me,
             instance,
@@ -236,13 +231,10 @@ impl State {
             content: Content::default(),
             known,
             peers: BTreeMap::new(),
-            tidy_at: Duration::ZERO,
-            tidy_len: peers::TIDY_LEN_MIN,
-            copies: Copies::new(start),
-            unsent: Unsent::default(),
-            is_evicting: false,
-            uncounted: None,
-            sweep: Sweep::default(),
+            tidying: Tidying::default(),
+            copies: Copies::new(first_copy),
+            servings: Servings::new(first_copy),
+            eviction: Eviction::default(),
             loads: Loads::default(),
             watches: Watches::default(),
             saved_operations: 0,
@@ -559,7 +551,7 @@ impl State {
     /// Whether entries may be missing here that nobody has removed.
     #[must_use]
     pub fn is_partial(&self) -> bool {
-        self.known.is_bounded || !self.known.missing.is_empty()
+        self.known.is_partial()
     }
 
     /// The writes of a key that are not gone as far as this replica knows, and not held here: ranges of numbers. What is
@@ -638,9 +630,9 @@ impl Machine for State {
                     OPS => self.on_ops(now, from, &message, outbox),
                     WANT => self.on_want(from, &message, outbox),
                     SHORT => self.on_short(now, from, &message, outbox),
-                    COPY => self.on_copy(now, from, &message, outbox),
+                    COPY => self.sender().on_copy(now, from, &message, outbox),
                     PART => self.on_part(now, from, &message, outbox),
-                    COPIED => self.on_copied(now, from, &message, outbox),
+                    COPIED => self.sender().on_copied(now, from, &message, outbox),
                     LEAVE => self.on_leave(from, &message, outbox),
                     _ => return outbox.extend(Output::unknown(from, &message)),
                 };
@@ -656,13 +648,10 @@ impl Machine for State {
             Input::Leaving => self.leave(now, outbox),
             Input::Elapsed => {
                 self.expire(now, outbox);
-                self.sweep(now, outbox);
-                self.count_some(outbox);
-                if self.is_evicting {
-                    self.evict(outbox);
-                }
+                self.go_on_evicting(now, outbox);
                 self.share(now, outbox);
                 self.go_on_copying(now, outbox);
+                self.sender().go_on(now, outbox);
                 self.tidy(now);
                 self.give_up(now);
                 if let Some(lagging) = self.watches.lagging(now) {
@@ -673,21 +662,17 @@ impl Machine for State {
     }
 
     fn deadline(&self) -> Option<Duration> {
-        let sweep = self.table().idle().map(|_| self.sweep.next);
-        let drops = (self.uncounted.is_some() || self.is_evicting).then_some(Duration::ZERO);
-        [
+        let deadlines = [
             self.content.next_end(),
             self.watches.deadline(),
-            sweep,
+            self.next_eviction(),
             self.next_tidy(),
-            drops,
             self.next_give_up(),
-        ]
-        .into_iter()
-        .flatten()
-        .chain(self.next_share())
-        .chain(self.copies.deadline())
-        .min()
+            self.next_share(),
+            self.copies.deadline(),
+            self.servings.deadline(),
+        ];
+        deadlines.into_iter().flatten().min()
     }
 
     fn holding(&self) -> Holding {
@@ -708,7 +693,7 @@ impl Machine for State {
 
     fn taken(&self) -> u64 {
         let acked = self.connected().map(|(_, peer)| peer.seen.get(self.me));
-        acked.chain(self.copies.served()).fold(self.waited_for(), u64::wrapping_add)
+        acked.chain(self.servings.served()).fold(self.waited_for(), u64::wrapping_add)
     }
 
     fn take_spent(&mut self) -> Option<Box<dyn Send>> {

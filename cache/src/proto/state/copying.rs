@@ -1,11 +1,12 @@
 //! A copy of everything that another replica has: for a new replica, or for one that was away for long.
+//! This is the receiver; `serving.rs` is the sender.
 //!
 //! Writes are sent in the order of the hashes of their keys. They are read as they arrive. Of each part of the hashes,
 //! the receiver drops the writes that the sender had seen and does not list: they are gone. A part that has arrived
 //! counts, whatever becomes of the rest: the next copy, from anyone, goes on behind it.
 
 use std::cmp::Reverse;
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -15,7 +16,6 @@ use starlings_replication::proto::readers::RETRY_MIN;
 use starlings_runtime::NodeInstance;
 
 use super::peers::{Difference, Peer};
-use super::serving::Serving;
 use super::{Event, Outbox, State};
 use crate::proto::entry::{Dot, Entry};
 use crate::proto::known::Known;
@@ -28,17 +28,12 @@ use crate::proto::wire::{
     COPIED, COPY, Copied, Copy, Listed, MoreCopy, MoreItem, MorePart, Named, PART, Part, read_body,
 };
 
-/// The copies that are on their way.
+/// The copies that this replica asks for, one at a time.
 #[derive(Debug)]
 pub(super) struct Copies {
     /// The number of the latest one that was asked for.
     asked: u64,
-    /// To this replica.
     copying: Option<Copying>,
-    /// How many were begun for others.
-    pub(super) answered: u64,
-    /// To others.
-    pub(super) serving: BTreeMap<NodeInstance, Serving>,
 }
 
 /// Why a copy is asked for.
@@ -104,23 +99,13 @@ const fn before(part: usize) -> Option<u64> {
 }
 
 impl Copies {
-    /// None. What was asked or answered by an earlier start of the cache may still be on its way.
-    pub(super) fn new(start: u64) -> Self {
-        let first = start.wrapping_shl(20);
-        Self { asked: first, copying: None, answered: first, serving: BTreeMap::new() }
+    /// None. Copies are numbered behind `first`.
+    pub(super) const fn new(first: u64) -> Self {
+        Self { asked: first, copying: None }
     }
 
     pub(super) const fn is_copying(&self) -> bool {
         self.copying.is_some()
-    }
-
-    pub(super) fn are_under_way(&self) -> bool {
-        self.is_copying() || !self.serving.is_empty()
-    }
-
-    /// Up to which hash each copy for another replica has arrived there.
-    pub(super) fn served(&self) -> impl Iterator<Item = u64> {
-        self.serving.values().flat_map(|serving| serving.readers.acked().map(|(_, to)| to))
     }
 
     /// Up to which hash a copy has arrived here.
@@ -129,14 +114,7 @@ impl Copies {
     }
 
     pub(super) fn let_go(&mut self, node: &NodeInstance) {
-        self.serving.remove(node);
         self.copying.take_if(|copying| copying.from == *node);
-    }
-
-    pub(super) fn on_refused(&mut self, now: Duration, node: &NodeInstance) {
-        if let Some(serving) = self.serving.get_mut(node) {
-            serving.readers.on_refused(now, node);
-        }
     }
 
     /// The sender may have forgotten that it was asked.
@@ -146,21 +124,8 @@ impl Copies {
     }
 
     pub(super) fn deadline(&self) -> Option<Duration> {
-        let serving = self.serving.values();
-        let serving = serving.filter_map(|serving| serving.readers.deadline(0, u64::MAX));
-        let has_unread = |copying: &Copying| !copying.unread.is_empty();
-        let copying = self.copying.as_ref();
-        let next = copying.map(|it| if has_unread(it) { Duration::ZERO } else { it.retry_at });
-        serving.chain(next).min()
-    }
-
-    /// A write is held again that was missing. Those who get a copy may have passed it.
-    pub(super) fn on_found(&mut self, hash: u64, dot: Dot, most: usize) {
-        for serving in self.serving.values_mut() {
-            serving.found.insert((hash, dot));
-        }
-        // The others ask again, and begin anew with what they lack.
-        self.serving.retain(|_, serving| serving.found.len() <= most);
+        let copying = self.copying.as_ref()?;
+        Some(if copying.unread.is_empty() { copying.retry_at } else { Duration::ZERO })
     }
 
     /// Something else than the copy has written to a key with this hash.
@@ -213,7 +178,7 @@ impl State {
     fn source(&self) -> Option<(NodeInstance, Lack)> {
         let known = || self.connected().filter(|(_, peer)| peer.is_known());
         let direct = known().filter_map(|(_, peer)| Some((peer.replica?, peer.floor)));
-        let relayed = self.known.replicas.iter().map(|(place, it)| (place, it.short_of()));
+        let relayed = self.known.replicas.iter().map(|(place, it)| (place, it.inflow.short_of()));
         let lacks = |(place, floor): &(u32, u64)| self.known.replicas.seen(*place) < *floor;
         let behind: Vec<_> = direct.chain(relayed).filter(lacks).collect();
         let rated = known().map(|(node, peer)| {
@@ -301,9 +266,6 @@ impl State {
             }
         } else if self.copies.copying.as_ref().is_some_and(|copying| copying.retry_at <= now) {
             self.ask_for_copy(now, outbox);
-        }
-        for node in self.copies.serving.keys().cloned().collect::<Vec<_>>() {
-            self.serve(now, &node, outbox);
         }
     }
 
@@ -663,7 +625,8 @@ impl State {
             let Some(replica) = replicas.get_mut(place).filter(|_| place != self.me) else {
                 continue;
             };
-            (replica.seen, replica.has_gap, replica.changed_at) = (number, false, now);
+            (replica.seen, replica.changed_at) = (number, now);
+            replica.inflow.close_gap();
             replica.log.trim(number);
         }
         ahead.settle(|place| replicas.seen(place));
@@ -689,7 +652,7 @@ impl State {
             for (place, to) in behind {
                 let Some(replica) = self.known.replicas.get_mut(*place) else { continue };
                 if replica.seen < *to {
-                    replica.short = None;
+                    replica.inflow.forget_short();
                     self.peers.get_mut(&copying.from).into_iter().for_each(|it| it.forget(*place));
                 }
             }

@@ -9,15 +9,26 @@ use super::{Outbox, State};
 use crate::proto::bound::Limit;
 use crate::proto::content::Changed;
 use crate::proto::entry::{Dot, Entry};
+use crate::proto::idle::Sweep;
 use crate::proto::table;
-use crate::proto::unsent::UNSENT_BYTES;
+use crate::proto::unsent::{UNSENT_BYTES, Unsent};
 
 /// Entries that begin to count towards a bound at once. Count: some 2 ms if all of them go.
 const COUNTED_AT_ONCE: usize = 512;
 
+/// What is about to go, and how far the search for it has come.
+#[derive(Debug, Default)]
+pub(super) struct Eviction {
+    unsent: Unsent,
+    /// Whether more entries have to go for others than have gone so far.
+    is_evicting: bool,
+    uncounted: Option<Uncounted>,
+    sweep: Sweep,
+}
+
 /// The entries that were there before the cache had a bound, and do not count towards it yet.
 #[derive(Debug)]
-pub(super) struct Uncounted {
+struct Uncounted {
     /// The hash from which on they were not looked at; `None` once all were.
     next: Option<u64>,
     /// Hashes before that.
@@ -30,14 +41,32 @@ impl State {
         if self.table().bound().is_none() {
             self.known.is_bounded = true;
             self.table().limit(limit);
-            self.uncounted = Some(Uncounted { next: Some(0), hashes: Vec::new() });
+            self.eviction.uncounted = Some(Uncounted { next: Some(0), hashes: Vec::new() });
             self.count_some(outbox);
         }
     }
 
+    /// Drops what is due.
+    pub(super) fn go_on_evicting(&mut self, now: Duration, outbox: &mut Outbox) {
+        self.sweep(now, outbox);
+        self.count_some(outbox);
+        if self.eviction.is_evicting {
+            self.evict(outbox);
+        }
+    }
+
+    /// When [`State::go_on_evicting`] has something to do next.
+    pub(super) fn next_eviction(&self) -> Option<Duration> {
+        let Eviction { is_evicting, uncounted, sweep, .. } = &self.eviction;
+        let drops = (uncounted.is_some() || *is_evicting).then_some(Duration::ZERO);
+        drops.or_else(|| self.table().idle().map(|_| sweep.next))
+    }
+
     /// Has some more entries count towards the bound. The cache can be used before the others do.
-    pub(super) fn count_some(&mut self, outbox: &mut Outbox) {
-        let Some(Uncounted { mut next, mut hashes }) = self.uncounted.take() else { return };
+    fn count_some(&mut self, outbox: &mut Outbox) {
+        let Some(Uncounted { mut next, mut hashes }) = self.eviction.uncounted.take() else {
+            return;
+        };
         while let Some(first) = next.filter(|_| hashes.len() < COUNTED_AT_ONCE) {
             next = self.table().some_from(first, |hash, _| hashes.push(hash)).checked_add(1);
         }
@@ -45,7 +74,7 @@ impl State {
             self.table().count(hash);
         }
         if next.is_some() || !hashes.is_empty() {
-            self.uncounted = Some(Uncounted { next, hashes });
+            self.eviction.uncounted = Some(Uncounted { next, hashes });
         }
         self.evict(outbox);
     }
@@ -64,7 +93,7 @@ impl State {
             (self.sizes.log_min, bound.bytes().map_or(UNSENT_BYTES, |it| it.min(UNSENT_BYTES)));
         let at_once = self.sizes.gone_max;
         let evicted = bound.take_evicted(at_once);
-        self.is_evicting = evicted.len() == at_once;
+        self.eviction.is_evicting = evicted.len() == at_once;
         // Some were written again meanwhile, and stay.
         for hash in evicted.into_iter().filter(|hash| !bound.has(*hash)) {
             self.drop_once_sent(hash, outbox);
@@ -72,21 +101,21 @@ impl State {
         for _ in 0..at_once {
             let replicas = &self.known.replicas;
             let floor = |place| replicas.get(place).map_or(u64::MAX, |replica| replica.log.floor);
-            match self.unsent.take(floor, most) {
+            match self.eviction.unsent.take(floor, most) {
                 Some((hash, _)) if bound.has(hash) => {}
                 Some((hash, true)) => self.drop_here(hash, outbox),
                 Some((hash, false)) => self.drop_once_sent(hash, outbox),
                 None => return,
             }
         }
-        self.is_evicting = true;
+        self.eviction.is_evicting = true;
     }
 
     fn drop_once_sent(&mut self, hash: u64, outbox: &mut Outbox) {
         match self.unsent_write(hash) {
             Some(write) => {
                 let bytes = write.key().len() + write.value().len();
-                self.unsent.add(hash, write.dot(), bytes);
+                self.eviction.unsent.add(hash, write.dot(), bytes);
             }
             None => self.drop_here(hash, outbox),
         }
@@ -104,10 +133,10 @@ impl State {
     }
 
     /// Drops the entries that nobody uses.
-    pub(super) fn sweep(&mut self, now: Duration, outbox: &mut Outbox) {
+    fn sweep(&mut self, now: Duration, outbox: &mut Outbox) {
         let table = Arc::clone(self.table());
-        let Some(idle) = table.idle().filter(|_| self.sweep.next <= now) else { return };
-        for part in idle.sweep(now, table.len(), &mut self.sweep) {
+        let Some(idle) = table.idle().filter(|_| self.eviction.sweep.next <= now) else { return };
+        for part in idle.sweep(now, table.len(), &mut self.eviction.sweep) {
             for hash in table.unused_in(part) {
                 if self.unsent_write(hash).is_none() {
                     self.drop_here(hash, outbox);

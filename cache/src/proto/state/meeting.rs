@@ -75,8 +75,8 @@ impl State {
                 // It may have removed what is held here, and only a copy tells.
                 let place = self.known.replicas.place(id)?;
                 let replica = self.known.replicas.get_mut(place)?;
-                if replica.relay.is_none() {
-                    replica.short = Some((from.clone(), *number));
+                if replica.inflow.relay().is_none() {
+                    replica.inflow.on_short(from, *number);
                 }
                 past.push((place, *number));
             } else {

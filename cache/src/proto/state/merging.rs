@@ -100,7 +100,7 @@ impl State {
             return false;
         }
         if self.known.missing.has(hash, dot) {
-            self.copies.on_found(hash, dot, self.sizes.missing_max);
+            self.servings.on_found(hash, dot, self.sizes.missing_max);
         }
         self.known.missing.remove(hash, dot);
         let entry = Entry::new(&parts, &mut self.scratch);

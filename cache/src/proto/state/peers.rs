@@ -36,7 +36,21 @@ const RECENT: Duration = Duration::from_secs(300);
 const TIDY_PAUSE: Duration = Duration::from_secs(60);
 
 /// Replicas that are too few to look at earlier. Count.
-pub(super) const TIDY_LEN_MIN: usize = 64;
+const TIDY_LEN_MIN: usize = 64;
+
+/// When this replica looks next for nodes and replicas that have ended.
+#[derive(Debug)]
+pub(super) struct Tidying {
+    at: Duration,
+    /// With how many replicas it looks earlier.
+    len: usize,
+}
+
+impl Default for Tidying {
+    fn default() -> Self {
+        Self { at: Duration::ZERO, len: TIDY_LEN_MIN }
+    }
+}
 
 /// What is known of another node that runs the cache.
 #[derive(Debug, Default)]
@@ -168,8 +182,8 @@ impl State {
             (peer.have_at, peer.repeat_at) = (None, None);
         }
         self.forget_left();
-        if self.known.replicas.len() >= self.tidy_len {
-            self.tidy_at = now;
+        if self.known.replicas.len() >= self.tidying.len {
+            self.tidying.at = now;
         }
         self.forget_operations();
         self.review(now, outbox);
@@ -179,19 +193,17 @@ impl State {
     fn let_go(&mut self, node: &NodeInstance) {
         for (_, replica) in self.known.replicas.iter_mut() {
             replica.readers.remove(node);
-            if replica.relay.as_ref().is_some_and(|(relay, _)| relay == node) {
-                replica.relay = None;
-            }
-            replica.short.take_if(|(short, _)| short == node);
+            replica.inflow.let_go(node);
         }
         self.copies.let_go(node);
+        self.servings.let_go(node);
     }
 
     pub(super) fn on_refused(&mut self, now: Duration, node: &NodeInstance) {
         for (_, replica) in self.known.replicas.iter_mut() {
             replica.readers.on_refused(now, node);
         }
-        self.copies.on_refused(now, node);
+        self.servings.on_refused(now, node);
         if let Some(peer) = self.peers.get_mut(node).filter(|peer| peer.is_up) {
             peer.told = Vector::default();
             peer.tell_by(now + REFUSED_MIN);
@@ -403,11 +415,14 @@ impl State {
         let (is_all, mut seen) = (peer.told.iter().next().is_none(), Vec::new());
         for (place, replica) in self.known.replicas.iter() {
             // Whoever sends operations gets an answer, also if they were no news.
-            let is_sender = peer.replica == Some(place)
-                || replica.relay.as_ref().is_some_and(|(relay, _)| relay == node);
+            let is_sender = peer.replica == Some(place) || replica.inflow.relay() == Some(node);
             let is_recent = repeats && now < replica.changed_at + RECENT;
             if replica.seen > peer.told.get(place) || is_sender || is_recent {
-                seen.push((replica.id.clone(), replica.seen, replica.has_gap && is_sender));
+                seen.push((
+                    replica.id.clone(),
+                    replica.seen,
+                    replica.inflow.has_gap() && is_sender,
+                ));
                 peer.told.raise(place, replica.seen);
             }
         }
@@ -458,11 +473,11 @@ impl State {
         if self.next_tidy().is_none_or(|at| at > now) {
             return;
         }
-        if self.copies.are_under_way() {
-            self.tidy_at = now + RETRY_MIN;
+        if self.copies.is_copying() || !self.servings.is_empty() {
+            self.tidying.at = now + RETRY_MIN;
             return;
         }
-        self.tidy_at = now + TIDY_PAUSE;
+        self.tidying.at = now + TIDY_PAUSE;
         let is_awaited = |peer: &Peer| peer.is_up || now < peer.down_at + ABSENCE_MAX;
         let before = self.peers.len();
         self.peers.retain(|_, peer| is_awaited(peer));
@@ -478,7 +493,7 @@ impl State {
             self.known.forget(place);
             self.peers.values_mut().for_each(|peer| peer.forget(place));
         }
-        self.tidy_len = TIDY_LEN_MIN.max(2 * self.known.replicas.len());
+        self.tidying.len = TIDY_LEN_MIN.max(2 * self.known.replicas.len());
         self.ask_who_lacks(now);
     }
 
@@ -514,7 +529,7 @@ impl State {
     pub(super) fn next_tidy(&self) -> Option<Duration> {
         let known = self.peers.values().filter(|peer| peer.is_known()).count();
         let is_tidy = self.known.replicas.len() <= known + 1 && self.peers.len() == known;
-        (!is_tidy).then_some(self.tidy_at)
+        (!is_tidy).then_some(self.tidying.at)
     }
 
     /// Forgets the operations that all others have.

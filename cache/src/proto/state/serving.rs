@@ -1,4 +1,4 @@
-//! The sender's side of a copy: see `copying.rs`.
+//! The sender of a copy: see `copying.rs`. It reads what the replica holds, and changes none of it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -11,9 +11,10 @@ use starlings_replication::proto::readers::{Have as Cursor, Readers};
 use starlings_runtime::NodeInstance;
 
 use super::sharing::written;
-use super::{Outbox, State};
+use super::{Outbox, Sizes, State};
+use crate::proto::content::Content;
 use crate::proto::entry::Dot;
-use crate::proto::known::Gone;
+use crate::proto::known::{Gone, Known};
 use crate::proto::missing;
 use crate::proto::replicas::ReplicaId;
 use crate::proto::seen::{Ahead, Vector};
@@ -22,9 +23,26 @@ use crate::proto::wire::{
     Copied, Copy, Items, Listed, MoreCopy, MoreItem, MorePart, Names, PART, Part, read_more,
 };
 
+/// The copies that are on their way to other replicas.
+#[derive(Debug)]
+pub(super) struct Servings {
+    /// The number of the latest answer.
+    answered: u64,
+    serving: BTreeMap<NodeInstance, Serving>,
+}
+
+/// All of a replica that sending a copy may touch.
+pub(super) struct Sender<'a> {
+    servings: &'a mut Servings,
+    content: &'a Content,
+    /// Changed only by giving places to the replicas that a request names.
+    known: &'a mut Known,
+    sizes: Sizes,
+}
+
 /// A copy that is on its way to another replica.
 #[derive(Debug)]
-pub(super) struct Serving {
+struct Serving {
     copy: u64,
     answer: u64,
     /// The hash behind which it begins.
@@ -40,12 +58,12 @@ pub(super) struct Serving {
     past: Vec<(ReplicaId, u64)>,
     /// What was missing when the copy began, and has been found since, by the hash of its key. It may belong before what
     /// was sent last.
-    pub(super) found: BTreeSet<(u64, Dot)>,
+    found: BTreeSet<(u64, Dot)>,
     /// Hashes of keys that are sent next.
     list: Option<List>,
     /// How many parts a message may have: the other one looks at all that it has of them, while nobody else uses its cache.
     parts: usize,
-    pub(super) readers: Readers,
+    readers: Readers,
 }
 
 /// The hashes of all keys from one hash to another, in their order.
@@ -72,7 +90,60 @@ fn by_part<T>(all: impl Iterator<Item = T>, hash: impl Fn(&T) -> u64) -> BTreeMa
     parts
 }
 
+impl Servings {
+    /// None. Answers are numbered behind `first`.
+    pub(super) const fn new(first: u64) -> Self {
+        Self { answered: first, serving: BTreeMap::new() }
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.serving.is_empty()
+    }
+
+    /// Up to which hash each copy for another replica has arrived there.
+    pub(super) fn served(&self) -> impl Iterator<Item = u64> {
+        self.serving.values().flat_map(|serving| serving.readers.acked().map(|(_, to)| to))
+    }
+
+    pub(super) fn let_go(&mut self, node: &NodeInstance) {
+        self.serving.remove(node);
+    }
+
+    pub(super) fn on_refused(&mut self, now: Duration, node: &NodeInstance) {
+        if let Some(serving) = self.serving.get_mut(node) {
+            serving.readers.on_refused(now, node);
+        }
+    }
+
+    /// A write is held again that was missing. Those who get a copy may have passed it.
+    pub(super) fn on_found(&mut self, hash: u64, dot: Dot, most: usize) {
+        for serving in self.serving.values_mut() {
+            serving.found.insert((hash, dot));
+        }
+        // The others ask again, and begin anew with what they lack.
+        self.serving.retain(|_, serving| serving.found.len() <= most);
+    }
+
+    pub(super) fn deadline(&self) -> Option<Duration> {
+        self.serving.values().filter_map(|serving| serving.readers.deadline(0, u64::MAX)).min()
+    }
+}
+
 impl State {
+    pub(super) const fn sender(&mut self) -> Sender<'_> {
+        let Self { servings, content, known, sizes, .. } = self;
+        Sender { servings, content, known, sizes: *sizes }
+    }
+}
+
+impl Sender<'_> {
+    /// Sends the parts that are due.
+    pub(super) fn go_on(&mut self, now: Duration, outbox: &mut Outbox) {
+        for node in self.servings.serving.keys().cloned().collect::<Vec<_>>() {
+            self.serve(now, &node, outbox);
+        }
+    }
+
     /// Another replica asks for a copy.
     pub(super) fn on_copy(
         &mut self,
@@ -89,13 +160,13 @@ impl State {
                 has.raise(self.known.replicas.place(id)?, *number);
             }
         }
-        let known = self.copies.serving.remove(from).filter(|serving| serving.copy == ask.copy);
+        let known = self.servings.serving.remove(from).filter(|serving| serving.copy == ask.copy);
         // To the first release, a copy that this replica does not know of begins anew.
         let after = ask.after.filter(|_| known.is_some() || more.is_any);
-        self.copies.answered += 1;
+        self.servings.answered += 1;
         let mut serving = known.unwrap_or_else(|| Serving {
             copy: ask.copy,
-            answer: self.copies.answered,
+            answer: self.servings.answered,
             start: after,
             has,
             seen: self.known.seen(),
@@ -109,7 +180,7 @@ impl State {
             readers: Readers::default(),
         });
         serving.readers.add(from.clone(), after);
-        self.copies.serving.insert(from.clone(), serving);
+        self.servings.serving.insert(from.clone(), serving);
         self.serve(now, from, outbox);
         Some(())
     }
@@ -123,10 +194,10 @@ impl State {
         outbox: &mut Outbox,
     ) -> Option<()> {
         let (copied, _) = message.read::<Copied>()?;
-        let serving = self.copies.serving.get_mut(from).filter(|it| it.copy == copied.copy);
+        let serving = self.servings.serving.get_mut(from).filter(|it| it.copy == copied.copy);
         let Some(serving) = serving else { return Some(()) };
         if copied.to == Some(u64::MAX) {
-            self.copies.serving.remove(from);
+            self.servings.serving.remove(from);
             return Some(());
         }
         let cursor = Cursor { change: copied.to.unwrap_or(0), has_gap: copied.has_gap };
@@ -136,14 +207,14 @@ impl State {
     }
 
     /// Sends the next part of a copy, if there is room. Others use the cache before the one after it.
-    pub(super) fn serve(&mut self, now: Duration, to: &NodeInstance, outbox: &mut Outbox) {
-        let Some(mut serving) = self.copies.serving.remove(to) else { return };
+    fn serve(&mut self, now: Duration, to: &NodeInstance, outbox: &mut Outbox) {
+        let Some(mut serving) = self.servings.serving.remove(to) else { return };
         if let Some((sent, reader)) = serving.readers.due(now, 0, u64::MAX).pop_first() {
             let (until, bytes) = self.part(now, &mut serving, sent);
             serving.readers.note_sent(now, &reader, until, bytes.len() * self.sizes.weight);
             outbox.push(Output::Send { to: reader, bytes });
         }
-        self.copies.serving.insert(to.clone(), serving);
+        self.servings.serving.insert(to.clone(), serving);
     }
 
     /// The next part of a copy, and the hash up to which it reaches.
@@ -193,7 +264,7 @@ impl State {
                 break;
             }
         }
-        let (ids, is_partial) = (names.ids(&self.known.replicas), self.is_partial());
+        let (ids, is_partial) = (names.ids(&self.known.replicas), self.known.is_partial());
         let past = Vec::new();
         let head = Part { copy: serving.copy, ids, seen, from: sent, to, is_partial, past };
         let mut batch = Batch::default();

@@ -7,7 +7,6 @@ use std::time::Duration;
 use bytes::Bytes;
 use starlings_replication::proto::Output;
 use starlings_replication::proto::batch::{Batch, Message, Need, encode};
-use starlings_replication::proto::readers::RETRY_MIN;
 use starlings_replication::proto::reading::{ACK_BYTES, ACK_WAIT};
 use starlings_runtime::NodeInstance;
 
@@ -81,8 +80,8 @@ impl State {
             }
             outbox.push(Output::Send { to, bytes });
         }
-        let is_late = |(_, again_at): &(NodeInstance, Duration)| *again_at <= now;
-        if self.known.replicas.iter().filter_map(|(_, it)| it.relay.as_ref()).any(is_late) {
+        if self.known.replicas.iter().filter_map(|(_, it)| it.inflow.again_at()).any(|at| at <= now)
+        {
             self.review(now, outbox);
         }
     }
@@ -108,7 +107,7 @@ impl State {
     /// When [`State::share`] has something to do next.
     pub(super) fn next_share(&self) -> Option<Duration> {
         let replicas = self.known.replicas.iter().filter_map(|(place, replica)| {
-            let relay = replica.relay.as_ref().map(|(_, again_at)| *again_at);
+            let relay = replica.inflow.again_at();
             let is_behind = || self.connected().any(|(_, it)| it.seen.get(place) > replica.seen);
             let sends = replica.readers.deadline(replica.log.floor, replica.seen);
             relay.filter(|_| is_behind()).into_iter().chain(sends).min()
@@ -194,7 +193,7 @@ impl State {
         let place = named.place(head.replica)?;
         let Some(replica) = self.known.replicas.get_mut(place) else { return Some(()) };
         let peer = self.peers.get_mut(from)?;
-        let is_relay = replica.relay.as_ref().is_some_and(|(relay, _)| relay == from);
+        let is_relay = replica.inflow.relay() == Some(from);
         if place == self.me {
             let why = "it tells of operations of the receiver";
             outbox.push(Output::refusal(from, &Message { is_required: false, ..*message }, why));
@@ -204,9 +203,8 @@ impl State {
             return Some(());
         }
         if head.from > replica.seen {
-            // Said once, until the operations that are missing have come.
-            if !replica.has_gap {
-                (replica.has_gap, peer.unacked_bytes) = (true, 0);
+            if replica.inflow.open_gap() {
+                peer.unacked_bytes = 0;
                 peer.tell_by(now);
             }
             return Some(());
@@ -221,9 +219,8 @@ impl State {
         peer.seen.raise(place, head.to);
         let ops = read_ops(&head, &items, &named)?;
         self.apply(now, place, head.to, &ops, outbox);
-        let relay = self.known.replicas.get_mut(place).and_then(|it| it.relay.as_mut());
-        if let Some((_, again_at)) = relay {
-            *again_at = now + RETRY_MIN;
+        if let Some(replica) = self.known.replicas.get_mut(place) {
+            replica.inflow.postpone(now);
         }
         for (node, peer) in &mut self.peers {
             if peer.is_up && node != from {
@@ -270,7 +267,8 @@ impl State {
         let most = self.log_max();
         if let Some(replica) = self.known.replicas.get_mut(place) {
             let before = std::mem::replace(&mut replica.seen, to);
-            (replica.has_gap, replica.changed_at) = (false, now);
+            replica.changed_at = now;
+            replica.inflow.close_gap();
             if others {
                 // An operation that is known may have brought a write that is not.
                 let news = ops.iter().filter(|it| it.op.number > before);
@@ -305,25 +303,24 @@ impl State {
     pub(super) fn review(&mut self, now: Duration, outbox: &mut Outbox) {
         let mut wants = Vec::new();
         for (place, replica) in self.known.replicas.iter().filter(|it| it.0 != self.me) {
-            let relay = replica.relay.as_ref().map(|(relay, again_at)| (relay.clone(), *again_at));
             if self.is_direct(place) {
-                wants.extend(relay.map(|(relay, _)| (place, relay, false)));
+                wants.extend(replica.inflow.relay().map(|relay| (place, relay.clone(), false)));
                 continue;
             }
             let has_more = |(_, peer): &(&NodeInstance, &Peer)| peer.seen.get(place) > replica.seen;
             let best = self.connected().filter(has_more);
             let best = best.max_by_key(|(_, peer)| peer.seen.get(place));
-            let is_asked = relay.is_some_and(|(_, again_at)| again_at > now);
+            let is_asked = replica.inflow.again_at().is_some_and(|at| at > now);
             if let Some((best, _)) = best
                 && !is_asked
-                && replica.short_of() <= replica.seen
+                && replica.inflow.short_of() <= replica.seen
             {
                 wants.push((place, best.clone(), true));
             }
         }
         for (place, relay, is_wanted) in wants {
             let Some(replica) = self.known.replicas.get_mut(place) else { continue };
-            replica.relay = is_wanted.then(|| (relay.clone(), now + RETRY_MIN));
+            replica.inflow.ask(now, is_wanted.then(|| relay.clone()));
             let (id, seen) = (replica.id.clone(), replica.seen);
             let want = Want { replica: id, is_wanted, seen };
             Self::send(&relay, WANT, Need::Required, &encode(&want), outbox);
@@ -366,8 +363,8 @@ impl State {
         let (short, _) = message.read::<Short>()?;
         let place = self.known.replicas.place(&short.replica)?;
         let Some(replica) = self.known.replicas.get_mut(place) else { return Some(()) };
-        if replica.relay.as_ref().is_some_and(|(relay, _)| relay == from) {
-            (replica.relay, replica.short) = (None, Some((from.clone(), short.floor)));
+        if replica.inflow.relay() == Some(from) {
+            replica.inflow.on_short(from, short.floor);
             self.review(now, outbox);
         }
         Some(())
