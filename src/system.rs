@@ -5,7 +5,7 @@
 //! services. Each may be killed at any time, since its state is kept outside of it: that of the registry and the
 //! caches, and the bound socket.
 
-mod joiner;
+mod registry;
 
 use std::fmt;
 use std::sync::Arc;
@@ -23,7 +23,7 @@ use starlings_runtime::{
 use starlings_transport::{Pipe, Spawner, StartError, Transport, TransportConfig, reconnect};
 use tokio::runtime::Handle;
 
-use self::joiner::Joiner;
+use self::registry::NodeRegistry;
 use crate::builder::StartNodeError;
 use crate::finding::{self, Finding};
 use crate::inspector::Inspector;
@@ -55,7 +55,7 @@ pub(crate) async fn start(
     node: &Node,
     connections: Option<Connections>,
 ) -> Result<(), StartNodeError> {
-    node.set_groups(Arc::new(Joiner));
+    node.set_groups(Arc::new(NodeRegistry));
     Services::of(node).set_search(has_searched);
     let (mut transport, mut meshed, mut kept, mut finding) = (None, None, Vec::new(), Vec::new());
     if let Some(connections) = connections {

@@ -67,15 +67,17 @@ pub use message::call::{
 pub use message::mailbox::{CAPACITY_DEFAULT, Overflow, REMOTE_BYTES_MAX};
 pub use message::reply::{Reply, ReplyTo};
 pub use message::trace::{TRACE_TARGET, Trace, TraceContext, TraceContextError};
+pub use node::actors::DelayedCast;
 pub use node::alarm::Alarm;
 pub use node::counters::{Counters, Counts};
 #[doc(hidden)]
 pub use node::followers::Follower;
-pub use node::groups::{Candidacy, JoinGroup, OnConflict};
 pub use node::inspect::ActorInfo;
-pub use node::life::DelayedCast;
 pub use node::names::{NAME_BYTES_MAX, RegisterError};
 pub use node::parts::NodeParts;
+#[doc(hidden)]
+pub use node::registry::RegistryPort as JoinGroup;
+pub use node::registry::{Candidacy, OnConflict, RegistryPort};
 pub use node::types::DuplicateType;
 pub use node::{Node, PidTextError};
 pub use pid::{AnyPid, Pid, PidParseError, PidText};

@@ -1,16 +1,16 @@
 //! A node: a value that holds all state of the runtime. One process can run several.
 
+pub(crate) mod actors;
 pub(crate) mod alarm;
 pub(crate) mod counters;
 pub(crate) mod followers;
-pub(crate) mod groups;
 pub(crate) mod inspect;
 mod leaving;
-pub(crate) mod life;
 pub(crate) mod membership;
 pub(crate) mod names;
 mod others;
 pub(crate) mod parts;
+pub(crate) mod registry;
 mod shutdown;
 pub(crate) mod timers;
 pub(crate) mod types;
@@ -34,10 +34,10 @@ use crate::life::cell::AnyCell;
 use crate::life::spawn::Spawn;
 use crate::node::counters::Counters;
 use crate::node::followers::Follower;
-use crate::node::groups::JoinGroup;
 use crate::node::leaving::Progress;
 use crate::node::membership::Membership;
 use crate::node::names::{NameTable, RegisterError};
+use crate::node::registry::RegistryPort;
 use crate::node::types::{Schemas, SpawnableType, TypeTable};
 use crate::pid::{AnyPid, Pid, PidParseError, PidText};
 use crate::reason::ExitReason;
@@ -66,7 +66,7 @@ pub(crate) struct NodeInner {
     names: NameTable,
     types: TypeTable,
     carrier: RwLock<Option<Arc<dyn Carrier>>>,
-    groups: OnceLock<Arc<dyn JoinGroup>>,
+    registry: OnceLock<Arc<dyn RegistryPort>>,
     extensions: Table<TypeId, Arc<dyn Any + Send + Sync>>,
     counters: Counters,
     peer_limits: PeerLimits,

@@ -40,6 +40,9 @@ pub enum ExitReason {
 }
 
 impl ExitReason {
+    /// The [kind](ExitReason::kind) of the reason with which an actor ends that has lost its cluster name.
+    pub const NAME_CONFLICT: &str = "NameConflict";
+
     /// An [`ExitReason::Error`] with this message, cut at [`REASON_BYTES_MAX`].
     pub fn error(message: impl fmt::Display) -> Self {
         Self::Error(bounded(message.to_string()))

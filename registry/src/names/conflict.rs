@@ -71,7 +71,8 @@ impl Policy {
     /// Carries it out, beside whatever calls this.
     pub(super) fn apply(self, node: &Node, name: Key, loser: AnyPid, winner: AnyPid) {
         tracing::warn!(name = %Plain(&name), %loser, %winner, "name conflict lost");
-        let reason = ExitReason::custom("NameConflict", format!("{name} belongs to {winner}"));
+        let reason =
+            ExitReason::custom(ExitReason::NAME_CONFLICT, format!("{name} belongs to {winner}"));
         let conflict = NameConflict { name, winner };
         match self {
             Self::Exit => node.exit_within(&loser, reason, RESOLVE_MAX),

@@ -77,7 +77,7 @@ impl DownListener {
 
 impl Drop for DownListener {
     fn drop(&mut self) {
-        self.node.bury(&*self.cell, self.lane, ExitReason::Normal);
+        self.node.tear_down(&*self.cell, self.lane, ExitReason::Normal);
     }
 }
 

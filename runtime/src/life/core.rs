@@ -48,14 +48,14 @@ struct Life {
     lingering: Option<Gone>,
     /// Whether the actor has given up everything that it held, so that those who wait for its end can be
     /// informed.
-    buried: bool,
+    is_torn_down: bool,
 }
 
 /// Whether an actor goes on.
 enum Fate {
     Open,
     /// The end and its reason are decided, but the actor has not ended yet.
-    Doomed(ExitReason),
+    Decided(ExitReason),
     Ended(ExitReason),
 }
 
@@ -74,7 +74,7 @@ enum Stage {
     /// When it has ended, before all others.
     Ended,
     /// When it has given up everything that it held.
-    Buried,
+    TornDown,
 }
 
 impl Core {
@@ -87,7 +87,7 @@ impl Core {
             fate: Fate::Open,
             kill: None,
             lingering: None,
-            buried: false,
+            is_torn_down: false,
         };
         Self {
             pid,
@@ -133,7 +133,7 @@ impl Core {
         match life.fate {
             Fate::Open => life.kill = Some(switch),
             // A kill that came before the switch could only set the fate, so it is carried out here.
-            Fate::Doomed(_) => {
+            Fate::Decided(_) => {
                 drop(life);
                 switch.kill();
             }
@@ -145,7 +145,7 @@ impl Core {
     pub(crate) fn kill(&self, reason: ExitReason) {
         let mut life = self.life.lock();
         if matches!(life.fate, Fate::Open) {
-            life.fate = Fate::Doomed(reason);
+            life.fate = Fate::Decided(reason);
             let switch = life.kill.take();
             // Without the lock: if the runtime is gone, the actor is dropped here.
             drop(life);
@@ -174,7 +174,7 @@ impl Core {
         self.life.lock().ended().cloned()
     }
 
-    /// Calls `tell` when the actor has ended and is buried; at once, if it is already. `gave_up` says whether
+    /// Calls `tell` when the actor has ended and is torn down; at once, if it is already. `gave_up` says whether
     /// the waiter has given up, so that waiters do not pile up at a long-lived actor.
     pub(crate) fn on_end(
         &self,
@@ -184,13 +184,13 @@ impl Core {
         let ended = {
             let mut life = self.life.lock();
             match life.ended() {
-                Some(reason) if life.buried => reason.clone(),
+                Some(reason) if life.is_torn_down => reason.clone(),
                 Some(_) | None => {
                     if life.end_waiters.len() >= life.sweep_at {
                         life.end_waiters.retain(|waiter| !(waiter.gave_up)());
                         life.sweep_at = END_WAITERS_SWEEP.max(2 * life.end_waiters.len());
                     }
-                    life.end_waiters.push(EndWaiter { stage: Stage::Buried, tell, gave_up });
+                    life.end_waiters.push(EndWaiter { stage: Stage::TornDown, tell, gave_up });
                     return;
                 }
             }
@@ -248,7 +248,7 @@ impl Core {
         let mut life = self.life.lock();
         let reason = match std::mem::replace(&mut life.fate, Fate::Open) {
             Fate::Open => reason,
-            Fate::Doomed(earlier) => earlier,
+            Fate::Decided(earlier) => earlier,
             ended @ Fate::Ended(_) => {
                 life.fate = ended;
                 return None;
@@ -275,7 +275,7 @@ impl Core {
         let mut life = self.life.lock();
         let gone = life.lingering.take()?;
         if matches!(life.fate, Fate::Open) {
-            life.fate = Fate::Doomed(reason.clone());
+            life.fate = Fate::Decided(reason.clone());
         }
         Some(gone)
     }
@@ -284,7 +284,7 @@ impl Core {
     pub(crate) fn tell_end(&self, reason: &ExitReason) {
         let waiters = {
             let mut life = self.life.lock();
-            life.buried = true;
+            life.is_torn_down = true;
             std::mem::take(&mut life.end_waiters)
         };
         let are_told = waiters.into_iter().filter(|waiter| waiter.stage != Stage::Asked);
@@ -300,7 +300,7 @@ impl Life {
     fn ended(&self) -> Option<&ExitReason> {
         match &self.fate {
             Fate::Ended(reason) => Some(reason),
-            Fate::Open | Fate::Doomed(_) => None,
+            Fate::Open | Fate::Decided(_) => None,
         }
     }
 }

@@ -11,7 +11,7 @@ use crate::life::cell::{ActorCell, AnyCell};
 use crate::life::spawn::SPAWN_TIMEOUT_DEFAULT;
 use crate::life::spawn_reply::{Answer, SpawnReply};
 use crate::node::Node;
-use crate::node::groups::split_cluster_name;
+use crate::node::registry::SpawnName;
 use crate::node::timers::timeout;
 use crate::reason::ExitReason;
 use crate::remote::limits::{ACTOR, Permit};
@@ -73,8 +73,8 @@ impl<A: Actor> Ending<A> {
 
     /// There is no child. The spawner is answered when everything of the actor is gone.
     pub(crate) fn fail(&mut self, (error, reason): FailedStart) {
-        let name = self.spawn_reply.as_ref().and_then(|it| it.options.name.as_deref());
-        if name.and_then(split_cluster_name).is_some() {
+        let name = self.spawn_reply.as_ref().and_then(|it| it.options.name.as_ref());
+        if name.and_then(SpawnName::in_cluster).is_some() {
             self.cell.turn_away_queued();
         }
         self.tell(reason, Some(error));
@@ -128,7 +128,7 @@ struct ExitNotifier {
 impl Drop for ExitNotifier {
     fn drop(&mut self) {
         let reason = std::mem::replace(&mut self.reason, ExitReason::Normal);
-        if self.node.bury(&*self.cell, self.cell.core().lane(), reason) {
+        if self.node.tear_down(&*self.cell, self.cell.core().lane(), reason) {
             self.node.counters().note_exited();
         }
         if let Some(spawn_reply) = self.spawn_reply.take() {

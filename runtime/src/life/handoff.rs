@@ -148,7 +148,7 @@ impl Handoff {
         (fill.is_waiting && fill.postponed == 0).then_some(fill.handled)
     }
 
-    /// Why the actor has ended, while it is being buried.
+    /// Why the actor has ended, while it is being torn down.
     #[must_use]
     pub fn exit_reason(&self) -> Option<ExitReason> {
         let actor = self.0.lock().actor.as_ref()?.upgrade();

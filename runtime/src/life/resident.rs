@@ -31,7 +31,7 @@ pub(crate) struct Resident<A: Actor> {
 
 /// How far an actor has come.
 enum Stage<A: Actor> {
-    Unborn(Initialising<A>),
+    Starting(Initialising<A>),
     Alive(A, Cx<A>),
     Gone,
 }
@@ -59,7 +59,7 @@ impl<A: Actor> Resident<A> {
         } else {
             Box::pin(init)
         };
-        Self { stage: Stage::Unborn(init), ending }
+        Self { stage: Stage::Starting(init), ending }
     }
 
     /// Polls `init` in the task of the waiting spawner. Most are ready after that, so that no task has to be
@@ -67,13 +67,13 @@ impl<A: Actor> Resident<A> {
     ///
     /// The poll has no waker, since the actor's own task polls `init` again.
     pub(crate) fn begin(&mut self) -> bool {
-        let Stage::Unborn(init) = &mut self.stage else { return true };
+        let Stage::Starting(init) = &mut self.stage else { return true };
         let Poll::Ready(initialised) = init.as_mut().poll(&mut Context::from_waker(Waker::noop()))
         else {
             return true;
         };
         let outcome = self.settle(initialised);
-        outcome.map_err(|stillborn| self.ending.fail(stillborn)).is_ok()
+        outcome.map_err(|failed| self.ending.fail(failed)).is_ok()
     }
 
     /// Runs the actor, from its current stage, to its end.
@@ -84,7 +84,7 @@ impl<A: Actor> Resident<A> {
     pub(crate) fn live(mut self) -> impl Future<Output = ()> + Send {
         async move {
             let this = &mut self;
-            if let Stage::Unborn(init) = &mut this.stage {
+            if let Stage::Starting(init) = &mut this.stage {
                 let settled = match this.ending.wait_for(init).await {
                     Some(initialised) => this.settle(initialised),
                     None => {
@@ -92,8 +92,8 @@ impl<A: Actor> Resident<A> {
                         Err((SpawnError::Timeout, ExitReason::Killed))
                     }
                 };
-                if let Err(stillborn) = settled {
-                    return this.ending.fail(stillborn);
+                if let Err(failed) = settled {
+                    return this.ending.fail(failed);
                 }
             }
             let Stage::Alive(actor, cx) = &mut this.stage else { return };
@@ -137,7 +137,7 @@ impl<A: Actor> Resident<A> {
                 let (dropped, rest) = (catch_panic(|| drop(actor)), catch_panic(|| drop(cx)));
                 dropped.and(rest)
             }
-            Stage::Unborn(init) => catch_panic(|| drop(init)),
+            Stage::Starting(init) => catch_panic(|| drop(init)),
             Stage::Gone => Ok(()),
         }
     }

@@ -23,7 +23,7 @@ use crate::identity::NodeId;
 use crate::life::handoff::Handoff;
 use crate::life::spawn_reply::{Answer, PendingChild, SpawnReply};
 use crate::node::Node;
-use crate::node::groups::{GroupName, OnConflict, cluster_name};
+use crate::node::registry::{GroupName, OnConflict, SpawnName};
 use crate::pid::{AnyPid, Pid};
 use crate::remote::carrier::BoxFuture;
 use crate::supervisor::handover::LentSlot;
@@ -42,7 +42,7 @@ pub(crate) struct Options {
     pub(crate) parent: Option<AnyPid>,
     pub(crate) link: bool,
     pub(crate) monitor: Option<MonitorRef>,
-    pub(crate) name: Option<String>,
+    pub(crate) name: Option<SpawnName>,
     pub(crate) group: Option<GroupName>,
     pub(crate) timeout: Duration,
     /// `init` runs in a task of its own from the start, so that the spawner's timeout works even if `init`
@@ -165,7 +165,7 @@ impl<A: Actor> Spawn<A> {
 
     /// Registers the child under a name on its own node.
     pub fn name(mut self, name: impl Into<String>) -> Self {
-        self.options.name = Some(name.into());
+        self.options.name = Some(SpawnName::Local(name.into()));
         self
     }
 
@@ -173,7 +173,7 @@ impl<A: Actor> Spawn<A> {
     /// taken, the spawn fails with `NameTaken`, and there is no child. Should the child lose the name later, to one
     /// that was registered at the same time elsewhere, it ends with `NameConflict`.
     pub fn cluster_name(mut self, name: impl AsRef<str>) -> Self {
-        self.options.name = Some(cluster_name(name.as_ref(), OnConflict::Exit));
+        self.options.name = Some(SpawnName::Cluster(name.as_ref().to_owned(), OnConflict::Exit));
         self
     }
 

@@ -98,7 +98,7 @@ impl NodeParts {
             names: NameTable::default(),
             types: self.types.sealed(),
             carrier: RwLock::default(),
-            groups: OnceLock::new(),
+            registry: OnceLock::new(),
             extensions: Table::default(),
             counters: Counters::default(),
             peer_limits: self.peer_limits,

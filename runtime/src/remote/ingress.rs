@@ -19,6 +19,7 @@ use crate::life::spawn_reply::{Answer, SpawnReply};
 use crate::message::mailbox::Verdict;
 use crate::message::reply::CallBack;
 use crate::node::Node;
+use crate::node::registry::SpawnName;
 use crate::node::types::Schemas;
 use crate::pid::AnyPid;
 use crate::reason::{DownReason, ExitReason};
@@ -317,7 +318,7 @@ impl SessionIngress {
             parent,
             link: request.link,
             monitor: request.monitor,
-            name: request.name,
+            name: request.name.map(SpawnName::decode),
             group: request.group,
             timeout: Duration::from_millis(request.timeout_ms.into()),
             ..Options::default()

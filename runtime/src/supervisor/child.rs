@@ -13,7 +13,7 @@ use crate::identity::NodeId;
 use crate::life::spawn::encoded::EncodedArgs;
 use crate::life::spawn::{Options, SPAWN_TIMEOUT_DEFAULT, Spawn};
 use crate::node::Node;
-use crate::node::groups::{OnConflict, cluster_name, split_cluster_name};
+use crate::node::registry::{OnConflict, SpawnName};
 use crate::pid::AnyPid;
 use crate::proto::supervision::{Backoff, ChildRules, Restart, Shutdown, Strategy};
 use crate::remote::carrier::BoxFuture;
@@ -51,7 +51,7 @@ pub struct ChildSpec {
     pub(super) is_supervisor: bool,
     pub(super) placement: Option<Placement>,
     pub(super) start_timeout: Duration,
-    pub(super) name: Option<String>,
+    pub(super) name: Option<SpawnName>,
     pub(super) on_conflict: OnConflict,
     /// Scope, unless it is the default one, and group.
     pub(super) group: Option<(Option<String>, String)>,
@@ -207,7 +207,7 @@ impl ChildSpec {
     /// still have the name there: set a [`ChildSpec::backoff`] for that case.
     #[must_use]
     pub fn name(mut self, name: impl Into<String>) -> Self {
-        self.name = Some(name.into());
+        self.name = Some(SpawnName::Local(name.into()));
         self
     }
 
@@ -218,7 +218,7 @@ impl ChildSpec {
     /// A start that was asked for (`start_child`, `restart_child`) fails instead.
     #[must_use]
     pub fn cluster_name(mut self, name: impl AsRef<str>) -> Self {
-        self.name = Some(cluster_name(name.as_ref(), OnConflict::Exit));
+        self.name = Some(SpawnName::Cluster(name.as_ref().to_owned(), OnConflict::Exit));
         self
     }
 
@@ -250,12 +250,14 @@ impl ChildSpec {
 
     /// Its cluster name, if it has one.
     pub(super) fn name_in_cluster(&self) -> Option<&str> {
-        split_cluster_name(self.name.as_deref()?).map(|(name, _)| name)
+        self.name.as_ref()?.in_cluster()
     }
 
     /// The spawn options of one start.
     pub(super) fn options(&self, supervisor: AnyPid, slot: Option<LentSlot>) -> Options {
-        let in_cluster = self.name_in_cluster().map(|name| cluster_name(name, self.on_conflict));
+        let in_cluster = self
+            .name_in_cluster()
+            .map(|name| SpawnName::Cluster(name.to_owned(), self.on_conflict));
         Options {
             parent: Some(supervisor),
             link: true,

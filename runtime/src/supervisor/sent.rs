@@ -10,7 +10,7 @@ use super::child::{ChildSpec, ChildStart};
 use super::placement::Placement;
 use crate::identity::{NodeId, NodeInstance};
 use crate::life::spawn::encoded::{EncodedArgs, spawn_encoded_on};
-use crate::node::groups::OnConflict;
+use crate::node::registry::{OnConflict, SpawnName};
 use crate::proto::supervision::{Backoff, Restart, Shutdown};
 
 /// A [`ChildSpec`] as it is sent to another node, with encoded arguments.
@@ -56,7 +56,7 @@ impl ChildSpec {
             handover: self.handover,
             placement,
             start_timeout: self.start_timeout,
-            name: self.name.clone(),
+            name: self.name.as_ref().map(SpawnName::encode),
             group: self.group.clone(),
             child: encode().map_err(StartChildError::Failed)?,
         })
@@ -93,7 +93,7 @@ impl SentSpec {
             backoff: self.backoff.map(Box::new),
             handover: self.handover,
             start_timeout: self.start_timeout,
-            name: self.name,
+            name: self.name.map(SpawnName::decode),
             group: self.group,
             ..ChildSpec::new(type_name, Some(placement), Arc::new(start))
         }

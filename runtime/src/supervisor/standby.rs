@@ -5,7 +5,7 @@ use super::Supervisor;
 use super::reports::Report;
 use crate::actor::context::Cx;
 use crate::error::SpawnError;
-use crate::node::groups::{Candidacy, JoinGroup};
+use crate::node::registry::{Candidacy, RegistryPort};
 use crate::pid::AnyPid;
 use crate::proto::supervision::{ChildKey, Input, Sight, Standing, Turns};
 
@@ -97,7 +97,7 @@ impl Supervisor {
         is_its_turn
     }
 
-    fn sight(&mut self, key: ChildKey, names: &dyn JoinGroup, cx: &Cx<Self>) -> Option<Sight> {
+    fn sight(&mut self, key: ChildKey, names: &dyn RegistryPort, cx: &Cx<Self>) -> Option<Sight> {
         let (Followed { name, owner: last, .. }, node) = (self.followed.get_mut(&key)?, cx.node());
         let Some(owner) = names.owner(node, name) else {
             let standing = self.turns.standing(key).unwrap_or(Standing::Ready);

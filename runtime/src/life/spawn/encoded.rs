@@ -12,7 +12,7 @@ use crate::actor::Spawnable;
 use crate::error::{CallError, SpawnError};
 use crate::identity::NodeId;
 use crate::life::spawn_reply::{Answer, Asker, PendingChild, SpawnReply, tell_parent};
-use crate::node::groups::{OnConflict, split_cluster_name};
+use crate::node::registry::{OnConflict, SpawnName};
 use crate::node::{Node, types};
 use crate::panics::hand_over;
 use crate::pid::AnyPid;
@@ -47,7 +47,7 @@ async fn spawn_encoded(
     options: &Options,
 ) -> Result<AnyPid, SpawnError> {
     let peer = node.reach(on).await.map_err(|_| SpawnError::NoConnection(on.clone()))?;
-    if let Some((_, OnConflict::Notify)) = options.name.as_deref().and_then(split_cluster_name)
+    if let Some(SpawnName::Cluster(_, OnConflict::Notify)) = options.name
         && peer.session().is_some_and(|session| !session.schemas.takes_notices)
     {
         let why = format!("{on} runs an earlier build, which has no on_conflict");
@@ -65,7 +65,7 @@ async fn spawn_encoded(
         parent: options.parent.as_ref().map(AnyPid::serial),
         link: options.link,
         monitor: options.monitor,
-        name: options.name.clone(),
+        name: options.name.as_ref().map(SpawnName::encode),
         group: options.group.clone(),
         timeout_ms: u32::try_from(options.timeout.as_millis()).unwrap_or(u32::MAX),
     };

@@ -16,9 +16,6 @@ use super::{Outbox, State};
 use crate::error::SpawnError;
 use crate::reason::ExitReason;
 
-/// The kind of the exit reason of an actor that lost its cluster name: `registry/src/names/conflict.rs`.
-const NAME_CONFLICT: &str = "NameConflict";
-
 /// Wait of a standby before its first start. 1 s: the supervisor starts it seldom enough if it loses the name
 /// again and again.
 const STANDBY_DELAY_MIN: Duration = Duration::from_secs(1);
@@ -77,7 +74,7 @@ impl State {
 impl Child {
     /// Notes why a life of it has ended.
     pub(super) fn note_end(&mut self, reason: &ExitReason) {
-        if reason.kind() == NAME_CONFLICT {
+        if reason.kind() == ExitReason::NAME_CONFLICT {
             self.standby = Some(0);
         }
     }

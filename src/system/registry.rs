@@ -5,13 +5,13 @@ use std::sync::Arc;
 use starlings_registry::{DEFAULT_SCOPE, Groups, NameError, NamesError, Registry, candidates};
 use starlings_replication::Services;
 use starlings_runtime::{
-    AnyPid, Candidacy, Handoff, JoinGroup, Node, NodeInstance, OnConflict, SpawnError,
+    AnyPid, Candidacy, Handoff, Node, NodeInstance, OnConflict, RegistryPort, SpawnError,
 };
 
 #[derive(Debug)]
-pub(super) struct Joiner;
+pub(super) struct NodeRegistry;
 
-impl JoinGroup for Joiner {
+impl RegistryPort for NodeRegistry {
     fn join(
         &self,
         node: &Node,

@@ -272,7 +272,7 @@ impl Node {
 
     /// Ends an actor: frees everything that it held, and notifies all actors bound to it. Downs and
     /// demonitors to other nodes go by `lane`. Returns whether this call was the first for the actor.
-    pub(crate) fn bury(&self, cell: &dyn AnyCell, lane: LaneKey, reason: ExitReason) -> bool {
+    pub(crate) fn tear_down(&self, cell: &dyn AnyCell, lane: LaneKey, reason: ExitReason) -> bool {
         let pid = cell.core().pid();
         let Some(mut end) = cell.core().end(reason) else {
             return false;

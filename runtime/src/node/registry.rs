@@ -11,8 +11,8 @@ use crate::life::handoff::Handoff;
 use crate::node::names::RegisterError;
 use crate::pid::AnyPid;
 
-/// Joins actors to groups of their node as they are spawned.
-pub trait JoinGroup: Send + Sync + fmt::Debug + 'static {
+/// What the runtime needs of groups and cluster names.
+pub trait RegistryPort: Send + Sync + fmt::Debug + 'static {
     /// Joins a local actor to a group of a scope; `None` is the default scope.
     ///
     /// # Errors
@@ -40,7 +40,7 @@ pub trait JoinGroup: Send + Sync + fmt::Debug + 'static {
         None
     }
 
-    /// As [`JoinGroup::register`], with a choice of what a lost conflict does.
+    /// As [`RegistryPort::register`], with a choice of what a lost conflict does.
     ///
     /// # Errors
     /// As there.
@@ -55,7 +55,7 @@ pub trait JoinGroup: Send + Sync + fmt::Debug + 'static {
         self.register(node, name, pid)
     }
 
-    /// As [`JoinGroup::register_with`], and gives the actor its handoff.
+    /// As [`RegistryPort::register_with`], and gives the actor its handoff.
     ///
     /// # Errors
     /// As there.
@@ -138,25 +138,44 @@ pub enum OnConflict {
     Notify,
 }
 
-impl OnConflict {
-    /// What the name of a spawn begins with if it is one of the cluster: the request of a spawn has room for one text.
-    const fn prefix(self) -> &'static str {
+/// The name that an actor has from before its `init`. On the wire it is one text, for which the request of a spawn has
+/// room: the name behind a prefix.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) enum SpawnName {
+    /// Of the node that it runs on.
+    Local(String),
+    /// Of the cluster.
+    Cluster(String, OnConflict),
+}
+
+/// The prefixes of cluster names on the wire. Frozen.
+const PREFIXES: [(&str, OnConflict); 2] =
+    [("\u{1}cluster:", OnConflict::Exit), ("\u{1}cluster-notify:", OnConflict::Notify)];
+
+impl SpawnName {
+    pub(crate) fn in_cluster(&self) -> Option<&str> {
         match self {
-            Self::Exit => "\u{1}cluster:",
-            Self::Notify => "\u{1}cluster-notify:",
+            Self::Local(_) => None,
+            Self::Cluster(name, _) => Some(name),
         }
     }
-}
 
-/// The name of a spawn that takes a cluster name.
-pub(crate) fn cluster_name(name: &str, on_conflict: OnConflict) -> String {
-    format!("{}{name}", on_conflict.prefix())
-}
+    pub(crate) fn encode(&self) -> String {
+        match self {
+            Self::Local(name) => name.clone(),
+            Self::Cluster(name, on_conflict) => {
+                let prefix = PREFIXES.iter().find(|(_, it)| it == on_conflict);
+                format!("{}{name}", prefix.map_or("", |(prefix, _)| prefix))
+            }
+        }
+    }
 
-/// The cluster name in the name of a spawn, if it is one.
-pub(crate) fn split_cluster_name(name: &str) -> Option<(&str, OnConflict)> {
-    let split = |it: OnConflict| Some((name.strip_prefix(it.prefix())?, it));
-    split(OnConflict::Exit).or_else(|| split(OnConflict::Notify))
+    pub(crate) fn decode(text: String) -> Self {
+        let in_cluster = |(prefix, on_conflict)| {
+            Some(Self::Cluster(text.strip_prefix::<&str>(prefix)?.to_owned(), on_conflict))
+        };
+        PREFIXES.into_iter().find_map(in_cluster).unwrap_or(Self::Local(text))
+    }
 }
 
 /// A group that a spawn joins: its scope, unless it is the default one, and its key.
@@ -165,25 +184,28 @@ pub(crate) type GroupName = (Option<String>, String);
 impl Node {
     /// Gives the node its process groups, once; `false` if it has them already.
     #[doc(hidden)]
-    pub fn set_groups(&self, groups: Arc<dyn JoinGroup>) -> bool {
-        self.0.groups.set(groups).is_ok()
+    pub fn set_groups(&self, groups: Arc<dyn RegistryPort>) -> bool {
+        self.0.registry.set(groups).is_ok()
     }
 
     /// Gives an actor that is about to start its name, of this node or of the cluster. A handoff comes with the latter.
     pub(crate) fn name_spawned(
         &self,
-        name: &str,
+        name: &SpawnName,
         pid: &AnyPid,
     ) -> Result<Option<Arc<Handoff>>, SpawnError> {
-        if let Some((name, on_conflict)) = split_cluster_name(name) {
-            let refused = || SpawnError::BadArguments("this node has no cluster names".to_owned());
-            return self.registry().ok_or_else(refused)?.register_successor(
-                self,
-                name,
-                pid,
-                on_conflict,
-            );
-        }
+        let name = match name {
+            SpawnName::Local(name) => name,
+            SpawnName::Cluster(name, on_conflict) => {
+                let none = || SpawnError::BadArguments("this node has no cluster names".to_owned());
+                return self.registry().ok_or_else(none)?.register_successor(
+                    self,
+                    name,
+                    pid,
+                    *on_conflict,
+                );
+            }
+        };
         self.register(name, pid).map(|()| None).map_err(|error| match error {
             RegisterError::BadName => SpawnError::BadArguments(error.to_string()),
             RegisterError::Taken(_) | RegisterError::NoProc | RegisterError::NotLocal(_) => {
@@ -192,8 +214,8 @@ impl Node {
         })
     }
 
-    pub(crate) fn registry(&self) -> Option<&dyn JoinGroup> {
-        self.0.groups.get().map(Arc::as_ref)
+    pub(crate) fn registry(&self) -> Option<&dyn RegistryPort> {
+        self.0.registry.get().map(Arc::as_ref)
     }
 
     pub(crate) fn join(&self, (scope, group): &GroupName, pid: &AnyPid) -> Result<(), SpawnError> {
