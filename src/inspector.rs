@@ -1,16 +1,36 @@
 //! What one node tells another about itself: its actors, its supervision tree, its counts.
+//!
+//! The replies are frozen, since their schemas are part of their methods. What can grow is in `reports`.
+
+use std::sync::Arc;
+use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use starlings_runtime::{
-    ActorInfo, AnyPid, CallError, Cx, Node, NodeId, Pid, Supervisor, SupervisorMethods as _, actor,
+    ActorInfo, AnyPid, BoxFuture, CallError, ChildInfo, Cx, Node, NodeId, Pid, Reply, Supervisor,
+    SupervisorMethods as _, actor,
 };
+use tokio::sync::Semaphore;
 
 use crate::system;
 
 /// The local name of each node's inspector.
 pub(crate) const INSPECTOR: &str = "starlings.inspector";
 
-/// Answers questions about its node. Each node has one: [`inspector`](crate::NodeExt::inspector).
+/// How long an inspector is looked for by the lane of the program's messages, before the service lane is taken. 1 s: a
+/// node that takes longer blocks its threads.
+const IN_ORDER_WAIT_MAX: Duration = Duration::from_secs(1);
+
+/// Supervisors deeper than this are not listed. Count.
+const DEPTH_MAX: u32 = 16;
+
+/// How long the call `tree` waits for a supervisor. 3 s: within the 5 s that its caller waits.
+const SUPERVISOR_WAIT_MAX: Duration = Duration::from_secs(3);
+
+/// Calls of `tree` that are answered at once; further ones get `Overloaded`. Count. Each holds its tree.
+const WALKS_MAX: usize = 256;
+
+/// Answers questions about its node, also while the program blocks all its threads. Each node has one: [`inspector`](crate::NodeExt::inspector).
 #[derive(Debug)]
 pub struct Inspector;
 
@@ -51,11 +71,15 @@ pub struct NodeStats {
 }
 
 pub(crate) async fn inspector(node: &Node, of: &NodeId) -> Result<Pid<Inspector>, CallError> {
-    let found = node.on(of).whereis(INSPECTOR).await?;
-    found.map(|pid| node.pid(&pid)).ok_or(CallError::NoProc)
+    let place = node.on(of);
+    // Asked behind what the caller has sent to that node, so that the inspector's answers show its effects.
+    match tokio::time::timeout(IN_ORDER_WAIT_MAX, place.whereis(INSPECTOR)).await {
+        Ok(found) => found?.map(|pid| node.pid(&pid)).ok_or(CallError::NoProc),
+        Err(_) => place.named(INSPECTOR).await,
+    }
 }
 
-#[actor(name = "starlings.inspector", crate = starlings_runtime)]
+#[actor(name = "starlings.inspector", service_thread = true, crate = starlings_runtime)]
 impl Inspector {
     fn init(cx: &mut Cx<Self>) -> Result<Self, starlings_runtime::RegisterError> {
         cx.node().register(INSPECTOR, &cx.pid())?;
@@ -68,63 +92,107 @@ impl Inspector {
         cx.node().actor_info(&pid)
     }
 
-    /// The supervision trees of the node's services and of the program, depth first.
+    /// The supervision trees of the node's services and of the program, depth first. A supervisor that does not answer
+    /// within 3 s has no children here; the report `tree` marks it.
     #[call]
-    async fn tree(&self, cx: &mut Cx<Self>) -> Vec<TreeNode> {
-        let mut tree = Vec::new();
-        let roots = cx.node().supervision_roots();
-        for root in roots {
-            let id = cx.node().registered().into_iter().find(|(_, pid)| *pid == root);
-            let id = id.map_or_else(|| root.to_string(), |(name, _)| name);
-            let type_name = "starlings.supervisor".to_owned();
-            let mailbox_len = mailbox_len(cx.node(), &root);
-            let pid = Some(root.clone());
-            tree.push(TreeNode { depth: 0, id, pid, type_name, restarts: 0, mailbox_len });
-            branch(cx.node(), &root, 1, &mut tree).await;
-        }
-        tree
+    fn tree(&self, reply: Reply<Vec<TreeNode>>, cx: &mut Cx<Self>) {
+        let node = cx.node().clone();
+        let Ok(place) = Arc::clone(&node.extension(Walks::default).0).try_acquire_owned() else {
+            return reply.fail(CallError::Overloaded);
+        };
+        tokio::spawn(async move {
+            let lines = tree(&node, SUPERVISOR_WAIT_MAX).await;
+            drop(place);
+            reply.send(lines.into_iter().map(|(line, _)| line).collect());
+        });
     }
 
     /// The node's counts.
     #[call]
     fn stats(&self, cx: &mut Cx<Self>) -> NodeStats {
-        let counts = cx.node().counters().read();
-        NodeStats {
-            actors: cx.node().actors_count() as u64,
-            spawned: counts.spawned,
-            exited: counts.exited,
-            refused: counts.refused,
-            undeliverable: counts.undeliverable,
-            nodes: cx.node().nodes(),
-            address: system::address(cx.node()),
-        }
+        stats(cx.node())
     }
 }
 
-/// Supervisors deeper than this are not listed. Count.
-const DEPTH_MAX: u32 = 16;
+/// Room for the trees that the inspector of a node walks at once.
+struct Walks(Arc<Semaphore>);
 
-async fn branch(node: &Node, supervisor: &AnyPid, depth: u32, tree: &mut Vec<TreeNode>) {
-    if depth > DEPTH_MAX {
-        return;
-    }
-    let children = node.pid::<Supervisor>(supervisor).which_children().await.unwrap_or_default();
-    for child in children {
-        let mailbox_len = child.pid.as_ref().and_then(|pid| mailbox_len(node, pid));
-        tree.push(TreeNode {
-            depth,
-            id: child.id,
-            pid: child.pid.clone(),
-            type_name: child.type_name,
-            restarts: child.restarts,
-            mailbox_len,
-        });
-        if let Some(pid) = child.pid.filter(|_| child.is_supervisor) {
-            Box::pin(branch(node, &pid, depth + 1, tree)).await;
-        }
+impl Default for Walks {
+    fn default() -> Self {
+        Self(Arc::new(Semaphore::new(WALKS_MAX)))
     }
 }
 
-fn mailbox_len(node: &Node, pid: &AnyPid) -> Option<u64> {
-    node.actor_info(pid).map(|info| info.mailbox_len)
+pub(crate) fn stats(node: &Node) -> NodeStats {
+    let counts = node.counters().read();
+    NodeStats {
+        actors: node.actors_count() as u64,
+        spawned: counts.spawned,
+        exited: counts.exited,
+        refused: counts.refused,
+        undeliverable: counts.undeliverable,
+        nodes: node.nodes(),
+        address: system::address(node),
+    }
+}
+
+/// A line of a tree. Of a supervisor that was asked, it says whether that gave no answer.
+type Line = (TreeNode, Option<bool>);
+
+/// All supervision trees, depth first. Supervisors are asked side by side, and each has `wait` to answer.
+pub(crate) async fn tree(node: &Node, wait: Duration) -> Vec<Line> {
+    let root = |pid: AnyPid| {
+        let info = node.actor_info(&pid);
+        let name = info.as_ref().and_then(|info| info.names.first().cloned());
+        let line = TreeNode {
+            depth: 0,
+            id: name.unwrap_or_else(|| pid.to_string()),
+            pid: Some(pid),
+            type_name: "starlings.supervisor".to_owned(),
+            restarts: 0,
+            mailbox_len: info.map(|info| info.mailbox_len),
+        };
+        (line, true)
+    };
+    siblings(node.clone(), node.supervision_roots().into_iter().map(root).collect(), wait).await
+}
+
+/// These lines, and below each one of a supervisor its descendants.
+fn siblings(
+    node: Node,
+    lines: Vec<(TreeNode, bool)>,
+    wait: Duration,
+) -> BoxFuture<'static, Vec<Line>> {
+    let ask = |(line, is_supervisor): (TreeNode, bool)| {
+        let (node, depth) = (node.clone(), line.depth + 1);
+        let supervisor = line.pid.clone().filter(|_| is_supervisor && depth <= DEPTH_MAX);
+        (line, supervisor.map(|pid| tokio::spawn(descendants(node, pid, depth, wait))))
+    };
+    let asked: Vec<_> = lines.into_iter().map(ask).collect();
+    Box::pin(async move {
+        let mut tree = Vec::new();
+        for (line, asked) in asked {
+            let below = match asked {
+                Some(asked) => Some(asked.await.ok().flatten()),
+                None => None,
+            };
+            tree.push((line, below.as_ref().map(Option::is_none)));
+            tree.extend(below.flatten().into_iter().flatten());
+        }
+        tree
+    })
+}
+
+/// `None` if the supervisor does not answer.
+async fn descendants(node: Node, pid: AnyPid, depth: u32, wait: Duration) -> Option<Vec<Line>> {
+    // The timeout of a call runs on the program's threads.
+    let asked = tokio::time::timeout(wait, node.pid::<Supervisor>(&pid).which_children());
+    let line = |child: ChildInfo| {
+        let ChildInfo { id, pid, type_name, restarts, is_supervisor, .. } = child;
+        let info = pid.as_ref().and_then(|pid| node.actor_info(pid));
+        let mailbox_len = info.map(|info| info.mailbox_len);
+        (TreeNode { depth, id, pid, type_name, restarts, mailbox_len }, is_supervisor)
+    };
+    let lines = asked.await.ok()?.ok()?.into_iter().map(line).collect();
+    Some(siblings(node, lines, wait).await)
 }

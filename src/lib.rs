@@ -75,6 +75,7 @@ mod inspector;
 mod manual;
 mod node_ext;
 mod renamed;
+mod reports;
 mod system;
 mod topics;
 mod until;

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use starlings_discovery::StrategyStatus;
 use starlings_registry::{Groups, Names};
-use starlings_replication::Holding;
+use starlings_replication::{Holding, Query, Report, ReportError};
 use starlings_runtime::{CallError, Node, NodeId, Pid};
 
 use crate::connect::ConnectTo;
@@ -69,7 +69,8 @@ pub trait NodeExt {
     fn set_heartbeat(&self, interval: Duration, missed_max: u32) -> Result<(), HeartbeatError>;
 
     /// The actor that answers questions about a node, this one or another: its actors, its supervision tree,
-    /// its counts.
+    /// its counts. It is found once that node has what the caller has sent there, or after 1 s: it also answers while
+    /// the program blocks all its threads. [`NodeExt::report`] tells more.
     ///
     /// # Errors
     /// There is no session with that node, or it has no inspector.
@@ -77,6 +78,36 @@ pub trait NodeExt {
         &self,
         of: &NodeId,
     ) -> impl Future<Output = Result<Pid<Inspector>, CallError>> + Send;
+
+    /// Asks a node for rows about itself, this one or another. It answers also while its program blocks all its
+    /// threads.
+    ///
+    /// | Report | One row for |
+    /// |---|---|
+    /// | `node` | the node: its counts |
+    /// | `actors` | each actor, with its mailbox |
+    /// | `tree` | each line of the supervision trees, depth first |
+    /// | `services` | each of the node's own services, with what it holds |
+    ///
+    /// ```
+    /// # use starlings::prelude::*;
+    /// use starlings::inspection::Query;
+    ///
+    /// # async fn doc(node: Node, other: NodeId) -> Result<(), Box<dyn std::error::Error>> {
+    /// let fullest = node.report(&other, Query::new("actors").sort_by("mailbox").limit(5)).await?;
+    /// for (pid, waiting) in fullest.column("pid").zip(fullest.column("mailbox")) {
+    ///     println!("{pid} {waiting}");
+    /// }
+    /// # Ok(()) }
+    /// ```
+    ///
+    /// # Errors
+    /// Any [`ReportError`].
+    fn report(
+        &self,
+        of: &NodeId,
+        query: impl Into<Query>,
+    ) -> impl Future<Output = Result<Report, ReportError>> + Send;
 
     /// What the services of a node hold, this one or another: names and groups by scope, and which nodes do not have
     /// all of it yet.
@@ -118,6 +149,14 @@ impl NodeExt for Node {
 
     async fn inspector(&self, of: &NodeId) -> Result<Pid<Inspector>, CallError> {
         inspector::inspector(self, of).await
+    }
+
+    fn report(
+        &self,
+        of: &NodeId,
+        query: impl Into<Query>,
+    ) -> impl Future<Output = Result<Report, ReportError>> + Send {
+        crate::reports::ask(self, of, query.into())
     }
 
     async fn holdings(&self, of: &NodeId) -> Result<Vec<Holding>, CallError> {

@@ -15,7 +15,7 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use starlings_discovery::{contacts, mesh};
 use starlings_registry::{DEFAULT_SCOPE, Groups, Names, STANDBYS_SCOPE, fanout};
-use starlings_replication::{Services, leaving, until_ready};
+use starlings_replication::{Reports, Services, leaving, until_ready};
 use starlings_runtime::{
     BoxFuture, Carrier, Cx, ExitReason, Monitor, Node, NodeId, Supervisor, SupervisorSpec, actor,
     spec,
@@ -73,6 +73,8 @@ pub(crate) async fn start(
         }
         transport = Some(opened);
     }
+    // After the transport, which brings the service thread.
+    crate::reports::add(node);
     let mut system = Supervisor::one_for_one()
         .name(SYSTEM)
         .child(Services::child())
@@ -81,7 +83,7 @@ pub(crate) async fn start(
         .child(Groups::child(STANDBYS_SCOPE))
         .child(Names::child(DEFAULT_SCOPE));
     system = system.child(starlings_keyed::child()).child(starlings_cache::children());
-    system = system.child(spec::<Inspector>(()).id("inspector"));
+    system = system.child(spec::<Inspector>(()).id("inspector")).child(Reports::child());
     if let Some(mesh) = meshed {
         system = system.child(mesh);
     }

@@ -125,7 +125,7 @@ pub mod caches {
 
 /// Inspecting a node, this one or another.
 pub mod inspection {
-    pub use starlings_replication::Holding;
+    pub use starlings_replication::{Cell, Holding, Query, Report, ReportError};
     pub use starlings_runtime::{ActorInfo, Counters, Counts, Plain};
 
     pub use crate::inspector::{Inspector, InspectorMethods, NodeStats, TreeNode};

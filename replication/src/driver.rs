@@ -13,13 +13,14 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use parking_lot::Mutex;
-use starlings_runtime::{Alarm, AnyPid, Node, NodeId, NodeInstance, Origin};
+use starlings_runtime::{Alarm, AnyPid, CallError, ChildSpec, Node, NodeId, NodeInstance, Reply};
+use tokio::runtime::Handle;
 use tokio::time::Instant;
 
 use crate::proto::batch::{self, Batch, Message, NOT_KNOWN, Need};
 use crate::proto::holding::Holding;
 use crate::proto::{Input, Machine, Output};
-use crate::server::{Poked, Server, ServerMessage};
+use crate::server::{self, Poked};
 
 /// How long after the server has run it runs again at the earliest: changes that come in quick succession are sent
 /// together. A single change is sent at once.
@@ -35,6 +36,11 @@ const GLANCE_MAX: Duration = Duration::from_millis(2);
 
 /// What surrounds the machine of a service.
 pub trait Effects<M: Machine>: Send + Sync + fmt::Debug + Sized + 'static {
+    /// Whether the server runs on the node's service thread, and talks by the service lane. Such a service goes on while
+    /// the program blocks all its threads. It runs no code of the program, takes no long steps, and keeps its messages
+    /// below 64 KiB: longer ones wait for the program's threads, and so does [`Input::Up`].
+    const ON_SERVICE_THREAD: bool = false;
+
     /// Performs an event. The machine is locked: this must not wait.
     fn on_event(&self, node: &Node, machine: &mut M, event: M::Event);
 
@@ -53,6 +59,18 @@ pub trait Effects<M: Machine>: Send + Sync + fmt::Debug + Sized + 'static {
         let _ = (driver, from, question);
         Vec::new()
     }
+
+    /// As [`Effects::answer`], for answers that may come later: the server goes on meanwhile. The service bounds the
+    /// replies that it keeps.
+    fn on_question(
+        &self,
+        driver: &Arc<Driver<M, Self>>,
+        from: &NodeInstance,
+        question: &[u8],
+        reply: Reply<Bytes>,
+    ) {
+        reply.send(self.answer(driver, from, question).into());
+    }
 }
 
 /// This node does not run the service: it has not been started, or it was stopped.
@@ -69,6 +87,8 @@ pub struct Driver<M: Machine, S: Effects<M>> {
     name: String,
     version: u32,
     machine: Mutex<M>,
+    /// The runtime of the server.
+    threads: Handle,
     started: Instant,
     alarm: Alarm,
     /// When the server runs next, in a burst of changes.
@@ -122,6 +142,11 @@ pub trait Service: Send + Sync + fmt::Debug + 'static {
     /// Answers a question of another node.
     fn answer(self: Arc<Self>, from: &NodeInstance, question: &[u8]) -> Vec<u8>;
 
+    /// Takes a question of another node, to answer it now or later.
+    fn on_question(self: Arc<Self>, from: &NodeInstance, question: &[u8], reply: Reply<Bytes>) {
+        reply.send(self.answer(from, question).into());
+    }
+
     /// Does what is due, in the server.
     fn run(self: Arc<Self>);
 
@@ -159,6 +184,11 @@ impl<M: Machine, S: Effects<M>> Driver<M, S> {
             name,
             version,
             machine: Mutex::new(machine),
+            threads: if S::ON_SERVICE_THREAD {
+                node.service_thread()
+            } else {
+                node.program_threads()
+            },
             started: Instant::now(),
             alarm: Alarm::default(),
             burst: Alarm::default(),
@@ -170,6 +200,28 @@ impl<M: Machine, S: Effects<M>> Driver<M, S> {
             followed: Mutex::default(),
             reported: Mutex::default(),
         })
+    }
+
+    /// The server of a service, as [`child`](crate::child) makes it, on the threads that the service wants.
+    #[must_use]
+    pub fn child(
+        id: impl Into<String>,
+        open: impl Fn(&Node) -> Arc<Self> + Send + Sync + 'static,
+    ) -> ChildSpec {
+        server::child_on(S::ON_SERVICE_THREAD, id.into(), move |node| open(node))
+    }
+
+    /// Asks this service on another node, or on this one, and gives its answer; both are [`batch`]es.
+    ///
+    /// # Errors
+    /// `NoProc` if that node does not run the service, `Timeout` after 5 s, and any other [`CallError`].
+    pub async fn ask(&self, to: &NodeId, question: Bytes) -> Result<Bytes, CallError> {
+        server::ask_on(&self.node, to, (&self.name, S::ON_SERVICE_THREAD), question).await
+    }
+
+    /// Runs a task on the threads of the server: for what takes time.
+    pub fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
+        self.threads.spawn(task);
     }
 
     /// Its node.
@@ -280,10 +332,8 @@ impl<M: Machine, S: Effects<M>> Driver<M, S> {
     fn send(&self, sends: Vec<(Vec<NodeInstance>, Bytes)>) {
         for (to, batch) in sends {
             for peer in to {
-                let from = Origin::of(&self.node);
-                let message = ServerMessage::Receive { from, batch: batch.clone() };
-                let place = self.node.on(&peer.node);
-                if let Err(error) = place.cast_named_in_background::<Server>(&self.name, message) {
+                let server = (self.name.as_str(), S::ON_SERVICE_THREAD);
+                if let Err(error) = server::send(&self.node, &peer.node, server, batch.clone()) {
                     tracing::debug!(service = self.name, peer = %peer.node, %error, "not sent");
                     let (mut machine, mut outbox) = (self.machine.lock(), Vec::new());
                     machine.handle(self.started.elapsed(), Input::Refused(&peer), &mut outbox);
@@ -304,7 +354,7 @@ impl<M: Machine, S: Effects<M>> Driver<M, S> {
             return poke(&self.node, &self.name);
         }
         let (node, name) = (self.node.clone(), self.name.clone());
-        self.burst.set(&self.node, Some(self.started + next), move || poke(&node, &name));
+        self.burst.set_on(&self.threads, Some(self.started + next), move || poke(&node, &name));
     }
 
     /// Logs once what a peer sent that this node cannot use, or the other way round.
@@ -385,6 +435,10 @@ impl<M: Machine, S: Effects<M>> Service for Driver<M, S> {
         self.effects.answer(&self, from, question)
     }
 
+    fn on_question(self: Arc<Self>, from: &NodeInstance, question: &[u8], reply: Reply<Bytes>) {
+        self.effects.on_question(&self, from, question, reply);
+    }
+
     fn run(self: Arc<Self>) {
         let (now, mut outbox) = (self.started.elapsed(), Vec::new());
         self.ran_at.store(u64::try_from(now.as_micros()).unwrap_or(u64::MAX), Ordering::Release);
@@ -403,11 +457,15 @@ impl<M: Machine, S: Effects<M>> Service for Driver<M, S> {
             return poke(&self.node, &self.name);
         }
         let driver = Arc::downgrade(&self);
-        self.alarm.set(&self.node, deadline.map(|deadline| self.started + deadline), move || {
-            if let Some(driver) = driver.upgrade() {
-                driver.poke();
-            }
-        });
+        self.alarm.set_on(
+            &self.threads,
+            deadline.map(|deadline| self.started + deadline),
+            move || {
+                if let Some(driver) = driver.upgrade() {
+                    driver.poke();
+                }
+            },
+        );
     }
 
     fn follows_remote(&self) -> bool {

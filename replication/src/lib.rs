@@ -14,13 +14,15 @@
 //! | read and write messages | [`proto::batch`] |
 //! | know which node runs what | [`Services`], on [`proto::directory`] |
 //! | know what a service holds | [`holdings`] |
-//! | run a machine | [`Driver`] |
+//! | run a machine | [`Driver`], [`start`] |
+//! | show it to people | [`Reports`] |
 //!
-//! What a copy of another node's facts means is left to the service.
+//! What a copy of another node's facts means is left to the service. `docs/adding-a-service.md` walks through one.
 
 pub mod proto;
 
 mod driver;
+mod reports;
 mod scopes;
 mod server;
 mod services;
@@ -31,7 +33,9 @@ pub use driver::Effects as Shell;
 pub use driver::{Closed, Driver, Effects, Service};
 pub use proto::holding::Holding;
 pub use proto::key::KeyError;
+pub use proto::report::{Cell, Query, Report, ReportError, Rows};
+pub use reports::Reports;
 pub use scopes::Scoped;
-pub use server::{Opening, Server, ask, cast, child, leaving};
-pub use services::{Services, announce, holdings};
+pub use server::{Opening, Server, ServerApart, ask, cast, child, leaving, start};
+pub use services::{Services, announce, holdings, home};
 pub use until_ready::until_ready;

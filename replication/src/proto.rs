@@ -11,6 +11,7 @@ pub mod holding;
 pub mod key;
 pub mod readers;
 pub mod reading;
+pub mod report;
 pub mod subscriptions;
 
 use std::fmt;
@@ -76,6 +77,21 @@ pub trait Machine: Send + fmt::Debug + 'static {
     fn needs(&self, peer: &NodeInstance) -> bool {
         let _ = peer;
         false
+    }
+}
+
+/// The machine of a service that only answers questions.
+impl Machine for () {
+    type Event = ();
+
+    fn handle(&mut self, _: Duration, input: Input<'_>, outbox: &mut Vec<Output<()>>) {
+        if let Input::Received { from, message } = input {
+            outbox.extend(Output::unknown(from, &message));
+        }
+    }
+
+    fn deadline(&self) -> Option<Duration> {
+        None
     }
 }
 

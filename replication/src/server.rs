@@ -2,6 +2,8 @@
 //!
 //! Its two methods never change, so that nodes of different builds can talk. What may change is inside of the
 //! bytes: see [`crate::proto::batch`].
+//!
+//! The type of an actor says which threads and which lane it has. So there are two types, which are one on the wire.
 
 use std::fmt;
 use std::sync::Arc;
@@ -9,8 +11,9 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use starlings_runtime::{
-    AnyPid, CallError, CastError, ChildSpec, Cx, ExitReason, Node, NodeId, Origin, RegisterError,
-    Shutdown, actor, spec,
+    Actor, AnyPid, CALL_TIMEOUT_DEFAULT, Call, CallError, CastError, ChildError, ChildSpec, Cx,
+    ExitReason, Node, NodeId, Origin, Pid, RegisterError, Reply, Shutdown, SpawnError,
+    StartChildError, Supervisor, actor, spec,
 };
 
 use crate::driver::Service;
@@ -36,7 +39,29 @@ pub fn child(
     id: impl Into<String>,
     service: impl Fn(&Node) -> Arc<dyn Service> + Send + Sync + 'static,
 ) -> ChildSpec {
-    spec::<Server>(Opening(Arc::new(service))).id(id).shutdown(leaving())
+    child_on(false, id.into(), service)
+}
+
+pub(crate) fn child_on(
+    is_on_service_thread: bool,
+    id: String,
+    service: impl Fn(&Node) -> Arc<dyn Service> + Send + Sync + 'static,
+) -> ChildSpec {
+    let spec = if is_on_service_thread { spec::<ServerApart> } else { spec::<Server> };
+    spec(Opening(Arc::new(service))).id(id).shutdown(leaving())
+}
+
+/// Starts a child among the own services of a node that runs; does nothing if one has the same id. It ends after the
+/// program's actors, while the sessions still stand. If it fails again and again, the node shuts down.
+///
+/// # Errors
+/// Any [`StartChildError`]; the child does not run.
+pub async fn start(node: &Node, child: ChildSpec) -> Result<(), StartChildError> {
+    let system = node.system().ok_or(StartChildError::Failed(SpawnError::ShuttingDown))?;
+    match node.pid::<Supervisor>(system).start_child(child).await {
+        Ok(_) | Err(StartChildError::Refused(ChildError::AlreadyPresent(_))) => Ok(()),
+        Err(error) => Err(error),
+    }
 }
 
 /// The time to stop of what has services say goodbye.
@@ -64,57 +89,128 @@ pub async fn ask(
     service: &str,
     question: Bytes,
 ) -> Result<Bytes, CallError> {
-    let server = node.on(to).named::<Server>(service).await?;
-    server.ask(Origin::of(node), question).await
+    ask_on(node, to, (service, false), question).await
+}
+
+/// The local name of a server, and whether it runs on the service thread.
+type Address<'a> = (&'a str, bool);
+
+/// Sends a batch for the upkeep of what a service shares.
+pub(crate) fn send(
+    node: &Node,
+    to: &NodeId,
+    (name, is_apart): Address<'_>,
+    batch: Bytes,
+) -> Result<(), CastError> {
+    let (place, from) = (node.on(to), Origin::of(node));
+    if is_apart {
+        place.cast_named_in_background::<ServerApart>(
+            name,
+            ServerApartMessage::Receive { from, batch },
+        )
+    } else {
+        place.cast_named_in_background::<Server>(name, ServerMessage::Receive { from, batch })
+    }
+}
+
+pub(crate) async fn ask_on(
+    node: &Node,
+    to: &NodeId,
+    (name, is_apart): Address<'_>,
+    question: Bytes,
+) -> Result<Bytes, CallError> {
+    if !is_apart {
+        let call = |server: Pid<Server>| server.ask(Origin::of(node), question.clone());
+        return call_named(node, to, name, call).await;
+    }
+    let call = |server: Pid<ServerApart>| server.ask(Origin::of(node), question.clone());
+    // The timers of the node run on the program's threads.
+    let answer = tokio::time::timeout(CALL_TIMEOUT_DEFAULT, call_named(node, to, name, call));
+    answer.await.unwrap_or(Err(CallError::Timeout))
+}
+
+/// Calls a server by the pid that it had last, or else by its name: one round trip in place of two.
+async fn call_named<A: Actor>(
+    node: &Node,
+    to: &NodeId,
+    name: &str,
+    call: impl Fn(Pid<A>) -> Call<A, Bytes>,
+) -> Result<Bytes, CallError> {
+    let services = Services::of(node);
+    if let Some(server) = services.server_of(to, name) {
+        match call(node.pid(&server)).await {
+            Err(CallError::NoProc) => {}
+            answer => return answer,
+        }
+    }
+    let server = node.on(to).named::<A>(name).await?;
+    services.note_server(name, server.any());
+    call(server).await
 }
 
 /// Tells the server that there is something to do.
 #[derive(Debug)]
 pub(crate) struct Poked;
 
-/// The server of one service.
-#[derive(Debug)]
-pub struct Server {
-    service: Arc<dyn Service>,
+macro_rules! server {
+    ($(#[$doc:meta])* $name:ident, service_thread = $is_apart:tt) => {
+        $(#[$doc])*
+        #[derive(Debug)]
+        pub struct $name {
+            service: Arc<dyn Service>,
+        }
+
+        #[actor(name = "starlings.service", spawnable = false, service_thread = $is_apart, crate = starlings_runtime)]
+        impl $name {
+            fn init(opening: Opening, cx: &mut Cx<Self>) -> Result<Self, RegisterError> {
+                let service = (opening.0)(cx.node());
+                cx.node().register(service.name(), &cx.pid())?;
+                Services::of(cx.node()).open(&service);
+                leave_before_stop(cx.node(), cx.pid().any(), Arc::clone(&service));
+                Arc::clone(&service).run();
+                Ok(Self { service })
+            }
+
+            /// Takes what the server of another node sends.
+            #[cast]
+            fn receive(&mut self, from: Origin, batch: Bytes) {
+                if let Some(from) = from.instance() {
+                    self.service.receive(from, &batch);
+                }
+            }
+
+            /// Takes a question of another node.
+            #[call]
+            fn ask(&mut self, from: Origin, question: Bytes, reply: Reply<Bytes>) {
+                match from.instance() {
+                    Some(from) => Arc::clone(&self.service).on_question(from, &question, reply),
+                    None => reply.send(Bytes::new()),
+                }
+            }
+
+            #[info]
+            fn poked(&mut self, _poked: Poked) {
+                Arc::clone(&self.service).run();
+            }
+
+            fn terminate(&mut self, reason: &ExitReason, cx: &mut Cx<Self>) {
+                if *reason == ExitReason::Shutdown {
+                    Services::of(cx.node()).close(&self.service);
+                }
+            }
+        }
+    };
 }
 
-#[actor(name = "starlings.service", spawnable = false, crate = starlings_runtime)]
-impl Server {
-    fn init(opening: Opening, cx: &mut Cx<Self>) -> Result<Self, RegisterError> {
-        let service = (opening.0)(cx.node());
-        cx.node().register(service.name(), &cx.pid())?;
-        Services::of(cx.node()).open(&service);
-        leave_before_stop(cx.node(), cx.pid().any(), Arc::clone(&service));
-        Arc::clone(&service).run();
-        Ok(Self { service })
-    }
+server!(
+    /// The server of one service, on the program's threads.
+    Server, service_thread = false
+);
 
-    /// Takes what the server of another node sends.
-    #[cast]
-    fn receive(&mut self, from: Origin, batch: Bytes) {
-        if let Some(from) = from.instance() {
-            self.service.receive(from, &batch);
-        }
-    }
-
-    /// Answers a question of another node.
-    #[call]
-    fn ask(&mut self, from: Origin, question: Bytes) -> Bytes {
-        let answer = from.instance().map(|from| Arc::clone(&self.service).answer(from, &question));
-        answer.unwrap_or_default().into()
-    }
-
-    #[info]
-    fn poked(&mut self, _poked: Poked) {
-        Arc::clone(&self.service).run();
-    }
-
-    fn terminate(&mut self, reason: &ExitReason, cx: &mut Cx<Self>) {
-        if *reason == ExitReason::Shutdown {
-            Services::of(cx.node()).close(&self.service);
-        }
-    }
-}
+server!(
+    /// The server of one service, on the service thread.
+    ServerApart, service_thread = true
+);
 
 /// Has a service say goodbye before its server stops in order. The server runs on meanwhile: it sends and receives.
 fn leave_before_stop(node: &Node, server: &AnyPid, service: Arc<dyn Service>) {

@@ -84,6 +84,8 @@ pub struct Services {
     directory: Arc<Driver<Directory, Opened>>,
     follows: Once,
     search: OnceLock<Search>,
+    /// The servers that this node has asked, by connected node and name.
+    servers: Mutex<BTreeMap<NodeId, BTreeMap<String, AnyPid>>>,
 }
 
 /// Whether a node has looked for all others that it is to meet at first.
@@ -155,11 +157,10 @@ impl Services {
     #[must_use]
     pub fn of(node: &Node) -> Arc<Self> {
         node.extension(|| {
-            let me = home_of(node, node.instance());
-            let (name, machine) = (DIRECTORY.to_owned(), Directory::new(me));
+            let (name, machine) = (DIRECTORY.to_owned(), Directory::new(home(node)));
             let directory = Driver::new(node, name, 1, machine, Opened::default());
             let (follows, search) = (Once::new(), OnceLock::new());
-            Self { node: node.clone(), directory, follows, search }
+            Self { node: node.clone(), directory, follows, search, servers: Mutex::default() }
         })
     }
 
@@ -230,6 +231,29 @@ impl Services {
         self.directory.read(|directory| directory.nodes_of(service))
     }
 
+    /// What the services of this node hold.
+    #[must_use]
+    pub fn holdings(&self) -> Vec<Holding> {
+        self.directory.effects().each().iter().map(|service| service.holding()).collect()
+    }
+
+    pub(crate) fn server_of(&self, node: &NodeId, name: &str) -> Option<AnyPid> {
+        self.servers.lock().get(node)?.get(name).cloned()
+    }
+
+    pub(crate) fn note_server(&self, name: &str, server: &AnyPid) {
+        let node = server.node();
+        self.servers
+            .lock()
+            .entry(node.clone())
+            .or_default()
+            .insert(name.to_owned(), server.clone());
+        // The session may have ended before, and its end has removed nothing.
+        if !self.node.is_alive(server) {
+            self.servers.lock().remove(node);
+        }
+    }
+
     pub(crate) fn open(&self, service: &Arc<dyn Service>) {
         service.set_open(true);
         if service.name() == DIRECTORY {
@@ -269,6 +293,12 @@ impl Services {
     }
 }
 
+/// A pid of this node, from which pids of its actors are made.
+#[must_use]
+pub fn home(node: &Node) -> AnyPid {
+    home_of(node, node.instance())
+}
+
 /// A pid of a node, from which pids of others of its actors are made.
 fn home_of(node: &Node, instance: &NodeInstance) -> AnyPid {
     node.bind(&AnyPid::unbound(instance.clone(), 0))
@@ -300,6 +330,9 @@ impl Following {
 impl Follower for Following {
     fn on_node(&self, event: &NodeEvent) {
         let Some(services) = self.services.upgrade() else { return };
+        if let NodeEvent::Down { peer, .. } = event {
+            services.servers.lock().remove(&peer.node);
+        }
         match event {
             NodeEvent::Up { peer, hidden: false } => {
                 if services.node.knows_methods_of::<Server>(peer) {

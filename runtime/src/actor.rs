@@ -52,6 +52,13 @@ pub trait Actor: Sized + Send + 'static {
     /// point.
     const ON_THREAD: bool = false;
 
+    /// Whether the actor runs on the node's service thread, and its messages and answers take the service lane: it
+    /// goes on while the program blocks all its threads. Its `init` does not await, and its handlers do not block.
+    /// Its messages have no order with signals, nor its answers with anything. Tasks and timers of its [`Cx`] still
+    /// run on the program's threads.
+    #[doc(hidden)]
+    const ON_SERVICE_THREAD: bool = false;
+
     /// Whether a stop takes effect at the next await point, as an exit does, and not after the current
     /// message: for an actor that does one thing in its life.
     #[doc(hidden)]

@@ -216,6 +216,21 @@ impl Node {
         self.0.runtime.spawn(task)
     }
 
+    /// The runtime of the services that go on while the program blocks its threads. It is the program's in a node without
+    /// a transport.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn service_thread(&self) -> tokio::runtime::Handle {
+        self.carrier().and_then(|it| it.service_thread()).unwrap_or_else(|| self.program_threads())
+    }
+
+    /// The runtime of the program's actors.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn program_threads(&self) -> tokio::runtime::Handle {
+        self.0.runtime.clone()
+    }
+
     /// Runs blocking work on a thread that is meant for it.
     pub(crate) fn run_blocking<T: Send + 'static>(
         &self,
@@ -269,11 +284,18 @@ impl Node {
         self.cell(pid.serial()).filter(|cell| cell.core().pid() == pid)
     }
 
-    #[expect(clippy::disallowed_methods, reason = "a list of all actors, for shutdown and views")]
-    pub(crate) fn cells(&self) -> Vec<Arc<dyn AnyCell>> {
-        let mut cells: Vec<_> = self.0.cells.iter().map(|entry| Arc::clone(&entry)).collect();
+    /// The records that are wanted, the oldest first. `is_wanted` takes no lock.
+    pub(crate) fn cells(&self, is_wanted: impl Fn(&dyn AnyCell) -> bool) -> Vec<Arc<dyn AnyCell>> {
+        let mut cells = Vec::new();
+        self.each_cell(|cell| cells.extend(is_wanted(&**cell).then(|| Arc::clone(cell))));
         cells.sort_unstable_by_key(|cell| cell.core().pid().serial());
         cells
+    }
+
+    /// Visits all records, in no order. A part of the table is locked meanwhile: `visit` takes no lock.
+    #[expect(clippy::disallowed_methods, reason = "callers count or sort")]
+    fn each_cell(&self, mut visit: impl FnMut(&Arc<dyn AnyCell>)) {
+        self.0.cells.iter().for_each(|entry| visit(&entry));
     }
 
     pub(crate) fn next_call(&self) -> CallRef {

@@ -29,7 +29,7 @@ use crate::proto::handshake::Agreement;
 use crate::proto::peers::{SessionKey, Side};
 use crate::proto::session::{IdleRules, Input, Output, State};
 use crate::receiver::{Receiver, SessionReceiver};
-use crate::wire::{CONTROL_LANE, FrameKind};
+use crate::wire::{CONTROL_LANE, FrameKind, SERVICE_LANE_SINCE, service_lanes};
 
 mod bulk;
 mod confirmations;
@@ -57,6 +57,8 @@ pub(crate) struct Session {
     state: Mutex<State>,
     /// The control lane first, the bulk lane last.
     lanes: Vec<Lane>,
+    /// The user lanes that senders are spread over. The service lane follows them, if there is one.
+    spread_over: u8,
     bulk: Bulk,
     /// Delivered frames of each lane.
     progress: Vec<Progress>,
@@ -106,6 +108,7 @@ impl Session {
             version,
             state: Mutex::new(state),
             lanes: (0..lanes).map(|_| Lane::default()).collect(),
+            spread_over: lanes.saturating_sub(2 + service_lanes(version)),
             bulk: Bulk::default(),
             progress: (0..lanes).map(|_| Progress::default()).collect(),
             confirmations: Confirmations::default(),
@@ -248,6 +251,11 @@ impl Session {
         }
     }
 
+    /// The number of the service lane, if the session has one.
+    fn service_lane(&self) -> Option<u8> {
+        (self.version >= SERVICE_LANE_SINCE).then_some(1 + self.spread_over)
+    }
+
     /// The size in bytes from which on bodies are packed on lanes of this kind.
     fn packs_above(&self, lane_kind: LaneKind) -> Option<usize> {
         match lane_kind {
@@ -358,6 +366,7 @@ pub(crate) async fn drive_session<R: Receiver>(
     for (lane, connection) in (0..).zip(lanes) {
         let place = match session.lane_kind(lane) {
             LaneKind::Control => threads.own(),
+            LaneKind::User if session.service_lane() == Some(lane) => threads.services(),
             LaneKind::User | LaneKind::Bulk => threads.program(),
         };
         let moved = {

@@ -1,8 +1,9 @@
 //! The threads that a transport runs on. Its own threads run handshakes, heartbeats and everything else that
-//! keeps a session alive. The program's threads run the lanes for messages, which so reach actors without
-//! changing threads.
+//! keeps a session alive. The service thread runs the service lanes, and the actors that these lead to. The program's
+//! threads run the other lanes for messages. So each message reaches its actor without changing threads.
 //!
-//! So a node whose actors block every thread of the program still looks alive to its peers.
+//! A node whose actors block every thread of the program still looks alive to its peers, and answers their questions.
+//! A service that is slow delays no heartbeat.
 
 use std::future::Future;
 use std::io;
@@ -16,22 +17,35 @@ use tokio::task::JoinHandle;
 pub(crate) struct Threads {
     program: Handle,
     own: Handle,
-    /// The runtime of `own`, unless that is the program's.
-    runtime: Option<Runtime>,
+    services: Handle,
+    /// The runtimes of `own` and `services`, unless those are the program's.
+    runtimes: Vec<Runtime>,
 }
 
 impl Threads {
-    /// Starts this many threads. With 0, the transport shares the threads of the runtime that it is started
-    /// in.
+    /// Starts this many threads, and the service thread. With 0, the transport and the services share the threads of
+    /// the runtime that it is started in.
     pub(crate) fn start(count: usize) -> io::Result<Self> {
         let program = Handle::current();
-        if count == 0 {
-            return Ok(Self { own: program.clone(), program, runtime: None });
+        let (own, services) = (program.clone(), program.clone());
+        let mut threads = Self { program, own, services, runtimes: Vec::new() };
+        if count > 0 {
+            threads.own = threads.add("starlings-net", count)?;
+            threads.services = threads.add("starlings-serve", 1)?;
         }
+        Ok(threads)
+    }
+
+    fn add(&mut self, name: &str, count: usize) -> io::Result<Handle> {
         let mut builder = Builder::new_multi_thread();
-        let runtime =
-            builder.worker_threads(count).thread_name("starlings-net").enable_all().build()?;
-        Ok(Self { program, own: runtime.handle().clone(), runtime: Some(runtime) })
+        let runtime = builder.worker_threads(count).thread_name(name).enable_all().build()?;
+        let handle = runtime.handle().clone();
+        self.runtimes.push(runtime);
+        Ok(handle)
+    }
+
+    pub(crate) fn services(&self) -> &Handle {
+        &self.services
     }
 
     pub(crate) fn own(&self) -> &Handle {
@@ -97,10 +111,8 @@ fn begin<T: Send + 'static>(
 
 impl Drop for Threads {
     fn drop(&mut self) {
-        if let Some(runtime) = self.runtime.take() {
-            // The last owner may be a task, and a task must not wait for threads to end.
-            runtime.shutdown_background();
-        }
+        // The last owner may be a task, and a task must not wait for threads to end.
+        self.runtimes.drain(..).for_each(Runtime::shutdown_background);
     }
 }
 

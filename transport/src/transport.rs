@@ -336,6 +336,10 @@ impl Transport {
 }
 
 impl Carrier for Transport {
+    fn service_thread(&self) -> Option<Handle> {
+        Some(self.hub.settings.threads.services().clone())
+    }
+
     fn connect(
         &self,
         node: NodeId,

@@ -16,8 +16,18 @@ pub const VERSION_MIN: u16 = 3;
 
 /// The highest version of the protocol that this code speaks. New in 4: both ends can agree to close an idle
 /// session. New in 5: a proof holds for one encrypted channel only. New in 6: a process is told that a later one
-/// has taken its place.
-pub const VERSION_MAX: u16 = 6;
+/// has taken its place. New in 7: the service lane.
+pub const VERSION_MAX: u16 = 7;
+
+/// The version from which on a session has a service lane, before its bulk lane. It is a user lane that threads of the
+/// transport read and write. The count of lanes in a handshake leaves it out.
+pub const SERVICE_LANE_SINCE: u16 = 7;
+
+/// How many service lanes a session of this version has: none or one.
+#[must_use]
+pub const fn service_lanes(version: u16) -> u8 {
+    (version >= SERVICE_LANE_SINCE) as u8
+}
 
 /// The version from which on proofs cover the [`ChannelBinding`] of their connection, if it has one.
 pub const CHANNEL_SINCE: u16 = 5;
@@ -41,10 +51,10 @@ pub type ChannelBinding = [u8; 32];
 /// bulk lane carry envelopes.
 pub const CONTROL_LANE: u8 = 0;
 
-/// Fewest lanes of a session: control, one user lane, bulk. A hello with fewer is refused.
+/// Fewest lanes that a handshake names: control, one user lane, bulk. A hello with fewer is refused.
 pub const LANES_MIN: u8 = 3;
 
-/// Most lanes a session may have. A hello with more is refused; every lane costs a socket, two tasks
+/// Most lanes that a handshake may name. A hello with more is refused; every lane costs a socket, two tasks
 /// and a read buffer.
 pub const LANES_MAX: u8 = 16;
 
@@ -106,7 +116,7 @@ impl Versions {
     }
 }
 
-/// Opens one lane of a session. Its layout is that of the lowest version that the dialler speaks; 3 to 6 have
+/// Opens one lane of a session. Its layout is that of the lowest version that the dialler speaks; 3 to 7 have
 /// the same.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Hello {

@@ -150,6 +150,11 @@ fn behaviour(actor: &Actor) -> TokenStream {
     });
     let overflow = actor.options.overflow.as_ref();
     let overflow = overflow.map(|o| quote!(const OVERFLOW: #rt::Overflow = #rt::Overflow::#o;));
+    let on_service_thread = actor.options.service_thread.then(|| {
+        quote!(
+            const ON_SERVICE_THREAD: bool = true;
+        )
+    });
     let on_thread = actor.options.thread.then(|| {
         quote!(
             const ON_THREAD: bool = true;
@@ -170,6 +175,7 @@ fn behaviour(actor: &Actor) -> TokenStream {
             #capacity
             #overflow
             #on_thread
+            #on_service_thread
 
             async fn init(#args_pat: #args_ty, cx: &mut #rt::Cx<Self>) -> #rt::Result<Self> {
                 #init

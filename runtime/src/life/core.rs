@@ -164,6 +164,13 @@ impl Core {
         }
     }
 
+    /// Looks at the bonds of an actor that has not ended. One without a table of bonds gets none by this.
+    pub(crate) fn read_bonds<T>(&self, look: impl FnOnce(&Bonds) -> T) -> Option<T> {
+        let life = self.life.lock();
+        let none = Bonds::default();
+        life.ended().is_none().then(|| look(life.bonds.as_deref().unwrap_or(&none)))
+    }
+
     /// Runs `act` before the actor ends, or not at all. So the end takes back what `act` gives to the actor.
     pub(crate) fn unless_ended<T>(&self, act: impl FnOnce() -> T) -> Option<T> {
         let life = self.life.lock();

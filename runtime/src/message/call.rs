@@ -25,7 +25,7 @@ use crate::panics::discard;
 use crate::pid::{Pid, Place};
 use crate::reason::ExitReason;
 use crate::remote::answer::Awaited;
-use crate::remote::carrier::BoxFuture;
+use crate::remote::carrier::{BoxFuture, LaneKey};
 use crate::remote::decoding::{self, Source};
 use crate::remote::envelope::Envelope;
 use crate::remote::pause::ReceiverKey;
@@ -150,7 +150,8 @@ fn send_remote<A: Actor, R: Send + 'static>(
     let header = |method| Header::Call { to, method, call, deadline_ms };
     let mut payload = |out: &mut Envelope| (wire.encode)(message, out);
     let receiver = ReceiverKey::of_actor(to);
-    if let Err(error) = peer.send_method(receiver, (wire.name, key), header, &mut payload) {
+    let lane = LaneKey::of_sender().to::<A>();
+    if let Err(error) = peer.send_method(lane, receiver, (wire.name, key), header, &mut payload) {
         // No answer comes to a call that was not sent, and its slot would keep the session open.
         drop(peer.take_slot(call));
         return Err(error);

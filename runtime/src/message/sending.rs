@@ -5,6 +5,7 @@ use crate::error::CastError;
 use crate::message::call::Call;
 use crate::message::reply::Reply;
 use crate::pid::{Pid, Place};
+use crate::remote::carrier::LaneKey;
 use crate::remote::envelope::Envelope;
 use crate::remote::pause::ReceiverKey;
 use crate::remote::wire::{Header, MethodKey};
@@ -70,7 +71,8 @@ impl<A: Actor> Pid<A> {
         let header = |method| Header::Cast { to, method };
         let mut payload = |out: &mut Envelope| (wire.encode)(message, out);
         let receiver = ReceiverKey::of_actor(to);
-        any.home().send_method(receiver, (wire.name, key), header, &mut payload)
+        let lane = LaneKey::of_sender().to::<A>();
+        any.home().send_method(lane, receiver, (wire.name, key), header, &mut payload)
     }
 }
 

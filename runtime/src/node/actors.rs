@@ -219,6 +219,8 @@ impl Node {
         self.0.counters.note_spawned();
         let prepared = self.prepare(&*cell, &spawn_reply.options);
         let by_asker = spawn_reply.is_awaited() && !A::ON_THREAD && self.is_entered();
+        // Nobody waits for the service thread: the timeout of a program whose clock is paused would be over at once.
+        let by_asker = by_asker || A::ON_SERVICE_THREAD;
         let mut ending = Ending::new(self.clone(), Arc::clone(&cell), spawn_reply);
         let mut resident = match prepared {
             Ok(handoff) => Resident::new(ending, args, handoff),
@@ -234,6 +236,8 @@ impl Node {
         let life = Acting::new(serial, resident.live());
         let switch = if A::ON_THREAD {
             hosting::host_on_thread(&self.0.runtime, cell.core().type_name(), life)
+        } else if A::ON_SERVICE_THREAD {
+            Ok(hosting::host(&self.service_thread(), life))
         } else {
             Ok(hosting::host(&self.0.runtime, life))
         };

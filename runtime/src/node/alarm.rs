@@ -1,6 +1,7 @@
 //! A deadline that can be moved.
 
 use parking_lot::Mutex;
+use tokio::runtime::Handle;
 use tokio::task::AbortHandle;
 use tokio::time::Instant;
 
@@ -17,6 +18,16 @@ impl Alarm {
     /// Sets the alarm to `at`, in place of the earlier time; `None` cancels it. Setting the same time again
     /// costs nothing. `ring` runs on the node's runtime.
     pub fn set(&self, node: &Node, at: Option<Instant>, ring: impl FnOnce() + Send + 'static) {
+        self.set_on(&node.0.runtime, at, ring);
+    }
+
+    /// As [`Alarm::set`]; `ring` runs on this runtime.
+    pub fn set_on(
+        &self,
+        runtime: &Handle,
+        at: Option<Instant>,
+        ring: impl FnOnce() + Send + 'static,
+    ) {
         let mut set = self.0.lock();
         if set.as_ref().map(|(at, _)| *at) == at {
             return;
@@ -25,7 +36,7 @@ impl Alarm {
             task.abort();
         }
         let Some(at) = at else { return };
-        let task = node.run(async move {
+        let task = runtime.spawn(async move {
             tokio::time::sleep_until(at).await;
             ring();
         });

@@ -1,9 +1,11 @@
 //! The state of an actor, for people who look at it.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
+use crate::life::cell::AnyCell;
 use crate::node::Node;
 use crate::pid::AnyPid;
 
@@ -48,9 +50,21 @@ impl Node {
     pub fn actor_info(&self, pid: &AnyPid) -> Option<ActorInfo> {
         let pid = self.bind(pid);
         let cell = self.cell(pid.serial()).filter(|_| pid.is_local())?;
-        let fill = cell.fill();
-        let names = self.registered().into_iter().filter(|(_, owner)| *owner == pid);
-        let info = cell.core().with_bonds(|bonds| ActorInfo {
+        self.info_of(&*cell)
+    }
+
+    /// Visits the state of each actor of this node, in no order.
+    #[doc(hidden)]
+    pub fn each_actor(&self, visit: impl FnMut(ActorInfo)) {
+        let mut actors = Vec::new();
+        self.each_cell(|cell| actors.extend(cell.is_actor().then(|| Arc::clone(cell))));
+        actors.into_iter().filter_map(|cell| self.info_of(&*cell)).for_each(visit);
+    }
+
+    fn info_of(&self, cell: &dyn AnyCell) -> Option<ActorInfo> {
+        let (pid, fill) = (cell.core().pid(), cell.fill());
+        let names = self.0.names.of(pid.serial());
+        cell.core().read_bonds(|bonds| ActorInfo {
             pid: pid.clone(),
             type_name: cell.core().type_name().to_owned(),
             mailbox_len: fill.len,
@@ -64,9 +78,8 @@ impl Node {
             links: bonds.links().cloned().collect(),
             monitors: bonds.monitors_count() as u64,
             watchers: bonds.watchers_count() as u64,
-            names: names.map(|(name, _)| name).collect(),
-        });
-        info.ok()
+            names,
+        })
     }
 
     /// The number of timers that are set on this node: by actors, by delayed casts, and by waiting calls.
@@ -87,15 +100,17 @@ impl Node {
     /// The number of actors on this node.
     #[must_use]
     pub fn actors_count(&self) -> usize {
-        self.cells().iter().filter(|cell| cell.is_actor()).count()
+        let mut count = 0;
+        self.each_cell(|cell| count += usize::from(cell.is_actor()));
+        count
     }
 
     /// The supervisors that have no supervisor: the roots of this node's supervision trees.
     #[must_use]
     pub fn supervision_roots(&self) -> Vec<AnyPid> {
         let supervisor = crate::life::cell::type_name::<crate::supervisor::Supervisor>();
-        let mut roots = self.cells();
-        roots.retain(|cell| !cell.core().is_supervised() && cell.core().type_name() == supervisor);
+        let roots = self
+            .cells(|cell| !cell.core().is_supervised() && cell.core().type_name() == supervisor);
         roots.into_iter().map(|cell| cell.core().pid().clone()).collect()
     }
 }

@@ -76,6 +76,11 @@ impl NameTable {
         }
     }
 
+    /// The names of an actor, in order.
+    pub(crate) fn of(&self, serial: u64) -> Vec<String> {
+        self.held.lock().get(&serial).into_iter().flatten().cloned().collect()
+    }
+
     /// All names and the actors that hold them, by name.
     pub(crate) fn list(&self) -> Vec<(String, AnyPid)> {
         let held = self.held.lock();

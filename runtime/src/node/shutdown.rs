@@ -173,7 +173,7 @@ impl Node {
     }
 
     pub(super) fn actors(&self) -> Vec<Arc<dyn AnyCell>> {
-        self.cells().into_iter().filter(|cell| cell.is_actor()).collect()
+        self.cells(|cell| cell.is_actor())
     }
 }
 

@@ -70,6 +70,12 @@ pub trait Carrier: Send + Sync + fmt::Debug + 'static {
     /// allow it.
     fn may_connect(&self, node: &NodeId) -> bool;
 
+    /// The runtime that reads and writes the service lanes, if that is not the program's: see
+    /// [`LaneKey::is_for_services`].
+    fn service_thread(&self) -> Option<tokio::runtime::Handle> {
+        None
+    }
+
     /// Ends all sessions for [`DownReason::Shutdown`], flushed first, and stops listening.
     fn shutdown(&self) -> BoxFuture<'static, ()>;
 }

@@ -11,6 +11,7 @@ use crate::identity::NodeId;
 use crate::node::Node;
 use crate::panics::hand_over;
 use crate::pid::AnyPid;
+use crate::remote::carrier::LaneKey;
 use crate::remote::decoding::Source;
 use crate::remote::envelope::Envelope;
 use crate::remote::pause::ReceiverKey;
@@ -23,6 +24,7 @@ pub(crate) async fn whereis(
     node: &Node,
     place: &NodeId,
     name: &str,
+    lane: LaneKey,
 ) -> Result<Option<AnyPid>, CallError> {
     if place == node.name() {
         return Ok(node.whereis(name));
@@ -34,7 +36,7 @@ pub(crate) async fn whereis(
     peer.wait_for(call, Box::new(SerialSlot(sender)));
     let _forget = peer.forget_later(call);
     let header = Header::WhereIs { call, name: name.to_owned() };
-    peer.send(SendOptions::message(), &header, &mut |_| Ok(()))?;
+    peer.send(SendOptions::message_by(lane), &header, &mut |_| Ok(()))?;
     let serial = answer.await.map_err(|_closed| no_connection())??;
     Ok(serial.map(|serial| AnyPid::new(Arc::clone(&peer), serial)))
 }
@@ -82,9 +84,17 @@ pub(super) fn cast_named<A: Remote>(
     let method = (A::NAME, key);
     match purpose {
         Purpose::Message => {
-            peer.send_method(ReceiverKey::of_name(name), method, header, &mut payload)
+            let lane = LaneKey::of_sender().to::<A>();
+            peer.send_method(lane, ReceiverKey::of_name(name), method, header, &mut payload)
         }
-        Purpose::Upkeep => peer.send_upkeep(name, method, header, &mut payload),
+        // Its messages keep their order whichever task sends them.
+        Purpose::Upkeep => peer.send_upkeep(
+            LaneKey::of_service(name).to::<A>(),
+            name,
+            method,
+            header,
+            &mut payload,
+        ),
     }
 }
 

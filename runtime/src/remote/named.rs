@@ -10,7 +10,7 @@ use crate::identity::NodeId;
 use crate::message::call::{CALL_TIMEOUT_MAX, Call};
 use crate::node::Node;
 use crate::pid::Pid;
-use crate::remote::carrier::BoxFuture;
+use crate::remote::carrier::{BoxFuture, LaneKey};
 use crate::remote::lookup;
 use crate::remote::on::On;
 use crate::remote::together::together;
@@ -27,7 +27,7 @@ impl On {
     /// # Cancel safety
     /// Nothing is lost: this only asks for a pid.
     pub async fn named<A: Actor>(&self, name: &str) -> Result<Pid<A>, CallError> {
-        let found = self.whereis(name).await?;
+        let found = self.whereis_by(name, LaneKey::of_sender().to::<A>()).await?;
         found.map(|pid| self.node.pid(&pid)).ok_or(CallError::NoProc)
     }
 }
@@ -67,7 +67,8 @@ impl Node {
             let place = place.clone();
             Box::pin(async move {
                 let asked = async {
-                    let found = lookup::whereis(self, &place, name).await?;
+                    let lane = LaneKey::of_sender().to::<A>();
+                    let found = lookup::whereis(self, &place, name, lane).await?;
                     let pid = self.pid::<A>(&found.ok_or(CallError::NoProc)?);
                     let left = deadline.saturating_duration_since(Instant::now());
                     call(&pid).timeout(left).await

@@ -7,6 +7,7 @@ use crate::life::spawn::Spawn;
 use crate::message::call::CALL_TIMEOUT_DEFAULT;
 use crate::node::Node;
 use crate::pid::AnyPid;
+use crate::remote::carrier::LaneKey;
 use crate::remote::lookup::{self, Purpose};
 
 /// The node on which to spawn or find actors: [`Node::on`] returns it.
@@ -27,7 +28,15 @@ impl On {
     /// # Errors
     /// [`CallError::NoConnection`], or [`CallError::Timeout`] after 5 s.
     pub async fn whereis(&self, name: &str) -> Result<Option<AnyPid>, CallError> {
-        let found = lookup::whereis(&self.node, &self.place, name);
+        self.whereis_by(name, LaneKey::of_sender()).await
+    }
+
+    pub(super) async fn whereis_by(
+        &self,
+        name: &str,
+        lane: LaneKey,
+    ) -> Result<Option<AnyPid>, CallError> {
+        let found = lookup::whereis(&self.node, &self.place, name, lane);
         let found = self.node.timeout(CALL_TIMEOUT_DEFAULT, found).await;
         found.unwrap_or(Err(CallError::Timeout))
     }

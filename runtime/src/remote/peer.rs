@@ -130,25 +130,26 @@ impl Peer {
     /// or if the peer's schema, as far as it is known, does not have that method.
     pub(crate) fn send_method(
         self: &Arc<Self>,
+        lane: LaneKey,
         to: ReceiverKey,
         method: (&str, MethodKey),
         header: impl FnOnce(MethodRef) -> Header,
         payload: PutPayload<'_>,
     ) -> Result<(), CastError> {
         self.note_used();
-        self.send_method_by(SendOptions::message(), to, method, header, payload)
+        self.send_method_by(SendOptions::message_by(lane), to, method, header, payload)
     }
 
-    /// Like [`Peer::send_method`], for a service that has this name on both nodes. Its messages keep their
-    /// order whichever task sends them, and do not count as use of the session.
+    /// Like [`Peer::send_method`], for a service that has this name on both nodes. Its messages do not count
+    /// as use of the session.
     pub(crate) fn send_upkeep(
         self: &Arc<Self>,
+        lane: LaneKey,
         name: &str,
         method: (&str, MethodKey),
         header: impl FnOnce(MethodRef) -> Header,
         payload: PutPayload<'_>,
     ) -> Result<(), CastError> {
-        let lane = LaneKey::of_service(name);
         let options =
             SendOptions { lane, urgency: Urgency::Refusable, dials: false, outlives: true };
         self.send_method_by(options, ReceiverKey::of_name(name), method, header, payload)

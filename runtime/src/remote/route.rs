@@ -101,12 +101,13 @@ impl SendOptions {
     /// For a message of an actor or a task, which may be refused.
     #[inline]
     pub(super) fn message() -> Self {
-        Self {
-            lane: LaneKey::of_sender(),
-            urgency: Urgency::Refusable,
-            dials: true,
-            outlives: true,
-        }
+        Self::message_by(LaneKey::of_sender())
+    }
+
+    /// The same, with the key of its lane.
+    #[inline]
+    pub(super) const fn message_by(lane: LaneKey) -> Self {
+        Self { lane, urgency: Urgency::Refusable, dials: true, outlives: true }
     }
 
     /// Whether it is a signal that may make a link or a monitor. A session that is ending takes it: the bond ends with

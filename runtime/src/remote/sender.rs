@@ -8,6 +8,8 @@
 //! | a thread outside of tasks | its identity, hashed |
 //! | a service for which several tasks send, one at a time | its name, hashed |
 //! | mailboxes that pause and resume their senders | one for all |
+//! | any of these, to an actor on the service thread | the same, marked for the service lane |
+//! | an answer of such an actor | the number of the call, marked so: a long answer holds up no other |
 //!
 //! Two senders may share a key by chance: then each waits for the other's long messages.
 
@@ -20,7 +22,9 @@ use std::task::{Context, Poll};
 use foldhash::fast::FixedState;
 use pin_project_lite::pin_project;
 
+use crate::actor::Actor;
 use crate::remote::carrier::LaneKey;
+use crate::remote::wire::CallRef;
 
 #[cfg(test)]
 mod tests;
@@ -39,6 +43,9 @@ const THREADS: u64 = 2;
 
 /// Set in keys that are no serials of actors. Serials never get that high.
 const NO_ACTOR: u64 = 1 << 63;
+
+/// Set in keys of the service lane, and in no other.
+const FOR_SERVICES: u64 = 1 << 62;
 
 impl LaneKey {
     /// For `Pause` and `Resume`. A resume must not overtake its pause, and neither may wait for the long
@@ -60,7 +67,25 @@ impl LaneKey {
 
     /// Of the service with this name, whichever task sends for it.
     pub(crate) fn of_service(name: &str) -> Self {
-        Self(NO_ACTOR | xxhash_rust::xxh3::xxh3_64(name.as_bytes()))
+        Self::of_hash(xxhash_rust::xxh3::xxh3_64(name.as_bytes()))
+    }
+
+    /// Of an answer from the service thread.
+    pub(crate) const fn of_service_answer(call: CallRef) -> Self {
+        Self(FOR_SERVICES | call.0)
+    }
+
+    /// The key of this sender for its messages to an `A`.
+    #[inline]
+    pub(crate) const fn to<A: Actor>(self) -> Self {
+        if A::ON_SERVICE_THREAD { Self(FOR_SERVICES | self.0) } else { self }
+    }
+
+    /// Whether the envelope takes the service lane, if the session has one. That lane is read and written by threads
+    /// that the program cannot block.
+    #[must_use]
+    pub const fn is_for_services(self) -> bool {
+        self.0 & FOR_SERVICES != 0
     }
 
     fn of_stranger() -> Self {
@@ -71,7 +96,11 @@ impl LaneKey {
     }
 
     fn hashed(kind: u64, identity: impl Hash) -> Self {
-        Self(NO_ACTOR | FixedState::default().hash_one((kind, identity)))
+        Self::of_hash(FixedState::default().hash_one((kind, identity)))
+    }
+
+    const fn of_hash(hash: u64) -> Self {
+        Self(NO_ACTOR | hash & !FOR_SERVICES)
     }
 }
 

@@ -18,7 +18,7 @@ fn threads() -> usize {
     let tasks = std::fs::read_dir("/proc/self/task").unwrap();
     let names = tasks.map(|task| std::fs::read_to_string(task.unwrap().path().join("comm")));
     // One that ended meanwhile has no name.
-    names.filter(|name| name.as_ref().is_ok_and(|name| name.trim() == "starlings-net")).count()
+    names.filter(|name| name.as_ref().is_ok_and(|name| name.starts_with("starlings-"))).count()
 }
 
 async fn start(name: &str) -> Node {

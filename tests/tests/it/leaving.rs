@@ -9,7 +9,7 @@ use starlings::prelude::*;
 use starlings::until;
 use starlings_replication::proto::batch::{Batch, Need};
 use starlings_replication::proto::{Input, Machine, Output};
-use starlings_replication::{Driver, Service, Shell, child};
+use starlings_replication::{Driver, Effects, Service, child};
 use starlings_runtime::NodeInstance;
 
 use crate::network::{cluster, on_all};
@@ -71,7 +71,7 @@ impl Machine for Guests {
 #[derive(Debug)]
 struct Quiet;
 
-impl Shell<Guests> for Quiet {
+impl Effects<Guests> for Quiet {
     fn on_event(&self, _: &Node, _: &mut Guests, (): ()) {}
 }
 

@@ -66,9 +66,10 @@ impl<'a, R: Receiver> Attempt<'a, R> {
         let (connection, agreement) = self.find(&claim, address).await?;
         self.hub.reached(self.node, address);
         let remote = connection.remote_address.clone();
-        claim.lanes = agreement.lanes;
+        let lanes = agreement.lanes;
+        claim.lanes = agreement.named_lanes();
         self.hub.join(self.key, CONTROL_LANE, connection, agreement);
-        for lane in CONTROL_LANE + 1..claim.lanes {
+        for lane in CONTROL_LANE + 1..lanes {
             claim.lane = lane;
             let connection = self.hub.settings.pipe.dial_beside(address, Some(&remote)).await;
             let mut connection = connection.map_err(|error| self.unreachable(address, error))?;

@@ -19,7 +19,7 @@
 
 use starlings_runtime::{NodeId, NodeInstance};
 
-use crate::wire::{Handshake, Pulse, Refusal, Versions};
+use crate::wire::{Handshake, Pulse, Refusal, Versions, service_lanes};
 
 mod dialler;
 mod listener;
@@ -40,10 +40,18 @@ pub struct Party {
     pub hidden: bool,
     /// The heartbeat and silent period that it asks for.
     pub pulse: Pulse,
-    /// How many lanes its sessions may have.
+    /// How many lanes its sessions may have, beside the service lane.
     pub lanes: u8,
     /// Whether it can read packed frames.
     pub unpacks: bool,
+}
+
+impl Agreement {
+    /// The count of lanes that the hellos of further lanes name.
+    #[must_use]
+    pub const fn named_lanes(&self) -> u8 {
+        self.lanes - service_lanes(self.version)
+    }
 }
 
 /// What the driver of a handshake has to do.
@@ -73,7 +81,7 @@ pub struct Claim {
     pub lost: Option<u64>,
     /// Which lane of the session this is.
     pub lane: u8,
-    /// How many lanes the session is going to have.
+    /// How many lanes the session is going to have. A dialler leaves out the service lane, as its hello does.
     pub lanes: u8,
 }
 
@@ -126,7 +134,7 @@ fn agreement(version: u16, [me, peer]: [&Party; 2], greeting: Vec<u8>) -> Agreem
         peer: peer.me.clone(),
         hidden: peer.hidden || me.hidden,
         pulses: [me.pulse, peer.pulse],
-        lanes: peer.lanes.min(me.lanes),
+        lanes: peer.lanes.min(me.lanes) + service_lanes(version),
         unpacks: peer.unpacks && me.unpacks,
         greeting,
     }

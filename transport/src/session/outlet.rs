@@ -18,10 +18,14 @@ const SPREAD: u64 = 0x9e37_79b9_7f4a_7c15;
 impl Session {
     /// The user lane of a sender: neither the first lane nor the last.
     fn user_lane(&self, key: LaneKey) -> Option<(u8, &Lane)> {
-        let user_lanes = u64::try_from(self.lanes.len()).ok()?.checked_sub(2)?;
-        // The upper bits of a product, because a division by a variable costs noticeable time in each cast.
-        let spread = key.0.wrapping_mul(SPREAD);
-        let at = u8::try_from(1 + ((u128::from(spread) * u128::from(user_lanes)) >> 64)).ok()?;
+        let at = match self.service_lane() {
+            Some(lane) if key.is_for_services() => lane,
+            Some(_) | None => {
+                // The upper bits of a product, because a division by a variable costs noticeable time in each cast.
+                let spread = u128::from(key.0.wrapping_mul(SPREAD));
+                u8::try_from(1 + ((spread * u128::from(self.spread_over)) >> 64)).ok()?
+            }
+        };
         self.lanes.get(usize::from(at)).map(|lane| (at, lane))
     }
 

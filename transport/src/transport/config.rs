@@ -91,8 +91,8 @@ pub struct TransportConfig {
     /// ignored. Nothing.
     pub compress: Compress,
     /// Threads for handshakes and heartbeats alone, so that a node does not look dead when actors block their
-    /// threads. 0: handshakes and heartbeats share the threads of the runtime that the transport is started
-    /// in, and such a node does look dead. 1.
+    /// threads; the service thread comes with them. 0: all share the threads of the runtime that the transport is
+    /// started in, and such a node does look dead. 1.
     pub threads: usize,
     /// Whether a message to a node connects to it. Always.
     pub auto_connect: AutoConnect,

@@ -12,6 +12,8 @@ pub(crate) struct Options {
     pub(crate) overflow: Option<Ident>,
     /// Whether the actor runs on a thread of its own.
     pub(crate) thread: bool,
+    /// Whether it runs on the service thread: for the node's own services.
+    pub(crate) service_thread: bool,
     /// Whether other nodes can spawn the actor, so that its arguments must be serializable.
     pub(crate) spawnable: bool,
 }
@@ -25,6 +27,7 @@ impl Parse for Options {
             runtime,
             overflow: None,
             thread: false,
+            service_thread: false,
             spawnable: true,
         };
         while !input.is_empty() {
@@ -42,6 +45,7 @@ impl Parse for Options {
                     "capacity" => options.capacity = Some(input.parse()?),
                     "overflow" => options.overflow = Some(input.parse()?),
                     "thread" => options.thread = input.parse::<LitBool>()?.value,
+                    "service_thread" => options.service_thread = input.parse::<LitBool>()?.value,
                     "spawnable" => options.spawnable = input.parse::<LitBool>()?.value,
                     _ => return Err(Error::new(option.span(), help)),
                 }

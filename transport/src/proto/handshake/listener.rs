@@ -3,7 +3,7 @@
 use crate::cookie::{Cookie, Prover, Said};
 use crate::wire::{
     Challenge, ChannelBinding, Handshake, Hello, LANES_MAX, LANES_MIN, NONCE_BYTES, Opening,
-    PROOF_BYTES, Refusal, Versions,
+    PROOF_BYTES, Refusal, Versions, service_lanes,
 };
 
 use super::{Claim, Failure, Output, Party, agreement};
@@ -102,7 +102,7 @@ impl Listener {
             return refuse(Refusal::NotThisNode(self.me.me.node.clone()), outbox);
         }
         let lanes = LANES_MIN..=LANES_MAX;
-        if !lanes.contains(&hello.lanes) || hello.lane >= hello.lanes {
+        if !lanes.contains(&hello.lanes) || hello.lane >= hello.lanes + service_lanes(version) {
             return refuse(Refusal::Malformed, outbox);
         }
         let challenge = Challenge {
@@ -144,7 +144,7 @@ impl Listener {
             session: hello.session,
             lost: hello.lost,
             lane: hello.lane,
-            lanes: challenge.lanes,
+            lanes: challenge.lanes + service_lanes(challenge.version),
         }));
         self.step = Step::Deciding(hello, challenge);
     }

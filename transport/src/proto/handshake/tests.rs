@@ -74,7 +74,7 @@ fn both_ends_agree_on_peer_pulse_and_greetings() {
     let proved = dial(&mut a, sent(&challenged));
     assert_eq!(proved[0], Output::Challenged);
     let proven = listen(&mut b, received(&proved));
-    assert_eq!(proven, [Output::Proven(claim(0))]);
+    assert_eq!(proven, [Output::Proven(Claim { lanes: 4, ..claim(0) })], "with the service lane");
     let greeting = b"from b".to_vec();
     let welcomed = listen(&mut b, ListenerInput::Admitted { greeting });
     let done = dial(&mut a, sent(&welcomed));
@@ -127,7 +127,7 @@ fn proof_of_one_channel_does_not_hold_on_another() {
     let (one, other) = (Some([7; 32]), Some([8; 32]));
     let (all, before) = (Versions::ALL, Versions::up_to(CHANNEL_SINCE - 1).unwrap());
     let proven = [Output::Proven(claim(0))];
-    assert_eq!(channels_meet([one, one], all), proven);
+    assert_eq!(channels_meet([one, one], all), [Output::Proven(Claim { lanes: 4, ..claim(0) })]);
     for channels in [[one, other], [one, None], [None, one]] {
         assert_eq!(channels_meet(channels, all), refusing(Refusal::WrongCookie), "{channels:?}");
         assert_eq!(channels_meet(channels, before), proven, "{channels:?}");

@@ -1,4 +1,5 @@
-//! A peer by hand: it does the handshake of each lane itself, and then sends what a test wants.
+//! A peer by hand: it does the handshake of each lane itself, and then sends what a test wants. It has three
+//! lanes, and so a version without a service lane.
 
 use tokio::io::AsyncReadExt;
 use tokio::time::timeout;
@@ -9,7 +10,7 @@ use crate::pipe::Connection;
 use crate::proto::handshake::{Claim, Dialler, Output, Party};
 use crate::testing::{Net, Node, PATIENCE};
 use crate::wire::tests::instance;
-use crate::wire::{self, Handshake, LANES_MIN, Pulse, Versions};
+use crate::wire::{self, Handshake, LANES_MIN, Pulse, SERVICE_LANE_SINCE, Versions};
 
 pub(super) async fn raw(net: &Net, node: &Node) -> Connection {
     net.pipe("raw").dial(&node.address).await.unwrap()
@@ -24,7 +25,7 @@ pub(super) fn dialler(
 ) -> Dialler {
     let me = instance("raw@h", 1);
     let pulse = Pulse { heartbeat_ms: 1000, silent_ms: 5000 };
-    let (versions, lanes) = (Versions::ALL, LANES_MIN);
+    let (versions, lanes) = (Versions::up_to(SERVICE_LANE_SINCE - 1).unwrap(), LANES_MIN);
     let party = Party { me: me.clone(), versions, hidden: false, pulse, lanes, unpacks };
     let claim = Claim { peer: me, session, lost, lane, lanes };
     let wanted = "a@h".parse().unwrap();

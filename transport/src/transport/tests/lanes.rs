@@ -11,7 +11,6 @@ use tokio::time::{Instant, sleep, timeout};
 use crate::TransportConfig;
 use crate::pipe::{MemoryNetwork, ReadHalf, WriteHalf};
 use crate::testing::{Event, Net, Node};
-use crate::wire::LANES_MIN;
 
 /// Goal: a session has as many user lanes as the end that wants fewer, whichever end dials.
 #[tokio::test]
@@ -31,7 +30,8 @@ async fn session_has_the_fewer_user_lanes_of_both() {
             dialler.connect(listener).await.unwrap();
             listener.sees_up(dialler).await;
             a.talks_to(&b, "hello").await;
-            let lanes = usize::from(of_a.min(of_b) + LANES_MIN - 1);
+            // Beside them: control, service and bulk.
+            let lanes = usize::from(of_a.min(of_b) + 3);
             assert_eq!(network.connection_count("a", "b"), lanes, "{of_a} and {of_b}");
             all_senders_get_through(&a, &b).await;
         }

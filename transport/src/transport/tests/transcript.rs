@@ -25,6 +25,7 @@ mod version_3;
 mod version_4;
 mod version_5;
 mod version_6;
+mod version_7;
 
 /// The handshake of one lane: what the dialler sent, and what the listener answered.
 struct Lane {
@@ -35,18 +36,18 @@ struct Lane {
     ready: &'static str,
 }
 
-/// What `a@h`, incarnation 7, sent to `b@h`, incarnation 9, which it dialled for session 300 of three lanes.
+/// What `a@h`, incarnation 7, sent to `b@h`, incarnation 9, which it dialled for session 300 with one user lane.
 /// The cookie is `secret`.
-struct Recording {
+struct Recording<const LANES: usize = 3> {
     version: u16,
     /// The channel of all lanes.
     channel: Option<ChannelBinding>,
-    lanes: [Lane; 3],
+    lanes: [Lane; LANES],
     /// On the control lane, from version 4 on: the question whether the session may be closed as idle, and
     /// the answer of an end that needs it.
     idle: Option<[&'static str; 2]>,
-    /// The last frames, of lanes 0 to 2.
-    goodbyes: [&'static str; 3],
+    /// The last frames, of each lane.
+    goodbyes: [&'static str; LANES],
 }
 
 /// On the user lane: two envelopes in one frame.
@@ -100,7 +101,12 @@ fn said(outputs: &[Output]) -> Vec<u8> {
 }
 
 /// Does the handshake of one lane, which the node has afterwards.
-fn shake_hands(node: &Node, at: u8, recording: &Recording, connection: Connection) {
+fn shake_hands<const N: usize>(
+    node: &Node,
+    at: u8,
+    recording: &Recording<N>,
+    connection: Connection,
+) {
     let lane = &recording.lanes[usize::from(at)];
     let mut listener = listener(0x10 + at, recording.channel);
     let mut handle = |input| {
@@ -146,19 +152,21 @@ async fn hears(connection: &mut Connection, hex: &str) {
 async fn recorded_nodes_of_all_versions_are_understood_and_answered() {
     let recordings =
         [version_3::RECORDING, version_4::RECORDING, version_5::RECORDING, version_6::RECORDING];
-    assert!(recordings.iter().map(|recording| recording.version).eq(VERSION_MIN..=VERSION_MAX));
+    assert!(recordings.iter().map(|recording| recording.version).eq(VERSION_MIN..7));
     for recording in recordings {
         is_understood_and_answered(&recording).await;
     }
+    assert_eq!(version_7::RECORDING.version, VERSION_MAX);
+    is_understood_and_answered(&version_7::RECORDING).await;
 }
 
-async fn is_understood_and_answered(recording: &Recording) {
+async fn is_understood_and_answered<const N: usize>(recording: &Recording<N>) {
     let net = Net::Memory(MemoryNetwork::default());
     let b = Node::start_as(&net, "b", 9, |_, _| {}).await;
     b.runtime.needs.store(true, Ordering::SeqCst);
     let pipe = net.pipe("recorded").listen("memory:recorded").await.unwrap();
     let mut lanes = Vec::new();
-    for at in 0..3 {
+    for at in (0..).take(N) {
         let dialled = net.pipe("player").dial("memory:recorded").await.unwrap();
         shake_hands(&b, at, recording, pipe.accept().await.unwrap());
         lanes.push(dialled);
@@ -168,7 +176,7 @@ async fn is_understood_and_answered(recording: &Recording) {
 
     says(&mut lanes[0], HEARTBEAT).await;
     // First the message that waits for the other one.
-    says(&mut lanes[2], FRAGMENTS).await;
+    says(&mut lanes[N - 1], FRAGMENTS).await;
     says(&mut lanes[1], ENVELOPES).await;
     hears(&mut lanes[0], DELIVERED).await;
     let delivered = |envelope: &[u8]| Event::Delivered("a@h".parse().unwrap(), envelope.to_vec());
@@ -223,10 +231,12 @@ fn recorded_listeners_of_earlier_versions_are_agreed_with() {
     let channel = Some([5; 32]);
     let recorded =
         [(3, answers::VERSION_3), (4, answers::VERSION_4), (5, version_5::RECORDING.lanes)];
+    let recorded = recorded.into_iter().chain([(6, version_6::RECORDING.lanes)]);
+    let recorded: Vec<_> = recorded.collect();
     assert!(recorded.iter().map(|(version, _)| *version).eq(VERSION_MIN..VERSION_MAX));
     for (version, lanes) in recorded {
         for (at, lane) in (0..).zip(&lanes) {
-            let agreement = dials(5, at, lane, channel);
+            let agreement = dials(version.max(5), at, lane, channel);
             assert_eq!((agreement.version, agreement.lanes), (version, 3));
             assert_eq!(agreement.peer, instance("b@h", 9));
             let greeting: &[u8] = if at == CONTROL_LANE { b"greeting of b" } else { b"" };
@@ -237,8 +247,8 @@ fn recorded_listeners_of_earlier_versions_are_agreed_with() {
 
 #[test]
 fn recorded_listener_of_today_is_agreed_with() {
-    for (at, lane) in (0..).zip(&version_6::RECORDING.lanes) {
-        let agreement = dials(VERSION_MAX, at, lane, version_6::RECORDING.channel);
-        assert_eq!(agreement.version, version_6::RECORDING.version);
+    for (at, lane) in (0..).zip(&version_7::RECORDING.lanes) {
+        let agreement = dials(VERSION_MAX, at, lane, version_7::RECORDING.channel);
+        assert_eq!((agreement.version, agreement.lanes), (version_7::RECORDING.version, 4));
     }
 }

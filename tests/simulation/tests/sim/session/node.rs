@@ -18,13 +18,11 @@ use starlings_transport::proto::peers::{self, SessionKey, Side};
 use starlings_transport::proto::session::{self, Facts, IdleRules, Sequence};
 use starlings_transport::wire::{
     After, CONTROL_LANE, FrameKind, Goodbye, Handshake, Hello, Idle, NewPulse, Opening, Pulse,
-    Versions,
+    Versions, service_lanes,
 };
 
-/// Lanes of every session here: control, two user lanes, bulk.
+/// Lanes that every handshake here names: control, two user lanes, bulk. The service lane is one more user lane.
 pub(crate) const LANES: u8 = 4;
-
-const BULK_LANE: u8 = LANES - 1;
 
 /// Senders on each node, and receivers.
 const SENDERS: u64 = 4;
@@ -204,6 +202,12 @@ pub(crate) struct Node {
     out: Vec<Output>,
 }
 
+impl Live {
+    fn bulk_lane(&self) -> u8 {
+        u8::try_from(self.lanes.len() - 1).unwrap()
+    }
+}
+
 impl Node {
     pub(crate) fn new(me: NodeInstance, mut random: Random, first: ConnectionId) -> Self {
         let pulse = any_pulse(&mut random);
@@ -371,10 +375,11 @@ impl Node {
                 parked.insert(lane, connection);
                 self.unread.insert(connection, Vec::new());
                 let peer = agreement.peer;
-                self.decide(peers::Input::Joined { peer: peer.clone(), key, lane, lanes: LANES });
+                let lanes = agreement.lanes;
+                self.decide(peers::Input::Joined { peer: peer.clone(), key, lane, lanes });
                 // The control lane first: only then does the listener know the session.
                 let is_under_way = self.parked.contains_key(&(peer.node.clone(), key));
-                if key.side == Side::Dialled && lane + 1 < LANES && is_under_way {
+                if key.side == Side::Dialled && lane + 1 < lanes && is_under_way {
                     self.dial(peer.node, key, lane + 1);
                 }
             }
@@ -482,11 +487,12 @@ impl Node {
 
     fn up(&mut self, peer: NodeInstance, key: SessionKey) {
         let parked = self.parked.remove(&(peer.node.clone(), key)).unwrap();
-        assert_eq!(parked.len(), usize::from(LANES), "a session is up without its lanes");
         let lane = |connection: &ConnectionId| Lane { connection: *connection, ..Lane::default() };
         let node = peer.node.clone();
         let (version, pulses) = self.agreed.remove(&(node.clone(), key)).unwrap();
-        let mut state = session::State::new(self.now, LANES, pulses);
+        let lanes = LANES + service_lanes(version);
+        assert_eq!(parked.len(), usize::from(lanes), "a session is up without its lanes");
+        let mut state = session::State::new(self.now, lanes, pulses);
         if version >= FrameKind::Idle.since() {
             let is_dialler = key.side == Side::Dialled;
             state = state.with_idle(IdleRules { after: self.close_idle, is_dialler });
@@ -532,7 +538,7 @@ impl Node {
         let Some(live) = self.live.get_mut(node) else {
             return;
         };
-        if lane == BULK_LANE && live.waiting.is_some() {
+        if lane == live.bulk_lane() && live.waiting.is_some() {
             return live.held.push_back(item);
         }
         let (Some(message), Some(at)) = (item, live.lanes.get_mut(usize::from(lane))) else {
@@ -596,8 +602,9 @@ impl Node {
                 self.write(node, CONTROL_LANE, Frame::Delivered(message));
                 continue;
             }
+            let bulk = live.bulk_lane();
             match live.held.pop_front() {
-                Some(item) if live.waiting.is_none() => self.on_frame(node, BULK_LANE, item),
+                Some(item) if live.waiting.is_none() => self.on_frame(node, bulk, item),
                 Some(item) => return live.held.push_front(item),
                 None => return,
             }
@@ -628,7 +635,7 @@ impl Node {
                 }
                 session::Output::Goodbye(goodbye) => {
                     self.write_pieces(node, usize::MAX);
-                    for lane in 0..LANES {
+                    for lane in 0..=self.live.get(node).map_or(0, Live::bulk_lane) {
                         self.write(node, lane, Frame::Goodbye(goodbye));
                         self.tell(node, session::Input::Flushed { lane });
                     }
@@ -740,7 +747,7 @@ impl Node {
         let next = live.places.entry((envelope.sender, envelope.receiver)).or_default();
         envelope.place = *next;
         *next += 1;
-        let lane = 1 + u8::try_from(key % u64::from(LANES - 2)).unwrap();
+        let lane = 1 + u8::try_from(key % u64::from(live.bulk_lane() - 1)).unwrap();
         if is_long || live.outgoing.has(key) {
             let frames = live.lanes[usize::from(lane)].out_seq;
             let bytes = vec![0; if is_long { LONG_BYTES } else { 10 }];
@@ -766,7 +773,8 @@ impl Node {
             if piece.range.end == piece.message.len() {
                 live.long.remove(of);
             }
-            self.write(node, BULK_LANE, Frame::Fragment(piece, envelope));
+            let bulk = live.bulk_lane();
+            self.write(node, bulk, Frame::Fragment(piece, envelope));
         }
     }
 

@@ -1,0 +1,272 @@
+//! Reports: what a node says about itself, as rows with named columns.
+//!
+//! A reader finds columns by their names, so a later build may add columns and whole reports. The kinds of cells are
+//! frozen. The node that is asked filters, sorts and cuts the rows, and holds twice as many as were asked for at most.
+
+use std::fmt;
+use std::time::Duration;
+
+use bytes::Bytes;
+use serde::{Deserialize, Serialize};
+use starlings_runtime::{AnyPid, CallError, Plain};
+
+use super::batch::{self, Batch, Need};
+
+/// Rows of a report whose query sets no limit. Count. They fit into one short message.
+pub const ROWS_DEFAULT: usize = 100;
+
+/// Most rows of a report; a higher limit counts as this one. Count. Some 10 MB.
+pub const ROWS_MAX: usize = 100_000;
+
+/// The question, and the three answers. Frozen; each may get fields at its end.
+const QUERY: u32 = 1;
+const ROWS: u32 = 2;
+const NO_REPORT: u32 = 3;
+const NO_COLUMN: u32 = 4;
+
+/// One value of a report.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub enum Cell {
+    /// No value. It is less than all others.
+    Empty,
+    /// Yes or no.
+    Flag(bool),
+    /// A number of things, or of bytes.
+    Count(u64),
+    /// A span of time.
+    Time(Duration),
+    /// A text. It may be one of a stranger; `Display` escapes its control characters.
+    Text(String),
+    /// An actor.
+    Pid(AnyPid),
+}
+
+/// Which report is wanted, and which of its rows. A `&str` is the query for the first 100 rows of that report.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[must_use]
+pub struct Query {
+    name: String,
+    sort_by: Option<String>,
+    filter: Option<String>,
+    limit: u64,
+}
+
+/// The rows that a node gave for a [`Query`].
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Report {
+    /// The names of the columns. Nodes of other builds may have others.
+    pub columns: Vec<String>,
+    /// The rows, each with one cell for each column.
+    pub rows: Vec<Vec<Cell>>,
+    /// How many rows passed the filter, also those beyond the limit.
+    pub total: u64,
+}
+
+/// Why there is no report. Asking changes nothing.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
+pub enum ReportError {
+    /// The node has no report of that name.
+    #[error("the node has no such report, but: {}", Plain(&known.join(", ")))]
+    NoReport {
+        /// The reports that it has.
+        known: Vec<String>,
+    },
+    /// The report has no column of the name that it was to be sorted by.
+    #[error("the report has no such column, but: {}", Plain(&known.join(", ")))]
+    NoColumn {
+        /// The columns that it has.
+        known: Vec<String>,
+    },
+    /// The node did not answer.
+    #[error(transparent)]
+    Call(#[from] CallError),
+}
+
+/// A report that is being made: it takes all rows, and keeps those that the query wants.
+#[derive(Debug)]
+pub struct Rows {
+    report: Report,
+    sort_by: Option<usize>,
+    filter: Option<String>,
+    limit: usize,
+}
+
+impl Query {
+    /// The first 100 rows of a report.
+    pub fn new(name: impl Into<String>) -> Self {
+        Self { name: name.into(), sort_by: None, filter: None, limit: ROWS_DEFAULT as u64 }
+    }
+
+    /// Wants the rows with the greatest values in a column, the greatest first.
+    pub fn sort_by(mut self, column: impl Into<String>) -> Self {
+        self.sort_by = Some(column.into());
+        self
+    }
+
+    /// Wants the rows in which a text or a pid contains this.
+    pub fn filter(mut self, text: impl Into<String>) -> Self {
+        self.filter = Some(text.into());
+        self
+    }
+
+    /// Wants so many rows at most; 100,000 at most.
+    pub const fn limit(mut self, rows: usize) -> Self {
+        self.limit = rows as u64;
+        self
+    }
+
+    /// The name of the report.
+    #[must_use]
+    pub fn name(&self) -> &str {
+        &self.name
+    }
+
+    pub(crate) fn encode(&self) -> Bytes {
+        Batch::of(QUERY, Need::Required, self)
+    }
+
+    pub(crate) fn decode(question: &[u8]) -> Option<Self> {
+        let message = *batch::read(question).ok()?.first()?;
+        Some((message.number == QUERY).then(|| message.read())??.0)
+    }
+}
+
+impl From<&str> for Query {
+    fn from(name: &str) -> Self {
+        Self::new(name)
+    }
+}
+
+impl Report {
+    /// The cell of a row in the column of this name, if there are both.
+    #[must_use]
+    pub fn cell(&self, row: usize, column: &str) -> Option<&Cell> {
+        self.rows.get(row)?.get(self.columns.iter().position(|name| name == column)?)
+    }
+
+    /// The cells of the column of this name; none if there is no such column.
+    pub fn column(&self, name: &str) -> impl Iterator<Item = &Cell> + use<'_> {
+        let at = self.columns.iter().position(|column| column == name);
+        self.rows.iter().filter_map(move |row| row.get(at?))
+    }
+}
+
+/// The answer to a query.
+pub(crate) fn encode(answer: &Result<Report, ReportError>) -> Bytes {
+    match answer {
+        Ok(report) => Batch::of(ROWS, Need::Required, report),
+        Err(ReportError::NoReport { known }) => Batch::of(NO_REPORT, Need::Required, known),
+        Err(ReportError::NoColumn { known }) => Batch::of(NO_COLUMN, Need::Required, known),
+        Err(ReportError::Call(_)) => Bytes::new(),
+    }
+}
+
+/// Reads the answer to a query.
+pub(crate) fn decode(answer: &[u8]) -> Result<Report, ReportError> {
+    let messages = batch::read(answer).unwrap_or_default();
+    let is_whole = |it: &Report| it.rows.iter().all(|row| row.len() == it.columns.len());
+    let known = messages.iter().find_map(|message| match message.number {
+        ROWS => message.read().map(|(report, _)| report).filter(is_whole).map(Ok),
+        NO_REPORT => message.read().map(|(known, _)| Err(ReportError::NoReport { known })),
+        NO_COLUMN => message.read().map(|(known, _)| Err(ReportError::NoColumn { known })),
+        _ => None,
+    });
+    known.unwrap_or_else(|| Err(CallError::BadMessage("the answer is no report".to_owned()).into()))
+}
+
+impl Rows {
+    /// A report with these columns, and without rows.
+    ///
+    /// # Errors
+    /// [`ReportError::NoColumn`]
+    pub fn new(columns: &[&str], query: Query) -> Result<Self, ReportError> {
+        let columns: Vec<_> = columns.iter().map(|&name| name.to_owned()).collect();
+        let find = |wanted: String| {
+            let at = columns.iter().position(|name| *name == wanted);
+            at.ok_or_else(|| ReportError::NoColumn { known: columns.clone() })
+        };
+        let sort_by = query.sort_by.map(find).transpose()?;
+        let limit = usize::try_from(query.limit).unwrap_or(ROWS_MAX).min(ROWS_MAX);
+        let report = Report { columns, ..Report::default() };
+        Ok(Self { report, sort_by, filter: query.filter, limit })
+    }
+
+    /// Takes a row. Cells that it lacks at its end are empty, and those beyond the columns are left out.
+    pub fn push(&mut self, row: impl Into<Vec<Cell>>) {
+        let mut row = row.into();
+        row.resize(self.report.columns.len(), Cell::Empty);
+        if self.filter.as_ref().is_none_or(|text| row.iter().any(|cell| cell.contains(text))) {
+            self.report.total += 1;
+            self.report.rows.push(row);
+            if self.report.rows.len() > 2 * self.limit {
+                self.cut();
+            }
+        }
+    }
+
+    /// The report.
+    #[must_use]
+    pub fn finish(mut self) -> Report {
+        self.cut();
+        self.report
+    }
+
+    fn cut(&mut self) {
+        if let Some(at) = self.sort_by {
+            self.report.rows.sort_by(|one, other| other.get(at).cmp(&one.get(at)));
+        }
+        self.report.rows.truncate(self.limit);
+    }
+}
+
+impl Cell {
+    fn contains(&self, part: &str) -> bool {
+        match self {
+            Self::Text(text) => text.contains(part),
+            Self::Pid(pid) => pid.to_string().contains(part),
+            Self::Empty | Self::Flag(_) | Self::Count(_) | Self::Time(_) => false,
+        }
+    }
+}
+
+impl fmt::Display for Cell {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.pad(&match self {
+            Self::Empty => "-".to_owned(),
+            Self::Flag(flag) => flag.to_string(),
+            Self::Count(count) => count.to_string(),
+            Self::Time(time) => format!("{time:.1?}"),
+            Self::Text(text) => Plain(text).to_string(),
+            Self::Pid(pid) => pid.to_string(),
+        })
+    }
+}
+
+macro_rules! cells {
+    ($($from:ty => $kind:ident),*) => {$(
+        impl From<$from> for Cell {
+            fn from(value: $from) -> Self {
+                Self::$kind(value.into())
+            }
+        }
+    )*};
+}
+
+cells!(bool => Flag, u32 => Count, u64 => Count, Duration => Time, String => Text, &str => Text, AnyPid => Pid);
+
+impl From<usize> for Cell {
+    fn from(count: usize) -> Self {
+        Self::Count(count as u64)
+    }
+}
+
+impl<T: Into<Self>> From<Option<T>> for Cell {
+    fn from(value: Option<T>) -> Self {
+        value.map_or(Self::Empty, Into::into)
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,128 @@
+//! The reports of one node, and the service that gives them to other nodes.
+//!
+//! A part of the node adds its own with [`Reports::add`]. They are made on the service thread, beside the server: one
+//! that takes long holds up no other, and a program that blocks its threads holds up none.
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use parking_lot::RwLock;
+use starlings_runtime::{BoxFuture, CallError, ChildSpec, Node, NodeId, NodeInstance, Reply};
+use tokio::sync::Semaphore;
+
+use crate::driver::{Driver, Effects};
+use crate::proto::report::{self, Cell, Query, Report, ReportError, Rows};
+
+/// The local name of the server, the same on all nodes.
+const REPORTS: &str = "starlings.reports";
+
+/// Reports that a node makes at once; further queries get `Overloaded`. Count. Each may hold all its rows.
+const REPORTS_AT_ONCE: usize = 16;
+
+/// The reports of one node.
+#[derive(Debug, Clone)]
+pub struct Reports(Arc<Driver<(), Sources>>);
+
+#[derive(Debug)]
+struct Sources {
+    by_name: RwLock<BTreeMap<String, Source>>,
+    room: Arc<Semaphore>,
+}
+
+#[derive(Clone)]
+struct Source {
+    columns: &'static [&'static str],
+    fill: Arc<dyn Fn(Node, Rows) -> BoxFuture<'static, Rows> + Send + Sync>,
+}
+
+impl fmt::Debug for Source {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.columns.fmt(f)
+    }
+}
+
+impl Reports {
+    /// The reports of a node.
+    #[must_use]
+    pub fn of(node: &Node) -> Self {
+        Self::clone(&node.extension(|| {
+            let room = Arc::new(Semaphore::new(REPORTS_AT_ONCE));
+            let sources = Sources { by_name: RwLock::default(), room };
+            Self(Driver::new(node, REPORTS.to_owned(), 1, (), sources))
+        }))
+    }
+
+    /// The server, to stand under the supervisor of the node's own services.
+    #[must_use]
+    pub fn child() -> ChildSpec {
+        Driver::child("reports", |node| Self::of(node).0)
+    }
+
+    /// Adds a report, in place of one with the same name. `fill` pushes all its rows. It must not block, or wait for
+    /// the program's threads without a timeout of tokio.
+    pub fn add<F: Future<Output = Rows> + Send + 'static>(
+        &self,
+        name: &str,
+        columns: &'static [&'static str],
+        fill: impl Fn(Node, Rows) -> F + Send + Sync + 'static,
+    ) {
+        let source =
+            Source { columns, fill: Arc::new(move |node, rows| Box::pin(fill(node, rows))) };
+        self.0.effects().by_name.write().insert(name.to_owned(), source);
+    }
+
+    /// Asks a node for a report, this one or another.
+    ///
+    /// # Errors
+    /// Any [`ReportError`]; `Call(NoProc)` from a build without reports.
+    pub async fn ask(&self, of: &NodeId, query: &Query) -> Result<Report, ReportError> {
+        let mut report = report::decode(&self.0.ask(of, query.encode()).await?)?;
+        for cell in report.rows.iter_mut().flatten() {
+            if let Cell::Pid(pid) = cell {
+                *pid = self.0.node().bind(pid);
+            }
+        }
+        Ok(report)
+    }
+}
+
+impl Sources {
+    /// The empty report for a query, and what fills it.
+    fn begin(&self, query: Query) -> Result<(Source, Rows), ReportError> {
+        let by_name = self.by_name.read();
+        let none = || ReportError::NoReport { known: by_name.keys().cloned().collect() };
+        let source = by_name.get(query.name()).ok_or_else(none)?;
+        Ok((source.clone(), Rows::new(source.columns, query)?))
+    }
+}
+
+impl Effects<()> for Sources {
+    const ON_SERVICE_THREAD: bool = true;
+
+    fn on_event(&self, _: &Node, (): &mut (), (): ()) {}
+
+    fn on_question(
+        &self,
+        driver: &Arc<Driver<(), Self>>,
+        _: &NodeInstance,
+        question: &[u8],
+        reply: Reply<Bytes>,
+    ) {
+        let (source, rows) = match Query::decode(question).map(|query| self.begin(query)) {
+            Some(Ok(begun)) => begun,
+            Some(Err(error)) => return reply.send(report::encode(&Err(error))),
+            None => return reply.send(Bytes::new()),
+        };
+        let Ok(place) = Arc::clone(&self.room).try_acquire_owned() else {
+            return reply.fail(CallError::Overloaded);
+        };
+        let node = driver.node().clone();
+        driver.spawn(async move {
+            let answer = report::encode(&Ok((source.fill)(node, rows).await.finish()));
+            drop(place);
+            reply.send(answer);
+        });
+    }
+}
