@@ -183,17 +183,7 @@ impl NodeBuilder {
     }
 
     /// Looks for other nodes, and connects with those that it finds. May be called several times, for several ways:
-    ///
-    /// | URL | Nodes |
-    /// |---|---|
-    /// | `hosts:a.internal:4040,b.internal:4040` | those at these addresses |
-    /// | `hosts:/etc/shop/hosts` | those in a file, which is read again when it changes |
-    /// | `dns:shop.internal:4040` | those at all addresses of a name |
-    /// | `dns:_shop._tcp.internal` | those in its SRV records, with the feature `dns` |
-    /// | `kubernetes:shop` | those in the pods of a service, with the feature `kubernetes` |
-    /// | `rancher:4040` | those in the containers of the own service, with the same feature |
-    /// | `multicast:` | those of the same network |
-    /// | `machine:` | those of this machine |
+    /// `hosts:`, `dns:`, `kubernetes:`, `rancher:`, `multicast:` and `machine:`, which `docs/discovery.md` explains.
     ///
     /// A node that is started without a strategy takes those of the variable `STARLINGS_DISCOVER`, with white space
     /// between them.

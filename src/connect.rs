@@ -2,7 +2,7 @@
 
 use std::future::IntoFuture;
 
-use starlings_runtime::{BoxFuture, ConnectError, Node, NodeId, NodeIdError};
+use starlings_runtime::{BoxFuture, ConnectError, Node};
 
 /// A request to connect to a node: awaiting it carries it out. Made by
 /// [`NodeExt::connect_to`](crate::NodeExt::connect_to).
@@ -32,11 +32,6 @@ impl IntoFuture for ConnectTo {
 
     fn into_future(self) -> Self::IntoFuture {
         let Self { node, peer, address } = self;
-        Box::pin(async move {
-            let peer = peer.parse::<NodeId>().map_err(|error: NodeIdError| {
-                ConnectError::BadAddress { address: peer, why: error.to_string() }
-            })?;
-            node.connect(&peer, address.as_deref()).await
-        })
+        Box::pin(async move { node.connect(&peer.parse()?, address.as_deref()).await })
     }
 }

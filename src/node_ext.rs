@@ -31,7 +31,7 @@ pub trait NodeExt {
     /// ```
     ///
     /// # Errors
-    /// Awaiting it gives any [`ConnectError`](crate::ConnectError), and `BadAddress` also for a name that is not
+    /// Awaiting it gives any [`ConnectError`](crate::ConnectError), among them `BadName` for a name that is not
     /// `name@host`. No session exists then.
     fn connect_to(&self, peer: impl fmt::Display) -> ConnectTo;
 

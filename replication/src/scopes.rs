@@ -10,7 +10,7 @@ use parking_lot::Mutex;
 use starlings_runtime::{AnyPid, ChildSpec, Node};
 
 use crate::proto::Machine;
-use crate::{Driver, Effects, Service, child};
+use crate::{Driver, Effects, home};
 
 /// The effects of a service that has scopes. It brings the constants and `create`; the rest is the kit's.
 pub trait Scoped<M: Machine>: Effects<M> {
@@ -31,8 +31,7 @@ pub trait Scoped<M: Machine>: Effects<M> {
         if let Some(driver) = scopes.get(scope) {
             return Arc::clone(driver);
         }
-        let me = node.bind(&AnyPid::unbound(node.instance().clone(), 0));
-        let (machine, effects) = Self::create(scope, me);
+        let (machine, effects) = Self::create(scope, home(node));
         let name = format!("starlings.{}/{scope}", Self::NAME);
         let driver = Driver::new(node, name, Self::VERSION, machine, effects);
         scopes.insert(scope.to_owned(), Arc::clone(&driver));
@@ -55,7 +54,7 @@ pub trait Scoped<M: Machine>: Effects<M> {
     #[must_use]
     fn child(scope: &str) -> ChildSpec {
         let (id, scope) = (format!("{}/{scope}", Self::NAME), scope.to_owned());
-        child(id, move |node| Self::scope(node, &scope) as Arc<dyn Service>)
+        Driver::child(id, move |node| Self::scope(node, &scope))
     }
 }
 

@@ -99,6 +99,7 @@ impl Cookie {
 
     /// The proof of `prover` over the messages of both ends and their channel.
     #[must_use]
+    #[doc(hidden)]
     pub fn prove(&self, prover: Prover, said: Said<'_>) -> [u8; PROOF_BYTES] {
         let mac = self.first.mac(prover, said);
         mac.map_or([0; PROOF_BYTES], |mac| mac.finalize().into_bytes().into())
@@ -106,6 +107,7 @@ impl Cookie {
 
     /// Whether `proof` is valid for `prover`. Takes the same time for all proofs that are not.
     #[must_use]
+    #[doc(hidden)]
     pub fn verifies(&self, prover: Prover, said: Said<'_>, proof: &[u8; PROOF_BYTES]) -> bool {
         self.proven(prover, said, proof).is_some()
     }

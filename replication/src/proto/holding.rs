@@ -36,6 +36,7 @@ impl Holding {
     }
 
     /// Appends this to an answer.
+    #[doc(hidden)]
     pub fn write(&self, answer: &mut Batch) {
         let Self { service, version, own, copied, behind } = self;
         let fields = batch::encode(&(service, version, own, copied, behind));
@@ -44,6 +45,7 @@ impl Holding {
 
     /// Reads one service from an answer.
     #[must_use]
+    #[doc(hidden)]
     pub fn read(message: &Message<'_>) -> Option<Self> {
         let fields = (message.number == HOLDINGS).then(|| message.read())??;
         let ((service, version, own, copied, behind), _) = fields;

@@ -39,7 +39,7 @@ impl Node {
         self.0.carrier.read().clone()
     }
 
-    /// Connects to another node; succeeds at once if it is connected already.
+    /// Connects to another node; succeeds at once if it is connected already. `connect_to` takes its name as text.
     ///
     /// When this returns, the names and groups of the other node are known here, unless that takes longer than
     /// 5 s. So a name that it holds is `Taken`.

@@ -21,7 +21,7 @@ use std::future::Future;
 use std::pin::Pin;
 use std::sync::Arc;
 
-use crate::identity::{NodeId, NodeInstance};
+use crate::identity::{NodeId, NodeIdError, NodeInstance};
 use crate::plain::Plain;
 use crate::reason::DownReason;
 use crate::remote::envelope::Envelope;
@@ -198,6 +198,9 @@ pub enum ConnectError {
     /// This node does not talk to that one: see its list of allowed peers.
     #[error("{0} is not allowed here")]
     NotAllowed(NodeId),
+    /// The text is not the name of a node.
+    #[error(transparent)]
+    BadName(#[from] NodeIdError),
     /// There is no session, and this node establishes one only at an explicit request.
     #[error("{0} is not connected, and is connected to only when asked for")]
     NotAutomatic(NodeId),

@@ -41,7 +41,7 @@ async fn main() -> Result<(), Error> {
     let found: Vec<StrategyStatus> = a.discovery();
     assert_eq!(found[0].strategy, "nobody:");
 
-    assert!(matches!(a.connect_to("no name").await, Err(ConnectError::BadAddress { .. })));
+    assert!(matches!(a.connect_to("no name").await, Err(ConnectError::BadName(_))));
     assert_eq!(a.connect_to(b.name()).await, Err(ConnectError::NoAddress(b.name().clone())));
     a.connect_to("b@localhost").at(b.address().ok_or("b listens")?).await?;
     a.connect_to(b.name()).await?;
