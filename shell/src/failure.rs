@@ -73,6 +73,7 @@ const OTHER: &str = "Error";
 fn connect(error: &ConnectError) -> &'static str {
     match error {
         ConnectError::NoAddress(_) => "NoAddress",
+        ConnectError::BadName(_) => "BadName",
         ConnectError::BadAddress { .. } => "BadAddress",
         ConnectError::Unreachable { .. } => "Unreachable",
         ConnectError::HandshakeFailed { .. } => "HandshakeFailed",

@@ -1,12 +1,13 @@
 //! A program that blocks every thread of its runtime: what goes on, and what waits. See D67.
 
 use std::sync::mpsc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use starlings::inspection::{Cell, InspectorMethods as _, Query};
 use starlings::prelude::*;
 use starlings::{NodeBuilder, until};
 use tokio::runtime::{Builder, Runtime};
+use tokio::time::Instant;
 
 use crate::flags::Flags;
 use crate::network::connect;
