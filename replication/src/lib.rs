@@ -19,6 +19,8 @@
 //!
 //! What a copy of another node's facts means is left to the service. `docs/adding-a-service.md` walks through one.
 
+#[cfg(feature = "durable")]
+pub mod disc;
 pub mod proto;
 
 mod driver;

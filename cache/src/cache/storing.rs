@@ -4,14 +4,13 @@
 //! panics, loses nothing.
 
 mod file;
-mod kept;
 mod saves;
-mod trial;
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
+use starlings_replication::disc::{self, Failure};
 use starlings_runtime::{
     Backoff, CallError, ChildError, Cx, ExitReason, Node, Pid, Plain, Shutdown, StartChildError,
     Supervisor, Timeout, actor, spec,
@@ -20,7 +19,6 @@ use tokio::time::Instant;
 
 use super::{Cache, CacheError};
 use crate::proto::state::State;
-use file::Failure;
 use saves::Saves;
 
 /// How often changes are saved.
@@ -45,7 +43,7 @@ pub(super) struct CacheFile {
 impl CacheFile {
     /// Whether a path leads to it.
     pub(super) fn is_at(&self, path: &Path) -> bool {
-        kept::place_of(path).is_ok_and(|place| place == self.place)
+        disc::place_of(path).is_ok_and(|place| place == self.place)
     }
 }
 

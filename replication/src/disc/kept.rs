@@ -1,5 +1,5 @@
-//! The file of an open cache. It is open and locked from the first read until the cache is closed, however often the
-//! database on it is opened: so no other process, and no other cache, writes to it in between.
+//! An open file. It is open and locked from the first read until it is dropped, however often the
+//! database on it is opened: so no other process, and no other service, writes to it in between.
 
 use std::collections::HashSet;
 use std::fs::{self, File, Metadata, OpenOptions};
@@ -18,8 +18,9 @@ const LINKS_MAX: usize = 40;
 type Range = (Bound<u64>, Bound<u64>);
 type LockResult<T> = std::result::Result<T, BackendError>;
 
+/// An open file.
 #[derive(Debug, Clone)]
-pub(super) struct Kept(Arc<Inner>);
+pub struct Kept(Arc<Inner>);
 
 #[derive(Debug)]
 struct Inner {
@@ -32,7 +33,10 @@ struct Inner {
 
 /// Where a file lies, whatever becomes of the current folder, and by whatever links it is reached. A link stands for what it
 /// names, also if that is not there yet.
-pub(super) fn place_of(path: &Path) -> Result<PathBuf> {
+///
+/// # Errors
+/// There is no current folder.
+pub fn place_of(path: &Path) -> Result<PathBuf> {
     let mut path = std::path::absolute(path)?;
     for _ in 0..LINKS_MAX {
         let Ok(target) = fs::read_link(&path) else { break };
@@ -43,19 +47,40 @@ pub(super) fn place_of(path: &Path) -> Result<PathBuf> {
 }
 
 impl Kept {
-    pub(super) fn open(path: &Path) -> std::result::Result<Self, DatabaseError> {
+    /// Opens the file that a path leads to, which is made if it is not there.
+    ///
+    /// # Errors
+    /// Those of the system.
+    pub fn open_or_make(path: &Path) -> std::result::Result<Self, super::Failure> {
+        let path = place_of(path)?;
+        if !path.try_exists()? {
+            super::make(&path)?;
+        }
+        Ok(Self::open(&path)?)
+    }
+
+    /// Opens a file.
+    ///
+    /// # Errors
+    /// Those of the system.
+    pub fn open(path: &Path) -> std::result::Result<Self, DatabaseError> {
         let file = OpenOptions::new().read(true).write(true).open(path)?;
         let backend = FileBackend::new(file.try_clone()?)?;
         let locked = Mutex::default();
         Ok(Self(Arc::new(Inner { path: path.to_owned(), file, backend, locked })))
     }
 
-    pub(super) fn path(&self) -> &Path {
+    /// Where it was opened.
+    #[must_use]
+    pub fn path(&self) -> &Path {
         &self.0.path
     }
 
     /// Whether the file still lies at its path; `None` if nothing does.
-    pub(super) fn is_in_place(&self) -> Result<Option<bool>> {
+    ///
+    /// # Errors
+    /// Those of the system.
+    pub fn is_in_place(&self) -> Result<Option<bool>> {
         match fs::metadata(&self.0.path) {
             Ok(there) => Ok(Some(is_same(&there, &self.0.file.metadata()?))),
             Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),

@@ -14,27 +14,19 @@
 //! past: the latest forgotten replica of each node    gone: writes that are gone and had not come
 //! partial: 1 if it may lack what is not gone
 //! ```
-//!
-//! A file is made under another name, and gets its own once it is whole. It is first read without a change to it, so
-//! that a damaged one stays as it is.
 
 use std::collections::BTreeMap;
-use std::fs::{self, File, OpenOptions};
-use std::io::ErrorKind;
-use std::panic::{AssertUnwindSafe, catch_unwind};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::time::Duration;
 
-use redb::backends::FileBackend;
 use redb::{
-    Builder, Database, DatabaseError, ReadOnlyTable, ReadableDatabase as _, ReadableTable as _,
-    ReadableTableMetadata as _, StorageBackend as _, TableDefinition, TableError,
+    Database, ReadOnlyTable, ReadableDatabase as _, ReadableTable as _, ReadableTableMetadata as _,
+    TableDefinition, TableError,
 };
 use serde::{Deserialize, Serialize};
+use starlings_replication::disc::{self, Failure, Kept, Refusal};
 use starlings_runtime::NodeInstance;
 
-use super::kept::{Kept, place_of};
-use super::trial::Trial;
 use crate::cache::wall::wall_ms;
 use crate::proto::entry::Dot;
 use crate::proto::state::{Saved, State, Unsaved};
@@ -49,42 +41,6 @@ const FORMAT: u32 = 2;
 
 /// In place of the number of operations of a replica, in a file that does not say it: more than there are.
 const ANY_NUMBER: u64 = 1 << 48;
-
-/// Memory for pages of one file. Bytes. 16 MiB: the entries are in memory anyway, so this only has to hold the upper
-/// pages of the tree, and what one save changes.
-const PAGES_BYTES_MAX: usize = 16 << 20;
-
-pub(super) type Failure = Box<dyn std::error::Error + Send + Sync>;
-
-/// Why a file is not used.
-enum Refusal {
-    /// It is whole, but not for this cache or this build, or it cannot be reached.
-    Unfit(Failure),
-    Damaged(Failure),
-}
-
-impl<E: std::error::Error + Send + Sync + 'static> From<E> for Refusal {
-    fn from(error: E) -> Self {
-        Self::Damaged(error.into())
-    }
-}
-
-impl From<Refusal> for Failure {
-    fn from(refusal: Refusal) -> Self {
-        match refusal {
-            Refusal::Unfit(why) => why,
-            Refusal::Damaged(why) => format!(
-                "it is damaged ({why}): move it away, or put a copy in its place, and open the cache again"
-            )
-            .into(),
-        }
-    }
-}
-
-/// The database has panicked, which it does at some damages.
-#[derive(Debug, thiserror::Error)]
-#[error("its parts do not fit together")]
-pub(super) struct Panicked;
 
 /// A write as it is stored. Fields are added at the end.
 #[derive(Serialize, Deserialize)]
@@ -118,12 +74,6 @@ struct Known {
 #[derive(Debug)]
 pub(super) struct Store(Database);
 
-fn builder() -> Builder {
-    let mut builder = Builder::new();
-    builder.set_cache_size(PAGES_BYTES_MAX);
-    builder
-}
-
 /// What a cache begins with: its file, which is made if it is not there, and the mark of the last save.
 pub(super) fn load(
     path: &Path,
@@ -131,97 +81,26 @@ pub(super) fn load(
     instance: &NodeInstance,
     start: u64,
 ) -> Result<(State, Kept, u64), Failure> {
-    let path = place_of(path)?;
-    if !path.try_exists()? {
-        make(&path)?;
-    }
-    let file = Kept::open(&path)?;
-    let read = caught(|| open(&file)).and_then(|mut database| {
-        let state = caught(|| read(&mut database, name, instance, start));
-        // Closed apart: a panic while another one is handled would end the process.
-        close(Store(database));
-        state
-    });
-    let (state, mark) = read?;
+    let file = Kept::open_or_make(path)?;
+    let (state, mark) = disc::read(&file, |database| read(database, name, instance, start))?;
     Ok((state, file, mark))
 }
 
 /// What the last save has left in a file, which stays as it is.
 pub(super) fn mark_of(file: &Kept) -> Result<u64, Failure> {
-    let store = caught(|| open(file).map(Store))?;
-    let mark = caught(|| store.mark());
-    close(store);
-    mark
-}
-
-/// Closes a database. After a failure, that may panic.
-pub(super) fn close(store: Store) {
-    let _ = caught::<_, Panicked>(|| {
-        drop(store);
-        Ok(())
-    });
-}
-
-pub(super) fn caught<T, E: From<Panicked>>(act: impl FnOnce() -> Result<T, E>) -> Result<T, E> {
-    catch_unwind(AssertUnwindSafe(act)).unwrap_or_else(|_| Err(Panicked.into()))
-}
-
-/// Makes a file without entries. Nobody sees it before it is whole.
-pub(super) fn make(path: &Path) -> Result<(), Failure> {
-    let mut new = path.as_os_str().to_owned();
-    new.push(format!(".{}.new", std::process::id()));
-    let new = PathBuf::from(new);
-    // An earlier process with this number may have left it.
-    let _ = fs::remove_file(&new);
-    let made = build(&new).and_then(|()| match fs::hard_link(&new, path) {
-        // Another node was quicker: then it has the file.
-        Err(error) if error.kind() == ErrorKind::AlreadyExists => Ok(()),
-        // Not every file system has links.
-        Err(_) => Ok(fs::rename(&new, path)?),
-        Ok(()) => Ok(()),
-    });
-    let _ = fs::remove_file(&new);
-    // The name has to outlive a loss of power too. Not every system can do this for folders.
-    if let Some(folder) = path.parent() {
-        let _ = File::open(folder).and_then(|folder| folder.sync_all());
-    }
-    made
-}
-
-fn build(path: &Path) -> Result<(), Failure> {
-    let mut options = OpenOptions::new();
-    options.read(true).write(true).create_new(true);
-    #[cfg(unix)]
-    std::os::unix::fs::OpenOptionsExt::mode(&mut options, 0o600);
-    let database = builder().create_with_backend(FileBackend::new(options.open(path)?)?)?;
-    Ok(database.begin_write()?.commit()?)
-}
-
-/// Opens the database of a file without a change to it.
-fn open(file: &Kept) -> Result<Database, Refusal> {
-    if file.len()? == 0 {
-        return Err(Refusal::Damaged("it is empty".into()));
-    }
-    builder().create_with_backend(Trial::new(file.clone())?).map_err(refusal)
-}
-
-fn refusal(error: DatabaseError) -> Refusal {
-    if matches!(error, DatabaseError::DatabaseAlreadyOpen) {
-        return Refusal::Unfit("it is already open in another process, node or cache".into());
-    }
-    Refusal::Damaged(error.into())
+    disc::glance(file, |database| match database.begin_read()?.open_table(ABOUT) {
+        Err(TableError::TableDoesNotExist(_)) => Ok(0),
+        about => Ok(mark(&about?)?),
+    })
 }
 
 fn read(
-    database: &mut Database,
+    database: &Database,
     name: &str,
     instance: &NodeInstance,
     start: u64,
 ) -> Result<(State, u64), Refusal> {
     let unfit = |why: String| Refusal::Unfit(why.into());
-    if !database.check_integrity()? {
-        return Err(Refusal::Damaged("something in it has changed".into()));
-    }
     let reading = database.begin_read()?;
     let about = match reading.open_table(ABOUT) {
         Ok(about) => about,
@@ -339,15 +218,11 @@ fn sum_of(bytes: &[u8]) -> [u8; 4] {
 impl Store {
     /// Opens a file that [`load`] has read.
     pub(super) fn open(file: &Kept) -> Result<Self, Failure> {
-        Ok(Self(builder().create_with_backend(file.clone())?))
+        disc::open(file).map(Self)
     }
 
-    /// What the last save has left; 0 if there was none.
-    fn mark(&self) -> Result<u64, Failure> {
-        match self.0.begin_read()?.open_table(ABOUT) {
-            Err(TableError::TableDoesNotExist(_)) => Ok(0),
-            about => Ok(mark(&about?)?),
-        }
+    pub(super) fn close(self) {
+        disc::close(self.0);
     }
 
     pub(super) fn save(

@@ -8,9 +8,9 @@ use std::hash::{BuildHasher as _, RandomState};
 use std::sync::atomic::Ordering::Relaxed;
 
 use parking_lot::Mutex;
+use starlings_replication::disc::{self, Failure, Kept};
 
-use super::file::{self, Failure, Store};
-use super::kept::Kept;
+use super::file::{self, Store};
 use crate::cache::Cache;
 use crate::proto::entry::Dot;
 use crate::proto::table::PARTS;
@@ -63,13 +63,13 @@ impl Saves {
         unsaved.writes = with_later(owed, unsaved.writes);
         let mark = RandomState::new().hash_one(saving.mark);
         let now = cache.driver.now();
-        let saved = file::caught(|| store.save(cache.name(), now, mark, &unsaved));
+        let saved = disc::caught(|| store.save(cache.name(), now, mark, &unsaved));
         match saved {
             Ok(()) => (saving.store, saving.mark) = (Some(store), mark),
             Err(_) => {
                 saving.tried = Some(mark);
                 saving.owed = unsaved.writes;
-                file::close(store);
+                Store::close(store);
             }
         }
         cache.driver.apply(|state, _, _| {
@@ -83,7 +83,7 @@ impl Saves {
 
     /// Closes the database in order, so that it is quickly open again. The file stays locked. This blocks.
     pub(super) fn close(&self) {
-        self.0.lock().store.take().into_iter().for_each(file::close);
+        self.0.lock().store.take().into_iter().for_each(Store::close);
     }
 }
 
@@ -98,7 +98,7 @@ impl Saving {
             self.owed.clear();
         }
         self.mark = mark;
-        file::caught(|| Store::open(&self.file))
+        Store::open(&self.file)
     }
 
     /// The file may have been moved or removed: then it is made anew. One that others have put in its place stays.
@@ -111,9 +111,9 @@ impl Saving {
             }
             None => {}
         }
-        file::make(self.file.path())?;
+        disc::make(self.file.path())?;
         let file = Kept::open(self.file.path())?;
-        self.store.take().into_iter().for_each(file::close);
+        self.store.take().into_iter().for_each(Store::close);
         (self.file, self.mark, self.tried) = (file, 0, None);
         self.owed.clear();
         cache.driver.apply(|state, _, _| state.save_anew());
