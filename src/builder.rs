@@ -10,6 +10,7 @@ use starlings_runtime::{
     BoxFuture, ConnectError, DuplicateType, Incarnation, Node, NodeId, NodeIdError, NodeInstance,
     NodeParts, PeerLimits, RemoteFunction, SpawnError, Spawnable,
 };
+use starlings_tables::{TableError, TablesConfig};
 use starlings_transport::{
     AllowPeers, AutoConnect, Compress, Cookie, MembershipConfig, Pipe, StartError, TcpPipe,
     TransportConfig,
@@ -54,6 +55,7 @@ impl StartNode for Node {
             drain_time: Duration::ZERO,
             pipe: Arc::new(TcpPipe),
             finding: Finding::default(),
+            tables: None,
         }
     }
 }
@@ -85,6 +87,7 @@ pub struct NodeBuilder {
     drain_time: Duration,
     pipe: Arc<dyn Pipe>,
     finding: Finding,
+    tables: Option<TablesConfig>,
 }
 
 #[derive(Debug)]
@@ -132,6 +135,9 @@ pub enum StartNodeError {
     /// A strategy that is to find nodes is not one.
     #[error(transparent)]
     Discovery(#[from] UrlError),
+    /// The list of voters is not one, or the file of the tables cannot be opened.
+    #[error(transparent)]
+    Tables(#[from] TableError),
 }
 
 impl NodeBuilder {
@@ -310,6 +316,14 @@ impl NodeBuilder {
         self
     }
 
+    /// Sets which nodes agree on [tables](crate::tables), locks and strong names: `.tables(["shop@h1", "shop@h2",
+    /// "shop@h3"])`, the same on all nodes. A [`TablesConfig`] also has a file. Without this, the node has tables of its own,
+    /// in memory. Neither the start of the node nor `ready` waits for a quorum.
+    pub fn tables(mut self, config: impl Into<TablesConfig>) -> Self {
+        self.tables = Some(config.into());
+        self
+    }
+
     /// Lets other nodes spawn `A` on this node.
     pub fn spawnable<A: Spawnable>(mut self) -> Self {
         self.types.push(NodeParts::add_spawnable::<A>);
@@ -433,7 +447,7 @@ impl NodeBuilder {
         parts.drain_within(self.drain_time);
         let node = parts.start();
         let mut begun = Begun(Some((node.clone(), Handle::current())));
-        let started = system::start(&node, connections).await;
+        let started = system::start(&node, connections, self.tables).await;
         if started.is_err() {
             node.shutdown().await;
         }

@@ -44,6 +44,7 @@
 //! | find actors | [`names`], [`groups`] |
 //! | run one actor for each key | [`keyed`] |
 //! | share data | [`caches`] |
+//! | agree on data, take locks, save state | [`tables`] |
 //! | look into a node | [`inspection`] |
 //! | use actors written for ractor | [`interop`] |
 //! | write an actor without the macro | [`by_hand`] |
@@ -60,7 +61,7 @@
 //! | `quic` | `QuicPipe`, and all of `tls` |
 //! | `websocket` | `WebSocketPipe`; with `tls` also `wss://` |
 //! | `lz4` | `NodeBuilder::compress`: compression of long frames |
-//! | `durable` | `CacheOpening::stored_in`: [`caches`] on disc |
+//! | `durable` | `stored_in`: [`caches`] and [`tables`] on disc |
 //! | `dns` | `DnsQuery` in [`discovery`]: SRV records, and DNS servers of one's choice |
 //! | `kubernetes` | `Kubernetes` and `Rancher` in [`discovery`] |
 //! | `async-trait` | ractor's feature of this name, for programs that use it: see [`interop`] |
@@ -112,5 +113,6 @@ pub mod prelude {
     pub use crate::supervision::{
         ChildSpec, Placement, Supervisor, SupervisorMethods, spec, spec_on,
     };
+    pub use crate::tables::{Abort, SaveState, Table, TableError, TablesConfig};
     pub use crate::{Node, actor, remote};
 }

@@ -4,10 +4,13 @@ use std::fmt;
 use std::future::Future;
 use std::time::Duration;
 
+use serde::Serialize;
+use serde::de::DeserializeOwned;
 use starlings_discovery::StrategyStatus;
 use starlings_registry::{Groups, Names};
 use starlings_replication::{Holding, Query, Report, ReportError};
-use starlings_runtime::{CallError, Node, NodeId, Pid};
+use starlings_runtime::{AnyPid, CallError, Node, NodeId, Pid};
+use starlings_tables::{Lock, Locking, Table, TableError, TableKey, Tables, Tx};
 
 use crate::connect::ConnectTo;
 use crate::finding;
@@ -78,6 +81,52 @@ pub trait NodeExt {
         &self,
         of: &NodeId,
     ) -> impl Future<Output = Result<Pid<Inspector>, CallError>> + Send;
+
+    /// The tables of this node, for all that the next four methods do not offer: leases, the voters, `reform`.
+    #[must_use]
+    fn tables(&self) -> Tables;
+
+    /// Opens a table: see [`Tables::open`].
+    ///
+    /// # Errors
+    /// As there.
+    fn open_table<K: TableKey, V: Serialize + DeserializeOwned>(
+        &self,
+        name: &str,
+    ) -> impl Future<Output = Result<Table<K, V>, TableError>> + Send {
+        let tables = self.tables();
+        async move { tables.open(name).await }
+    }
+
+    /// Runs a transaction over tables: see [`Tables::transaction`].
+    ///
+    /// # Errors
+    /// As there.
+    fn transaction<T: Send>(
+        &self,
+        body: impl FnMut(&mut Tx<'_>) -> Result<T, TableError> + Send,
+    ) -> impl Future<Output = Result<T, TableError>> + Send {
+        let tables = self.tables();
+        async move { tables.transaction(body).await }
+    }
+
+    /// Asks for a lock on some keys: see [`Tables::lock`].
+    fn lock(&self, keys: impl IntoIterator<Item = impl Into<String>>) -> Locking {
+        self.tables().lock(keys)
+    }
+
+    /// Gives an actor of this node a name with one owner at every moment: see [`Tables::register_strong`].
+    ///
+    /// # Errors
+    /// As there.
+    fn register_strong(
+        &self,
+        name: &str,
+        pid: &impl AsRef<AnyPid>,
+    ) -> impl Future<Output = Result<Lock, TableError>> + Send {
+        let (tables, pid) = (self.tables(), pid.as_ref().clone());
+        async move { tables.register_strong(name, &pid).await }
+    }
 
     /// Asks a node for rows about itself, this one or another. It answers also while its program blocks all its
     /// threads.
@@ -157,6 +206,10 @@ impl NodeExt for Node {
         query: impl Into<Query>,
     ) -> impl Future<Output = Result<Report, ReportError>> + Send {
         crate::reports::ask(self, of, query.into())
+    }
+
+    fn tables(&self) -> Tables {
+        Tables::of(self)
     }
 
     async fn holdings(&self, of: &NodeId) -> Result<Vec<Holding>, CallError> {

@@ -20,6 +20,7 @@ use starlings_runtime::{
     BoxFuture, Carrier, Cx, ExitReason, Monitor, Node, NodeId, Supervisor, SupervisorSpec, actor,
     spec,
 };
+use starlings_tables::TablesConfig;
 use starlings_transport::{Pipe, Spawner, StartError, Transport, TransportConfig, reconnect};
 use tokio::runtime::Handle;
 
@@ -54,6 +55,7 @@ pub(crate) struct Connections {
 pub(crate) async fn start(
     node: &Node,
     connections: Option<Connections>,
+    tables: Option<TablesConfig>,
 ) -> Result<(), StartNodeError> {
     node.set_groups(Arc::new(NodeRegistry));
     Services::of(node).set_search(has_searched);
@@ -84,6 +86,12 @@ pub(crate) async fn start(
         .child(Names::child(DEFAULT_SCOPE));
     system = system.child(starlings_keyed::child()).child(starlings_cache::children());
     system = system.child(spec::<Inspector>(()).id("inspector")).child(Reports::child());
+    if let Some(tables) = tables {
+        system = starlings_tables::children(node, tables)
+            .await?
+            .into_iter()
+            .fold(system, SupervisorSpec::child);
+    }
     if let Some(mesh) = meshed {
         system = system.child(mesh);
     }

@@ -123,6 +123,16 @@ pub mod caches {
     };
 }
 
+/// Tables that several nodes agree on, with transactions; locks, strong names, and state that is saved.
+pub mod tables {
+    pub use starlings_tables::{
+        Abort, Cause, Halt, Index, KEY_BYTES_MAX, Lock, Locking, Member, ReformError, SaveState,
+        TRANSACTION_BYTES_MAX, Table, TableChanged, TableError, TableKey, TableLagged, TableRows,
+        TableSnapshot, TableStats, TableWatch, Tables, TablesConfig, ToKey, Token, Tx, Unsettled,
+        VALUE_BYTES_MAX, Voters, WRITES_MAX,
+    };
+}
+
 /// Inspecting a node, this one or another.
 pub mod inspection {
     pub use starlings_replication::{Cell, Holding, Query, Report, ReportError};

@@ -45,7 +45,7 @@ pub struct Keyed<A> {
 /// What a host is started with.
 #[derive(Clone)]
 pub(crate) struct Rules {
-    pub(crate) kind: String,
+    pub(crate) kind: Arc<str>,
     pub(crate) shape: Shape,
     pub(crate) idle: Duration,
     pub(crate) actors_max: usize,
@@ -68,7 +68,7 @@ impl<A: Remote> Keyed<A> {
             Box::pin(async move { Ok(spawn.await?.into()) })
         };
         let rules = Rules {
-            kind: String::new(),
+            kind: Arc::default(),
             shape: Shape { slots: SLOTS_DEFAULT, actor: A::NAME.to_owned() },
             idle: IDLE_DEFAULT,
             actors_max: ACTORS_DEFAULT,
@@ -139,8 +139,8 @@ impl<A: Remote> Keyed<A> {
     /// node has it with other slots or another actor.
     #[must_use]
     pub fn into_child(mut self, kind: impl Into<String>) -> ChildSpec {
-        self.rules.kind = kind.into();
-        let (id, time) = (self.rules.kind.clone(), self.rules.end_time());
+        self.rules.kind = kind.into().into();
+        let (id, time) = (self.rules.kind.to_string(), self.rules.end_time());
         spec::<Host>(self.rules).id(id).shutdown(Shutdown::After(time))
     }
 }

@@ -77,7 +77,7 @@ pub use node::names::{NAME_BYTES_MAX, RegisterError};
 pub use node::parts::NodeParts;
 #[doc(hidden)]
 pub use node::registry::RegistryPort as JoinGroup;
-pub use node::registry::{Candidacy, OnConflict, RegistryPort};
+pub use node::registry::{Candidacy, OnConflict, RegistryPort, STRONG_NAME_WAIT};
 pub use node::types::DuplicateType;
 pub use node::{Node, PidTextError};
 pub use pid::{AnyPid, Pid, PidParseError, PidText};

@@ -5,8 +5,11 @@ use std::sync::Arc;
 use starlings_registry::{DEFAULT_SCOPE, Groups, NameError, NamesError, Registry, candidates};
 use starlings_replication::Services;
 use starlings_runtime::{
-    AnyPid, Candidacy, Handoff, Node, NodeInstance, OnConflict, RegistryPort, SpawnError,
+    AnyPid, BoxFuture, Candidacy, Handoff, Node, NodeInstance, OnConflict, RegistryPort,
+    STRONG_NAME_WAIT, SpawnError,
 };
+use starlings_tables::Tables;
+use tokio::time::timeout;
 
 #[derive(Debug)]
 pub(super) struct NodeRegistry;
@@ -49,6 +52,23 @@ impl RegistryPort for NodeRegistry {
                 return SpawnError::NameTaken(name.to_owned());
             }
             SpawnError::BadArguments(format!("name {name:?}: {error}"))
+        })
+    }
+
+    fn register_strong(
+        &self,
+        node: &Node,
+        name: &str,
+        pid: &AnyPid,
+    ) -> BoxFuture<'static, Result<(), SpawnError>> {
+        let (tables, name, pid) = (Tables::of(node), name.to_owned(), pid.clone());
+        Box::pin(async move {
+            match timeout(STRONG_NAME_WAIT, tables.register_within(&name, &pid, STRONG_NAME_WAIT))
+                .await
+            {
+                Ok(Ok(_kept_by_the_actor)) => Ok(()),
+                Ok(Err(_)) | Err(_) => Err(SpawnError::NameTaken(name)),
+            }
         })
     }
 

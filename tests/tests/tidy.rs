@@ -25,6 +25,7 @@ const LAYERS: &[(&str, &[&str])] = &[
         "keyed",
         &["starlings-cache", "starlings-registry", "starlings-replication", "starlings-runtime"],
     ),
+    ("tables", &["starlings-replication", "starlings-runtime"]),
     (
         ".",
         &[
@@ -34,6 +35,7 @@ const LAYERS: &[(&str, &[&str])] = &[
             "starlings-registry",
             "starlings-replication",
             "starlings-runtime",
+            "starlings-tables",
             "starlings-transport",
         ],
     ),
@@ -41,8 +43,17 @@ const LAYERS: &[(&str, &[&str])] = &[
 ];
 
 /// The folders of the libraries.
-const LIBRARIES: &[&str] =
-    &["src", "runtime", "transport", "discovery", "replication", "registry", "cache", "keyed"];
+const LIBRARIES: &[&str] = &[
+    "src",
+    "runtime",
+    "transport",
+    "discovery",
+    "replication",
+    "registry",
+    "cache",
+    "keyed",
+    "tables",
+];
 
 /// What may not stand in a `proto` folder, and what to do instead. The same inputs are to give the same outputs: so a
 /// machine asks the system nothing, and walks nothing whose order differs from run to run.
@@ -222,6 +233,7 @@ fn one_word_for_one_idea() {
         "registry",
         "cache",
         "keyed",
+        "tables",
         "shell",
         "examples",
         "docs",

@@ -73,6 +73,7 @@ impl Host {
 
     fn start(&mut self, slot: Slot, key: Arc<str>, asker: Asker, cx: &Cx<Self>) {
         let handoff = self.table.begin(slot, Arc::clone(&key), Phase::Starting(asker));
+        handoff.set_name(Arc::clone(&self.rules.kind), Arc::clone(&key));
         let (node, start) = (cx.node().clone(), Arc::clone(&self.rules.start));
         let (text, timeout) = ((*key).to_owned(), self.rules.start_timeout);
         let task = cx.task(async move {

@@ -328,6 +328,13 @@ impl<A: Actor> Cx<A> {
 
 /// For the actor's message loop.
 impl<A: Actor> Cx<A> {
+    /// What all lives of this actor are known by: its kind and key, or an empty text and its cluster name.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn lasting_name(&self) -> Option<(Arc<str>, Arc<str>)> {
+        self.handoff()?.name()
+    }
+
     pub(crate) fn handoff(&self) -> Option<&Handoff> {
         self.rare.as_ref()?.handoff.as_deref()
     }

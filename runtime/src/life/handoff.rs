@@ -16,6 +16,7 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use crate::actor::info::Info;
+use crate::error::SpawnError;
 use crate::life::cell::AnyCell;
 use crate::life::draining::Debt;
 use crate::node::Node;
@@ -92,8 +93,15 @@ impl Encoded {
     }
 
     fn read<T: DeserializeOwned>(&self, node: &Node) -> Result<T, HandOnError> {
-        let source = Source { node, from: node.own_peer() };
-        decode_from(source, || decode_kept(&self.bytes, self.form)).map_err(HandOnError::BadValue)
+        node.read_kept(&self.bytes, self.form).map_err(HandOnError::BadValue)
+    }
+}
+
+impl Node {
+    /// As [`decode_kept`]; the pids in the value are bound to this node.
+    #[doc(hidden)]
+    pub fn read_kept<T: DeserializeOwned>(&self, bytes: &[u8], form: Form) -> Result<T, String> {
+        decode_from(Source { node: self, from: self.own_peer() }, || decode_kept(bytes, form))
     }
 }
 
@@ -110,6 +118,10 @@ struct Values {
     left: Option<Encoded>,
     /// What `init` waits for.
     arrival: Option<BoxFuture<'static, ()>>,
+    /// Why `init` is not to run, once that wait is over.
+    refusal: Option<Box<SpawnError>>,
+    /// The kind of a keyed actor and its key; or nothing, and a cluster name.
+    name: Option<(Arc<str>, Arc<str>)>,
     /// From its birth on.
     actor: Option<Weak<dyn AnyCell>>,
     is_idle: bool,
@@ -126,6 +138,25 @@ impl Handoff {
     /// Has `init` wait for values that are on their way.
     pub fn wait_for(&self, arrival: BoxFuture<'static, ()>) {
         self.0.lock().arrival = Some(arrival);
+    }
+
+    /// Has `init` wait for this first, and the spawn fail if this does.
+    pub fn start_if(self: &Arc<Self>, gate: BoxFuture<'static, Result<(), SpawnError>>) {
+        let (arrival, handoff) = (self.take_arrival(), Arc::downgrade(self));
+        self.wait_for(Box::pin(async move {
+            match (gate.await, arrival) {
+                (Err(error), _) => drop(
+                    handoff.upgrade().inspect(|it| it.0.lock().refusal = Some(Box::new(error))),
+                ),
+                (Ok(()), Some(arrival)) => arrival.await,
+                (Ok(()), None) => {}
+            }
+        }));
+    }
+
+    /// Sets what all lives of the actor are known by: see [`Cx::lasting_name`](crate::Cx::lasting_name).
+    pub fn set_name(&self, kind: Arc<str>, name: Arc<str>) {
+        self.0.lock().name = Some((kind, name));
     }
 
     /// Gives the actor a value of another life.
@@ -173,6 +204,14 @@ impl Handoff {
 impl Handoff {
     pub(crate) fn take_arrival(&self) -> Option<BoxFuture<'static, ()>> {
         self.0.lock().arrival.take()
+    }
+
+    pub(crate) fn refusal(&self) -> Option<SpawnError> {
+        self.0.lock().refusal.as_deref().cloned()
+    }
+
+    pub(crate) fn name(&self) -> Option<(Arc<str>, Arc<str>)> {
+        self.0.lock().name.clone()
     }
 
     pub(crate) fn note_debt(&self, debt: &Arc<Debt>) {

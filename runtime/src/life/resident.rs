@@ -48,6 +48,9 @@ impl<A: Actor> Resident<A> {
         let init = async move {
             if let Some(arrival) = cx.handoff().and_then(Handoff::take_arrival) {
                 arrival.await;
+                if cx.handoff().and_then(Handoff::refusal).is_some() {
+                    return Initialised(Err(ExitReason::Normal), cx);
+                }
             }
             // Called within the future: an `init` written by hand may panic before it returns one.
             let outcome = caught(async { A::init(args, &mut cx).await }).await;
@@ -116,9 +119,11 @@ impl<A: Actor> Resident<A> {
         let actor = match outcome {
             Ok(Ok(actor)) => actor,
             Ok(Err(reason)) | Err(reason) => {
+                let refusal = cx.handoff().and_then(Handoff::refusal);
                 drop(cx);
                 self.stage = Stage::Gone;
-                return Err((SpawnError::InitFailed(reason.clone().bounded()), reason));
+                let failed = || SpawnError::InitFailed(reason.clone().bounded());
+                return Err((refusal.unwrap_or_else(failed), reason));
             }
         };
         if let Some(handoff) = cx.handoff() {

@@ -111,6 +111,12 @@ impl Node {
         self.signal(&self.bind(pid.as_ref()), Signal::Kill);
     }
 
+    /// Kills a local actor at its next await point, with this reason.
+    #[doc(hidden)]
+    pub fn kill_for(&self, pid: &AnyPid, reason: ExitReason) {
+        self.cell_of(pid).inspect(|cell| cell.core().kill(reason));
+    }
+
     /// Sends an exit signal on behalf of the node itself: an actor that does not trap exits ends with
     /// this reason. Source: `exit/2`.
     pub fn exit(&self, pid: &impl AsRef<AnyPid>, reason: ExitReason) {

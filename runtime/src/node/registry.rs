@@ -3,6 +3,7 @@
 
 use std::fmt;
 use std::sync::Arc;
+use std::time::Duration;
 
 use super::Node;
 use crate::error::SpawnError;
@@ -10,6 +11,7 @@ use crate::identity::NodeInstance;
 use crate::life::handoff::Handoff;
 use crate::node::names::RegisterError;
 use crate::pid::AnyPid;
+use crate::remote::carrier::BoxFuture;
 
 /// What the runtime needs of groups and cluster names.
 pub trait RegistryPort: Send + Sync + fmt::Debug + 'static {
@@ -68,6 +70,20 @@ pub trait RegistryPort: Send + Sync + fmt::Debug + 'static {
         on_conflict: OnConflict,
     ) -> Result<Option<Arc<Handoff>>, SpawnError> {
         self.register_with(node, name, pid, on_conflict).map(|()| None)
+    }
+
+    /// Gives a strong name to a local actor that is about to start, within [`STRONG_NAME_WAIT`]. `NameTaken` also if there
+    /// is no quorum.
+    fn register_strong(
+        &self,
+        node: &Node,
+        name: &str,
+        pid: &AnyPid,
+    ) -> BoxFuture<'static, Result<(), SpawnError>> {
+        let _ = (node, pid);
+        Box::pin(std::future::ready(Err(SpawnError::BadArguments(format!(
+            "name {name:?}: this node has no tables"
+        )))))
     }
 
     /// Whether the last owner of a free name may still have it: its node is lost and that of another candidate sees it,
@@ -146,7 +162,13 @@ pub(crate) enum SpawnName {
     Local(String),
     /// Of the cluster.
     Cluster(String, OnConflict),
+    /// Of the cluster, and agreed on by a quorum before `init`. It is not sent.
+    Strong(String),
 }
+
+/// How long a start waits for its strong name, beyond its own timeout. 4 s: a node that is to take over asks again and
+/// again until the name of a lost one is free.
+pub const STRONG_NAME_WAIT: Duration = Duration::from_secs(4);
 
 /// The prefixes of cluster names on the wire. Frozen.
 const PREFIXES: [(&str, OnConflict); 2] =
@@ -156,16 +178,18 @@ impl SpawnName {
     pub(crate) fn in_cluster(&self) -> Option<&str> {
         match self {
             Self::Local(_) => None,
-            Self::Cluster(name, _) => Some(name),
+            Self::Cluster(name, _) | Self::Strong(name) => Some(name),
         }
     }
 
-    pub(crate) fn encode(&self) -> String {
+    /// Its text on the wire, unless it stays on its node.
+    pub(crate) fn encode(&self) -> Option<String> {
         match self {
-            Self::Local(name) => name.clone(),
+            Self::Local(name) => Some(name.clone()),
+            Self::Strong(_) => None,
             Self::Cluster(name, on_conflict) => {
                 let prefix = PREFIXES.iter().find(|(_, it)| it == on_conflict);
-                format!("{}{name}", prefix.map_or("", |(prefix, _)| prefix))
+                prefix.map(|(prefix, _)| format!("{prefix}{name}"))
             }
         }
     }
@@ -194,19 +218,24 @@ impl Node {
         name: &SpawnName,
         pid: &AnyPid,
     ) -> Result<Option<Arc<Handoff>>, SpawnError> {
-        let name = match name {
-            SpawnName::Local(name) => name,
-            SpawnName::Cluster(name, on_conflict) => {
-                let none = || SpawnError::BadArguments("this node has no cluster names".to_owned());
-                return self.registry().ok_or_else(none)?.register_successor(
-                    self,
-                    name,
-                    pid,
-                    *on_conflict,
-                );
-            }
+        let (text, on_conflict) = match name {
+            SpawnName::Local(name) => return self.name_locally(name, pid).map(|()| None),
+            SpawnName::Cluster(name, on_conflict) => (name, *on_conflict),
+            SpawnName::Strong(name) => (name, OnConflict::Exit),
         };
-        self.register(name, pid).map(|()| None).map_err(|error| match error {
+        let none = || SpawnError::BadArguments("this node has no cluster names".to_owned());
+        let registry = self.registry().ok_or_else(none)?;
+        let handoff =
+            registry.register_successor(self, text, pid, on_conflict)?.unwrap_or_default();
+        handoff.set_name(Arc::default(), text.as_str().into());
+        if matches!(name, SpawnName::Strong(_)) {
+            handoff.start_if(registry.register_strong(self, text, pid));
+        }
+        Ok(Some(handoff))
+    }
+
+    fn name_locally(&self, name: &str, pid: &AnyPid) -> Result<(), SpawnError> {
+        self.register(name, pid).map_err(|error| match error {
             RegisterError::BadName => SpawnError::BadArguments(error.to_string()),
             RegisterError::Taken(_) | RegisterError::NoProc | RegisterError::NotLocal(_) => {
                 SpawnError::NameTaken(name.to_owned())

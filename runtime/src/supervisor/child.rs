@@ -13,7 +13,7 @@ use crate::identity::NodeId;
 use crate::life::spawn::encoded::EncodedArgs;
 use crate::life::spawn::{Options, SPAWN_TIMEOUT_DEFAULT, Spawn};
 use crate::node::Node;
-use crate::node::registry::{OnConflict, SpawnName};
+use crate::node::registry::{OnConflict, STRONG_NAME_WAIT, SpawnName};
 use crate::pid::AnyPid;
 use crate::proto::supervision::{Backoff, ChildRules, Restart, Shutdown, Strategy};
 use crate::remote::carrier::BoxFuture;
@@ -222,6 +222,15 @@ impl ChildSpec {
         self
     }
 
+    /// As [`ChildSpec::cluster_name`], and it runs only while a majority of the voters of the tables grants it that name:
+    /// never two at once, and none in a part of the cluster that has no majority. There it is killed within 8 s, and is a
+    /// standby. It runs on the node of its supervisor, so give each candidate node a supervisor with this spec.
+    #[must_use]
+    pub fn strong_name(mut self, name: impl Into<String>) -> Self {
+        self.name = Some(SpawnName::Strong(name.into()));
+        self
+    }
+
     /// Sets what happens to it when it loses its [cluster name](ChildSpec::cluster_name) in a conflict. By default it
     /// ends, and is a standby.
     ///
@@ -255,16 +264,22 @@ impl ChildSpec {
 
     /// The spawn options of one start.
     pub(super) fn options(&self, supervisor: AnyPid, slot: Option<LentSlot>) -> Options {
-        let in_cluster = self
-            .name_in_cluster()
-            .map(|name| SpawnName::Cluster(name.to_owned(), self.on_conflict));
+        let (name, timeout) = match self.name.clone() {
+            Some(SpawnName::Cluster(name, _)) => {
+                (Some(SpawnName::Cluster(name, self.on_conflict)), self.start_timeout)
+            }
+            name @ Some(SpawnName::Strong(_)) => {
+                (name, self.start_timeout.saturating_add(STRONG_NAME_WAIT))
+            }
+            name @ (Some(SpawnName::Local(_)) | None) => (name, self.start_timeout),
+        };
         Options {
             parent: Some(supervisor),
             link: true,
             supervised: true,
-            name: in_cluster.or_else(|| self.name.clone()),
+            name,
             group: self.group.clone(),
-            timeout: self.start_timeout,
+            timeout,
             apart: true,
             slot,
             ..Options::default()

@@ -56,7 +56,11 @@ impl ChildSpec {
             handover: self.handover,
             placement,
             start_timeout: self.start_timeout,
-            name: self.name.as_ref().map(SpawnName::encode),
+            name: self
+                .name
+                .as_ref()
+                .map(|name| name.encode().ok_or(StartChildError::StaysHere))
+                .transpose()?,
             group: self.group.clone(),
             child: encode().map_err(StartChildError::Failed)?,
         })

@@ -16,6 +16,7 @@
 //! | events play back to the map; own writes show at once | promise `cache.watch`; `delta_subscriber_test` | `cache_events` |
 //! | a child has one copy on connected nodes, and the shares of slots are even | promises `keyed.one`, `keyed.even` | `one_copy` |
 //! | what a child hands on is read by another life | promises `handoff.kept`, `handoff.merged` | `values_kept` |
+//! | one log; each answer is true of it; one holder of a lock | promises `table.serial`, `table.once`, `lock.one` | `tables_serial` |
 
 pub mod cache_agreement;
 pub mod cache_answers;
@@ -30,4 +31,5 @@ pub mod one_copy;
 pub mod one_owner;
 pub mod registry_agreement;
 pub mod registry_own_writes;
+pub mod tables_serial;
 pub mod values_kept;

@@ -3,3 +3,4 @@
 pub mod cache;
 pub mod placement;
 pub mod registry;
+pub mod tables;

@@ -46,6 +46,12 @@ async fn spawn_encoded(
     args: &EncodedArgs,
     options: &Options,
 ) -> Result<AnyPid, SpawnError> {
+    let stays = || {
+        SpawnError::BadArguments(
+            "a child with a strong name runs on the node of its supervisor".to_owned(),
+        )
+    };
+    let name = options.name.as_ref().map(|name| name.encode().ok_or_else(stays)).transpose()?;
     let peer = node.reach(on).await.map_err(|_| SpawnError::NoConnection(on.clone()))?;
     if let Some(SpawnName::Cluster(_, OnConflict::Notify)) = options.name
         && peer.session().is_some_and(|session| !session.schemas.takes_notices)
@@ -65,7 +71,7 @@ async fn spawn_encoded(
         parent: options.parent.as_ref().map(AnyPid::serial),
         link: options.link,
         monitor: options.monitor,
-        name: options.name.as_ref().map(SpawnName::encode),
+        name,
         group: options.group.clone(),
         timeout_ms: u32::try_from(options.timeout.as_millis()).unwrap_or(u32::MAX),
     };

@@ -14,3 +14,4 @@ mod placement;
 mod registry;
 mod session;
 mod swarm;
+mod tables;

@@ -1,0 +1,74 @@
+//! The tables that the crate keeps for itself, and the one of them that describes the program's.
+//!
+//! Each transaction that writes to a table reads its description. So a change of that is ordered with all writes.
+
+use serde::{Deserialize, Serialize};
+use starlings_replication::proto::batch;
+
+use crate::error::TableError;
+use crate::proto::row::Row;
+
+/// Each table of the program, by its name: a [`Description`].
+pub(crate) const CATALOG: &str = "starlings.tables";
+
+/// Locks, and strong names: the pid of the holder, or one of its node.
+pub(crate) const LOCKS: &str = "starlings.locks";
+pub(crate) const NAMES: &str = "starlings.names";
+
+/// By the kind and the name of an actor: the pid of the life that has taken its state over, and that state.
+pub(crate) const LIVES: &str = "starlings.lives";
+pub(crate) const STATES: &str = "starlings.states";
+
+/// Tables of the program. Count. Each snapshot begins with the list of all.
+pub(crate) const TABLES_MAX: usize = 4096;
+
+/// What is known of a table. Frozen: files have it.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(crate) struct Description<'a> {
+    /// The kind of its keys.
+    pub(crate) keys: &'a str,
+    #[serde(borrow)]
+    pub(crate) indexes: Vec<IndexDescription<'a>>,
+}
+
+#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
+pub(crate) struct IndexDescription<'a> {
+    pub(crate) name: &'a str,
+    pub(crate) keys: &'a str,
+    /// Whether the rows from before it was begun are in it.
+    pub(crate) is_built: bool,
+}
+
+impl<'a> Description<'a> {
+    /// That of a table with this kind of keys, from its row in the catalog, if it has one.
+    pub(crate) fn read(row: Option<&'a Row>, keys: &'a str) -> Result<Self, TableError> {
+        let Some(row) = row else { return Ok(Self { keys, indexes: Vec::new() }) };
+        let (description, _): (Self, _) =
+            postcard::take_from_bytes(row.value()).map_err(|error| {
+                TableError::BadValue(format!("the description of the table: {error}"))
+            })?;
+        check_keys(description.keys, keys)?;
+        Ok(description)
+    }
+
+    pub(crate) fn encode(&self) -> Vec<u8> {
+        batch::encode(self)
+    }
+}
+
+pub(crate) fn check_keys(stored: &str, wanted: &str) -> Result<(), TableError> {
+    let wrong = || TableError::WrongKey { stored: stored.to_owned(), wanted: wanted.to_owned() };
+    if stored == wanted { Ok(()) } else { Err(wrong()) }
+}
+
+pub(crate) fn check_name(name: &str) -> Result<(), TableError> {
+    let is_fit = (1..=255).contains(&name.len())
+        && !name.starts_with("starlings.")
+        && !name.contains(char::is_control);
+    if is_fit { Ok(()) } else { Err(TableError::BadName) }
+}
+
+/// The table that holds an index: for each row, its key in the index and then its own, without a value.
+pub(crate) fn index_table(table: &str, index: &str) -> String {
+    format!("starlings.index\t{table}\t{index}")
+}

@@ -1,0 +1,75 @@
+//! What a program says about the tables of its node.
+
+#[cfg(feature = "durable")]
+use std::path::PathBuf;
+
+use starlings_runtime::NodeId;
+
+use crate::error::TableError;
+use crate::proto::VOTERS_MAX;
+
+/// Which nodes vote, and where this one keeps its copy. A list of node names converts into it.
+#[derive(Debug, Clone, Default)]
+#[must_use]
+pub struct TablesConfig {
+    /// `None`: the node is alone.
+    voters: Option<Vec<String>>,
+    #[cfg(feature = "durable")]
+    pub(crate) path: Option<PathBuf>,
+}
+
+impl TablesConfig {
+    /// Tables of this node alone, as it has them without any configuration.
+    pub fn alone() -> Self {
+        Self::default()
+    }
+
+    /// Tables that these nodes agree on, 1 to 7, in any order. Give all nodes the same list; those that are not on it hold
+    /// copies and do not vote. A majority of the list must be connected to write.
+    pub fn voters(nodes: impl IntoIterator<Item = impl AsRef<str>>) -> Self {
+        let mut config = Self::alone();
+        config.voters =
+            Some(nodes.into_iter().map(|node| node.as_ref().trim().to_owned()).collect());
+        config
+    }
+
+    /// Keeps all tables in this file, which is made if it is not there. A write is acknowledged once a majority of the
+    /// voters has saved it. Needs the feature `durable`.
+    #[cfg(feature = "durable")]
+    pub fn stored_in(mut self, path: impl Into<PathBuf>) -> Self {
+        self.path = Some(path.into());
+        self
+    }
+
+    pub(crate) fn list(&self) -> Result<Vec<NodeId>, TableError> {
+        let Some(voters) = &self.voters else { return Ok(Vec::new()) };
+        let parse = |name: &String| {
+            name.parse().map_err(|error| TableError::BadList(format!("{name:?}: {error}")))
+        };
+        let mut list = voters.iter().map(parse).collect::<Result<Vec<NodeId>, _>>()?;
+        list.sort();
+        list.dedup();
+        if list.len() < voters.len() {
+            return Err(TableError::BadList("it has a node twice".to_owned()));
+        }
+        if !(1..=VOTERS_MAX).contains(&list.len()) {
+            return Err(TableError::BadList(format!(
+                "it has {} nodes, and may have 1 to {VOTERS_MAX}",
+                list.len()
+            )));
+        }
+        Ok(list)
+    }
+}
+
+impl<T: AsRef<str>, const N: usize> From<[T; N]> for TablesConfig {
+    fn from(nodes: [T; N]) -> Self {
+        Self::voters(nodes)
+    }
+}
+
+impl<T: AsRef<str>> From<Vec<T>> for TablesConfig {
+    fn from(nodes: Vec<T>) -> Self {
+        Self::voters(nodes)
+    }
+}

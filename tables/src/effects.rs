@@ -1,0 +1,100 @@
+//! What the events of the machine do on its node: readers get rows, callers their answers, and the file its saves.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use arc_swap::ArcSwapOption;
+use parking_lot::Mutex;
+use starlings_replication::Effects;
+use starlings_runtime::Node;
+use tokio::sync::oneshot;
+
+use crate::index::Declared;
+use crate::lock::Holders;
+use crate::proto::{Answer, Event, State, View};
+use crate::watch::Watches;
+
+/// What the caller of a write gets.
+#[derive(Debug)]
+pub(crate) enum Reply {
+    Now(Answer),
+    /// Its time is over; the outcome follows.
+    Later(oneshot::Receiver<Self>),
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct Shared {
+    /// The latest rows; none before the copy has once been up to date.
+    pub(crate) view: ArcSwapOption<View>,
+    /// The callers of writes, by their numbers.
+    pub(crate) writers: Mutex<BTreeMap<u64, oneshot::Sender<Reply>>>,
+    /// The callers of fresh reads, by their tickets, in order.
+    pub(crate) readers: Mutex<std::collections::VecDeque<(u64, oneshot::Sender<bool>)>>,
+    pub(crate) watches: Watches,
+    pub(crate) holders: Holders,
+    pub(crate) indexes: Declared,
+    #[cfg(feature = "durable")]
+    pub(crate) file: Option<Arc<crate::file::File>>,
+}
+
+impl Effects<State> for Shared {
+    const ON_SERVICE_THREAD: bool = true;
+
+    fn on_event(&self, node: &Node, state: &mut State, event: Event) {
+        match event {
+            Event::View(view) => {
+                let view = Arc::new(view);
+                let before = self.watches.publish(node, &self.view, &view);
+                self.holders.on_view(before.as_deref(), &view);
+            }
+            Event::Answer(number, answer) => self.on_answer(number, answer),
+            Event::Read { ticket, is_fresh } => {
+                let mut readers = self.readers.lock();
+                while let Some((_, reader)) = readers.pop_front_if(|(waits, _)| *waits <= ticket) {
+                    let _ = reader.send(is_fresh);
+                }
+            }
+            Event::Lease(until) => self.holders.on_lease(until),
+            Event::Lost(number) => self.holders.on_lost(node, number),
+            #[cfg(feature = "durable")]
+            Event::Save(save) => {
+                self.file.iter().for_each(|file| file.begin(node, (*save).clone()));
+            }
+            #[cfg(not(feature = "durable"))]
+            Event::Save(_) => {}
+            Event::Halted(why) => {
+                self.view.store(None);
+                tracing::error!(node = %node.name(), %why, "the tables of this node have halted");
+            }
+            Event::Apart(peer) if state.list().is_empty() => {
+                tracing::warn!(node = %node.name(), %peer,
+                "two nodes have tables, and do not share them: give each node `.tables([..])` with the names of the voters");
+            }
+            Event::Apart(peer) => tracing::warn!(node = %node.name(), %peer,
+                "the peer has tables of its own: its list of voters has no name of this node's"),
+            Event::OtherGroup(peer) => tracing::error!(node = %node.name(), %peer,
+                "the peer has the rows of another group"),
+        }
+    }
+}
+
+impl Shared {
+    fn on_answer(&self, number: u64, answer: Answer) {
+        let mut writers = self.writers.lock();
+        let Some(writer) = writers.remove(&number) else { return };
+        let reply = if answer == Answer::Unknown {
+            let (later, outcome) = oneshot::channel();
+            writers.insert(number, later);
+            Reply::Later(outcome)
+        } else {
+            Reply::Now(answer)
+        };
+        let _ = writer.send(reply);
+    }
+}
+
+/// Microseconds, for atomics.
+pub(crate) fn micros(time: Duration) -> u64 {
+    u64::try_from(time.as_micros()).unwrap_or(u64::MAX)
+}

@@ -1,0 +1,156 @@
+//! How tables fail.
+
+use std::error::Error;
+use std::path::PathBuf;
+
+use starlings_runtime::{NodeId, Plain};
+use tokio::sync::oneshot;
+use tokio::time::{Instant, timeout_at};
+
+use crate::effects::Reply;
+use crate::proto::wire::Outcome;
+use crate::proto::{Answer, Cause, Halt, ReformError, WAIT_MAX};
+
+/// Why an operation of tables has failed. Nothing has changed, unless it is `Unknown` or `Forgotten`.
+#[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum TableError {
+    /// No leader was reached within 5 s. A read gives this until the node's copy has once been up to date.
+    #[error("no quorum: {0}")]
+    NoQuorum(Cause),
+    /// A leader has got the write, and no outcome came within 5 s. It may be committed: [`Unsettled::settle`] tells.
+    #[error("it is not known yet whether the write is committed")]
+    Unknown(Unsettled),
+    /// As `Unknown`, and it cannot be learned any more: the node has shut down or changed its group.
+    #[error("it cannot be learned whether the write is committed")]
+    Forgotten,
+    /// The transaction ran 16 times, and each time something that it had read was changed meanwhile.
+    #[error("the transaction met a conflict each time that it ran")]
+    Contended,
+    /// The transaction has given up with an [`Abort`].
+    #[error("aborted: {}", Plain(&.0.to_string()))]
+    Aborted(Box<dyn Error + Send + Sync>),
+    /// Something is larger than its limit.
+    #[error("{size} {what} are more than {size_max}")]
+    TooLarge {
+        /// What is counted, such as "bytes of a key".
+        what: &'static str,
+        /// How many there are.
+        size: usize,
+        /// The limit.
+        size_max: usize,
+    },
+    /// Too many writes of this node wait for their outcomes.
+    #[error("too many writes of this node are under way")]
+    Overloaded,
+    /// A value does not encode, or is of another type.
+    #[error("bad value: {}", Plain(.0))]
+    BadValue(String),
+    /// A name is empty, too long or reserved, or has a control character.
+    #[error(
+        "a name has 1 to 255 bytes and no control character, and does not begin with `starlings.`"
+    )]
+    BadName,
+    /// The table, or its index, was first written with another kind of key.
+    #[error("the keys are {}, not {wanted}", Plain(stored))]
+    WrongKey {
+        /// The kind that it has.
+        stored: String,
+        /// The kind of this handle.
+        wanted: String,
+    },
+    /// The table has an index that this node has not declared, so it could not write it along.
+    #[error("the table has the index {}, which this node has not declared", Plain(.0))]
+    UndeclaredIndex(String),
+    /// The index is not whole: [`Index::build`](crate::Index::build) has not finished.
+    #[error("the index {} is not built", Plain(.0))]
+    IndexNotBuilt(String),
+    /// Another holder has the lock or the name.
+    #[error("{} is held on {node}", Plain(key))]
+    Busy {
+        /// The first key that is taken.
+        key: String,
+        /// The node that holds it.
+        node: NodeId,
+    },
+    /// The lock is not held any more.
+    #[error("the lock is lost")]
+    LockLost,
+    /// The actor is not one of this node, or has ended.
+    #[error("no such actor on this node")]
+    NoProc,
+    /// The actor was started with neither a cluster name nor a key, so no later life could find its state.
+    #[error("the actor was started with neither a cluster name nor a key")]
+    NoSuccessor,
+    /// The actor has not called [`saved`](crate::SaveState::saved).
+    #[error("the actor has not taken its state over: `saved` comes before `save`")]
+    NotTakenOver,
+    /// Another life of the actor has taken its state over.
+    #[error("another life of the actor has taken its state over")]
+    Replaced,
+    /// The list of voters is not one.
+    #[error("bad list of voters: {0}")]
+    BadList(String),
+    /// The file cannot be opened, or takes no more. A save that has failed is tried again each second.
+    #[error("the file {}: {}", Plain(&path.to_string_lossy()), Plain(why))]
+    Storage {
+        /// Where it lies.
+        path: PathBuf,
+        /// What is wrong.
+        why: String,
+    },
+    /// The node takes no part in its group any more.
+    #[error(transparent)]
+    Halted(#[from] Halt),
+    /// The group was not reformed.
+    #[error(transparent)]
+    Reform(#[from] ReformError),
+    /// The node shuts down.
+    #[error("the node does not run tables any more")]
+    Closed,
+}
+
+/// Ends a transaction without a write: `.ok_or(Abort("no payer"))?`. It holds a text, or an error of the program.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Abort<E>(pub E);
+
+impl<E: Into<Box<dyn Error + Send + Sync>>> From<Abort<E>> for TableError {
+    fn from(Abort(why): Abort<E>) -> Self {
+        Self::Aborted(why.into())
+    }
+}
+
+impl TableError {
+    pub(crate) const fn check_size(
+        what: &'static str,
+        size: usize,
+        size_max: usize,
+    ) -> Result<(), Self> {
+        if size > size_max { Err(Self::TooLarge { what, size, size_max }) } else { Ok(()) }
+    }
+}
+
+/// A write whose outcome is not known. Its node has asked the group to refuse it, unless it is committed already.
+#[derive(Debug)]
+pub struct Unsettled(pub(crate) oneshot::Receiver<Reply>);
+
+impl Unsettled {
+    /// Waits for the outcome: `true` if the write is committed, `false` if it never will be.
+    ///
+    /// # Errors
+    /// `Unknown` again if 5 s pass without a quorum, or `Forgotten`.
+    pub async fn settle(mut self) -> Result<bool, TableError> {
+        let deadline = Instant::now() + WAIT_MAX;
+        loop {
+            match timeout_at(deadline, &mut self.0).await {
+                Ok(Ok(Reply::Later(later))) => self.0 = later,
+                Ok(Ok(Reply::Now(Answer::Done(Outcome::Committed(_))))) => return Ok(true),
+                Ok(Ok(Reply::Now(Answer::Done(_) | Answer::NotSent))) => return Ok(false),
+                Ok(Ok(Reply::Now(Answer::Unknown | Answer::Forgotten)) | Err(_)) => {
+                    return Err(TableError::Forgotten);
+                }
+                Err(_) => return Err(TableError::Unknown(self)),
+            }
+        }
+    }
+}

@@ -1,0 +1,254 @@
+//! The file of a node's tables, a `redb` database, and the actor that writes it.
+//!
+//! ```text
+//! about   format: 1 as u32    node: its name    identity: an `Identity`    head: the `Head` of the last snapshot
+//! rows    (table, key) -> the bytes of the `Row`, as of that snapshot
+//! log     index -> the `Entry`, for those after that snapshot
+//! ```
+//!
+//! The format is little-endian; the others are postcard. Each save is one transaction.
+
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use redb::{Database, ReadableDatabase as _, ReadableTable as _, TableDefinition};
+use serde::de::DeserializeOwned;
+use starlings_replication::disc::{self, Failure, Kept};
+use starlings_runtime::{
+    ChildSpec, Cx, ExitReason, Node, NodeId, RegisterError, Shutdown, Timeout, actor, spec,
+};
+
+use crate::error::TableError;
+use crate::proto::row::Row;
+use crate::proto::rows::Rows;
+use crate::proto::store::Snapshot;
+use crate::proto::tree::Item as _;
+use crate::proto::wire::Entry;
+use crate::proto::{Identity, Save, Saved, State};
+use crate::service::Tables;
+
+const ABOUT: TableDefinition<'_, &str, &[u8]> = TableDefinition::new("about");
+const ROWS: TableDefinition<'_, (&str, &[u8]), &[u8]> = TableDefinition::new("rows");
+const LOG: TableDefinition<'_, u64, &[u8]> = TableDefinition::new("log");
+
+/// The format of the file. A file of a later one is refused.
+const FORMAT: u32 = 1;
+
+/// The local name of the actor.
+const WRITER: &str = "starlings.tables.file";
+
+/// Time between two tries of a save.
+const RETRY: Duration = Duration::from_secs(1);
+
+/// The file. It is open and locked until the node shuts down.
+#[derive(Debug)]
+pub(crate) struct File {
+    path: PathBuf,
+    node: NodeId,
+    /// The save that the machine waits for.
+    due: Mutex<Option<Arc<Save>>>,
+    /// Why it has failed so far.
+    failure: Mutex<Option<String>>,
+    open: Mutex<Option<Open>>,
+}
+
+#[derive(Debug)]
+struct Open {
+    file: Kept,
+    /// `None` before the first save, and after one has failed.
+    database: Option<Database>,
+    /// The rows that the file has.
+    rows: Rows,
+}
+
+impl File {
+    /// Opens the file, or makes it, and reads it without a change to it.
+    pub(crate) async fn load(
+        path: PathBuf,
+        node: &NodeId,
+        is_alone: bool,
+    ) -> Result<(Arc<Self>, Option<Saved>), TableError> {
+        let (place, name) = (path.clone(), node.clone());
+        let load = move || -> Result<_, Failure> {
+            let file = Kept::open_or_make(&place)?;
+            Ok((disc::read(&file, |database| read(database, &name, is_alone))?, file))
+        };
+        let loaded =
+            tokio::task::spawn_blocking(load).await.unwrap_or_else(|error| Err(error.into()));
+        let (saved, file) = loaded
+            .map_err(|why| TableError::Storage { path: path.clone(), why: why.to_string() })?;
+        let rows = saved.as_ref().map(|saved| saved.snapshot.rows.clone()).unwrap_or_default();
+        let (open, (due, failure)) =
+            (Mutex::new(Some(Open { file, database: None, rows })), Default::default());
+        Ok((Arc::new(Self { path, node: node.clone(), due, failure, open }), saved))
+    }
+
+    /// Has the actor make a save. Without an actor, its successor does.
+    pub(crate) fn begin(&self, node: &Node, save: Save) {
+        *self.due.lock() = Some(Arc::new(save));
+        node.whereis(WRITER).inspect(|writer| {
+            node.notify(writer, Due);
+        });
+    }
+
+    /// Why the file takes nothing, if so.
+    pub(crate) fn failure(&self) -> Option<TableError> {
+        self.failure.lock().clone().map(|why| TableError::Storage { path: self.path.clone(), why })
+    }
+
+    fn save(&self, save: &Save) -> Result<(), Failure> {
+        let mut open = self.open.lock();
+        let Open { file, database, rows } = open.as_mut().ok_or("it is closed")?;
+        if file.is_in_place()? != Some(true) {
+            return Err("it was moved or removed: put it back".into());
+        }
+        let opened = database.take().map_or_else(|| disc::open(file), Ok)?;
+        if let Err(why) = disc::caught(|| write(&opened, &self.node, rows, save)) {
+            disc::close(opened);
+            return Err(why);
+        }
+        *database = Some(opened);
+        save.snapshot.iter().for_each(|snapshot| *rows = snapshot.rows.clone());
+        Ok(())
+    }
+}
+
+fn read(
+    database: &Database,
+    node: &NodeId,
+    is_alone: bool,
+) -> Result<Option<Saved>, disc::Refusal> {
+    let (reading, unfit) = (database.begin_read()?, |why: String| disc::Refusal::Unfit(why.into()));
+    if reading.list_tables()?.next().is_none() {
+        return Ok(None);
+    }
+    let about =
+        reading.open_table(ABOUT).map_err(|_| unfit("it is no file of tables".to_owned()))?;
+    let field = |key: &str| -> Result<Vec<u8>, disc::Refusal> {
+        Ok(about
+            .get(key)?
+            .ok_or_else(|| unfit("it is no file of tables".to_owned()))?
+            .value()
+            .to_vec())
+    };
+    let (name, format) =
+        (String::from_utf8(field("node")?)?, u32::from_le_bytes(field("format")?[..].try_into()?));
+    if format > FORMAT {
+        return Err(unfit(format!("it has the format {format}, and this build reads {FORMAT}")));
+    }
+    let (identity, mut snapshot): (Identity, _) =
+        (decode(&field("identity")?)?, Snapshot::of(decode(&field("head")?)?));
+    // Two nodes with copies of one file would vote as one member. A node on its own may have another name at each start.
+    if name != node.as_str() && !is_alone {
+        return Err(unfit(format!("it belongs to the node {name}")));
+    }
+    let damaged = |why: &str| disc::Refusal::Damaged(why.into());
+    for row in reading.open_table(ROWS)?.iter()? {
+        let (key, row) = row?;
+        snapshot.add(
+            key.value().0,
+            &Row::decode(row.value()).ok_or_else(|| damaged("a row is malformed"))?,
+        );
+    }
+    let mut entries = Vec::new();
+    for (wanted, entry) in (snapshot.head.last.index + 1..).zip(reading.open_table(LOG)?.iter()?) {
+        let (index, entry) = entry?;
+        entries.push(
+            Some(decode::<Entry>(entry.value())?)
+                .filter(|_| index.value() == wanted)
+                .ok_or_else(|| damaged("the log has a gap"))?,
+        );
+    }
+    Ok(Some(Saved { identity, snapshot, entries }))
+}
+
+fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, postcard::Error> {
+    postcard::take_from_bytes(bytes).map(|(value, _)| value)
+}
+
+/// Makes a save in a file that has these rows. Making it twice changes nothing.
+fn write(database: &Database, node: &NodeId, has: &Rows, save: &Save) -> Result<(), Failure> {
+    let writing = database.begin_write()?;
+    {
+        let (mut about, mut log) = (writing.open_table(ABOUT)?, writing.open_table(LOG)?);
+        about.insert("identity", &postcard::to_allocvec(&save.identity)?[..])?;
+        log.retain_in(save.kept + 1.., |_, _| false)?;
+        for (index, entry) in (save.kept + 1..).zip(&save.entries) {
+            log.insert(index, &postcard::to_allocvec(entry)?[..])?;
+        }
+        if let Some(Snapshot { head, rows }) = &save.snapshot {
+            about.insert("format", &FORMAT.to_le_bytes()[..])?;
+            about.insert("node", node.as_str().as_bytes())?;
+            about.insert("head", &postcard::to_allocvec(head)?[..])?;
+            log.retain_in(..=head.last.index, |_, _| false)?;
+            let (mut stored, mut outcome) = (writing.open_table(ROWS)?, Ok(()));
+            rows.changes_since(has, |table, old, new| match (&outcome, old, new) {
+                (Ok(()), _, Some(row)) => {
+                    outcome = stored.insert((table, row.key()), row.bytes()).map(drop);
+                }
+                (Ok(()), Some(row), None) => outcome = stored.remove((table, row.key())).map(drop),
+                _ => {}
+            });
+            outcome?;
+        }
+    }
+    Ok(writing.commit()?)
+}
+
+/// The actor, to stand before the server of the tables.
+pub(crate) fn child(tables: Tables, file: Arc<File>) -> ChildSpec {
+    spec::<Writer>((tables, file))
+        .id("tables-file")
+        .shutdown(Shutdown::After(Duration::from_secs(60)))
+}
+
+/// A save may be due.
+#[derive(Debug)]
+struct Due;
+
+#[derive(Debug)]
+struct Writer {
+    tables: Tables,
+    file: Arc<File>,
+    retry: Option<Timeout>,
+}
+
+#[actor(thread = true, crate = starlings_runtime)]
+impl Writer {
+    fn init(args: (Tables, Arc<File>), cx: &mut Cx<Self>) -> Result<Self, RegisterError> {
+        cx.node().register(WRITER, &cx.pid())?;
+        cx.node().notify(cx.pid().any(), Due);
+        Ok(Self { tables: args.0, file: args.1, retry: None })
+    }
+
+    #[info]
+    fn due(&mut self, _due: Due, cx: &mut Cx<Self>) {
+        let Some(save) = self.file.due.lock().clone() else { return };
+        let failure = self.file.save(&save).err().map(|why| why.to_string());
+        let (node, path) = (cx.node().name(), self.file.path.display());
+        match (std::mem::replace(&mut *self.file.failure.lock(), failure.clone()), &failure) {
+            (None, Some(why)) => tracing::error!(%node, %path, why, "the tables cannot be saved"),
+            (Some(_), None) => tracing::info!(%node, %path, "the tables are saved again"),
+            (None, None) | (Some(_), Some(_)) => {}
+        }
+        self.retry = failure.is_some().then(|| cx.timeout(RETRY, Due));
+        if failure.is_none() {
+            *self.file.due.lock() = None;
+            self.tables.driver().apply(State::saved);
+        }
+    }
+
+    fn terminate(&mut self, reason: &ExitReason, cx: &mut Cx<Self>) {
+        if *reason == ExitReason::Shutdown && cx.node().is_leaving() {
+            self.file
+                .open
+                .lock()
+                .take()
+                .and_then(|open| open.database)
+                .into_iter()
+                .for_each(disc::close);
+        }
+    }
+}

@@ -1,0 +1,327 @@
+//! Indexes: rows in a table of their own, which each transaction writes along with the rows that they are of.
+//!
+//! The function of an index is code of the program, so each node that writes has to have it. One that lacks it is refused.
+
+use std::borrow::Borrow;
+use std::collections::BTreeMap;
+use std::fmt;
+use std::marker::PhantomData;
+use std::ops::RangeBounds;
+use std::sync::Arc;
+
+use parking_lot::RwLock;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use starlings_runtime::{Form, Node};
+
+use crate::catalog::{CATALOG, Description, IndexDescription, check_keys, check_name, index_table};
+use crate::error::TableError;
+use crate::proto::keys::{Span, TableKey, ToKey, after, bytes_of};
+use crate::proto::row::Row;
+use crate::proto::tree::Item as _;
+use crate::table::{Table, Untyped};
+use crate::transaction::{Encoded, Tx, check_sizes};
+
+/// Rows that one transaction puts into an index that is being built, or takes out of one. Count. A write to any of them
+/// meanwhile has it run again.
+const BATCH: usize = 128;
+
+/// A second order of the rows of a table, by a key that is computed from each value. Several rows may have the same.
+pub struct Index<I, K, V> {
+    table: Table<K, V>,
+    name: Arc<str>,
+    /// The table of its rows.
+    rows: Arc<str>,
+    keys: PhantomData<fn(I) -> I>,
+}
+
+type KeyOf = Arc<dyn Fn(&Node, &[u8], Form) -> Result<Vec<u8>, TableError> + Send + Sync>;
+
+/// A write to the table of an index.
+type Written = ((Arc<str>, Vec<u8>), Option<Encoded>);
+
+/// The indexes that the program of this node has declared.
+pub(crate) struct Declared {
+    /// The name of the catalog, made once.
+    pub(crate) catalog: Arc<str>,
+    /// By the table of its rows: the kind of its keys, and its function.
+    functions: RwLock<BTreeMap<Arc<str>, (String, KeyOf)>>,
+}
+
+impl<K: TableKey, V: Serialize + DeserializeOwned + 'static> Table<K, V> {
+    /// Declares an index on this node. `key_of` gives the same on all nodes, and for ever.
+    ///
+    /// It is kept from [`Index::build`] on. From then on a node that has not declared it cannot write to the table: so
+    /// declare it in one release, and build it once all nodes run that.
+    ///
+    /// # Errors
+    /// `BadName`.
+    pub fn index<I: TableKey>(
+        &self,
+        name: &str,
+        key_of: impl Fn(&V) -> I + Send + Sync + 'static,
+    ) -> Result<Index<I, K, V>, TableError> {
+        check_name(name)?;
+        let rows: Arc<str> = index_table(self.name(), name).into();
+        let key_of: KeyOf = Arc::new(move |node, value, form| {
+            Ok(bytes_of(&key_of(&node.read_kept(value, form).map_err(TableError::BadValue)?)))
+        });
+        let before = self
+            .raw
+            .tables
+            .shared()
+            .indexes
+            .functions
+            .write()
+            .insert(Arc::clone(&rows), (I::kind(), key_of));
+        drop(before);
+        Ok(Index { table: self.clone(), name: name.into(), rows, keys: PhantomData })
+    }
+}
+
+impl<I: TableKey, K: TableKey, V: Serialize + DeserializeOwned> Index<I, K, V> {
+    /// Has all writers keep the index, and puts the rows into it that are there. Does nothing if it is built. Writes go on
+    /// meanwhile, and several nodes may do this at once.
+    ///
+    /// # Errors
+    /// As [`Tables::transaction`](crate::Tables::transaction). What is done stays, and a later call does all again.
+    pub async fn build(&self) -> Result<(), TableError> {
+        let tables = &self.table.raw.tables;
+        if tables.transaction(|tx| self.mark(tx, |is_built| is_built.or(Some(false)))).await?
+            == Some(true)
+        {
+            return Ok(());
+        }
+        self.in_batches(
+            &self.table.raw.name,
+            |tx, row| {
+                let key = tx.index_key(
+                    &self.rows,
+                    &self.name,
+                    &I::kind(),
+                    row.key(),
+                    (row.value(), row.form()),
+                )?;
+                tx.write(&self.rows, key, Some((Vec::new(), 0)));
+                Ok(())
+            },
+            true,
+        )
+        .await?;
+        let is_built =
+            tables.transaction(|tx| self.mark(tx, |is_built| is_built.map(|_| true))).await?;
+        is_built.map(drop).ok_or_else(|| self.not_built())
+    }
+
+    /// Removes the index and its rows. The rows of the table stay.
+    ///
+    /// # Errors
+    /// As [`Tables::transaction`](crate::Tables::transaction). A later call removes what is left.
+    pub async fn remove(&self) -> Result<(), TableError> {
+        self.table.raw.tables.transaction(|tx| self.mark(tx, |_| None)).await?;
+        let remove = |tx: &mut Tx<'_>, row: &Row| {
+            tx.write(&self.rows, row.key().to_vec(), None);
+            Ok(())
+        };
+        self.in_batches(&self.rows, remove, false).await
+    }
+
+    /// The rows that have this key in the index, in this node's copy, in the order of their own keys.
+    ///
+    /// # Errors
+    /// `IndexNotBuilt`, and those of [`Table::get`].
+    pub fn get<Q: ToKey + ?Sized>(&self, key: &Q) -> Result<Vec<(K, V)>, TableError>
+    where
+        I: Borrow<Q>,
+    {
+        self.within(Span::beginning_with(bytes_of(key)))?.collect()
+    }
+
+    /// The rows whose keys in the index are within a range, in that order.
+    ///
+    /// # Errors
+    /// As [`Index::get`].
+    pub fn range<R: RangeBounds<I>>(
+        &self,
+        keys: R,
+    ) -> Result<
+        impl DoubleEndedIterator<Item = Result<(K, V), TableError>> + use<I, K, V, R>,
+        TableError,
+    > {
+        self.within(Span::of_first_parts(&keys))
+    }
+
+    fn within(
+        &self,
+        span: Span,
+    ) -> Result<
+        impl DoubleEndedIterator<Item = Result<(K, V), TableError>> + use<I, K, V>,
+        TableError,
+    > {
+        let (view, table) = (self.table.raw.tables.view()?, self.table.clone());
+        self.check_built(view.rows.get(CATALOG, table.name().as_bytes()))?;
+        let rows = view.rows.within(&self.rows, span);
+        Ok(rows.filter_map(move |row| {
+            Some(table.pair_of(view.rows.get(table.name(), own_key::<I>(&row)?)?))
+        }))
+    }
+
+    fn check_built(&self, described: Option<&Row>) -> Result<(), TableError> {
+        let description = Description::read(described, &self.table.raw.keys)?;
+        let index =
+            description.indexes.iter().find(|index| index.name == &*self.name && index.is_built);
+        check_keys(index.ok_or_else(|| self.not_built())?.keys, &I::kind())
+    }
+
+    fn not_built(&self) -> TableError {
+        TableError::IndexNotBuilt(self.name.to_string())
+    }
+
+    /// Changes what the description of the table says: whether the index is built, if it is kept. Gives what it says then.
+    fn mark(
+        &self,
+        tx: &mut Tx<'_>,
+        change: impl Fn(Option<bool>) -> Option<bool>,
+    ) -> Result<Option<bool>, TableError> {
+        let (described, keys) = (tx.described(&self.table.raw)?, I::kind());
+        let mut description = Description::read(described.as_ref(), &self.table.raw.keys)?;
+        let before = description.indexes.extract_if(.., |index| index.name == &*self.name).last();
+        let is_built = change(before.map(|index| index.is_built));
+        before
+            .filter(|_| is_built.is_some())
+            .map_or(Ok(()), |index| check_keys(index.keys, &keys))?;
+        if is_built != before.map(|index| index.is_built) {
+            description.indexes.extend(is_built.map(|is_built| IndexDescription {
+                name: &self.name,
+                keys: &keys,
+                is_built,
+            }));
+            tx.describe(&self.table.raw, &description);
+        }
+        Ok(is_built)
+    }
+
+    /// Visits all rows of a table, some in each transaction, for as long as the index is kept, or is not.
+    async fn in_batches(
+        &self,
+        table: &Arc<str>,
+        visit: impl Fn(&mut Tx<'_>, &Row) -> Result<(), TableError>,
+        is_kept: bool,
+    ) -> Result<(), TableError> {
+        let mut next = Some(Vec::new());
+        while let Some(from) = next {
+            let batch = |tx: &mut Tx<'_>| {
+                if self.mark(tx, |is_built| is_built)?.is_some() != is_kept {
+                    return Err(self.not_built());
+                }
+                let rows = tx.rows(table, Span { from: from.clone(), to: None }, BATCH);
+                rows.iter().try_for_each(|row| visit(tx, row))?;
+                Ok(rows.last().map(|row| after(row.key().to_vec())))
+            };
+            next = self.table.raw.tables.transaction(batch).await?;
+        }
+        Ok(())
+    }
+}
+
+/// The key of the row that a row of an index is of.
+fn own_key<I: TableKey>(row: &Row) -> Option<&[u8]> {
+    let mut key = row.key();
+    I::take(&mut key).map(|_| key)
+}
+
+impl Tx<'_> {
+    /// The rows that have this key in an index. A row that gets or loses it meanwhile is a conflict: so a transaction can
+    /// keep keys unique.
+    ///
+    /// # Errors
+    /// As [`Index::get`].
+    pub fn find<I, K, V, Q>(
+        &mut self,
+        index: &Index<I, K, V>,
+        key: &Q,
+    ) -> Result<Vec<(K, V)>, TableError>
+    where
+        I: TableKey + Borrow<Q>,
+        K: TableKey,
+        V: Serialize + DeserializeOwned,
+        Q: ToKey + ?Sized,
+    {
+        let table = &index.table;
+        index.check_built(self.described(&table.raw)?.as_ref())?;
+        let found = self.rows(&index.rows, Span::beginning_with(bytes_of(key)), usize::MAX);
+        let rows =
+            found.iter().filter_map(|row| self.row(&table.raw.name, own_key::<I>(row)?.to_vec()));
+        rows.map(|row| table.pair_of(&row)).collect()
+    }
+
+    /// What a write to a table changes in its indexes.
+    pub(crate) fn index_changes(
+        &mut self,
+        table: &Untyped,
+        description: &Description<'_>,
+        key: &[u8],
+        value: Option<&Encoded>,
+    ) -> Result<Vec<Written>, TableError> {
+        let mut changes = Vec::new();
+        let before = description.indexes.first().and_then(|_| self.row(&table.name, key.to_vec()));
+        for index in &description.indexes {
+            let rows: Arc<str> = index_table(&table.name, index.name).into();
+            let key_of = |value| self.index_key(&rows, index.name, index.keys, key, value);
+            let old = before.as_ref().map(|row| key_of((row.value(), row.form()))).transpose()?;
+            let new = value.map(|(bytes, form)| key_of((bytes, *form))).transpose()?;
+            if old != new {
+                changes.extend(old.map(|key| ((Arc::clone(&rows), key), None)));
+                changes.extend(new.map(|key| ((Arc::clone(&rows), key), Some((Vec::new(), 0)))));
+            }
+        }
+        Ok(changes)
+    }
+
+    /// The key of a row in the table of an index.
+    fn index_key(
+        &self,
+        rows: &str,
+        name: &str,
+        keys: &str,
+        key: &[u8],
+        (value, form): (&[u8], Form),
+    ) -> Result<Vec<u8>, TableError> {
+        let declared = self.tables.shared().indexes.functions.read().get(rows).cloned();
+        let (declared, key_of) =
+            declared.ok_or_else(|| TableError::UndeclaredIndex(name.to_owned()))?;
+        check_keys(keys, &declared)?;
+        let first = key_of(self.tables.node(), value, form)?;
+        check_sizes(&first, None)?;
+        Ok([&first, key].concat())
+    }
+}
+
+impl Default for Declared {
+    fn default() -> Self {
+        Self { catalog: CATALOG.into(), functions: RwLock::default() }
+    }
+}
+
+impl fmt::Debug for Declared {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_set().entries(self.functions.read().keys()).finish()
+    }
+}
+
+impl<I, K, V> Clone for Index<I, K, V> {
+    fn clone(&self) -> Self {
+        Self {
+            table: self.table.clone(),
+            name: Arc::clone(&self.name),
+            rows: Arc::clone(&self.rows),
+            keys: PhantomData,
+        }
+    }
+}
+
+impl<I, K, V> fmt::Debug for Index<I, K, V> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_tuple("Index").field(&self.table).field(&self.name).finish()
+    }
+}

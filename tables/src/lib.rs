@@ -1,0 +1,47 @@
+//! Tables that several nodes agree on, and what stands on them: transactions, locks, strong names, saved state.
+//!
+//! ```text
+//!   Table, Tx, Lock, Index ──▶ Tables ──▶ proto::State ◀──▶ the same on other nodes, by the service lane
+//!        ▲                                    │ events
+//!        └── the latest rows, answers ── effects ──▶ watches, the file
+//! ```
+//!
+//! All copies apply one log, which [`proto`] keeps by Raft. A transaction runs on a snapshot of this node's copy, and is
+//! applied if what it has read is still so. The log holds rows, and no code. Readers take no lock.
+//!
+//! | to | see |
+//! |---|---|
+//! | read and write | `table`, `transaction`, `catalog`, `index`, `watch` |
+//! | exclude others | `lock`, `strong`, `saved` |
+//! | run the machine | `config`, `service`, `effects`, `voters`, `file` |
+
+pub mod proto;
+
+mod catalog;
+mod config;
+mod effects;
+mod error;
+#[cfg(feature = "durable")]
+mod file;
+mod index;
+mod lock;
+mod saved;
+mod service;
+mod strong;
+mod table;
+mod transaction;
+mod voters;
+mod watch;
+
+pub use config::TablesConfig;
+pub use error::{Abort, TableError, Unsettled};
+pub use index::Index;
+pub use lock::{Lock, Locking, Token};
+pub use proto::keys::{TableKey, ToKey};
+pub use proto::{Cause, Halt, ReformError};
+pub use saved::SaveState;
+pub use service::{Tables, children};
+pub use table::{Table, TableRows, TableSnapshot, TableStats};
+pub use transaction::{KEY_BYTES_MAX, TRANSACTION_BYTES_MAX, Tx, VALUE_BYTES_MAX, WRITES_MAX};
+pub use voters::{Member, Voters};
+pub use watch::{TableChanged, TableLagged, TableWatch};

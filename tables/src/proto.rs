@@ -1,0 +1,203 @@
+//! The decisions of tables: pure, so that the whole of them is simulated. `docs/protocol/tables.md` has the protocol.
+//!
+//! ```text
+//!   state ─┬─ members                       who founds, joins and votes
+//!          ├─ saving                        what waits for the file
+//!          ├─ client ── requests, reads     this node's writes, fresh reads and lease
+//!          └─ voter ─┬─ election            a follower's part
+//!                    ├─ leading ── followers ── copying
+//!                    └─ replica ─┬─ log     Raft
+//!                                └─ store ── rows ── tree, row
+//! ```
+
+pub mod keys;
+pub mod row;
+pub mod rows;
+pub mod store;
+pub mod tree;
+pub mod wire;
+
+mod client;
+mod copying;
+mod election;
+mod followers;
+mod leading;
+mod log;
+mod members;
+mod reads;
+mod replica;
+mod requests;
+mod saving;
+mod state;
+mod voter;
+
+use std::time::Duration;
+
+pub use members::{COPIES_MAX, VOTERS_MAX, is_of};
+pub use requests::Answer;
+pub use saving::{Identity, Save, Saved};
+use starlings_runtime::NodeId;
+pub use state::{Setup, State, Status};
+
+use rows::Rows;
+use wire::Group;
+
+/// Time between the heartbeats of a leader, and between the renewals of a session.
+pub const HEARTBEAT: Duration = Duration::from_secs(1);
+
+/// How long a follower bears with a silent leader, and a leader with a silent majority. 5 s, as a session does. The end
+/// of a session is acted on at once.
+pub const SILENCE_MAX: Duration = Duration::from_secs(5);
+
+/// How long a write or a fresh read waits. 5 s, as a call does.
+pub const WAIT_MAX: Duration = Duration::from_secs(5);
+
+/// How long a node counts on its session, from when it sent a renewal that was confirmed. 8 s: that outlasts the election
+/// after a leader fell silent.
+pub const LEASE_TIME: Duration = Duration::from_secs(8);
+
+/// How long a leader leaves a session open, from when it received its last renewal. 11 s: with clocks that are a tenth
+/// off, either way, a second is left after the lease.
+pub const SESSION_TIME: Duration = Duration::from_secs(11);
+
+/// Sizes that simulations make small.
+#[derive(Debug, Clone, Copy)]
+pub struct Sizes {
+    /// Operations or rows in one message, unless a single transaction is larger. Bytes.
+    pub message_bytes: u64,
+    /// Applied entries that are kept for copies that lag; those that lag more get a snapshot. Bytes.
+    pub log_bytes: u64,
+    /// Entries after which the file gets a snapshot: it takes the rows that they have changed. Bytes.
+    pub snapshot_after_bytes: u64,
+}
+
+impl Default for Sizes {
+    fn default() -> Self {
+        // Messages of up to 64 KiB take the service lane.
+        Self { message_bytes: 32 << 10, log_bytes: 16 << 20, snapshot_after_bytes: 1 << 20 }
+    }
+}
+
+/// The rows of a copy after one entry.
+#[derive(Debug, Clone)]
+pub struct View {
+    /// The rows.
+    pub rows: Rows,
+    /// The entry.
+    pub index: u64,
+    /// The group whose log has it.
+    pub group: Group,
+}
+
+/// What the machine reports to its node.
+#[derive(Debug, Clone)]
+pub enum Event {
+    /// The rows have changed. None comes before the copy has once had all that was acknowledged.
+    View(View),
+    /// What became of the write with this number.
+    Answer(u64, Answer),
+    /// The reads up to a ticket are over.
+    Read {
+        /// The ticket.
+        ticket: u64,
+        /// Whether the last view has all that was acknowledged before they were asked for. Else their time is over.
+        is_fresh: bool,
+    },
+    /// The rows that this node holds are its own until then.
+    Lease(Duration),
+    /// The rows of the write with this number are not this node's any more.
+    Lost(u64),
+    /// This is to be saved, and [`State::saved`] called then.
+    Save(Box<Save>),
+    /// The node takes no part any more.
+    Halted(Halt),
+    /// A node has tables that have nothing to do with those of this one.
+    Apart(NodeId),
+    /// A node of the list has rows of another group.
+    OtherGroup(NodeId),
+}
+
+/// Why a node takes no part in its group any more. Its file is as it was.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
+pub enum Halt {
+    /// Other nodes have seen its file further on.
+    #[error(
+        "the file is from a backup, and lacks what this node has promised: move it away, and the node joins anew"
+    )]
+    Backup,
+    /// The leader lacks an entry that is committed here.
+    #[error(
+        "the leader contradicts what was committed: the file of some voter was replaced by an older one"
+    )]
+    Diverged,
+    /// The log has an operation that this build does not know.
+    #[error("the log was written by a later build")]
+    LaterBuild,
+}
+
+/// Why a node has no leader.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
+pub enum Cause {
+    /// These nodes of the list are not connected, or do not run tables.
+    #[error("this node does not reach the tables of {}", names(.0))]
+    Missing(Vec<NodeId>),
+    /// This node lists other voters.
+    #[error("{0} has another list of voters")]
+    ListsDiffer(NodeId),
+    /// This node has the rows of another group.
+    #[error("{0} has the rows of another group: one of the two files does not belong here")]
+    OtherGroup(NodeId),
+    /// Most voters have lost their memory or their file.
+    #[error("most voters have lost their rows: `reform` on a node that has them makes a new group")]
+    MajorityLost,
+    /// Others have a leader, which has not made this node a copy.
+    #[error(
+        "the leader has not taken this node in: it is out of reach, or has {COPIES_MAX} copies"
+    )]
+    NoCopy,
+    /// A majority is connected, and has not answered in time.
+    #[error("the voters are connected, and have not answered in time")]
+    Electing,
+}
+
+fn names(nodes: &[NodeId]) -> String {
+    nodes.iter().map(NodeId::as_str).collect::<Vec<_>>().join(", ")
+}
+
+/// Why a group was not reformed. Nothing has changed.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
+pub enum ReformError {
+    /// This node is in no group, or takes no part in it.
+    #[error("this node has no rows to make a group of")]
+    NoRows,
+    /// A majority is connected, or a leader was heard within 5 s.
+    #[error("the group is not lost: it has a majority, or had a leader just now")]
+    NotLost,
+    /// That node has a longer log, or knows a leader.
+    #[error("{0} has more of the log: reform there")]
+    Behind(NodeId),
+}
+
+/// Random numbers from a seed: splitmix64.
+#[derive(Debug)]
+struct Random(u64);
+
+impl Random {
+    const fn next(&mut self) -> u64 {
+        self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
+        let mixed = (self.0 ^ (self.0 >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
+        let mixed = (mixed ^ (mixed >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
+        mixed ^ (mixed >> 31)
+    }
+
+    const fn fork(&mut self) -> Self {
+        Self(self.next())
+    }
+
+    fn below(&mut self, span: Duration) -> Duration {
+        span * (self.next() >> 54) as u32 / 1024
+    }
+}

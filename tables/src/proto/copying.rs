@@ -1,0 +1,154 @@
+//! A snapshot on its way to a follower whose next entry the leader's log has no more.
+//!
+//! ```text
+//!   records:  the head; then for each of its tables the rows, and an empty record
+//!   record:   length varint, bytes
+//! ```
+//!
+//! The records are cut into pieces anywhere. A few pieces are on their way at a time, and are sent again if none arrives.
+
+use std::collections::VecDeque;
+use std::fmt;
+
+use starlings_replication::proto::batch;
+
+use super::row::Row;
+use super::store::Snapshot;
+use super::wire::Piece;
+
+/// Pieces on their way to one follower. Count. With 32 KiB each, they fill half of a lane.
+const WINDOW: usize = 8;
+
+/// The leader's end.
+pub(super) struct Sending {
+    /// The last entry that the snapshot covers.
+    pub(super) index: u64,
+    next: Piece,
+    /// What is encoded and in no piece yet.
+    bytes: VecDeque<u8>,
+    /// The rows; `None` ends a table.
+    rows: Box<dyn Iterator<Item = Option<Row>> + Send>,
+    unconfirmed: VecDeque<Piece>,
+    has_advanced: bool,
+}
+
+impl Sending {
+    pub(super) fn new(term: u64, transfer: u64, snapshot: &Snapshot) -> Self {
+        let mut head = Vec::new();
+        batch::put_bytes(&mut head, &batch::encode(&snapshot.head));
+        let rows = snapshot.rows.tables().flat_map(|it| it.rows.from(&[]).map(Some).chain([None]));
+        Self {
+            index: snapshot.head.last.index,
+            next: Piece { term, transfer, number: 0, is_last: false, bytes: bytes::Bytes::new() },
+            bytes: head.into(),
+            rows: Box::new(rows),
+            unconfirmed: VecDeque::new(),
+            has_advanced: true,
+        }
+    }
+
+    /// The new pieces that the window has room for.
+    pub(super) fn fill(&mut self, piece_bytes: usize) -> Vec<Piece> {
+        let (sent, mut record) = (self.unconfirmed.len(), Vec::new());
+        while self.unconfirmed.len() < WINDOW && !self.next.is_last {
+            while self.bytes.len() <= piece_bytes {
+                let Some(row) = self.rows.next() else { break };
+                batch::put_bytes(&mut record, row.as_ref().map_or(&[], Row::bytes));
+                self.bytes.extend(&record);
+                record.clear();
+            }
+            let bytes = self.bytes.drain(..piece_bytes.min(self.bytes.len())).collect();
+            self.next.is_last = self.bytes.is_empty();
+            self.unconfirmed.push_back(Piece { bytes, ..self.next });
+            self.next.number += 1;
+        }
+        self.unconfirmed.iter().skip(sent).cloned().collect()
+    }
+
+    /// Notes how many pieces the follower has; `false` if that is fewer than before: it has lost them.
+    pub(super) fn confirm(&mut self, transfer: u64, count: u64) -> bool {
+        if transfer != self.next.transfer {
+            return true;
+        }
+        while self.unconfirmed.pop_front_if(|piece| piece.number < count).is_some() {
+            self.has_advanced = true;
+        }
+        count > 0 || self.unconfirmed.front().is_some_and(|piece| piece.number == 0)
+    }
+
+    /// Whether the follower has all pieces.
+    pub(super) fn is_done(&self) -> bool {
+        self.next.is_last && self.unconfirmed.is_empty()
+    }
+
+    /// At each heartbeat: the pieces to send again, if none has arrived since the last one.
+    pub(super) fn overdue(&mut self) -> Vec<Piece> {
+        let is_stuck = !std::mem::take(&mut self.has_advanced);
+        self.unconfirmed.iter().filter(|_| is_stuck).cloned().collect()
+    }
+}
+
+impl fmt::Debug for Sending {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "Sending(piece {} of the snapshot at {})", self.next.number, self.index)
+    }
+}
+
+/// The follower's end.
+#[derive(Debug, Default)]
+pub(super) struct Receiving {
+    /// The term and the number of the transfer.
+    of: (u64, u64),
+    count: u64,
+    /// The beginning of a record whose end is in a later piece.
+    bytes: Vec<u8>,
+    snapshot: Option<Snapshot>,
+    /// Which of its tables the next row is of.
+    table: usize,
+}
+
+impl Receiving {
+    /// Takes a piece. Gives how many have arrived in a row, and the snapshot once it is whole. `None` for a piece of an
+    /// earlier transfer.
+    pub(super) fn take(&mut self, piece: &Piece) -> Option<(u64, Option<Snapshot>)> {
+        let of = (piece.term, piece.transfer);
+        if of < self.of {
+            return None;
+        }
+        if of > self.of {
+            *self = Self { of, ..Self::default() };
+        }
+        if piece.number != self.count {
+            return Some((self.count, None));
+        }
+        self.count += 1;
+        if self.read(&piece.bytes).is_none() {
+            *self = Self { of, ..Self::default() };
+        }
+        let is_whole = |it: &mut Snapshot| piece.is_last && self.table == it.head.tables.len();
+        Some((self.count, self.snapshot.take_if(is_whole)))
+    }
+
+    /// Reads the records that these bytes complete; `None` if one is malformed.
+    fn read(&mut self, bytes: &[u8]) -> Option<()> {
+        self.bytes.extend(bytes);
+        let mut rest = &self.bytes[..];
+        loop {
+            let mut behind = rest;
+            let Some(record) = batch::take_bytes(&mut behind) else { break };
+            rest = behind;
+            match &mut self.snapshot {
+                None => {
+                    self.snapshot = Some(Snapshot::of(postcard::take_from_bytes(record).ok()?.0));
+                }
+                Some(_) if record.is_empty() => self.table += 1,
+                Some(snapshot) => {
+                    let (table, _) = snapshot.head.tables.get(self.table)?.clone();
+                    snapshot.add(&table, &Row::decode(record)?);
+                }
+            }
+        }
+        self.bytes.drain(..self.bytes.len() - rest.len());
+        Some(())
+    }
+}

@@ -1,0 +1,322 @@
+//! The log, the term and the vote of one member: the Raft core `noraft`, and the entries that it only counts.
+//!
+//! The core decides who leads, what a follower appends, and what is committed. When entries are sent is decided by
+//! `leading`. The core takes an entry for saved once it has it, so it gets no message while a save is under way.
+
+use std::collections::{BTreeSet, VecDeque};
+
+use noraft::{
+    ClusterConfig, LogEntries, LogEntry, LogIndex, LogPosition, Message, Node as Raft, NodeId, Term,
+};
+
+use super::wire::{Body, Config, Entry, MemberId, Position};
+
+/// Messages for other members.
+pub(super) type Mail = Vec<(MemberId, Body)>;
+
+/// The log from its last snapshot on.
+#[derive(Debug)]
+pub(super) struct Log {
+    raft: Raft,
+    /// The latest that it has, committed or not.
+    config: Config,
+    /// Each with the weight of all entries up to it.
+    entries: VecDeque<(Entry, u64)>,
+    /// The same sum for the entries that the snapshot covers.
+    dropped: u64,
+    /// The entries up to this one are in the file as they are here.
+    unchanged: u64,
+    has_new_vote: bool,
+}
+
+/// The leader's log contradicts an entry that is committed here: some file was not what it had been.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Diverged;
+
+impl Log {
+    /// A log as a file has it, or an empty one.
+    pub(super) fn restore(
+        (me, term, vote): (MemberId, u64, Option<MemberId>),
+        (base, config): (Position, &Config),
+        entries: Vec<Entry>,
+    ) -> Self {
+        let core = LogEntries::from_iter(base.into(), entries.iter().map(LogEntry::from));
+        let core = noraft::Log::new(config.into(), core);
+        let raft = Raft::restart(me.into(), Term::new(term), vote.map(NodeId::new), core);
+        let (config, unchanged) = (raft.config().into(), raft.log().last_position().index.get());
+        let mut log = Self {
+            raft,
+            config,
+            entries: VecDeque::new(),
+            dropped: 0,
+            unchanged,
+            has_new_vote: false,
+        };
+        entries.into_iter().for_each(|entry| log.push(entry));
+        log
+    }
+
+    pub(super) fn me(&self) -> MemberId {
+        self.raft.id().get()
+    }
+
+    pub(super) fn term(&self) -> u64 {
+        self.raft.current_term().get()
+    }
+
+    pub(super) fn vote(&self) -> Option<MemberId> {
+        self.raft.voted_for().map(NodeId::get)
+    }
+
+    pub(super) fn leads(&self) -> bool {
+        self.raft.role().is_leader()
+    }
+
+    pub(super) const fn config(&self) -> &Config {
+        &self.config
+    }
+
+    /// The last entry that the core has found to be committed. It falls back when a leader resigns.
+    pub(super) fn commit(&self) -> u64 {
+        self.raft.commit_index().get()
+    }
+
+    /// The last entry that the snapshot covers.
+    pub(super) fn base(&self) -> u64 {
+        self.raft.log().snapshot_position().index.get()
+    }
+
+    pub(super) fn last(&self) -> Position {
+        self.raft.log().last_position().into()
+    }
+
+    /// Whether it has this entry, or its snapshot ends with it.
+    pub(super) fn has(&self, position: Position) -> bool {
+        self.raft.log().entries().contains(position.into())
+    }
+
+    pub(super) fn position(&self, index: u64) -> Option<Position> {
+        let term = self.raft.log().entries().get_term(LogIndex::new(index))?;
+        Some(Position { term: term.get(), index })
+    }
+
+    /// The position of an entry, and the members then.
+    pub(super) fn at(&self, index: u64) -> Option<(Position, Config)> {
+        let (position, config) = self.raft.log().get_position_and_config(LogIndex::new(index))?;
+        Some((position.into(), config.into()))
+    }
+
+    /// The entries after this one.
+    pub(super) fn after(&self, index: u64) -> impl Iterator<Item = &Entry> {
+        self.entries.range(self.count_up_to(index)..).map(|(entry, _)| entry)
+    }
+
+    /// The weight of the entries after `index`, up to `last`.
+    pub(super) fn weight(&self, index: u64, last: u64) -> u64 {
+        let sum =
+            |index| self.count_up_to(index).checked_sub(1).and_then(|at| self.entries.get(at));
+        let [before, all] = [index, last].map(|index| sum(index).map_or(self.dropped, |it| it.1));
+        all.saturating_sub(before)
+    }
+
+    fn count_up_to(&self, index: u64) -> usize {
+        usize::try_from(index.saturating_sub(self.base()))
+            .unwrap_or(usize::MAX)
+            .min(self.entries.len())
+    }
+
+    /// The last entry up to which the file is as this log.
+    pub(super) const fn unchanged(&self) -> u64 {
+        self.unchanged
+    }
+
+    pub(super) const fn has_new_vote(&self) -> bool {
+        self.has_new_vote
+    }
+
+    pub(super) fn is_saved(&self) -> bool {
+        !self.has_new_vote && self.unchanged == self.last().index
+    }
+
+    pub(super) fn note_saved(&mut self) {
+        (self.unchanged, self.has_new_vote) = (self.last().index, false);
+    }
+
+    /// Begins the log of a new group, and stands for its first term.
+    pub(super) fn found(&mut self, voters: &[MemberId], mail: &mut Mail) {
+        self.raft.create_cluster(&voters.iter().copied().map(NodeId::new).collect::<Vec<_>>());
+        self.follow_core(|_| None, mail);
+    }
+
+    /// Stands for the next term.
+    pub(super) fn stand(&mut self, mail: &mut Mail) {
+        self.raft.handle_election_timeout();
+        self.follow_core(|_| None, mail);
+    }
+
+    /// Goes on as a follower, in the same term.
+    pub(super) fn resign(&mut self) {
+        let raft = &self.raft;
+        self.raft =
+            Raft::restart(raft.id(), raft.current_term(), raft.voted_for(), raft.log().clone());
+    }
+
+    /// As the leader, appends operations or a change of members.
+    pub(super) fn propose(&mut self, entry: Entry) {
+        let _position = match &entry {
+            Entry::Config(config) => self.raft.propose_config(config.into()),
+            Entry::Ops(_) | Entry::Term(_) => self.raft.propose_command(),
+        };
+        let mut entry = Some(entry);
+        self.follow_core(|_| entry.take(), &mut Vec::new());
+    }
+
+    /// Takes a request for a vote; `true` if it is granted.
+    pub(super) fn on_vote(
+        &mut self,
+        from: MemberId,
+        term: u64,
+        last: Position,
+        mail: &mut Mail,
+    ) -> bool {
+        let (sender, last_position) = (from.into(), last.into());
+        self.tell(
+            &Message::RequestVoteCall { from: sender, term: Term::new(term), last_position },
+            mail,
+        );
+        self.term() == term && self.vote() == Some(from)
+    }
+
+    pub(super) fn on_voted(&mut self, from: MemberId, term: u64, vote_granted: bool) {
+        let voted =
+            Message::RequestVoteReply { from: from.into(), term: Term::new(term), vote_granted };
+        self.tell(&voted, &mut Vec::new());
+    }
+
+    pub(super) fn on_appended(&mut self, from: MemberId, term: u64, last: Position) {
+        let (from, term, last_position) = (from.into(), Term::new(term), last.into());
+        self.tell(&Message::AppendEntriesReply { from, term, last_position }, &mut Vec::new());
+    }
+
+    /// Takes the entries of a leader.
+    pub(super) fn on_append(
+        &mut self,
+        (from, term, commit): (MemberId, u64, u64),
+        before: Position,
+        entries: &[Entry],
+    ) -> Result<(), Diverged> {
+        let call = Message::AppendEntriesCall {
+            from: from.into(),
+            term: Term::new(term),
+            commit_index: LogIndex::new(commit),
+            entries: LogEntries::from_iter(before.into(), entries.iter().map(LogEntry::from)),
+        };
+        let handled = self.raft.handle_message(&call);
+        let at = |index: u64| usize::try_from(index.checked_sub(before.index + 1)?).ok();
+        self.follow_core(|index| entries.get(at(index)?).cloned(), &mut Vec::new());
+        handled.map_err(|_| Diverged)
+    }
+
+    /// Drops the entries that a snapshot covers, and all others unless the log has its last one; `false` if the core
+    /// refuses it.
+    pub(super) fn cut(&mut self, last: Position, config: &Config) -> bool {
+        let covered =
+            if self.has(last) { self.count_up_to(last.index) } else { self.entries.len() };
+        let is_kept = self.has(last);
+        if !self.raft.handle_snapshot_installed(last.into(), config.into()) {
+            return false;
+        }
+        self.dropped = self.entries.drain(..covered).next_back().map_or(self.dropped, |it| it.1);
+        self.unchanged = if is_kept { self.unchanged.max(last.index) } else { last.index };
+        self.config = self.raft.config().into();
+        true
+    }
+
+    fn tell(&mut self, message: &Message, mail: &mut Mail) {
+        // Only entries can fail.
+        let _ = self.raft.handle_message(message);
+        self.follow_core(|_| None, mail);
+    }
+
+    /// Does to the entries what the core has done to its own, and passes on what it says about votes. `ops` gives the
+    /// entry of operations at an index.
+    fn follow_core(&mut self, mut ops: impl FnMut(u64) -> Option<Entry>, mail: &mut Mail) {
+        let actions = std::mem::take(self.raft.actions_mut());
+        self.has_new_vote |= actions.save_current_term || actions.save_voted_for;
+        let appended = actions.append_log_entries;
+        let kept =
+            appended.as_ref().map_or_else(|| self.last(), |it| it.prev_position().into()).index;
+        let mut has_new_members = self.count_up_to(kept) < self.entries.len();
+        self.entries.truncate(self.count_up_to(kept));
+        self.unchanged = self.unchanged.min(kept);
+        for (position, entry) in appended.iter().flat_map(LogEntries::iter_with_positions) {
+            has_new_members |= matches!(entry, LogEntry::ClusterConfig(_));
+            self.push(match entry {
+                LogEntry::Term(term) => Entry::Term(term.get()),
+                LogEntry::ClusterConfig(config) => Entry::Config((&config).into()),
+                LogEntry::Command => match ops(position.index.get()) {
+                    Some(entry) => entry,
+                    None => unreachable!("the core appends no command by itself"),
+                },
+            });
+        }
+        if has_new_members {
+            self.config = self.raft.config().into();
+        }
+        if let Some(Message::RequestVoteCall { term, last_position, .. }) =
+            actions.broadcast_message
+        {
+            let vote = Body::Vote { term: term.get(), last: last_position.into() };
+            let others =
+                self.config.members().filter(|id| *id != self.me() && self.config.is_voter(*id));
+            mail.extend(others.map(|id| (id, vote.clone())));
+        }
+        for (to, message) in actions.send_messages {
+            if let Message::RequestVoteReply { term, vote_granted, .. } = message {
+                mail.push((to.get(), Body::Voted { term: term.get(), is_granted: vote_granted }));
+            }
+        }
+    }
+
+    fn push(&mut self, entry: Entry) {
+        let sum = self.entries.back().map_or(self.dropped, |it| it.1) + entry.weight();
+        self.entries.push_back((entry, sum));
+    }
+}
+
+impl From<Position> for LogPosition {
+    fn from(Position { term, index }: Position) -> Self {
+        Self { term: Term::new(term), index: LogIndex::new(index) }
+    }
+}
+
+impl From<LogPosition> for Position {
+    fn from(LogPosition { term, index }: LogPosition) -> Self {
+        Self { term: term.get(), index: index.get() }
+    }
+}
+
+impl From<&Config> for ClusterConfig {
+    fn from(Config { voters, new_voters, learners }: &Config) -> Self {
+        let set = |ids: &Vec<MemberId>| ids.iter().copied().map(NodeId::new).collect();
+        Self { voters: set(voters), new_voters: set(new_voters), non_voters: set(learners) }
+    }
+}
+
+impl From<&ClusterConfig> for Config {
+    fn from(config: &ClusterConfig) -> Self {
+        let list = |ids: &BTreeSet<NodeId>| ids.iter().map(|id| id.get()).collect();
+        let (voters, new_voters) = (list(&config.voters), list(&config.new_voters));
+        Self { voters, new_voters, learners: list(&config.non_voters) }
+    }
+}
+
+impl From<&Entry> for LogEntry {
+    fn from(entry: &Entry) -> Self {
+        match entry {
+            Entry::Term(term) => Self::Term(Term::new(*term)),
+            Entry::Config(config) => Self::ClusterConfig(config.into()),
+            Entry::Ops(_) => Self::Command,
+        }
+    }
+}

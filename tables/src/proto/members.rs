@@ -1,0 +1,302 @@
+//! The other nodes that run tables, by what they say of themselves: who founds a group, who joins it, who votes.
+//!
+//! Two nodes have to do with each other if their lists share a name. A node without a list keeps tables of its own.
+
+use std::collections::BTreeMap;
+
+use starlings_runtime::{NodeId, NodeInstance};
+
+use super::wire::{Config, Group, Hello, Mark, MemberId, Position, Standing};
+use super::{Cause, Random};
+
+/// Most voters of a group. Count. Each write waits for a majority of them.
+pub const VOTERS_MAX: usize = 7;
+
+/// Most copies of a group, the voters among them; further nodes get none. Count. The leader sends each entry to each.
+pub const COPIES_MAX: usize = 16;
+
+/// A new id for a memory of this node.
+pub(super) fn new_id(node: &NodeId, random: &mut Random) -> MemberId {
+    name_part(node) | random.next() >> 32
+}
+
+fn name_part(node: &NodeId) -> u64 {
+    xxhash_rust::xxh3::xxh3_64(node.as_str().as_bytes()) << 32
+}
+
+/// Whether an id is that of some memory of this node.
+#[must_use]
+pub fn is_of(id: MemberId, node: &NodeId) -> bool {
+    id >> 32 << 32 == name_part(node)
+}
+
+#[derive(Debug)]
+pub(super) struct Members {
+    me: NodeId,
+    /// In order; empty for a node on its own.
+    list: Vec<NodeId>,
+    group: Option<Group>,
+    /// The connected nodes that run tables, and the last that each has said.
+    peers: BTreeMap<NodeInstance, Option<Hello>>,
+    /// Those of them that are in this node's group or may join it, by their ids.
+    present: BTreeMap<MemberId, NodeInstance>,
+    marks: BTreeMap<MemberId, Mark>,
+}
+
+impl Members {
+    pub(super) fn new(me: NodeId, list: Vec<NodeId>) -> Self {
+        let (peers, present, marks) = Default::default();
+        Self { me, list, group: None, peers, present, marks }
+    }
+
+    pub(super) fn list(&self) -> &[NodeId] {
+        &self.list
+    }
+
+    pub(super) fn set_group(&mut self, group: Option<Group>) {
+        self.group = group;
+        self.sort_out();
+    }
+
+    /// The connected nodes, and whether each has yet to say hello.
+    pub(super) fn peers(&self) -> impl Iterator<Item = (&NodeInstance, bool)> {
+        self.peers.iter().map(|(peer, hello)| (peer, hello.is_none()))
+    }
+
+    pub(super) fn is_related_to(&self, peer: &NodeInstance) -> bool {
+        self.hello(peer).is_some_and(|hello| self.is_related(hello))
+    }
+
+    pub(super) fn hello(&self, peer: &NodeInstance) -> Option<&Hello> {
+        self.peers.get(peer)?.as_ref()
+    }
+
+    pub(super) fn is_present(&self, id: MemberId) -> bool {
+        self.present.contains_key(&id)
+    }
+
+    pub(super) fn node_of(&self, id: MemberId) -> Option<&NodeInstance> {
+        self.present.get(&id)
+    }
+
+    pub(super) fn marks(&self) -> Vec<(MemberId, Mark)> {
+        self.marks.iter().map(|(id, mark)| (*id, *mark)).collect()
+    }
+
+    pub(super) fn on_up(&mut self, peer: NodeInstance) {
+        self.peers.entry(peer).or_default();
+    }
+
+    /// Gives what the node had said.
+    pub(super) fn on_down(&mut self, peer: &NodeInstance) -> Option<Hello> {
+        let hello = self.peers.remove(peer).flatten();
+        self.sort_out();
+        hello
+    }
+
+    /// Notes a hello. Gives what the node had said before, unless this one is late, or its sender not connected.
+    pub(super) fn on_hello(
+        &mut self,
+        from: &NodeInstance,
+        hello: &Hello,
+        config: Option<&Config>,
+    ) -> Option<Option<Standing>> {
+        let said = self
+            .peers
+            .get_mut(from)
+            .filter(|said| said.as_ref().is_none_or(|it| it.serial < hello.serial))?;
+        let before = said.replace(hello.clone()).map(|hello| hello.standing);
+        let is_member =
+            |id: &MemberId| config.is_some_and(|config| config.members().any(|it| it == *id));
+        hello
+            .marks
+            .iter()
+            .filter(|(id, _)| is_member(id))
+            .for_each(|(id, mark)| self.note_mark(*id, *mark));
+        self.marks.retain(|id, _| is_member(id));
+        self.sort_out();
+        Some(before)
+    }
+
+    /// Whether a message of this node with this id counts. It tells how far the sender's file has come.
+    pub(super) fn admits(&mut self, from: &NodeInstance, id: MemberId, saves: u64) -> bool {
+        let Some(hello) = self.hello(from).filter(|_| self.present.get(&id) == Some(from)) else {
+            return false;
+        };
+        self.note_mark(id, Mark { start: hello.opened.start, saves });
+        true
+    }
+
+    fn note_mark(&mut self, id: MemberId, mark: Mark) {
+        if mark.saves > self.marks.get(&id).map_or(0, |known| known.saves) {
+            self.marks.insert(id, mark);
+        }
+    }
+
+    fn sort_out(&mut self) {
+        let fits = |hello: &Hello| {
+            let Standing { id, group, has_halted, .. } = hello.standing;
+            let is_backup = self.marks.get(&id).is_some_and(|mark| is_behind(hello.opened, *mark));
+            !has_halted
+                && !is_backup
+                && group.zip(self.group).is_none_or(|(theirs, own)| theirs == own)
+        };
+        let present = self.related().filter(|(_, hello)| fits(hello));
+        self.present = present.map(|(peer, hello)| (hello.standing.id, peer.clone())).collect();
+    }
+
+    fn is_related(&self, hello: &Hello) -> bool {
+        hello.list.iter().any(|name| self.list.contains(name))
+    }
+
+    fn related(&self) -> impl Iterator<Item = (&NodeInstance, &Hello)> {
+        let said = self.peers.iter().filter_map(|(peer, hello)| Some((peer, hello.as_ref()?)));
+        said.filter(|(_, hello)| self.is_related(hello))
+    }
+
+    /// What the other nodes of a list have said; `None` for each that has not.
+    fn listed<'a>(
+        &'a self,
+        list: &'a [NodeId],
+    ) -> impl Iterator<Item = (&'a NodeId, Option<&'a Hello>)> {
+        let hello = |name: &NodeId| self.related().filter(|(peer, _)| peer.node == *name).last();
+        list.iter()
+            .filter(|name| **name != self.me)
+            .map(move |name| (name, hello(name).map(|it| it.1)))
+    }
+
+    /// The voters of a new group, if this node is to found it now: it is the first of the list, all others of it are here
+    /// and have the same list, and nobody has a group. A majority would not do: nodes that have lost their memory could
+    /// found a second group beside the survivors.
+    pub(super) fn founders(&self, me: MemberId) -> Option<Vec<MemberId>> {
+        if self.list.first().is_some_and(|first| *first != self.me)
+            || self.related().any(|(_, hello)| hello.standing.group.is_some())
+        {
+            return None;
+        }
+        let id = |hello: Option<&Hello>| Some(hello.filter(|it| it.list == self.list)?.standing.id);
+        self.listed(&self.list).map(|(_, hello)| id(hello)).chain([Some(me)]).collect()
+    }
+
+    /// Whether a blank member without a leader may forget its group: nobody on the list has an operation, or somebody has
+    /// those of another group.
+    pub(super) fn is_group_void(&self) -> bool {
+        self.listed(&self.list).all(|(_, hello)| hello.is_some_and(|hello| hello.standing.is_blank))
+            || self.stranger().is_some()
+    }
+
+    /// Whether somebody has reformed the group of this node.
+    pub(super) fn is_group_reformed(&self) -> bool {
+        let groups = self.related().filter_map(|(_, hello)| hello.standing.group.zip(self.group));
+        groups
+            .into_iter()
+            .any(|(theirs, own)| theirs.family == own.family && theirs.began > own.began)
+    }
+
+    /// A node that has operations of another group.
+    fn stranger(&self) -> Option<&NodeId> {
+        let is_other = |it: &Standing| !it.is_blank && it.group != self.group;
+        self.related().find(|(_, hello)| is_other(&hello.standing)).map(|(peer, _)| &peer.node)
+    }
+
+    /// A member that knows a leader, or whose log goes further than this.
+    pub(super) fn ahead_of(&self, last: Position) -> Option<&NodeId> {
+        let is_ahead =
+            |it: &Standing| it.group == self.group && it.stalled_at.is_none_or(|at| at > last);
+        let mut present = self.related().filter(|(_, hello)| self.is_present(hello.standing.id));
+        present.find(|(_, hello)| is_ahead(&hello.standing)).map(|(peer, _)| &peer.node)
+    }
+
+    /// The change of members that is due. New nodes become learners. A learner that has caught up takes the place of the
+    /// voter with its name. A list replaces the voters once all nodes on it, and a majority of the voters, say it.
+    pub(super) fn next_config(
+        &self,
+        me: MemberId,
+        config: &Config,
+        is_current: impl Fn(MemberId) -> bool,
+        is_away: impl Fn(MemberId) -> bool,
+    ) -> Option<Config> {
+        if !config.new_voters.is_empty() {
+            return None;
+        }
+        let has_successor = |id| self.present.values().any(|peer| is_of(id, &peer.node));
+        let mut learners = config.learners.clone();
+        learners.retain(|id| self.is_present(*id) || !(is_away(*id) || has_successor(*id)));
+        for (id, peer) in
+            self.present.iter().filter(|(id, _)| !config.members().any(|it| it == **id))
+        {
+            let is_listed = self.hello(peer).is_some_and(|hello| hello.list.contains(&peer.node));
+            if is_listed || config.voters.len() + learners.len() < COPIES_MAX {
+                learners.push(*id);
+            }
+        }
+        if learners != config.learners {
+            return Some(Config { learners, ..config.clone() });
+        }
+        let list_of = |id| {
+            if id == me { Some(&self.list) } else { Some(&self.hello(self.node_of(id)?)?.list) }
+        };
+        let current = |is_wanted: &dyn Fn(&NodeId) -> bool| {
+            let found =
+                self.present.iter().find(|(id, peer)| is_wanted(&peer.node) && is_current(**id));
+            if is_wanted(&self.me) { Some(me) } else { found.map(|(id, _)| *id) }
+        };
+        let agreed = |list: &Vec<NodeId>| -> Option<Vec<MemberId>> {
+            let says_it = |id| list_of(id) == Some(list);
+            let ids =
+                list.iter().map(|name| current(&|node| node == name).filter(|id| says_it(*id)));
+            ids.collect::<Option<_>>().filter(|_| !list.is_empty() && config.is_quorum(says_it))
+        };
+        let successor = |id: &MemberId| {
+            let is_here = *id == me || self.is_present(*id);
+            current(&|node| !is_here && is_of(*id, node)).unwrap_or(*id)
+        };
+        let agreed = config.voters.iter().filter_map(|id| list_of(*id)).find_map(agreed);
+        let mut new_voters =
+            agreed.unwrap_or_else(|| config.voters.iter().map(successor).collect());
+        new_voters.sort_unstable();
+        learners.retain(|id| !new_voters.contains(id));
+        (new_voters != config.voters).then(|| Config {
+            voters: config.voters.clone(),
+            new_voters,
+            learners,
+        })
+    }
+
+    /// Whether each connected node of the list is a voter in its present life, if one of its name votes at all.
+    pub(super) fn have_places(&self, config: &Config) -> bool {
+        let waits = |(id, peer): (&MemberId, &NodeInstance)| {
+            !config.is_voter(*id) && config.voters.iter().any(|voter| is_of(*voter, &peer.node))
+        };
+        config.new_voters.is_empty() && !self.present.iter().any(waits)
+    }
+
+    /// Why this node has no leader.
+    pub(super) fn cause(&self, me: MemberId, config: Option<&Config>) -> Cause {
+        let missing = self.listed(&self.list).filter(|(_, hello)| hello.is_none());
+        let missing: Vec<_> = missing.map(|(name, _)| name.clone()).collect();
+        let is_led = self
+            .related()
+            .any(|(_, it)| it.standing.group.is_some() && it.standing.stalled_at.is_none());
+        let has_quorum =
+            config.is_some_and(|config| config.is_quorum(|id| id == me || self.is_present(id)));
+        let mut said =
+            self.peers.iter().filter_map(|(peer, hello)| Some((&peer.node, hello.as_ref()?)));
+        let other_list =
+            said.find(|(node, hello)| self.list.contains(node) && hello.list != self.list);
+        match (self.stranger(), other_list) {
+            _ if has_quorum => Cause::Electing,
+            (Some(node), _) if self.group.is_some() => Cause::OtherGroup(node.clone()),
+            (_, Some((node, _))) => Cause::ListsDiffer(node.clone()),
+            _ if !missing.is_empty() => Cause::Missing(missing),
+            _ if is_led => Cause::NoCopy,
+            (stranger, _) if stranger.is_some() || self.group.is_some() => Cause::MajorityLost,
+            _ => Cause::Electing,
+        }
+    }
+}
+
+/// Whether a file that was opened at one mark lacks what an earlier process has saved by another.
+pub(super) const fn is_behind(opened: Mark, heard: Mark) -> bool {
+    heard.start != opened.start && heard.saves > opened.saves
+}

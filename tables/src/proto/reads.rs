@@ -1,0 +1,130 @@
+//! Fresh reads of this node, and the lease of its session: both are a question to the leader.
+//!
+//! The leader answers with an index, once a majority has confirmed it after the question came. When this copy has
+//! applied that entry, it has all that was acknowledged before the question was sent. If the session is still open then,
+//! no leader ends it within [`SESSION_TIME`](super::SESSION_TIME) of that moment.
+
+use std::collections::VecDeque;
+use std::time::Duration;
+
+use super::wire::Body;
+use super::{HEARTBEAT, WAIT_MAX};
+
+/// Questions whose answers are waited for. Count. Answers to older ones are too late for any caller.
+const QUESTIONS_MAX: usize = 8;
+
+#[derive(Debug)]
+struct Question {
+    number: u64,
+    sent: Duration,
+    /// The last ticket that was given out before.
+    ticket: u64,
+    session: Option<u64>,
+    index: Option<u64>,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Reads {
+    tickets: u64,
+    /// The tickets that wait, each with its deadline. Reads that come within one millisecond share a ticket.
+    waiting: VecDeque<(u64, Duration)>,
+    questions: VecDeque<Question>,
+    numbers: u64,
+    /// When the last question was sent to the present leader, its ticket, and the session that it named.
+    asked: Option<(Duration, u64, Option<u64>)>,
+    /// When the last question was sent that has renewed the session.
+    renewed: Option<(u64, Duration)>,
+    is_current: bool,
+}
+
+impl Reads {
+    /// Whether this copy has once had all that was acknowledged.
+    pub(super) const fn is_current(&self) -> bool {
+        self.is_current
+    }
+
+    /// When this session was last renewed.
+    pub(super) fn renewed(&self, session: Option<u64>) -> Option<Duration> {
+        self.renewed.filter(|(renewed, _)| Some(*renewed) == session).map(|(_, at)| at)
+    }
+
+    /// Gives the ticket of a read.
+    pub(super) fn ask(&mut self, now: Duration) -> u64 {
+        let is_unasked = self.questions.back().is_none_or(|it| it.ticket < self.tickets);
+        let is_recent = |(_, at): &(u64, Duration)| now + WAIT_MAX < *at + Duration::from_millis(1);
+        if !(is_unasked && self.waiting.back().is_some_and(is_recent)) {
+            self.tickets += 1;
+            self.waiting.push_back((self.tickets, now + WAIT_MAX));
+        }
+        self.tickets
+    }
+
+    /// There is another leader.
+    pub(super) const fn rewind(&mut self) {
+        self.asked = None;
+    }
+
+    /// The copy is of another group.
+    pub(super) fn start_over(&mut self) {
+        (self.asked, self.renewed, self.is_current) = (None, None, false);
+        self.questions.clear();
+    }
+
+    pub(super) fn on_answer(&mut self, number: u64, index: u64) {
+        if let Some(question) = self.questions.iter_mut().find(|it| it.number == number) {
+            question.index.get_or_insert(index);
+        }
+    }
+
+    /// Gives the last ticket that is served by a copy which has applied this entry, if any waits.
+    pub(super) fn observe(&mut self, applied: u64) -> Option<u64> {
+        let at =
+            self.questions.iter().rposition(|it| it.index.is_some_and(|index| index <= applied))?;
+        let question = self.questions.drain(..=at).next_back()?;
+        self.renewed = question.session.map(|session| (session, question.sent)).or(self.renewed);
+        self.is_current = true;
+        self.take(|ticket, _| ticket <= question.ticket)
+    }
+
+    /// Gives the last ticket whose time is over, if any.
+    pub(super) fn on_elapsed(&mut self, now: Duration) -> Option<u64> {
+        self.take(|_, deadline| deadline <= now)
+    }
+
+    fn take(&mut self, is_over: impl Fn(u64, Duration) -> bool) -> Option<u64> {
+        let over =
+            std::iter::from_fn(|| self.waiting.pop_front_if(|(ticket, at)| is_over(*ticket, *at)));
+        over.last().map(|(ticket, _)| ticket)
+    }
+
+    /// When the next question is due. `renews`: the session that needs renewals.
+    pub(super) fn ask_at(&self, renews: Option<u64>) -> Option<Duration> {
+        if self.waiting.is_empty() && self.is_current && renews.is_none() {
+            return None;
+        }
+        let Some((sent, ticket, session)) = self.asked else { return Some(Duration::ZERO) };
+        let is_answered = self.questions.back().is_none_or(|it| it.index.is_some());
+        let has_news = self.waiting.back().is_some_and(|it| it.0 > ticket)
+            || renews.is_some_and(|it| Some(it) != session);
+        Some(if has_news && is_answered { Duration::ZERO } else { sent + HEARTBEAT })
+    }
+
+    pub(super) fn deadline(&self) -> Option<Duration> {
+        self.waiting.front().map(|(_, deadline)| *deadline)
+    }
+
+    /// The next question for the leader.
+    pub(super) fn flush(&mut self, now: Duration, renews: Option<u64>) -> Option<Body> {
+        self.ask_at(renews).filter(|at| *at <= now)?;
+        (self.numbers, self.asked) = (self.numbers + 1, Some((now, self.tickets, renews)));
+        let (number, ticket, session) = (self.numbers, self.tickets, renews);
+        self.questions.push_back(Question { number, sent: now, ticket, session, index: None });
+        self.questions.drain(..self.questions.len().saturating_sub(QUESTIONS_MAX));
+        Some(Body::Read { number, session })
+    }
+
+    /// Numbers of questions begin at random: a member with a file gets answers that were meant for its last process.
+    pub(super) fn new(first: u64) -> Self {
+        Self { numbers: first >> 32 << 16, ..Self::default() }
+    }
+}

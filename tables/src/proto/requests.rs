@@ -1,0 +1,258 @@
+//! The writes of this node on their way into the log, each applied at most once.
+//!
+//! A request has a number in the node's session, and the store remembers its outcome until the node says that it has
+//! it. So a request is sent again to each new leader, and whenever its answer is late. One that its caller has given up
+//! is sent as a `Cancel`, until its outcome is known.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use bytes::Bytes;
+use starlings_replication::proto::batch::{Batch, MESSAGES_MAX};
+
+use super::wire::{MemberId, Op, Outcome, Request, Sessions};
+use super::{HEARTBEAT, Random, Sizes, WAIT_MAX};
+
+/// Writes of one node that wait for their outcome; further ones are refused. Count.
+const REQUESTS_MAX: usize = 1024;
+
+/// Their bytes, with the same effect.
+const REQUESTS_BYTES_MAX: usize = 16 << 20;
+
+/// How far the number of a request that is sent may be above that of the oldest one. Count. It bounds the outcomes that
+/// the store keeps of one session.
+const AHEAD_MAX: u64 = 1 << 14;
+
+/// What the caller of a write learns.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Answer {
+    /// Its outcome.
+    Done(Outcome),
+    /// No leader has got it, and none will.
+    NotSent,
+    /// The time is over, and it may be committed or not. One of the others follows.
+    Unknown,
+    /// Whether it was committed cannot be learned any more.
+    Forgotten,
+}
+
+#[derive(Debug)]
+enum Kind {
+    Write { change: Bytes, is_owned: bool, deadline: Duration },
+    Cancel,
+    Release(u64),
+}
+
+#[derive(Debug)]
+struct Pending {
+    kind: Kind,
+    /// When it was last sent, in this session.
+    sent: Option<Duration>,
+}
+
+impl Pending {
+    fn bytes(&self) -> usize {
+        if let Kind::Write { change, .. } = &self.kind { change.len() } else { 0 }
+    }
+
+    const fn deadline(&self) -> Option<Duration> {
+        if let Kind::Write { deadline, .. } = self.kind { Some(deadline) } else { None }
+    }
+}
+
+#[derive(Debug)]
+pub(super) struct Requests {
+    /// By which this node knows its session.
+    token: u64,
+    /// The number of the session, once its beginning is applied here.
+    session: Option<u64>,
+    /// When the beginning, or the end, of the session was last sent.
+    said: Option<Duration>,
+    numbers: u64,
+    pending: BTreeMap<u64, Pending>,
+    bytes: usize,
+    /// The requests from this one on have yet to be sent to the present leader.
+    unsent: u64,
+    /// The bytes of the others.
+    sent_bytes: usize,
+}
+
+impl Requests {
+    pub(super) const fn new(token: u64) -> Self {
+        let pending = BTreeMap::new();
+        Self {
+            token,
+            session: None,
+            said: None,
+            numbers: 0,
+            pending,
+            bytes: 0,
+            unsent: 0,
+            sent_bytes: 0,
+        }
+    }
+
+    pub(super) const fn token(&self) -> u64 {
+        self.token
+    }
+
+    pub(super) const fn session(&self) -> Option<u64> {
+        self.session
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.pending.is_empty()
+    }
+
+    /// Takes a write, and gives its number; `None` if too many wait.
+    pub(super) fn write(&mut self, now: Duration, change: Bytes, is_owned: bool) -> Option<u64> {
+        let has_room =
+            self.pending.len() < REQUESTS_MAX && self.bytes + change.len() <= REQUESTS_BYTES_MAX;
+        has_room.then(|| self.add(Kind::Write { change, is_owned, deadline: now + WAIT_MAX }))
+    }
+
+    /// Has the rows of a committed write removed.
+    pub(super) fn release(&mut self, holder: u64) {
+        if self.session.is_some() {
+            self.add(Kind::Release(holder));
+        }
+    }
+
+    fn add(&mut self, kind: Kind) -> u64 {
+        let pending = Pending { kind, sent: None };
+        (self.numbers, self.bytes) = (self.numbers + 1, self.bytes + pending.bytes());
+        self.pending.insert(self.numbers, pending);
+        self.numbers
+    }
+
+    fn take(&mut self, number: u64) -> Option<Pending> {
+        let pending = self.pending.remove(&number)?;
+        self.bytes -= pending.bytes();
+        self.sent_bytes -= if number < self.unsent { pending.bytes() } else { 0 };
+        Some(pending)
+    }
+
+    /// All that has no outcome yet is to be sent again.
+    pub(super) const fn rewind(&mut self) {
+        (self.unsent, self.sent_bytes, self.said) = (0, 0, None);
+    }
+
+    /// Takes the outcomes that the store has. Gives whether the session has ended.
+    pub(super) fn observe(
+        &mut self,
+        sessions: &Sessions,
+        random: &mut Random,
+        answers: &mut Vec<(u64, Answer)>,
+    ) -> bool {
+        let Some(id) = self.session else {
+            self.session =
+                sessions.open.iter().find(|(_, it)| it.token == self.token).map(|it| *it.0);
+            self.said = self.said.filter(|_| self.session.is_none());
+            return false;
+        };
+        let open = sessions.open.get(&id);
+        // The first: a beginning that came twice has made another session with this token.
+        let known = open.or_else(|| sessions.ended.iter().find(|it| it.token == self.token));
+        let oldest = self.pending.keys().next().copied().unwrap_or(u64::MAX);
+        for (number, outcome) in known.into_iter().flat_map(|it| it.outcomes.range(oldest..)) {
+            if self.take(*number).is_some_and(|it| !matches!(it.kind, Kind::Release(_))) {
+                answers.push((*number, Answer::Done(*outcome)));
+            }
+        }
+        if open.is_none() {
+            // One with requests is this node's. Without any, it may be the twin of one that is forgotten.
+            let is_known = known.is_some_and(|it| {
+                !it.outcomes.is_empty() || sessions.ended.len() < super::store::ENDED_MAX
+            });
+            self.start_over(is_known, random, answers);
+        }
+        open.is_none()
+    }
+
+    /// Leaves the session. `is_known`: requests without an outcome were not applied.
+    pub(super) fn start_over(
+        &mut self,
+        is_known: bool,
+        random: &mut Random,
+        answers: &mut Vec<(u64, Answer)>,
+    ) {
+        let pending = std::mem::take(&mut self.pending);
+        *self = Self { numbers: self.numbers, ..Self::new(random.next()) };
+        for (number, pending) in pending {
+            let answer = match pending.kind {
+                Kind::Release(_) => continue,
+                _ if pending.sent.is_some() && !is_known => Answer::Forgotten,
+                Kind::Write { .. } => Answer::Done(Outcome::Conflict),
+                Kind::Cancel => Answer::Done(Outcome::Cancelled),
+            };
+            answers.push((number, answer));
+        }
+    }
+
+    /// Answers the writes whose time is over.
+    pub(super) fn on_elapsed(&mut self, now: Duration, answers: &mut Vec<(u64, Answer)>) {
+        let deadlines =
+            self.pending.iter().filter_map(|(number, it)| Some((*number, it.deadline()?)));
+        let over: Vec<_> = deadlines.take_while(|(_, deadline)| *deadline <= now).collect();
+        for (number, _) in over {
+            let sent = self.take(number).and_then(|pending| pending.sent);
+            self.pending.extend(sent.map(|_| (number, Pending { kind: Kind::Cancel, sent })));
+            answers.push((number, if sent.is_some() { Answer::Unknown } else { Answer::NotSent }));
+        }
+        if self.resend_at().is_some_and(|at| at <= now) {
+            self.rewind();
+        }
+    }
+
+    fn resend_at(&self) -> Option<Duration> {
+        let oldest = self.pending.range(..self.unsent).next().and_then(|(_, pending)| pending.sent);
+        oldest.or(self.said).map(|sent| sent + HEARTBEAT)
+    }
+
+    pub(super) fn deadline(&self) -> Option<Duration> {
+        self.pending.values().find_map(Pending::deadline).into_iter().chain(self.resend_at()).min()
+    }
+
+    /// The next batch for the leader. Rows get an owner only while the session has its lease.
+    pub(super) fn flush(
+        &mut self,
+        now: Duration,
+        me: MemberId,
+        has_lease: bool,
+        sizes: &Sizes,
+    ) -> Option<Bytes> {
+        let floor = *self.pending.keys().next()?;
+        let Some(session) = self.session else { return self.say(now, Op::Begin(self.token, me)) };
+        let (mut batch, mut bytes) = (None, 0);
+        for (number, pending) in self.pending.range_mut(self.unsent..).take(MESSAGES_MAX) {
+            let is_full = (bytes > 0 && (bytes + pending.bytes()) as u64 > sizes.message_bytes)
+                || self.sent_bytes as u64 > 8 * sizes.message_bytes
+                || *number >= floor + AHEAD_MAX;
+            let request = Request { session, number: *number, floor };
+            let op = match &pending.kind {
+                _ if is_full => break,
+                Kind::Write { is_owned: true, .. } if !has_lease => break,
+                Kind::Write { change, .. } => Op::Write(request, change),
+                Kind::Cancel => Op::Cancel(request),
+                Kind::Release(holder) => Op::Release(request, *holder),
+            };
+            op.write(batch.get_or_insert_default());
+            (bytes, self.sent_bytes) =
+                (bytes + pending.bytes() + 32, self.sent_bytes + pending.bytes());
+            (pending.sent, self.unsent) = (Some(now), number + 1);
+        }
+        batch.map(Batch::into_bytes)
+    }
+
+    /// The batch that ends the session, if it is due.
+    pub(super) fn end(&mut self, now: Duration) -> Option<Bytes> {
+        self.say(now, Op::End(self.session?))
+    }
+
+    fn say(&mut self, now: Duration, op: Op<'_>) -> Option<Bytes> {
+        let mut batch = self.said.is_none().then(Batch::default)?;
+        self.said = Some(now);
+        op.write(&mut batch);
+        Some(batch.into_bytes())
+    }
+}

@@ -1,0 +1,156 @@
+//! The rows of all tables at one moment, and the rule by which a transaction is valid.
+//!
+//! **The rule.** A read is a range of keys and the number of rows that it held. It still holds if the range has as many
+//! rows, and none was written after the moment of the read. A row that was removed and put again is newer, and one that
+//! came and went has changed nothing. So the rule needs no history.
+
+use std::sync::Arc;
+
+use super::keys::Span;
+use super::row::Row;
+use super::tree::{Item, Tree};
+use super::wire::Read;
+
+/// All tables. A clone is a snapshot.
+#[derive(Debug, Clone, Default)]
+pub struct Rows(Tree<Table>);
+
+/// One table that was written to.
+#[derive(Debug, Clone)]
+pub struct Table {
+    /// Its name.
+    pub name: Arc<str>,
+    /// Its rows.
+    pub rows: Tree<Row>,
+    /// Their bytes.
+    pub bytes: usize,
+    /// The index of the last entry that changed it.
+    pub written: u64,
+}
+
+impl Item for Table {
+    fn key(&self) -> &[u8] {
+        self.name.as_bytes()
+    }
+
+    /// Tables of two groups may have been written at the same index, so only their rows can tell.
+    fn is_same(&self, _: &Self) -> bool {
+        false
+    }
+}
+
+impl Rows {
+    /// A table, if it was ever written to.
+    #[must_use]
+    pub fn table(&self, name: &str) -> Option<&Table> {
+        self.0.get(name.as_bytes())
+    }
+
+    /// All tables, by name.
+    pub fn tables(&self) -> impl Iterator<Item = Table> + use<> {
+        self.0.from(&[])
+    }
+
+    /// A row.
+    #[must_use]
+    pub fn get(&self, table: &str, key: &[u8]) -> Option<&Row> {
+        self.table(table)?.rows.get(key)
+    }
+
+    /// Puts a row, or removes it, by the entry at `index`. Gives the row that had its key.
+    pub fn set(&mut self, index: u64, name: &str, key: &[u8], row: Option<Row>) -> Option<Row> {
+        let table = self.written(index, name)?;
+        table.bytes += row.as_ref().map_or(0, |row| row.bytes().len());
+        let before = match row {
+            Some(row) => table.rows.insert(row),
+            None => table.rows.remove(key),
+        };
+        table.bytes -= before.as_ref().map_or(0, |row| row.bytes().len());
+        before
+    }
+
+    /// Notes that the entry at `index` has changed a table, which is made if it is new.
+    pub(super) fn written(&mut self, index: u64, name: &str) -> Option<&mut Table> {
+        if self.table(name).is_none() {
+            self.0.insert(Table { name: name.into(), rows: Tree::default(), bytes: 0, written: 0 });
+        }
+        let table = self.0.get_mut(name.as_bytes())?;
+        table.written = table.written.max(index);
+        Some(table)
+    }
+
+    /// Whether what was read when the entry `at` was the last one would be read again.
+    #[must_use]
+    pub fn holds(&self, at: u64, read: &Read<'_>) -> bool {
+        match *read {
+            Read::Key { table, key, is_there } => match self.get(table, key) {
+                Some(row) => is_there && row.version() <= at,
+                None => !is_there,
+            },
+            Read::Range { table, from, to, count } => {
+                let Some(table) = self.table(table) else { return count == 0 };
+                let rows = table.rows.from(from);
+                let mut rows = rows.take_while(|row| to.is_none_or(|to| row.key() < to));
+                let is_old = |row: Option<Row>| row.is_some_and(|row| row.version() <= at);
+                (0..count).all(|_| is_old(rows.next())) && rows.next().is_none()
+            }
+            Read::Table { table } => self.table(table).is_none_or(|table| table.written <= at),
+        }
+    }
+
+    /// Visits each row that differs from that of an earlier snapshot: its table, and the row then and now.
+    pub fn changes_since(
+        &self,
+        earlier: &Self,
+        mut visit: impl FnMut(&str, Option<&Row>, Option<&Row>),
+    ) {
+        let empty = Tree::default();
+        self.0.changes_since(&earlier.0, |old, new| {
+            let name = old.or(new).map_or("", |table| &table.name);
+            let [old, new] = [old, new].map(|table| table.map_or(&empty, |table| &table.rows));
+            new.changes_since(old, |old, new| visit(name, old, new));
+        });
+    }
+
+    /// The rows of a table within a span, in order.
+    pub fn within(&self, table: &str, span: Span) -> Within {
+        let rows = self.table(table).map(|table| table.rows.clone()).unwrap_or_default();
+        Within { cursor: rows.from(&span.from), rows, span, last: None }
+    }
+}
+
+/// Rows of a snapshot, from both ends.
+#[derive(Debug, Clone)]
+#[must_use]
+pub struct Within {
+    rows: Tree<Row>,
+    cursor: super::tree::Cursor<Row>,
+    /// Its end moves down with each row that is taken from there.
+    span: Span,
+    last: Option<Row>,
+}
+
+impl Iterator for Within {
+    type Item = Row;
+
+    fn next(&mut self) -> Option<Row> {
+        let row = self.cursor.next()?;
+        self.last = Some(row.clone());
+        self.span.to.as_deref().is_none_or(|to| row.key() < to).then_some(row)
+    }
+}
+
+impl DoubleEndedIterator for Within {
+    fn next_back(&mut self) -> Option<Row> {
+        let row = self.rows.last_before(self.span.to.as_deref())?;
+        let is_taken = self.last.as_ref().is_some_and(|last| row.key() <= last.key());
+        if is_taken || *row.key() < *self.span.from {
+            return None;
+        }
+        self.span.to = Some(row.key().to_vec());
+        Some(row.clone())
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,53 @@
+use super::*;
+use crate::proto::Random;
+
+fn change(rows: &mut Rows, index: u64, random: &mut Random) {
+    let key = [(random.next() % 12) as u8];
+    let row = Row::new(index, &key, (0, b"same"), None).filter(|_| random.next().is_multiple_of(2));
+    rows.set(index, "t", &key, row);
+}
+
+/// Goal: the rule says what comparing all keys and versions of a range would.
+#[test]
+fn a_read_holds_exactly_if_its_rows_are_the_same() {
+    let (mut random, mut held) = (Random(1), 0);
+    for _ in 0..20_000 {
+        let (mut then, at) = (Rows::default(), random.next() % 12);
+        (1..=at).for_each(|index| change(&mut then, index, &mut random));
+        let mut now = then.clone();
+        (1..=random.next() % 5).for_each(|later| change(&mut now, at + later, &mut random));
+        let (from, to) = ([(random.next() % 12) as u8], [(random.next() % 14) as u8]);
+        let span = Span { from: from.into(), to: (to[0] < 13).then(|| to.into()) };
+        let [old, new] =
+            [&then, &now].map(|rows| rows.within("t", span.clone()).collect::<Vec<_>>());
+        let read = Read::Range {
+            table: "t",
+            from: &from,
+            to: span.to.as_deref(),
+            count: old.len() as u32,
+        };
+        assert_eq!(now.holds(at, &read), old == new);
+        assert!(old == new || !now.holds(at, &Read::Table { table: "t" }));
+        let read = Read::Key { table: "t", key: &from, is_there: then.get("t", &from).is_some() };
+        assert_eq!(now.holds(at, &read), then.get("t", &from) == now.get("t", &from));
+        held += usize::from(old == new);
+    }
+    assert!((2000..18_000).contains(&held));
+}
+
+#[test]
+fn rows_from_both_ends_meet_in_the_middle() {
+    let (mut random, mut rows) = (Random(2), Rows::default());
+    (0..100).for_each(|key| drop(rows.set(1, "t", &[key], Row::new(1, &[key], (0, &[]), None))));
+    for (from, to) in [(0, 100), (10, 60), (7, 8), (9, 9), (50, 20)] {
+        let (mut within, mut model) =
+            (rows.within("t", Span { from: vec![from], to: Some(vec![to]) }), from..to);
+        for _ in 0..110 {
+            let (row, key) = match random.next() % 2 {
+                0 => (within.next(), model.next()),
+                _ => (within.next_back(), model.next_back()),
+            };
+            assert_eq!(row.map(|row| row.key()[0]), key);
+        }
+    }
+}

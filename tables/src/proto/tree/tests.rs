@@ -1,0 +1,57 @@
+use std::collections::BTreeMap;
+
+use super::*;
+use crate::proto::Random;
+
+impl Item for (Vec<u8>, u64) {
+    fn key(&self) -> &[u8] {
+        &self.0
+    }
+
+    fn is_same(&self, other: &Self) -> bool {
+        self == other
+    }
+}
+
+/// Short keys, and long ones whose first eight bytes are the same.
+fn key(random: &mut Random, count: u64) -> Vec<u8> {
+    let number = (random.next() % count).to_be_bytes();
+    let skipped = number.iter().take_while(|byte| **byte == 0).count();
+    [&b"the same"[..usize::from(number[7] & 1) * 8], &number[skipped..]].concat()
+}
+
+/// Goal: the tree does what a `BTreeMap` does while it grows and shrinks, and a clone stays as it was.
+#[test]
+fn tree_is_a_sorted_map_whose_clones_are_snapshots() {
+    for (seed, count) in [(1, 20), (2, 500), (3, 20_000)] {
+        let (mut random, mut tree, mut model) = (Random(seed), Tree::default(), BTreeMap::new());
+        let mut earlier = (tree.clone(), model.clone());
+        for step in 0..8 * count {
+            let (key, puts_in_8) = (key(&mut random, count), if step < 3 * count { 7 } else { 0 });
+            let (before, wanted) = match random.next() % 8 < puts_in_8 {
+                true => (tree.insert((key.clone(), step)), model.insert(key.clone(), step)),
+                false => (tree.remove(&key), model.remove(&key)),
+            };
+            assert_eq!((before.map(|it| it.1), tree.len()), (wanted, model.len()));
+            assert_eq!(tree.get(&key).map(|it| &it.1), model.get(&key));
+            let pair = |(key, value): (&Vec<u8>, &u64)| (key.clone(), *value);
+            assert!(tree.from(&key).take(3).eq(model.range(key.clone()..).take(3).map(pair)));
+            assert_eq!(
+                tree.last_before(Some(&key)).cloned(),
+                model.range(..key).next_back().map(pair)
+            );
+            if random.next() % (1 + count / 20) == 0 {
+                assert!(earlier.0.from(&[]).eq(earlier.1.iter().map(pair)));
+                tree.changes_since(&earlier.0, |old, new| {
+                    let key = old.or(new).unwrap().0.clone();
+                    assert_ne!(old, new);
+                    assert_eq!(earlier.1.remove(&key), old.map(|it| it.1));
+                    earlier.1.extend(new.cloned());
+                });
+                assert_eq!(earlier.1, model, "the changes lead from one to the other");
+                earlier.0 = tree.clone();
+            }
+        }
+        assert!(tree.root.height() <= 1, "it has shrunk");
+    }
+}

@@ -1,0 +1,206 @@
+//! The tables of one node: how they start, and the two things that all else is made of, a write and a fresh read.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use rand::TryRng as _;
+use rand::rngs::SysRng;
+use starlings_replication::Driver;
+use starlings_runtime::{ChildSpec, Node};
+use tokio::sync::{OnceCell, oneshot};
+use tokio::time::timeout;
+
+use crate::config::TablesConfig;
+use crate::effects::{Reply, Shared};
+use crate::error::{TableError, Unsettled};
+use crate::lock::Holder;
+use crate::proto::wire::{Group, Outcome};
+use crate::proto::{Answer, Saved, Setup, Sizes, State, View, WAIT_MAX};
+
+/// The local name of the server, the same on all nodes.
+const TABLES: &str = "starlings.tables";
+
+/// How long a caller waits for the machine, which answers after 5 s unless its server is gone.
+const PATIENCE: Duration = WAIT_MAX.saturating_add(Duration::from_secs(1));
+
+/// The tables of a node: transactions, locks and strong names. Cheap to clone.
+#[derive(Debug, Clone)]
+pub struct Tables(Arc<Inner>);
+
+#[derive(Debug)]
+struct Inner {
+    driver: Arc<Driver<State, Shared>>,
+    /// Set once its server stands under a supervisor.
+    is_started: OnceCell<()>,
+}
+
+/// What a write has come to.
+pub(crate) enum Written {
+    /// By the entry with this index. The holder has the rows that it owns.
+    Committed(u64, Option<Holder>),
+    Conflict,
+}
+
+/// Opens the tables of a node that is starting, and gives what runs them, to stand in this order under the supervisor of
+/// the node's own services.
+///
+/// # Errors
+/// `BadList` or `Storage`; nothing is left open.
+#[cfg_attr(not(feature = "durable"), expect(clippy::unused_async, reason = "a file is read"))]
+pub async fn children(node: &Node, config: TablesConfig) -> Result<Vec<ChildSpec>, TableError> {
+    let list = config.list()?;
+    #[cfg(feature = "durable")]
+    if let Some(path) = config.path {
+        let (file, saved) = crate::file::File::load(path, node.name(), list.is_empty()).await?;
+        let shared = Shared { file: Some(Arc::clone(&file)), ..Shared::default() };
+        let tables = node.extension(|| Tables::new(node, list, Some(saved), shared, Some(())));
+        return Ok(vec![crate::file::child(Tables::clone(&tables), file), tables.child()]);
+    }
+    Ok(vec![node.extension(|| Tables::new(node, list, None, Shared::default(), Some(()))).child()])
+}
+
+impl Tables {
+    /// The tables of a node. Without a configuration, they are its own, and start when they are first used.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn of(node: &Node) -> Self {
+        let alone = || Self::new(node, Vec::new(), None, Shared::default(), None);
+        // A node that has shut down would keep them, and they the node.
+        let kept =
+            if node.is_leaving() { node.find_extension() } else { Some(node.extension(alone)) };
+        kept.as_deref().cloned().unwrap_or_else(alone)
+    }
+
+    fn new(
+        node: &Node,
+        list: Vec<starlings_runtime::NodeId>,
+        file: Option<Option<Saved>>,
+        shared: Shared,
+        is_started: Option<()>,
+    ) -> Self {
+        let me = node.instance().clone();
+        let seed = SysRng.try_next_u64().unwrap_or(me.incarnation.0);
+        let state =
+            State::new(Duration::ZERO, Setup { me, list, file, seed, sizes: Sizes::default() });
+        let driver = Driver::new(node, TABLES.to_owned(), 1, state, shared);
+        Self(Arc::new(Inner { driver, is_started: OnceCell::new_with(is_started) }))
+    }
+
+    fn child(&self) -> ChildSpec {
+        let tables = self.clone();
+        Driver::child("tables", move |node| {
+            crate::voters::add_reports(node);
+            Arc::clone(tables.driver())
+        })
+    }
+
+    pub(crate) fn driver(&self) -> &Arc<Driver<State, Shared>> {
+        &self.0.driver
+    }
+
+    pub(crate) fn node(&self) -> &Node {
+        self.driver().node()
+    }
+
+    pub(crate) fn shared(&self) -> &Shared {
+        self.driver().effects()
+    }
+
+    /// Starts the server if it is the first use.
+    pub(crate) async fn check_open(&self) -> Result<(), TableError> {
+        if !self.0.is_started.initialized() {
+            let start = || Box::pin(starlings_replication::start(self.node(), self.child()));
+            self.0.is_started.get_or_try_init(start).await.map_err(|_| TableError::Closed)?;
+        }
+        self.driver().check_open().map_err(|_| TableError::Closed)
+    }
+
+    /// Why nothing is agreed on.
+    pub(crate) fn trouble(&self) -> TableError {
+        #[cfg(feature = "durable")]
+        if let Some(failure) = self.shared().file.as_ref().and_then(|file| file.failure()) {
+            return failure;
+        }
+        if self.node().is_leaving() && self.driver().check_open().is_err() {
+            return TableError::Closed;
+        }
+        self.driver().read(|state| {
+            state.halt().map_or_else(|| TableError::NoQuorum(state.cause()), Into::into)
+        })
+    }
+
+    /// The rows of this copy.
+    pub(crate) fn view(&self) -> Result<Arc<View>, TableError> {
+        self.shared().view.load_full().ok_or_else(|| self.trouble())
+    }
+
+    /// The same, once the copy has been up to date.
+    pub(crate) async fn first_view(&self) -> Result<Arc<View>, TableError> {
+        match self.shared().view.load_full() {
+            Some(view) => Ok(view),
+            None => self.fresh_view().await,
+        }
+    }
+
+    /// Rows that have all writes that were acknowledged before this call, on whichever node.
+    pub(crate) async fn fresh_view(&self) -> Result<Arc<View>, TableError> {
+        self.check_open().await?;
+        let (reader, is_fresh) = oneshot::channel();
+        self.driver().apply(|state, now, outbox| {
+            state.halt().map_or(Ok(()), Err)?;
+            self.shared().readers.lock().push_back((state.read(now), reader));
+            state.step(now, outbox);
+            Ok::<_, TableError>(())
+        })?;
+        match timeout(PATIENCE, is_fresh).await {
+            Ok(Ok(true)) => self.view(),
+            Ok(Ok(false) | Err(_)) | Err(_) => Err(self.trouble()),
+        }
+    }
+
+    /// Has the group apply a change that was made of the rows of `group`.
+    pub(crate) async fn write(
+        &self,
+        group: Group,
+        change: Bytes,
+        is_owned: bool,
+    ) -> Result<Written, TableError> {
+        self.check_open().await?;
+        let (writer, mut reply) = oneshot::channel();
+        let taken = self.driver().apply(|state, now, outbox| {
+            state.halt().map_or(Ok(()), Err)?;
+            if state.group() != Some(group) {
+                return Ok(None);
+            }
+            let number = state.write(now, change, is_owned).ok_or(TableError::Overloaded)?;
+            self.shared().writers.lock().insert(number, writer);
+            let holder = is_owned.then(|| Holder::new(self, number));
+            state.step(now, outbox);
+            Ok::<_, TableError>(Some(holder))
+        })?;
+        let Some(holder) = taken else { return self.fresh_view().await.map(|_| Written::Conflict) };
+        let answer = match reply.try_recv() {
+            // A node on its own has answered already. A loop of writes still lets other tasks run.
+            Ok(answer) => {
+                tokio::task::coop::consume_budget().await;
+                Ok(Ok(answer))
+            }
+            Err(_) => timeout(PATIENCE, &mut reply).await,
+        };
+        match answer {
+            Ok(Ok(Reply::Now(Answer::Done(Outcome::Committed(index))))) => {
+                Ok(Written::Committed(index, holder))
+            }
+            Ok(Ok(Reply::Now(Answer::Done(Outcome::Conflict | Outcome::Cancelled)))) => {
+                Ok(Written::Conflict)
+            }
+            Ok(Ok(Reply::Now(Answer::NotSent))) => Err(self.trouble()),
+            Ok(Ok(Reply::Now(Answer::Forgotten | Answer::Unknown)) | Err(_)) => {
+                Err(TableError::Forgotten)
+            }
+            Ok(Ok(Reply::Later(later))) => Err(TableError::Unknown(Unsettled(later))),
+            Err(_) => Err(TableError::Unknown(Unsettled(reply))),
+        }
+    }
+}

@@ -1,0 +1,281 @@
+//! One table, with the types of its keys and values: reads from this node's copy, and single writes.
+
+use std::borrow::Borrow;
+use std::fmt;
+use std::marker::PhantomData;
+use std::ops::RangeBounds;
+use std::sync::Arc;
+
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use starlings_runtime::encode_kept;
+
+use crate::catalog::{CATALOG, Description, check_name};
+use crate::error::TableError;
+use crate::proto::View;
+use crate::proto::keys::{Span, TableKey, ToKey, bytes_of, key_of};
+use crate::proto::row::Row;
+use crate::proto::rows::Within;
+use crate::proto::tree::Item as _;
+use crate::service::Tables;
+
+/// A sorted map that the nodes of a group agree on. Cheap to clone.
+///
+/// Reads take this node's copy, from any thread and without waiting. They see all that this node has written, and what
+/// others have written shortly after; [`Table::fresh`] sees all. A write returns once a majority of the voters has it.
+pub struct Table<K, V> {
+    pub(crate) raw: Arc<Untyped>,
+    types: PhantomData<fn(K) -> V>,
+}
+
+/// A table, whatever its types are.
+#[derive(Debug)]
+pub(crate) struct Untyped {
+    pub(crate) tables: Tables,
+    pub(crate) name: Arc<str>,
+    /// The kind of its keys.
+    pub(crate) keys: String,
+}
+
+/// A table as it was at one moment. It keeps those rows in memory.
+pub struct TableSnapshot<K, V> {
+    table: Table<K, V>,
+    view: Arc<View>,
+}
+
+/// Rows of a snapshot, in the order of their keys, and from the other end too.
+#[must_use = "iterators do nothing until they are consumed"]
+pub struct TableRows<K, V> {
+    table: Table<K, V>,
+    rows: Within,
+}
+
+/// The size of a table.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct TableStats {
+    /// Its rows. Count.
+    pub rows: usize,
+    /// Their keys and values, and 19 bytes for each.
+    pub bytes: usize,
+    /// The version of its last change.
+    pub version: u64,
+}
+
+impl Tables {
+    /// Opens a table, which is empty until it is written to.
+    ///
+    /// Waits until this node's copy has once been up to date, for 5 s at most. Without a quorum the table opens all the
+    /// same, and its reads fail until there is one: so nodes can start one after the other.
+    ///
+    /// # Errors
+    /// `BadName`, `WrongKey`, `Halted` or `Closed`.
+    pub async fn open<K: TableKey, V: Serialize + DeserializeOwned>(
+        &self,
+        name: &str,
+    ) -> Result<Table<K, V>, TableError> {
+        check_name(name)?;
+        let raw = Untyped { tables: self.clone(), name: name.into(), keys: K::kind() };
+        match self.first_view().await {
+            Ok(view) => {
+                drop(Description::read(view.rows.get(CATALOG, name.as_bytes()), &raw.keys)?);
+            }
+            Err(TableError::NoQuorum(_)) => {}
+            Err(error) => return Err(error),
+        }
+        Ok(Table { raw: Arc::new(raw), types: PhantomData })
+    }
+}
+
+impl<K: TableKey, V: Serialize + DeserializeOwned> Table<K, V> {
+    /// Its name.
+    #[must_use]
+    pub fn name(&self) -> &str {
+        &self.raw.name
+    }
+
+    /// The value of a key in this node's copy.
+    ///
+    /// # Errors
+    /// `BadValue`; `NoQuorum` until the copy has once been up to date.
+    pub fn get<Q: ToKey + ?Sized>(&self, key: &Q) -> Result<Option<V>, TableError>
+    where
+        K: Borrow<Q>,
+    {
+        let view = self.raw.tables.shared().view.load();
+        let view = view.as_ref().ok_or_else(|| self.raw.tables.trouble())?;
+        view.rows.get(self.name(), &bytes_of(key)).map(|row| self.value_of(row)).transpose()
+    }
+
+    /// The rows within a range in this node's copy, as they are now.
+    ///
+    /// # Errors
+    /// As [`Table::snapshot`].
+    pub fn range(&self, keys: impl RangeBounds<K>) -> Result<TableRows<K, V>, TableError> {
+        Ok(self.snapshot()?.range(keys))
+    }
+
+    /// This node's copy as it is now. That costs no more than a clone of an `Arc`.
+    ///
+    /// # Errors
+    /// `NoQuorum` until the copy has once been up to date.
+    pub fn snapshot(&self) -> Result<TableSnapshot<K, V>, TableError> {
+        Ok(self.at(self.raw.tables.view()?))
+    }
+
+    /// A snapshot with all writes that were acknowledged before this call, on whichever node.
+    ///
+    /// # Errors
+    /// `NoQuorum` after 5 s.
+    pub async fn fresh(&self) -> Result<TableSnapshot<K, V>, TableError> {
+        Ok(self.at(self.raw.tables.fresh_view().await?))
+    }
+
+    /// Sets the value of a key.
+    ///
+    /// # Errors
+    /// As [`Tables::transaction`].
+    ///
+    /// # Cancel safety
+    /// A write that is dropped may still be committed.
+    pub fn put<Q: ToKey + ?Sized>(
+        &self,
+        key: &Q,
+        value: &V,
+    ) -> impl Future<Output = Result<(), TableError>> + Send + use<'_, K, V, Q>
+    where
+        K: Borrow<Q>,
+    {
+        let (key, value) = (bytes_of(key), encode_kept(value));
+        async move {
+            let value = value.map_err(TableError::BadValue)?;
+            self.raw
+                .tables
+                .transaction(|tx| tx.change(&self.raw, key.clone(), Some(value.clone())))
+                .await
+        }
+    }
+
+    /// Removes the row of a key; `false` if there was none.
+    ///
+    /// # Errors
+    /// As [`Tables::transaction`].
+    ///
+    /// # Cancel safety
+    /// A write that is dropped may still be committed.
+    pub fn remove<Q: ToKey + ?Sized>(
+        &self,
+        key: &Q,
+    ) -> impl Future<Output = Result<bool, TableError>> + Send + use<'_, K, V, Q>
+    where
+        K: Borrow<Q>,
+    {
+        let key = bytes_of(key);
+        self.raw.tables.transaction(move |tx| tx.take(&self.raw, key.clone()))
+    }
+
+    pub(crate) fn at(&self, view: Arc<View>) -> TableSnapshot<K, V> {
+        TableSnapshot { table: self.clone(), view }
+    }
+
+    pub(crate) fn value_of(&self, row: &Row) -> Result<V, TableError> {
+        self.raw.tables.node().read_kept(row.value(), row.form()).map_err(TableError::BadValue)
+    }
+
+    pub(crate) fn key_of(&self, key: &[u8]) -> Result<K, TableError> {
+        key_of(key).ok_or_else(|| TableError::WrongKey {
+            stored: "of another kind".to_owned(),
+            wanted: K::kind(),
+        })
+    }
+
+    pub(crate) fn pair_of(&self, row: &Row) -> Result<(K, V), TableError> {
+        Ok((self.key_of(row.key())?, self.value_of(row)?))
+    }
+}
+
+impl<K: TableKey, V: Serialize + DeserializeOwned> TableSnapshot<K, V> {
+    /// The value of a key.
+    ///
+    /// # Errors
+    /// `BadValue`: it is of another type.
+    pub fn get<Q: ToKey + ?Sized>(&self, key: &Q) -> Result<Option<V>, TableError>
+    where
+        K: Borrow<Q>,
+    {
+        let row = self.view.rows.get(self.table.name(), &bytes_of(key));
+        row.map(|row| self.table.value_of(row)).transpose()
+    }
+
+    /// The rows within a range.
+    pub fn range(&self, keys: impl RangeBounds<K>) -> TableRows<K, V> {
+        self.within(Span::of(&keys))
+    }
+
+    /// Where keys are tuples: the rows whose keys begin with this part, or with these parts.
+    pub fn prefix(&self, first: &(impl ToKey + ?Sized)) -> TableRows<K, V> {
+        self.within(Span::beginning_with(bytes_of(first)))
+    }
+
+    /// The size of the table.
+    #[must_use]
+    pub fn stats(&self) -> TableStats {
+        let table = self.view.rows.table(self.table.name());
+        table.map_or_else(TableStats::default, |it| TableStats {
+            rows: it.rows.len(),
+            bytes: it.bytes,
+            version: it.written,
+        })
+    }
+
+    fn within(&self, span: Span) -> TableRows<K, V> {
+        TableRows {
+            table: self.table.clone(),
+            rows: self.view.rows.within(self.table.name(), span),
+        }
+    }
+}
+
+impl<K: TableKey, V: Serialize + DeserializeOwned> Iterator for TableRows<K, V> {
+    type Item = Result<(K, V), TableError>;
+
+    fn next(&mut self) -> Option<Self::Item> {
+        self.rows.next().map(|row| self.table.pair_of(&row))
+    }
+}
+
+impl<K: TableKey, V: Serialize + DeserializeOwned> DoubleEndedIterator for TableRows<K, V> {
+    fn next_back(&mut self) -> Option<Self::Item> {
+        self.rows.next_back().map(|row| self.table.pair_of(&row))
+    }
+}
+
+impl<K, V> Clone for Table<K, V> {
+    fn clone(&self) -> Self {
+        Self { raw: Arc::clone(&self.raw), types: PhantomData }
+    }
+}
+
+impl<K, V> Clone for TableSnapshot<K, V> {
+    fn clone(&self) -> Self {
+        Self { table: self.table.clone(), view: Arc::clone(&self.view) }
+    }
+}
+
+impl<K, V> fmt::Debug for Table<K, V> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_tuple("Table").field(&self.raw.name).finish()
+    }
+}
+
+impl<K, V> fmt::Debug for TableSnapshot<K, V> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_tuple("TableSnapshot").field(&self.table.raw.name).field(&self.view.index).finish()
+    }
+}
+
+impl<K, V> fmt::Debug for TableRows<K, V> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_tuple("TableRows").field(&self.table.raw.name).finish()
+    }
+}

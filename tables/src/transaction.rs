@@ -1,0 +1,356 @@
+//! Transactions: a closure runs on a snapshot, and what it writes is applied if what it has read is still so.
+
+use std::borrow::Borrow;
+use std::collections::BTreeMap;
+use std::fmt;
+use std::ops::RangeBounds;
+use std::sync::Arc;
+use std::time::Duration;
+
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use starlings_runtime::{Form, encode_kept};
+
+use crate::catalog::{CATALOG, Description, TABLES_MAX};
+use crate::error::TableError;
+use crate::lock::{Holder, Token};
+use crate::proto::View;
+use crate::proto::keys::{Span, TableKey, ToKey, after, bytes_of};
+use crate::proto::row::Row;
+use crate::proto::tree::Item as _;
+use crate::proto::wire::{Change, Read, Write};
+use crate::service::{Tables, Written};
+use crate::table::{Table, Untyped};
+
+/// Longest key. Bytes, encoded: a text takes two more than it has. Each branch of a table holds some keys.
+pub const KEY_BYTES_MAX: usize = 1 << 10;
+
+/// Largest value. Bytes, encoded. All other writes wait while one is copied and saved.
+pub const VALUE_BYTES_MAX: usize = 1 << 20;
+
+/// Most that a transaction writes, with the keys that it has read. Bytes, for the same reason.
+pub const TRANSACTION_BYTES_MAX: usize = 4 << 20;
+
+/// Most rows that a transaction writes, those of indexes among them. Count. Each copy takes some 20 ms for them.
+pub const WRITES_MAX: usize = 10_000;
+
+/// Rows and ranges that are compared one by one when a transaction is applied. Count. Of what it reads beyond them, the
+/// whole table must be unchanged.
+const COMPARED_MAX: usize = 10_000;
+
+/// How often a transaction runs before it is given up. Count. Between the later runs it waits, up to a second in all.
+const RUNS_MAX: u32 = 16;
+
+/// An encoded value.
+pub(crate) type Encoded = (Vec<u8>, Form);
+
+/// A transaction while it runs. Its reads see one snapshot of all tables, and its own writes.
+pub struct Tx<'a> {
+    pub(crate) tables: &'a Tables,
+    pub(crate) view: &'a View,
+    reads: Vec<(Arc<str>, Seen)>,
+    compared: usize,
+    /// By table and key.
+    writes: BTreeMap<(Arc<str>, Vec<u8>), Option<Encoded>>,
+    /// Whether the rows that it writes are held by it: those of a lock.
+    pub(crate) is_owned: bool,
+}
+
+enum Seen {
+    Key(Vec<u8>, bool),
+    Range(Span, u32),
+    All,
+}
+
+impl Tables {
+    /// Runs a transaction: all its writes are applied at one moment, at which all that it has read was so, or none is.
+    ///
+    /// The closure runs again if another write came between, 16 times at most. So it has no effects but its writes, and
+    /// does not block. One that writes nothing, or gives up, has also seen all that was acknowledged before.
+    ///
+    /// # Errors
+    /// That of the closure, such as `Aborted`, `TooLarge` or `BadValue`; `NoQuorum`, `Contended`, `Overloaded`, `Storage`,
+    /// `Halted` or `Closed`: nothing is written. `Unknown` or `Forgotten`: it may be.
+    ///
+    /// # Cancel safety
+    /// A transaction that is dropped may still be committed, once and as a whole.
+    pub async fn transaction<T>(
+        &self,
+        body: impl FnMut(&mut Tx<'_>) -> Result<T, TableError>,
+    ) -> Result<T, TableError> {
+        Ok(self.run(body).await?.0)
+    }
+
+    /// The same; also gives the holder of rows that it owns.
+    pub(crate) async fn run<T>(
+        &self,
+        mut body: impl FnMut(&mut Tx<'_>) -> Result<T, TableError>,
+    ) -> Result<(T, Option<(Token, Holder)>), TableError> {
+        for run in 0..RUNS_MAX {
+            if run > 2 {
+                // Those that meet again and again part by chance.
+                let chance =
+                    xxhash_rust::xxh3::xxh3_64(&self.driver().now().as_nanos().to_le_bytes());
+                tokio::time::sleep(Duration::from_millis(chance % (1 << (run - 2).min(8)))).await;
+            }
+            let view = self.first_view().await?;
+            let (reads, writes) = Default::default();
+            let mut tx =
+                Tx { tables: self, view: &view, reads, compared: 0, writes, is_owned: false };
+            match body(&mut tx) {
+                Ok(value) if !tx.writes.is_empty() => {
+                    let (change, is_owned, group) = (tx.encode()?, tx.is_owned, view.group);
+                    drop(tx);
+                    drop(view);
+                    if let Written::Committed(version, holder) =
+                        self.write(group, change, is_owned).await?
+                    {
+                        return Ok((
+                            value,
+                            holder.map(|holder| (Token { epoch: group.began, version }, holder)),
+                        ));
+                    }
+                }
+                Err(error @ TableError::TooLarge { .. }) => return Err(error),
+                outcome => {
+                    if tx.reads.is_empty() || tx.holds_in(&*self.fresh_view().await?) {
+                        return outcome.map(|value| (value, None));
+                    }
+                }
+            }
+        }
+        Err(TableError::Contended)
+    }
+}
+
+impl Tx<'_> {
+    /// The value of a key.
+    ///
+    /// # Errors
+    /// `BadValue`: it is of another type.
+    pub fn get<K, V, Q>(&mut self, table: &Table<K, V>, key: &Q) -> Result<Option<V>, TableError>
+    where
+        K: TableKey + Borrow<Q>,
+        V: Serialize + DeserializeOwned,
+        Q: ToKey + ?Sized,
+    {
+        self.row(&table.raw.name, bytes_of(key)).map(|row| table.value_of(&row)).transpose()
+    }
+
+    /// The rows within a range. A row that comes or goes there meanwhile is a conflict too.
+    ///
+    /// # Errors
+    /// `BadValue`: one is of another type.
+    pub fn range<K: TableKey, V: Serialize + DeserializeOwned>(
+        &mut self,
+        table: &Table<K, V>,
+        keys: impl RangeBounds<K>,
+    ) -> Result<Vec<(K, V)>, TableError> {
+        self.first(table, keys, usize::MAX)
+    }
+
+    /// The first rows within a range, `count` at most. What happens behind the last of them is no conflict.
+    ///
+    /// # Errors
+    /// `BadValue`: one is of another type.
+    pub fn first<K: TableKey, V: Serialize + DeserializeOwned>(
+        &mut self,
+        table: &Table<K, V>,
+        keys: impl RangeBounds<K>,
+        count: usize,
+    ) -> Result<Vec<(K, V)>, TableError> {
+        self.rows(&table.raw.name, Span::of(&keys), count)
+            .iter()
+            .map(|row| table.pair_of(row))
+            .collect()
+    }
+
+    /// Sets the value of a key.
+    ///
+    /// # Errors
+    /// `TooLarge`, `BadValue`, `WrongKey` or `UndeclaredIndex`; the transaction is as it was.
+    pub fn put<K, V, Q>(
+        &mut self,
+        table: &Table<K, V>,
+        key: &Q,
+        value: &V,
+    ) -> Result<(), TableError>
+    where
+        K: TableKey + Borrow<Q>,
+        V: Serialize + DeserializeOwned,
+        Q: ToKey + ?Sized,
+    {
+        self.change(
+            &table.raw,
+            bytes_of(key),
+            Some(encode_kept(value).map_err(TableError::BadValue)?),
+        )
+    }
+
+    /// Removes the row of a key; `false` if there was none.
+    ///
+    /// # Errors
+    /// As [`Tx::put`].
+    pub fn remove<K, V, Q>(&mut self, table: &Table<K, V>, key: &Q) -> Result<bool, TableError>
+    where
+        K: TableKey + Borrow<Q>,
+        Q: ToKey + ?Sized,
+    {
+        self.take(&table.raw, bytes_of(key))
+    }
+
+    pub(crate) fn take(&mut self, table: &Untyped, key: Vec<u8>) -> Result<bool, TableError> {
+        let is_there = self.row(&table.name, key.clone()).is_some();
+        if is_there {
+            self.change(table, key, None)?;
+        }
+        Ok(is_there)
+    }
+
+    /// Writes to a table of the program, and to its indexes.
+    pub(crate) fn change(
+        &mut self,
+        table: &Untyped,
+        key: Vec<u8>,
+        value: Option<Encoded>,
+    ) -> Result<(), TableError> {
+        check_sizes(&key, value.as_ref())?;
+        let described = self.described(table)?;
+        let description = Description::read(described.as_ref(), &table.keys)?;
+        let in_indexes = self.index_changes(table, &description, &key, value.as_ref())?;
+        TableError::check_size(
+            "writes of a transaction",
+            self.writes.len() + in_indexes.len() + 1,
+            WRITES_MAX + usize::from(described.is_none()),
+        )?;
+        if described.is_none() {
+            self.describe(table, &description);
+        }
+        self.writes.extend(in_indexes);
+        self.write(&table.name, key, value);
+        Ok(())
+    }
+
+    /// The row of a table in the catalog.
+    pub(crate) fn described(&mut self, table: &Untyped) -> Result<Option<Row>, TableError> {
+        let row = self.row(&self.tables.shared().indexes.catalog, table.name.as_bytes().to_vec());
+        let count = self.view.rows.table(CATALOG).map_or(0, |catalog| catalog.rows.len());
+        TableError::check_size("tables", if row.is_some() { 0 } else { count + 1 }, TABLES_MAX)?;
+        Ok(row)
+    }
+
+    pub(crate) fn describe(&mut self, table: &Untyped, description: &Description<'_>) {
+        self.write(
+            &CATALOG.into(),
+            table.name.as_bytes().to_vec(),
+            Some((description.encode(), 0)),
+        );
+    }
+
+    pub(crate) fn write(&mut self, table: &Arc<str>, key: Vec<u8>, value: Option<Encoded>) {
+        self.writes.insert((Arc::clone(table), key), value);
+    }
+
+    /// Reads one row.
+    pub(crate) fn row(&mut self, table: &Arc<str>, key: Vec<u8>) -> Option<Row> {
+        let place = (Arc::clone(table), key);
+        if let Some(written) = self.writes.get(&place) {
+            return written_row(&place.1, written.as_ref());
+        }
+        let (row, key) = (self.view.rows.get(table, &place.1).cloned(), place.1);
+        let is_same = |(name, seen): &(Arc<str>, Seen)| {
+            name == table && matches!(seen, Seen::Key(it, _) if *it == key)
+        };
+        // Each write reads the description of its table.
+        if !self.reads.iter().rev().take(8).any(is_same) {
+            self.note(table, 1, Seen::Key(key, row.is_some()));
+        }
+        row
+    }
+
+    /// Reads the first rows of a span.
+    pub(crate) fn rows(&mut self, table: &Arc<str>, mut span: Span, count: usize) -> Vec<Row> {
+        let mut own = self.view.rows.clone();
+        let written = self.writes.range((Arc::clone(table), span.from.clone())..);
+        for ((_, key), value) in
+            written.take_while(|((name, key), _)| name == table && span.contains(key))
+        {
+            own.set(0, table, key, written_row(key, value.as_ref()));
+        }
+        let rows: Vec<_> = own.within(table, span.clone()).take(count).collect();
+        if rows.len() == count {
+            span.to = Some(
+                rows.last().map_or_else(|| span.from.clone(), |row| after(row.key().to_vec())),
+            );
+        }
+        let count = self.view.rows.within(table, span.clone()).take(COMPARED_MAX).count();
+        self.note(table, count + 1, Seen::Range(span, u32::try_from(count).unwrap_or(u32::MAX)));
+        rows
+    }
+
+    fn note(&mut self, table: &Arc<str>, compared: usize, seen: Seen) {
+        let is_whole = |(name, seen): &(Arc<str>, Seen)| name == table && matches!(seen, Seen::All);
+        if self.compared + compared <= COMPARED_MAX {
+            self.compared += compared;
+            self.reads.push((Arc::clone(table), seen));
+        } else if !self.reads.iter().rev().any(is_whole) {
+            self.reads.push((Arc::clone(table), Seen::All));
+        }
+    }
+
+    fn reads(&self) -> impl Iterator<Item = Read<'_>> {
+        self.reads.iter().map(|(table, seen)| match seen {
+            Seen::Key(key, is_there) => Read::Key { table, key, is_there: *is_there },
+            Seen::Range(Span { from, to }, count) => {
+                Read::Range { table, from, to: to.as_deref(), count: *count }
+            }
+            Seen::All => Read::Table { table },
+        })
+    }
+
+    /// Whether all that it has read is so in later rows too.
+    fn holds_in(&self, later: &View) -> bool {
+        later.group == self.view.group
+            && self.reads().all(|read| later.rows.holds(self.view.index, &read))
+    }
+
+    fn encode(&self) -> Result<bytes::Bytes, TableError> {
+        let writes = self.writes.iter().map(|((table, key), value)| {
+            let form = value.as_ref().map_or(0, |(_, form)| *form);
+            Write {
+                table,
+                key,
+                value: value.as_ref().map(|(bytes, _)| &bytes[..]),
+                form,
+                is_owned: self.is_owned,
+            }
+        });
+        let change =
+            Change { at: self.view.index, reads: self.reads().collect(), writes: writes.collect() };
+        let bytes = postcard::to_extend(&change, Vec::with_capacity(256)).unwrap_or_default();
+        TableError::check_size("bytes of a transaction", bytes.len(), TRANSACTION_BYTES_MAX)?;
+        Ok(bytes.into())
+    }
+}
+
+pub(crate) fn check_sizes(key: &[u8], value: Option<&Encoded>) -> Result<(), TableError> {
+    TableError::check_size("bytes of a key", key.len(), KEY_BYTES_MAX)?;
+    TableError::check_size(
+        "bytes of a value",
+        value.map_or(0, |(bytes, _)| bytes.len()),
+        VALUE_BYTES_MAX,
+    )
+}
+
+fn written_row(key: &[u8], value: Option<&Encoded>) -> Option<Row> {
+    value.and_then(|(bytes, form)| Row::new(0, key, (*form, bytes), None))
+}
+
+impl fmt::Debug for Tx<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Tx")
+            .field("at", &self.view.index)
+            .field("writes", &self.writes.len())
+            .finish_non_exhaustive()
+    }
+}

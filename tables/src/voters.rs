@@ -1,0 +1,99 @@
+//! The group as people see it: who votes and leads, the reports, and `reform`.
+
+use starlings_replication::Reports;
+use starlings_runtime::{Node, NodeId};
+
+use crate::error::TableError;
+use crate::proto::{State, is_of};
+use crate::service::Tables;
+
+/// The group of a node, as that node knows it.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Voters {
+    /// The leader, if the node knows one.
+    pub leader: Option<NodeId>,
+    /// The term: it rises with each election.
+    pub term: u64,
+    /// The version of this node's copy.
+    pub version: u64,
+    /// The members; none before the node is in a group.
+    pub members: Vec<Member>,
+}
+
+/// One copy of the tables.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Member {
+    /// Its node; `None` for one that is neither connected nor on the list.
+    pub node: Option<NodeId>,
+    /// Whether it votes.
+    pub votes: bool,
+    /// Whether it is connected. A node that has lost its rows is another member.
+    pub is_up: bool,
+}
+
+impl Tables {
+    /// The group as this node knows it.
+    #[must_use]
+    pub fn voters(&self) -> Voters {
+        self.driver().read(voters)
+    }
+
+    /// Makes a new group of this node's rows, when a majority of the voters is gone for good. This node is then the only
+    /// voter, until all nodes of the list are there again. Other members of the old group drop their rows, and follow.
+    ///
+    /// Writes that only the lost voters had are lost. If those still run beyond a partition, there are two groups.
+    ///
+    /// # Errors
+    /// `Reform` if the group is not lost, or another node has more of it: nothing has changed. `Storage` or `NoQuorum` if
+    /// the new group could not be saved within 5 s.
+    pub async fn reform(&self) -> Result<(), TableError> {
+        self.check_open().await?;
+        self.driver().apply(State::reform)?;
+        tracing::warn!(node = %self.node().name(), "the tables are reformed, with this node as their only voter");
+        self.fresh_view().await.map(drop)
+    }
+}
+
+fn voters(state: &State) -> Voters {
+    let status = state.status();
+    let member = |id| {
+        let listed = || state.list().iter().find(|node| is_of(id, node));
+        let node = state.node_of(id).or_else(listed).cloned();
+        Member { node, votes: status.config.is_voter(id), is_up: state.node_of(id).is_some() }
+    };
+    let mut members: Vec<_> = status.config.members().map(member).collect();
+    members.sort_by(|one, other| one.node.cmp(&other.node));
+    let leader = status.leader.and_then(|id| state.node_of(id)).cloned();
+    Voters { leader, term: status.term, version: status.applied, members }
+}
+
+/// Adds the reports `voters` and `tables` to a node.
+pub(crate) fn add_reports(node: &Node) {
+    let reports = Reports::of(node);
+    reports.add("voters", &["node", "votes", "is_up", "leads"], async |node, mut rows| {
+        let Voters { leader, members, .. } = Tables::of(&node).voters();
+        for Member { node, votes, is_up } in members {
+            let leads = is_up && node == leader;
+            rows.push([
+                node.map(|node| node.to_string()).into(),
+                votes.into(),
+                is_up.into(),
+                leads.into(),
+            ]);
+        }
+        rows
+    });
+    reports.add("tables", &["table", "rows", "bytes", "version"], async |node, mut rows| {
+        for table in Tables::of(&node).view().iter().flat_map(|view| view.rows.tables()) {
+            rows.push([
+                (*table.name).into(),
+                table.rows.len().into(),
+                table.bytes.into(),
+                table.written.into(),
+            ]);
+        }
+        rows
+    });
+}

@@ -1,0 +1,203 @@
+//! Watches: actors that get the changes of a range of a table, as the differences between this node's snapshots.
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::ops::RangeBounds;
+use std::sync::Arc;
+
+use arc_swap::ArcSwapOption;
+use parking_lot::Mutex;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use starlings_runtime::{AnyPid, Node};
+
+use crate::error::TableError;
+use crate::proto::View;
+use crate::proto::keys::{Span, TableKey};
+use crate::proto::row::Row;
+use crate::proto::tree::{Item as _, Tree};
+use crate::table::{Table, TableSnapshot};
+
+/// Watches of one table on one node; further ones are refused. Count. Each change is held against each.
+const WATCHES_MAX: usize = 10_000;
+
+/// Names a watch on its node.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct TableWatch(u64);
+
+/// A row of a watched range was put or removed: an event.
+///
+/// Changes that a copy applies together come in the order of their keys, and of several to one row only the last.
+pub struct TableChanged<K, V> {
+    table: Table<K, V>,
+    watch: TableWatch,
+    version: u64,
+    /// The new row, or the one that was removed.
+    row: Row,
+    is_removed: bool,
+}
+
+/// A watch has ended, since its actor did not keep up: an event. Watch again, and begin with the new snapshot.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct TableLagged {
+    /// The name of the table.
+    pub table: Arc<str>,
+    /// The watch.
+    pub watch: TableWatch,
+}
+
+/// Offers an actor one change: the row, whether it is removed, and the version. `false` if the actor takes no more.
+type Offer = Box<dyn Fn(&Row, bool, u64) -> bool + Send + Sync>;
+
+struct Watch {
+    pid: AnyPid,
+    span: Span,
+    offer: Offer,
+}
+
+/// How many were made, and those that go on.
+#[derive(Default)]
+pub(crate) struct Watches(Mutex<(u64, ByTable)>);
+
+type ByTable = BTreeMap<Arc<str>, BTreeMap<TableWatch, Watch>>;
+
+impl<K: TableKey, V: Serialize + DeserializeOwned + 'static> Table<K, V> {
+    /// Sends an actor of this node a [`TableChanged`] for each change within a range after the snapshot that this gives.
+    /// The watch ends with the actor, by [`Table::unwatch`], or with a [`TableLagged`].
+    ///
+    /// # Errors
+    /// `NoProc`; `TooLarge` beyond 10,000 watches; and those of [`Table::snapshot`].
+    pub fn watch(
+        &self,
+        keys: impl RangeBounds<K>,
+        pid: &impl AsRef<AnyPid>,
+    ) -> Result<(TableWatch, TableSnapshot<K, V>), TableError> {
+        let (tables, span) = (&self.raw.tables, Span::of(&keys));
+        let (node, pid) = (tables.node(), tables.node().bind(pid.as_ref()));
+        if !pid.is_local() || !node.is_alive(&pid) {
+            return Err(TableError::NoProc);
+        }
+        let mut guard = tables.shared().watches.0.lock();
+        let Some(view) = tables.shared().view.load_full() else {
+            drop(guard);
+            return Err(tables.trouble());
+        };
+        let (count, by_table) = &mut *guard;
+        let watches = by_table.entry(Arc::clone(&self.raw.name)).or_default();
+        TableError::check_size("watches of a table", watches.len() + 1, WATCHES_MAX)?;
+        *count += 1;
+        let (watch, table, to) = (TableWatch(*count), self.clone(), pid.clone());
+        let offer = move |row: &Row, is_removed, version| {
+            let changed =
+                TableChanged { table: table.clone(), watch, version, row: row.clone(), is_removed };
+            table.raw.tables.node().offer(&to, changed)
+        };
+        // The watch keeps the tables, and they it, until its actor has ended.
+        let (tables, name) = (tables.clone(), Arc::clone(&self.raw.name));
+        let is_first = watches.values().all(|watch| watch.pid != pid);
+        watches.insert(watch, Watch { pid: pid.clone(), span, offer: Box::new(offer) });
+        drop(guard);
+        if is_first {
+            node.at_end(&pid.clone(), move || {
+                let mut watches = tables.shared().watches.0.lock();
+                watches
+                    .1
+                    .get_mut(&name)
+                    .into_iter()
+                    .for_each(|it| it.retain(|_, watch| watch.pid != pid));
+            });
+        }
+        Ok((watch, self.at(view)))
+    }
+
+    /// Ends a watch; `false` if it had ended. Events that are in the mailbox stay there.
+    pub fn unwatch(&self, watch: TableWatch) -> bool {
+        let mut watches = self.raw.tables.shared().watches.0.lock();
+        watches.1.get_mut(self.name()).and_then(|watches| watches.remove(&watch)).is_some()
+    }
+}
+
+impl Watches {
+    /// Shows readers the next rows, and watchers how they differ. Gives the rows before.
+    pub(crate) fn publish(
+        &self,
+        node: &Node,
+        shown: &ArcSwapOption<View>,
+        view: &Arc<View>,
+    ) -> Option<Arc<View>> {
+        // Under the lock, so that a new watch begins either before this or after it.
+        let mut watches = self.0.lock();
+        let before = shown.swap(Some(Arc::clone(view)))?;
+        watches.1.retain(|name, watches| {
+            let empty = Tree::default();
+            let [old, new] = [&before, view]
+                .map(|view| view.rows.table(name).map_or(&empty, |table| &table.rows));
+            new.changes_since(old, |old, new| {
+                let Some(row) = new.or(old) else { return };
+                let version = new.map_or(view.index, Row::version);
+                watches.retain(|watch, Watch { pid, span, offer }| {
+                    let goes_on = !span.contains(row.key()) || offer(row, new.is_none(), version);
+                    if !goes_on {
+                        node.notify_failure(
+                            pid,
+                            TableLagged { table: Arc::clone(name), watch: *watch },
+                        );
+                    }
+                    goes_on
+                });
+            });
+            !watches.is_empty()
+        });
+        Some(before)
+    }
+}
+
+impl<K: TableKey, V: Serialize + DeserializeOwned> TableChanged<K, V> {
+    /// The table.
+    #[must_use]
+    pub const fn table(&self) -> &Table<K, V> {
+        &self.table
+    }
+
+    /// The watch.
+    #[must_use]
+    pub const fn watch(&self) -> TableWatch {
+        self.watch
+    }
+
+    /// Rises with each change of this row.
+    #[must_use]
+    pub const fn version(&self) -> u64 {
+        self.version
+    }
+
+    /// The key of the row.
+    ///
+    /// # Errors
+    /// `WrongKey`: the table was written with another kind.
+    pub fn key(&self) -> Result<K, TableError> {
+        self.table.key_of(self.row.key())
+    }
+
+    /// The new value; `None` if the row is removed.
+    ///
+    /// # Errors
+    /// `BadValue`: it is of another type.
+    pub fn value(&self) -> Result<Option<V>, TableError> {
+        (!self.is_removed).then(|| self.table.value_of(&self.row)).transpose()
+    }
+}
+
+/// Without the program's bytes, since events are logged.
+impl<K, V> fmt::Debug for TableChanged<K, V> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_tuple("TableChanged").field(&self.table).field(&self.version).finish()
+    }
+}
+
+impl fmt::Debug for Watches {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("Watches")
+    }
+}

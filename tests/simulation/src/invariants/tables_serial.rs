@@ -1,0 +1,156 @@
+//! The tables of a group are one history, and each answer that a caller got is true of it.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use starlings_tables::proto::View;
+use starlings_tables::proto::row::Row;
+use starlings_tables::proto::wire::{Group, MemberId};
+
+use crate::invariant::Invariant;
+use crate::machines::tables::{DONE, Event, LOCKS, Node};
+use crate::world::{Step, World};
+
+/// One log, one leader in a term, writes that are applied once or never as their callers were told, fresh reads that
+/// lack nothing, and one holder of a lock at a time.
+#[derive(Debug, Default)]
+pub struct TablesSerial {
+    /// Whether a majority of the memories may be lost, so that one group follows another.
+    is_reckless: bool,
+    groups: BTreeMap<(u64, u64, u64), History>,
+    refused: BTreeSet<u64>,
+    /// For each fresh read: the last entry that anybody had seen when it began, by group.
+    reads: BTreeMap<u64, BTreeMap<(u64, u64, u64), u64>>,
+}
+
+#[derive(Debug, Default)]
+struct History {
+    hashes: BTreeMap<u64, u64>,
+    leaders: BTreeMap<u64, MemberId>,
+    committed: BTreeMap<u64, u64>,
+    tokens: BTreeMap<u8, u64>,
+}
+
+const fn key(group: &Group) -> (u64, u64, u64) {
+    (group.family, group.began, group.salt)
+}
+
+fn check(holds: bool, why: impl FnOnce() -> String) -> Result<(), String> {
+    if holds { Ok(()) } else { Err(why()) }
+}
+
+impl TablesSerial {
+    /// For a run in which most voters keep their memory, or not.
+    #[must_use]
+    pub fn new(is_reckless: bool) -> Self {
+        Self { is_reckless, ..Self::default() }
+    }
+
+    fn of(&mut self, group: &Group) -> &mut History {
+        self.groups.entry(key(group)).or_default()
+    }
+
+    fn on_event(&mut self, event: &Event) -> Result<(), String> {
+        match event {
+            Event::Shown(group, index, hash, sum) => {
+                let first = *self.of(group).hashes.entry(*index).or_insert(*hash);
+                check(first == *hash, || format!("two copies differ after the entry {index}"))?;
+                check(*sum == 0, || format!("the balances add up to {sum}"))
+            }
+            Event::Leads(group, term, id) => {
+                check(self.of(group).leaders.entry(*term).or_insert(*id) == id, || {
+                    format!("two lead the term {term}")
+                })
+            }
+            Event::Committed(number, group, index) => {
+                self.of(group).committed.insert(*number, *index);
+                let used = self.groups.values().filter(|it| !it.committed.is_empty()).count();
+                check(self.is_reckless || used == 1, || {
+                    "two groups have acknowledged writes".to_owned()
+                })
+            }
+            Event::Refused(number) => {
+                check(self.refused.insert(*number), || format!("{number} is answered twice"))
+            }
+            Event::Reads(number) => {
+                let seen = self
+                    .groups
+                    .iter()
+                    .map(|(group, it)| (*group, it.hashes.keys().last().copied().unwrap_or(0)));
+                self.reads.insert(*number, seen.collect());
+                Ok(())
+            }
+            Event::Fresh(number, Some((group, index))) => {
+                let seen = self
+                    .reads
+                    .remove(number)
+                    .and_then(|seen| seen.get(&key(group)).copied())
+                    .unwrap_or(0);
+                check(seen <= *index, || {
+                    format!("a fresh read has seen {index}, and somebody {seen} before it")
+                })
+            }
+            Event::Granted(lock, group, index) => {
+                let before = self.of(group).tokens.insert(*lock, *index);
+                check(before < Some(*index), || {
+                    format!("the token of {lock} is {index}, after {before:?}")
+                })
+            }
+            Event::Forgotten(number) => {
+                check(self.is_reckless, || format!("the outcome of {number} is forgotten"))
+            }
+            Event::Asked(_)
+            | Event::Unknown(_)
+            | Event::Fresh(..)
+            | Event::Lost(_)
+            | Event::Reformed(_) => Ok(()),
+        }
+    }
+
+    fn check_answers(&mut self, View { rows, group, .. }: &View) -> Result<(), String> {
+        let version = |number: &u64| rows.get(DONE, &number.to_be_bytes()).map(Row::version);
+        if let Some(number) = self.refused.iter().find(|number| version(number).is_some()) {
+            return Err(format!("{number} was refused, and is applied"));
+        }
+        let is_reckless = self.is_reckless;
+        let histories = self.groups.iter().filter(|(of, _)| !is_reckless || **of == key(group));
+        histories.flat_map(|(_, history)| &history.committed).try_for_each(|(number, index)| {
+            check(version(number) == Some(*index), || {
+                format!("{number} was committed at {index}, and is at {:?}", version(number))
+            })
+        })
+    }
+}
+
+impl Invariant<Node> for TablesSerial {
+    fn name(&self) -> &'static str {
+        "tables are serial"
+    }
+
+    fn after_step(&mut self, world: &World<Node>, step: &Step<Node>) -> Result<(), String> {
+        step.events.iter().try_for_each(|event| self.on_event(event))?;
+        let mut held = BTreeSet::new();
+        for (lock, group) in (0..world.len())
+            .filter_map(|node| world.machine(node))
+            .flat_map(|node| node.holds(step.at))
+        {
+            check(held.insert((lock, key(&group))), || format!("two hold the lock {lock}"))?;
+        }
+        Ok(())
+    }
+
+    fn at_rest(&mut self, world: &World<Node>) -> Result<(), String> {
+        let nodes: Vec<_> =
+            world.alive().into_iter().filter_map(|node| world.machine(node)).collect();
+        let held = nodes.iter().flat_map(|node| node.holds(world.now())).count();
+        let mut seen = BTreeSet::new();
+        for node in nodes {
+            let view = node.view().ok_or("a node shows no rows")?;
+            check(!node.is_waiting(), || "a caller waits".to_owned())?;
+            let locks = view.rows.table(LOCKS).map_or(0, |table| table.rows.len());
+            check(locks == held, || format!("{locks} locks are taken, and {held} held"))?;
+            self.check_answers(view)?;
+            seen.insert((key(&view.group), view.index));
+        }
+        check(seen.len() == 1, || format!("the copies are at {seen:?}"))
+    }
+}

@@ -1,0 +1,498 @@
+//! A node with tables: the machine of the product, a disc that takes its time, a clock that is off, and a program that
+//! moves money, reads and locks.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use bytes::Bytes;
+use starlings_replication::proto::{Input as KitInput, Machine as _, Output as KitOutput, batch};
+use starlings_runtime::{AnyPid, NodeId, NodeInstance};
+use starlings_tables::proto::keys::Span;
+use starlings_tables::proto::row::Row;
+use starlings_tables::proto::rows::Rows;
+use starlings_tables::proto::wire::{Change, Group, MemberId, Outcome, Read, Write};
+use starlings_tables::proto::{self, Answer, Save, Saved, Setup, Sizes, State, View};
+
+use crate::world::{Input, InputOf, Machine, Output, OutputOf, Random};
+
+/// Balances, which add up to zero.
+pub const ACCOUNTS: &str = "accounts";
+
+/// One row for each write that was applied, by the number that the test gave it.
+pub const DONE: &str = "done";
+
+/// The locks.
+pub const LOCKS: &str = "locks";
+
+/// So small that each run cuts its log, and sends snapshots in many pieces.
+const SIZES: Sizes = Sizes { message_bytes: 200, log_bytes: 1500, snapshot_after_bytes: 600 };
+
+/// What a node has of its last life.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Disc {
+    /// It has none.
+    None,
+    /// Its file.
+    Kept,
+    /// An empty one.
+    Wiped,
+    /// The file as it was at [`Command::BackUp`].
+    Backup,
+}
+
+/// What a test has a node do.
+#[derive(Debug, Clone)]
+pub enum Command {
+    /// Starts the tables, with this list of voters.
+    Boot(Vec<usize>, Disc),
+    /// The write with this number moves 1 from one account to another; from one to itself, it reads nothing.
+    Transfer(u64, u8, u8),
+    /// The fresh read with this number.
+    Read(u64),
+    /// The write with this number takes a lock, if that looks free.
+    Lock(u64, u8),
+    /// Releases all locks.
+    Unlock,
+    /// The process stands still for so long.
+    Pause(Duration),
+    /// The next save takes so long.
+    SlowDisc(Duration),
+    /// Copies the file.
+    BackUp,
+    /// Begins a shutdown.
+    Leave,
+    /// Reforms the group.
+    Reform,
+}
+
+/// What a node tells the invariants.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Event {
+    /// Readers see the rows after this entry: their hash, and the sum of the balances.
+    Shown(Group, u64, u64, i64),
+    /// This member leads this term.
+    Leads(Group, u64, MemberId),
+    /// The write with this number is under way.
+    Asked(u64),
+    /// It was applied by this entry.
+    Committed(u64, Group, u64),
+    /// It will never be applied.
+    Refused(u64),
+    /// Its outcome is not known yet.
+    Unknown(u64),
+    /// Its outcome cannot be learned.
+    Forgotten(u64),
+    /// The fresh read with this number has begun.
+    Reads(u64),
+    /// It has seen this entry, or has failed.
+    Fresh(u64, Option<(Group, u64)>),
+    /// A lock was granted by this entry.
+    Granted(u8, Group, u64),
+    /// A lock is lost.
+    Lost(u8),
+    /// What came of a reform.
+    Reformed(Result<(), proto::ReformError>),
+}
+
+/// One life of a node.
+#[derive(Debug)]
+pub struct Node {
+    me: NodeInstance,
+    random: Random,
+    state: Option<State>,
+    /// When it was booted, and how many thousandths its clock moves in one of the world's.
+    clock: (Duration, u32),
+    up: BTreeSet<NodeInstance>,
+    disc: Option<Saved>,
+    backup: Option<Saved>,
+    saving: Option<(Duration, Save)>,
+    slow_save: Duration,
+    paused: Option<(Duration, Vec<InputOf<Self>>)>,
+    view: Option<View>,
+    lease: Duration,
+    led: Option<(Group, u64)>,
+    /// By the machine's number: the test's, and the lock that it is for.
+    writes: BTreeMap<u64, (u64, Option<u8>)>,
+    reads: Vec<(u64, u64)>,
+    held: BTreeMap<u64, (u8, Group)>,
+}
+
+type Outputs = Vec<OutputOf<Node>>;
+
+impl Node {
+    /// Its machine, once it is booted.
+    #[must_use]
+    pub const fn state(&self) -> Option<&State> {
+        self.state.as_ref()
+    }
+
+    /// What its readers see.
+    #[must_use]
+    pub const fn view(&self) -> Option<&View> {
+        self.view.as_ref()
+    }
+
+    /// Whether a caller waits.
+    #[must_use]
+    pub fn is_waiting(&self) -> bool {
+        !self.writes.is_empty() || !self.reads.is_empty()
+    }
+
+    /// The locks of which its program would be told that it holds them, at this time of the world.
+    pub fn holds(&self, now: Duration) -> impl Iterator<Item = (u8, Group)> {
+        self.held.values().copied().filter(move |_| self.local(now) < self.lease)
+    }
+
+    fn local(&self, now: Duration) -> Duration {
+        now.saturating_sub(self.clock.0) * self.clock.1 / 1000
+    }
+
+    fn boot(&mut self, now: Duration, list: &[usize], disc: Disc, outputs: &mut Outputs) {
+        let name = |node| format!("n{node}@sim").parse::<NodeId>().expect("a name");
+        self.disc = match disc {
+            Disc::None | Disc::Wiped => None,
+            Disc::Kept => self.disc.take(),
+            Disc::Backup => self.backup.clone(),
+        };
+        let (file, list) =
+            ((disc != Disc::None).then(|| self.disc.clone()), list.iter().map(name).collect());
+        let setup =
+            Setup { me: self.me.clone(), list, file, seed: self.random.number(), sizes: SIZES };
+        self.clock = (now, *self.random.pick(&[900, 1000, 1100]).expect("a rate"));
+        self.state = Some(State::new(Duration::ZERO, setup));
+        for peer in self.up.clone() {
+            self.take(now, Input::NodeUp(peer), outputs);
+        }
+    }
+
+    fn take(&mut self, now: Duration, input: InputOf<Self>, outputs: &mut Outputs) {
+        let input = match input {
+            Input::Command(command) => return self.on_command(now, command, outputs),
+            Input::Received { from, message } => {
+                for message in batch::read(&message).expect("a batch") {
+                    self.tell(now, KitInput::Received { from: &from, message }, outputs);
+                }
+                return;
+            }
+            Input::NodeUp(peer) => {
+                self.up.insert(peer.clone());
+                KitInput::Up { home: AnyPid::unbound(peer, 0), version: 1 }
+            }
+            Input::NodeDown(peer) => {
+                self.up.remove(&peer);
+                return self.tell(now, KitInput::Down(&peer), outputs);
+            }
+            Input::Elapsed => {
+                if let Some((_, save)) = self.saving.take_if(|(at, _)| *at <= now) {
+                    self.store(save);
+                    self.act(now, outputs, State::saved);
+                }
+                KitInput::Elapsed
+            }
+        };
+        self.tell(now, input, outputs);
+    }
+
+    fn on_command(&mut self, now: Duration, command: Command, outputs: &mut Outputs) {
+        match command {
+            Command::Boot(list, disc) => self.boot(now, &list, disc, outputs),
+            Command::Transfer(number, from, to) => {
+                self.write(now, number, (from != to).then_some([from, to]), None, outputs);
+            }
+            Command::Lock(number, key) => self.write(now, number, None, Some(key), outputs),
+            Command::Read(number) => {
+                let local = self.local(now);
+                if let Some(state) = &mut self.state {
+                    self.reads.push((state.read(local), number));
+                    outputs.push(Output::Event(Event::Reads(number)));
+                }
+            }
+            Command::Unlock => {
+                let taking =
+                    self.writes.iter().filter(|(_, (_, lock))| lock.is_some()).map(|(it, _)| *it);
+                for number in std::mem::take(&mut self.held).into_keys().chain(taking) {
+                    self.state.iter_mut().for_each(|state| state.release(number));
+                }
+            }
+            Command::Pause(span) => return self.paused = Some((now + span, Vec::new())),
+            Command::SlowDisc(span) => self.slow_save = span,
+            Command::BackUp => self.backup = self.disc.clone(),
+            Command::Leave => self.tell(now, KitInput::Leaving, outputs),
+            Command::Reform => {
+                let reformed = self.act(now, outputs, State::reform);
+                outputs.extend(reformed.map(|reformed| Output::Event(Event::Reformed(reformed))));
+            }
+        }
+        self.act(now, outputs, State::step);
+    }
+
+    fn write(
+        &mut self,
+        now: Duration,
+        number: u64,
+        accounts: Option<[u8; 2]>,
+        lock: Option<u8>,
+        outputs: &mut Outputs,
+    ) {
+        let local = self.local(now);
+        let (Some(state), Some(View { rows, index, group })) = (&mut self.state, &self.view) else {
+            return;
+        };
+        if state.group() != Some(*group)
+            || lock.is_some_and(|key| rows.get(LOCKS, &[key]).is_some())
+        {
+            return;
+        }
+        let moves = accounts.into_iter().flatten().zip([-1, 1]);
+        let mut puts: Vec<_> = moves
+            .map(|(it, by)| (ACCOUNTS, vec![it], rows.get(ACCOUNTS, &[it]).map_or(0, balance) + by))
+            .collect();
+        puts.extend(lock.map(|key| (LOCKS, vec![key], 0)));
+        let reads = puts.iter().map(|(table, key, _)| Read::Key {
+            table,
+            key,
+            is_there: rows.get(table, key).is_some(),
+        });
+        let (done, values) =
+            (number.to_be_bytes(), puts.iter().map(|it| it.2.to_le_bytes()).collect::<Vec<_>>());
+        let write = |table, key, value| Write {
+            table,
+            key,
+            value: Some(value),
+            form: 0,
+            is_owned: table == LOCKS,
+        };
+        let writes = puts
+            .iter()
+            .zip(&values)
+            .map(|((table, key, _), value)| write(*table, &key[..], &value[..]));
+        let writes =
+            writes.chain(lock.is_none().then(|| write(DONE, &done[..], &[][..]))).collect();
+        let change = batch::encode(&Change { at: *index, reads: reads.collect(), writes });
+        if let Some(own) = state.write(local, Bytes::from(change), lock.is_some()) {
+            self.writes.insert(own, (number, lock));
+            outputs.extend(lock.is_none().then_some(Output::Event(Event::Asked(number))));
+        }
+    }
+
+    fn tell(&mut self, now: Duration, input: KitInput<'_>, outputs: &mut Outputs) {
+        self.act(now, outputs, |state, now, outbox| state.handle(now, input, outbox));
+    }
+
+    fn act<T>(
+        &mut self,
+        now: Duration,
+        outputs: &mut Outputs,
+        act: impl FnOnce(&mut State, Duration, &mut Vec<KitOutput<proto::Event>>) -> T,
+    ) -> Option<T> {
+        let (local, mut outbox) = (self.local(now), Vec::new());
+        let state = self.state.as_mut()?;
+        let (outcome, status) = (act(state, local, &mut outbox), state.status());
+        let led = status
+            .group
+            .filter(|_| status.leader == Some(status.id))
+            .map(|group| (group, status.term));
+        // One that leads by its own vote alone has said nothing before that is saved.
+        if let Some((group, term)) =
+            led.filter(|_| led != self.led && !outbox.iter().any(is_save) && self.saving.is_none())
+        {
+            outputs.push(Output::Event(Event::Leads(group, term, status.id)));
+            self.led = led;
+        }
+        for output in outbox {
+            match output {
+                KitOutput::Send { to, bytes } => {
+                    outputs.extend(
+                        to.into_iter().map(|to| Output::Send { to, message: bytes.clone() }),
+                    );
+                }
+                KitOutput::Refuse { why, .. } => panic!("a message is refused: {why}"),
+                KitOutput::Event(event) => {
+                    outputs.extend(self.on_event(now, event).into_iter().map(Output::Event));
+                }
+            }
+        }
+        Some(outcome)
+    }
+
+    fn on_event(&mut self, now: Duration, event: proto::Event) -> Vec<Event> {
+        match event {
+            proto::Event::View(view) => {
+                let sum =
+                    view.rows.within(ACCOUNTS, Span::default()).map(|row| balance(&row)).sum();
+                let shown = Event::Shown(view.group, view.index, hash(&view.rows), sum);
+                self.view = Some(view);
+                return vec![shown];
+            }
+            proto::Event::Answer(own, answer) => {
+                return self.on_answer(own, answer).into_iter().collect();
+            }
+            proto::Event::Read { ticket, is_fresh } => {
+                let seen =
+                    self.view.as_ref().filter(|_| is_fresh).map(|view| (view.group, view.index));
+                return self
+                    .reads
+                    .extract_if(.., |it| it.0 <= ticket)
+                    .map(|it| Event::Fresh(it.1, seen))
+                    .collect();
+            }
+            proto::Event::Lease(until) => self.lease = until,
+            proto::Event::Lost(own) => {
+                return self
+                    .held
+                    .remove(&own)
+                    .map(|(key, _)| Event::Lost(key))
+                    .into_iter()
+                    .collect();
+            }
+            proto::Event::Save(save) => {
+                let takes =
+                    self.random.between(Duration::from_micros(100), Duration::from_millis(30));
+                assert!(self.saving.is_none(), "one save at a time");
+                self.saving = Some((now + takes + std::mem::take(&mut self.slow_save), *save));
+            }
+            proto::Event::Halted(_) => self.view = None,
+            proto::Event::Apart(_) | proto::Event::OtherGroup(_) => {}
+        }
+        Vec::new()
+    }
+
+    fn on_answer(&mut self, own: u64, answer: Answer) -> Option<Event> {
+        let (number, lock) = *self.writes.get(&own).expect("one answer to each write");
+        if answer != Answer::Unknown {
+            self.writes.remove(&own);
+        }
+        let committed = |index| {
+            let view = self.view.as_ref().filter(|view| view.index >= index);
+            view.expect("a writer reads its own write").group
+        };
+        match (answer, lock) {
+            (Answer::Done(Outcome::Committed(index)), Some(key)) => {
+                let group = committed(index);
+                self.held.insert(own, (key, group));
+                Some(Event::Granted(key, group, index))
+            }
+            (_, Some(_)) => None,
+            (Answer::Done(Outcome::Committed(index)), None) => {
+                Some(Event::Committed(number, committed(index), index))
+            }
+            (Answer::Done(_) | Answer::NotSent, None) => Some(Event::Refused(number)),
+            (Answer::Unknown, None) => Some(Event::Unknown(number)),
+            (Answer::Forgotten, None) => Some(Event::Forgotten(number)),
+        }
+    }
+
+    /// Does to the disc what the product does to its file.
+    fn store(&mut self, Save { identity, kept, entries, snapshot }: Save) {
+        let (old, mut log) =
+            self.disc.take().map(|it| (it.snapshot, it.entries)).unwrap_or_default();
+        let mut log: BTreeMap<_, _> = (old.head.last.index + 1..=kept).zip(log.drain(..)).collect();
+        log.extend((kept + 1..).zip(entries));
+        let snapshot = snapshot.unwrap_or(old);
+        let log = log.split_off(&(snapshot.head.last.index + 1));
+        assert!(
+            log.keys().copied().eq((snapshot.head.last.index + 1..).take(log.len())),
+            "the log has a gap"
+        );
+        self.disc = Some(Saved { identity, snapshot, entries: log.into_values().collect() });
+    }
+}
+
+const fn is_save(output: &KitOutput<proto::Event>) -> bool {
+    matches!(output, KitOutput::Event(proto::Event::Save(_)))
+}
+
+fn balance(row: &Row) -> i64 {
+    i64::from_le_bytes(row.value().try_into().expect("a balance"))
+}
+
+/// Of all rows, and of when each table was written.
+fn hash(rows: &Rows) -> u64 {
+    let mix =
+        |hash: u64, number: u64| (hash ^ number).wrapping_mul(0x0100_0000_01b3).rotate_left(29);
+    rows.tables().fold(0, |hash, table| {
+        let hash = mix(mix(hash, table.written), table.bytes as u64);
+        table
+            .rows
+            .from(&[])
+            .fold(hash, |hash, row| mix(hash, xxhash_rust::xxh3::xxh3_64(row.bytes())))
+    })
+}
+
+impl Machine for Node {
+    type Message = Bytes;
+    type Command = Command;
+    type Event = Event;
+
+    fn new(me: NodeInstance, seed: u64) -> Self {
+        let (up, writes, reads, held) = Default::default();
+        let (state, disc, backup, saving, paused, view, led) = Default::default();
+        let (random, clock, slow_save, lease) =
+            (Random::new(seed), (Duration::ZERO, 1000), Duration::ZERO, Duration::ZERO);
+        Self {
+            me,
+            random,
+            state,
+            clock,
+            up,
+            disc,
+            backup,
+            saving,
+            slow_save,
+            paused,
+            view,
+            lease,
+            led,
+            writes,
+            reads,
+            held,
+        }
+    }
+
+    /// The save that was under way is on the disc, or is not.
+    fn again(me: NodeInstance, seed: u64, mut before: Self) -> Self {
+        if let Some((_, save)) = before.saving.take().filter(|_| before.random.chance(500)) {
+            before.store(save);
+        }
+        Self { disc: before.disc, backup: before.backup, ..Self::new(me, seed) }
+    }
+
+    fn handle(&mut self, now: Duration, input: InputOf<Self>, outputs: &mut Outputs) {
+        match self.paused.take() {
+            Some((until, mut waiting)) if now < until => {
+                waiting.extend(Some(input).filter(|input| !matches!(input, Input::Command(_))));
+                self.paused = Some((until, waiting));
+            }
+            paused => {
+                for input in paused.into_iter().flat_map(|(_, waiting)| waiting).chain([input]) {
+                    self.take(now, input, outputs);
+                }
+            }
+        }
+    }
+
+    fn deadline(&self) -> Option<Duration> {
+        if let Some((until, _)) = &self.paused {
+            return Some(*until);
+        }
+        let of_world =
+            |local: Duration| self.clock.0 + local * 1000 / self.clock.1 + Duration::from_nanos(2);
+        let own = self.state.as_ref().and_then(State::deadline).map(of_world);
+        own.into_iter().chain(self.saving.as_ref().map(|(at, _)| *at)).min()
+    }
+
+    fn dump(&self) -> String {
+        let Some(state) = &self.state else { return "not booted".to_owned() };
+        let (status, halt, cause, writes) =
+            (state.status(), state.halt(), state.cause(), &self.writes);
+        let all = if std::env::var_os("STARLINGS_DUMP").is_some() {
+            format!("\n{state:?}")
+        } else {
+            String::new()
+        };
+        format!(
+            "{status:?}, halt {halt:?}, {cause}; waits for {writes:?}, holds {:?}{all}",
+            self.held
+        )
+    }
+}

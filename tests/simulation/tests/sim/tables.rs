@@ -1,0 +1,121 @@
+//! Tables under faults: partitions, loss, crashes with and without discs, pauses, clocks that are off, changing lists.
+
+#![expect(clippy::unwrap_used, clippy::indexing_slicing, reason = "helpers of tests are tests too")]
+
+mod cases;
+mod cluster;
+
+use std::time::Duration;
+
+use cluster::{Cluster, secs};
+use starlings_simulation::machines::tables::{Command, Disc};
+use starlings_simulation::world::{Random, Weather, run_all, seeds};
+
+/// Rounds of a run; in each, some work is asked for, a fault may strike, and time passes.
+const ROUNDS: usize = 120;
+
+/// What a run has done: steps, writes that were committed, locks that were granted, and the hash of its trace.
+type Run = (u64, usize, usize, u64);
+
+#[test]
+fn tables_keep_their_promises_under_faults() {
+    let seeds = seeds(200);
+    let runs = run_all(&seeds, run);
+    assert_eq!(run(seeds[0]), runs[0], "a seed gives the same run again");
+    let (steps, commits, grants) =
+        runs.iter().fold((0, 0, 0), |sum, run| (sum.0 + run.0, sum.1 + run.1, sum.2 + run.2));
+    assert!(seeds.len() < 10 || (commits > 10 * seeds.len() && grants > seeds.len()));
+    say!(
+        "tables: {} seeds, {steps} steps, {commits} commits, {grants} locks, 0 violations",
+        runs.len()
+    );
+}
+
+fn run(seed: u64) -> Run {
+    let mut random = Random::new(seed ^ 0x7ab1e5);
+    let weather = match random.below(4) {
+        0 => Weather {
+            latency_max: Duration::from_millis(1 + random.below(600)),
+            ..Weather::lossy(&mut random)
+        },
+        1 => Weather {
+            latency_max: Duration::from_millis(1 + random.below(100)),
+            ..Weather::careless(&mut random)
+        },
+        _ => Weather::sessions(&mut random),
+    };
+    let (len, voters) =
+        *random.pick(&[(3, 3), (3, 3), (4, 3), (5, 5), (5, 3), (3, 1), (2, 2)]).unwrap();
+    let disc = if random.chance(600) { Disc::Kept } else { Disc::None };
+    let is_reckless = random.chance(200);
+    let label = "tables_keep_their_promises_under_faults";
+    let mut cluster = Cluster::new(label, seed, (len, voters), weather, disc, is_reckless);
+    // Each kind of fault is absent from half of the runs.
+    let rates: [u32; 10] = [60, 40, 80, 60, 25, 30, 30, 30, 8, 30].map(|most| {
+        if random.chance(500) { u32::try_from(random.below(most)).unwrap() } else { 0 }
+    });
+    for _ in 0..ROUNDS {
+        for _ in 0..random.below(4) {
+            work(&mut cluster, &mut random);
+        }
+        for (fault, rate) in rates.into_iter().enumerate() {
+            if random.chance(rate) {
+                strike(&mut cluster, fault, &mut random);
+            }
+        }
+        if random.chance(70) {
+            cluster.world.heal();
+        }
+        if random.chance(200) {
+            cluster.start(random.index(len), disc);
+        }
+        let span = *random.pick(&[1, 10, 10, 100, 100, 400, 1500, 3000]).unwrap();
+        cluster.world.run_for(random.between(Duration::ZERO, Duration::from_millis(span)));
+    }
+    cluster.come_to_rest();
+    let (commits, grants) = cluster.counts();
+    (cluster.world.steps(), commits, grants, cluster.world.trace_hash())
+}
+
+fn work(cluster: &mut Cluster, random: &mut Random) {
+    let (node, number) = (random.index(cluster.world.len()), cluster.number());
+    let mut small = |end| u8::try_from(random.below(end)).unwrap();
+    let command = match small(10) {
+        0..5 => Command::Transfer(number, small(4), small(4)),
+        5..7 => Command::Read(number),
+        7..9 => Command::Lock(number, small(2)),
+        _ => Command::Unlock,
+    };
+    cluster.world.command(node, command);
+}
+
+fn strike(cluster: &mut Cluster, fault: usize, random: &mut Random) {
+    let len = cluster.world.len();
+    // Leaders meet more than their share.
+    let node = cluster.leader().filter(|_| random.chance(400)).unwrap_or_else(|| random.index(len));
+    let other = (node + 1 + random.index(len - 1)) % len;
+    match fault {
+        0 => cluster.world.partition(
+            &(0..len).filter(|it| *it == node || random.chance(250)).collect::<Vec<_>>(),
+        ),
+        1 => cluster.world.cut_one_way(node, other),
+        2 => cluster.world.drop_session(node, other),
+        3 => cluster.crash(node),
+        4 if cluster.may_forget() && cluster.disc == Disc::Kept => {
+            cluster.crash(node);
+            cluster.start(node, Disc::Wiped);
+        }
+        5 => drop(
+            cluster.world.command(node, Command::Pause(random.between(Duration::ZERO, secs(14)))),
+        ),
+        6 => drop(
+            cluster.world.command(node, Command::SlowDisc(random.between(Duration::ZERO, secs(8)))),
+        ),
+        7 if cluster.disc == Disc::Kept || cluster.may_forget() => cluster.restart_in_order(node),
+        8 => cluster.change_list(node, random),
+        9 if cluster.disc == Disc::Kept && random.chance(300) => {
+            (0..len).for_each(|node| cluster.crash(node));
+        }
+        _ => {}
+    }
+}

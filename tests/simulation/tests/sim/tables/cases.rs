@@ -1,0 +1,276 @@
+//! Sequences that chance seldom finds, each under many timings.
+
+use std::time::Duration;
+
+use starlings_simulation::machines::tables::{Command, Disc, Event};
+use starlings_simulation::world::{Random, Weather, run_all, seeds};
+use starlings_tables::proto::{Cause, Halt, ReformError};
+
+use super::cluster::{Cluster, secs};
+
+/// Runs a case on three voters, and lets them come to rest.
+fn case(label: &'static str, disc: Disc, is_reckless: bool, steps: impl Fn(&mut Cluster) + Sync) {
+    run_all(&seeds(12), |seed| {
+        let weather = Weather::sessions(&mut Random::new(seed));
+        let mut cluster = Cluster::new(label, seed, (3, 3), weather, disc, is_reckless);
+        steps(&mut cluster);
+        cluster.come_to_rest();
+    });
+}
+
+/// Waits until the group is whole and all have written. Gives the leader, and the two others.
+fn settled(cluster: &mut Cluster) -> [usize; 3] {
+    cluster.expect("the group is whole", secs(30), Cluster::is_whole);
+    (0..3).for_each(|node| cluster.write(node));
+    cluster.world.run_for(secs(1));
+    let leader = cluster.leader().unwrap();
+    [leader, (leader + 1) % 3, (leader + 2) % 3]
+}
+
+/// Lets the first node found a group of which nobody hears.
+fn found_unheard(cluster: &mut Cluster) {
+    while cluster.status(0).unwrap().group.is_none() {
+        cluster.world.run_for(Duration::from_micros(50));
+    }
+    cluster.world.partition(&[0]);
+    cluster.world.run_for(Duration::from_millis(100));
+}
+
+fn lock(cluster: &mut Cluster, node: usize) {
+    for _ in 0..40 {
+        let number = cluster.number();
+        cluster.world.command(node, Command::Lock(number, 0));
+        if cluster.until(secs(1), |it| holds(it, node)) {
+            return;
+        }
+    }
+    cluster.world.fail("progress", "the lock is not granted");
+}
+
+fn holds(cluster: &Cluster, node: usize) -> bool {
+    cluster.world.machine(node).unwrap().holds(cluster.world.now()).next().is_some()
+}
+
+#[test]
+fn a_founder_dies_unheard() {
+    case("a_founder_dies_unheard", Disc::None, false, |cluster| {
+        found_unheard(cluster);
+        cluster.world.crash(0);
+    });
+}
+
+/// Sequence: the two others lose their ids with a restart, since they had nothing to save.
+#[test]
+fn a_founders_disc_remembers_a_group_that_never_was() {
+    case("a_founders_disc_remembers", Disc::Kept, false, |cluster| {
+        found_unheard(cluster);
+        (0..3).for_each(|node| cluster.world.crash(node));
+    });
+}
+
+/// Goal: a member that has no operation yet does not forget a group in which others have some.
+#[test]
+fn a_blank_member_stays_while_another_has_operations() {
+    case("a_blank_member_stays", Disc::Kept, false, |cluster| {
+        cluster.expect("the group is whole", secs(30), Cluster::is_whole);
+        cluster.world.run_for(secs(1));
+        let id = cluster.status(2).unwrap().id;
+        cluster.world.partition(&[2]);
+        cluster.write(0);
+        cluster.world.crash(0);
+        cluster.world.crash(1);
+        cluster.start(1, Disc::Wiped);
+        cluster.world.heal();
+        cluster.world.run_for(secs(40));
+        assert_eq!(cluster.status(2).unwrap().id, id);
+    });
+}
+
+#[test]
+fn a_wiped_voter_is_another_member() {
+    case("a_wiped_voter_is_another_member", Disc::Kept, false, |cluster| {
+        let [_, follower, _] = settled(cluster);
+        let before = cluster.status(follower).unwrap().id;
+        cluster.world.crash(follower);
+        cluster.start(follower, Disc::Wiped);
+        cluster.expect("it has its place", secs(15), Cluster::is_whole);
+        assert!(!cluster.status(follower).unwrap().config.is_voter(before));
+    });
+}
+
+#[test]
+fn a_member_that_comes_back_deposes_no_leader() {
+    case("a_member_that_comes_back", Disc::None, false, |cluster| {
+        let [leader, follower, _] = settled(cluster);
+        let term = cluster.status(leader).unwrap().term;
+        for _ in 0..3 {
+            cluster.world.cut_one_way(leader, follower);
+            cluster.world.run_for(secs(12));
+            cluster.world.heal();
+            cluster.world.run_for(secs(8));
+        }
+        assert_eq!(cluster.status(follower).unwrap().term, term);
+    });
+}
+
+/// Sequence: a leader that stood still wakes up, and finds all sessions overdue.
+#[test]
+fn a_deposed_leader_ends_no_session() {
+    case("a_deposed_leader_ends_no_session", Disc::Kept, false, |cluster| {
+        let [leader, holder, _] = settled(cluster);
+        cluster.world.command(leader, Command::Pause(secs(20)));
+        cluster.world.run_for(secs(10));
+        lock(cluster, holder);
+        cluster.world.run_for(secs(25));
+        assert!(holds(cluster, holder));
+    });
+}
+
+#[test]
+fn a_lock_outlasts_the_crash_of_the_leader() {
+    case("a_lock_outlasts_the_crash", Disc::Kept, false, |cluster| {
+        let [leader, holder, _] = settled(cluster);
+        lock(cluster, holder);
+        cluster.world.crash(leader);
+        cluster.world.run_for(secs(25));
+        assert!(holds(cluster, holder));
+    });
+}
+
+#[test]
+fn the_lock_of_a_node_that_is_cut_off_or_stands_still_goes_to_another() {
+    for is_cut in [true, false] {
+        case("the_lock_of_a_node_that_is_cut_off", Disc::None, false, |cluster| {
+            let [leader, holder, other] = settled(cluster);
+            for (holder, next) in [(holder, other), (leader, other)] {
+                lock(cluster, holder);
+                match is_cut {
+                    true => cluster.world.partition(&[holder]),
+                    false => drop(cluster.world.command(holder, Command::Pause(secs(30)))),
+                }
+                lock(cluster, next);
+                cluster.world.command(next, Command::Unlock);
+                cluster.world.heal();
+                cluster.world.run_for(secs(30));
+            }
+        });
+    }
+}
+
+/// Sequence: the leader commits a write that reads nothing, and its sender hears of that only from the next leader.
+#[test]
+fn a_request_that_arrives_over_two_leaders_is_applied_once() {
+    case("a_request_that_arrives_over_two_leaders", Disc::Kept, false, |cluster| {
+        let [leader, sender, _] = settled(cluster);
+        let number = cluster.number();
+        cluster.world.command(sender, Command::SlowDisc(secs(2)));
+        cluster.world.command(sender, Command::Transfer(number, 0, 0));
+        cluster.world.run_for(secs(1));
+        cluster.world.crash(leader);
+        let is_done = |it: &Event| matches!(it, Event::Committed(of, ..) if *of == number);
+        cluster.expect("it is answered", secs(15), |it| it.has_said(is_done));
+    });
+}
+
+#[test]
+fn a_rolling_restart_of_three_memories_loses_nothing() {
+    case("a_rolling_restart_of_three_memories", Disc::None, false, |cluster| {
+        settled(cluster);
+        for node in [0, 1, 2, 2, 1, 0] {
+            cluster.restart_in_order(node);
+            // What a probe of its port waits for.
+            cluster.expect("it is connected", secs(15), |it| {
+                (0..3).all(|other| other == node || it.world.is_linked(node, other))
+            });
+            cluster.world.run_for(Duration::from_millis(400));
+        }
+    });
+}
+
+#[test]
+fn one_node_grows_to_three_and_writes_meanwhile() {
+    run_all(&seeds(12), |seed| {
+        let weather = Weather::sessions(&mut Random::new(seed));
+        let mut cluster = Cluster::new("one_node_grows", seed, (3, 0), weather, Disc::Kept, false);
+        cluster.write(2);
+        (0..3).for_each(|node| cluster.world.crash(node));
+        cluster.list = vec![0, 1, 2];
+        cluster.start(2, Disc::Kept);
+        for node in [0, 1] {
+            cluster.write(2);
+            cluster.start(node, Disc::Wiped);
+        }
+        cluster.come_to_rest();
+    });
+}
+
+#[test]
+fn a_file_from_a_backup_halts_its_node() {
+    case("a_file_from_a_backup", Disc::Kept, false, |cluster| {
+        let [leader, follower, other] = settled(cluster);
+        cluster.world.command(follower, Command::BackUp);
+        cluster.world.partition(&[other]);
+        cluster.write(follower);
+        cluster.world.heal();
+        cluster.world.run_for(secs(8));
+        // The one that has heard it save is gone too.
+        [leader, follower].into_iter().for_each(|node| cluster.world.crash(node));
+        cluster.start(follower, Disc::Backup);
+        cluster.expect("it halts", secs(10), |it| {
+            it.state(follower).unwrap().halt() == Some(Halt::Backup)
+        });
+        cluster.world.crash(follower);
+        cluster.start(follower, Disc::Wiped);
+    });
+}
+
+#[test]
+fn a_lost_majority_is_reformed_where_the_log_is_longest() {
+    run_all(&seeds(12), |seed| {
+        let weather = Weather::sessions(&mut Random::new(seed));
+        let mut cluster =
+            Cluster::new("a_lost_majority_is_reformed", seed, (4, 3), weather, Disc::Kept, true);
+        settled(&mut cluster);
+        let reform =
+            |cluster: &mut Cluster, node| cluster.world.command(node, Command::Reform).pop();
+        assert_eq!(reform(&mut cluster, 0), Some(Event::Reformed(Err(ReformError::NotLost))));
+        cluster.world.partition(&[3]);
+        cluster.write(2);
+        for node in [0, 1] {
+            cluster.world.crash(node);
+            cluster.start(node, Disc::Wiped);
+        }
+        cluster.world.heal();
+        cluster.world.run_for(secs(30));
+        assert!((0..4).all(|node| cluster.state(node).unwrap().cause() == Cause::MajorityLost));
+        let behind = ReformError::Behind("n2@sim".parse().unwrap());
+        assert_eq!(reform(&mut cluster, 3), Some(Event::Reformed(Err(behind))));
+        let rows = |cluster: &Cluster, node| {
+            cluster.state(node).unwrap().snapshot().unwrap().rows.table("done").unwrap().rows.len()
+        };
+        let before = rows(&cluster, 2);
+        assert_eq!(reform(&mut cluster, 2), Some(Event::Reformed(Ok(()))));
+        cluster.expect("all follow", secs(20), Cluster::is_whole);
+        cluster.world.run_for(secs(2));
+        assert!((0..4).all(|node| rows(&cluster, node) == before));
+        cluster.come_to_rest();
+    });
+}
+
+/// Goal: of two groups with rows, neither yields.
+#[test]
+fn files_of_two_groups_stay_as_they_are() {
+    run_all(&seeds(6), |seed| {
+        let weather = Weather::sessions(&mut Random::new(seed));
+        let mut cluster =
+            Cluster::new("files_of_two_groups", seed, (2, 0), weather, Disc::Kept, true);
+        (0..2).for_each(|node| cluster.write(node));
+        let groups = |cluster: &Cluster| [0, 1].map(|node| cluster.status(node).unwrap().group);
+        let before = groups(&cluster);
+        cluster.list = vec![0, 1];
+        (0..2).for_each(|node| cluster.restart_in_order(node));
+        cluster.world.run_for(secs(60));
+        assert_eq!(groups(&cluster), before);
+        assert_ne!(before[0], before[1]);
+    });
+}

@@ -1,0 +1,217 @@
+//! A world of nodes with tables, and what an operator does to it.
+
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+use std::rc::Rc;
+use std::time::Duration;
+
+use starlings_replication::proto::Machine as _;
+use starlings_simulation::invariant::Invariant;
+use starlings_simulation::invariants::tables_serial::TablesSerial;
+use starlings_simulation::machines::tables::{Command, Disc, Event, Node};
+use starlings_simulation::world::{Random, Step, Weather, World};
+use starlings_tables::proto::{State, Status};
+
+pub(super) const fn secs(count: u64) -> Duration {
+    Duration::from_secs(count)
+}
+
+pub(super) struct Cluster {
+    pub(super) world: World<Node>,
+    pub(super) disc: Disc,
+    /// The list that nodes start with.
+    pub(super) list: Vec<usize>,
+    is_reckless: bool,
+    /// The list that each node has started with.
+    lists: BTreeMap<usize, Vec<usize>>,
+    numbers: u64,
+    events: Rc<RefCell<Vec<Event>>>,
+}
+
+/// Keeps what callers were told.
+struct Record(Rc<RefCell<Vec<Event>>>);
+
+impl Invariant<Node> for Record {
+    fn name(&self) -> &'static str {
+        "record"
+    }
+
+    fn after_step(&mut self, _: &World<Node>, step: &Step<Node>) -> Result<(), String> {
+        self.0
+            .borrow_mut()
+            .extend(step.events.iter().filter(|it| !matches!(it, Event::Shown(..))).cloned());
+        Ok(())
+    }
+}
+
+impl Cluster {
+    /// `len` nodes, of which the first vote.
+    pub(super) fn new(
+        label: &'static str,
+        seed: u64,
+        (len, voters): (usize, usize),
+        weather: Weather,
+        disc: Disc,
+        is_reckless: bool,
+    ) -> Self {
+        let (mut world, events) = (World::new(label, seed, len, weather), Rc::default());
+        world.check(TablesSerial::new(is_reckless));
+        world.check(Record(Rc::clone(&events)));
+        let (list, lists) = ((0..voters).collect(), BTreeMap::new());
+        let mut cluster = Self { world, disc, list, is_reckless, lists, numbers: 0, events };
+        (0..len).for_each(|node| cluster.start(node, disc));
+        cluster
+    }
+
+    pub(super) fn number(&mut self) -> u64 {
+        self.numbers += 1;
+        self.numbers
+    }
+
+    pub(super) fn state(&self, node: usize) -> Option<&State> {
+        self.world.machine(node)?.state()
+    }
+
+    pub(super) fn status(&self, node: usize) -> Option<Status> {
+        self.state(node).map(State::status)
+    }
+
+    /// The one that leads the latest term.
+    pub(super) fn leader(&self) -> Option<usize> {
+        let statuses = (0..self.world.len()).filter_map(|node| Some((node, self.status(node)?)));
+        statuses
+            .filter(|(_, it)| it.leader == Some(it.id))
+            .max_by_key(|(_, it)| it.term)
+            .map(|it| it.0)
+    }
+
+    pub(super) fn has_said(&self, is_it: impl Fn(&Event) -> bool) -> bool {
+        self.events.borrow().iter().any(is_it)
+    }
+
+    /// Writes that were committed, and locks that were granted.
+    pub(super) fn counts(&self) -> (usize, usize) {
+        let count = |is_it: fn(&&Event) -> bool| self.events.borrow().iter().filter(is_it).count();
+        (
+            count(|it| matches!(it, Event::Committed(..))),
+            count(|it| matches!(it, Event::Granted(..))),
+        )
+    }
+
+    /// Starts a node that does not run.
+    pub(super) fn start(&mut self, node: usize, disc: Disc) {
+        if self.state(node).is_none() {
+            self.world.restart(node);
+            self.lists.insert(node, self.list.clone());
+            self.world.command(node, Command::Boot(self.list.clone(), disc));
+        }
+    }
+
+    /// Whether all nodes run, and know their present lives as the voters of the list.
+    pub(super) fn is_whole(&self) -> bool {
+        let statuses: Option<Vec<_>> =
+            (0..self.world.len()).map(|node| self.status(node)).collect();
+        let Some(statuses) = statuses else { return false };
+        let mut voters: Vec<_> = self.list.iter().map(|node| statuses[*node].id).collect();
+        voters.sort_unstable();
+        statuses.iter().all(|it| {
+            it.config.voters == voters
+                && it.config.new_voters.is_empty()
+                && it.group == statuses[0].group
+                && it.leader.is_some()
+        })
+    }
+
+    /// Whether a node may lose its memory: most voters keep theirs then, unless the run is reckless.
+    pub(super) fn may_forget(&self) -> bool {
+        let has_one_list = self.lists.values().all(|list| *list == self.list);
+        has_one_list && (self.is_reckless || (self.list.len() >= 3 && self.is_whole()))
+    }
+
+    pub(super) fn crash(&mut self, node: usize) {
+        if self.disc == Disc::Kept || self.may_forget() {
+            self.world.crash(node);
+        }
+    }
+
+    /// Lets time pass until something holds, or for so long.
+    pub(super) fn until(&mut self, within: Duration, holds: impl Fn(&Self) -> bool) -> bool {
+        let end = self.world.now() + within;
+        while !holds(self) && self.world.now() < end {
+            self.world.run_for(Duration::from_millis(20));
+        }
+        holds(self)
+    }
+
+    pub(super) fn expect(&mut self, what: &str, within: Duration, holds: impl Fn(&Self) -> bool) {
+        if !self.until(within, holds) {
+            self.world.fail("progress", &format!("not within {within:?}: {what}"));
+        }
+    }
+
+    /// Shuts a node down as the kit does, and starts it again.
+    pub(super) fn restart_in_order(&mut self, node: usize) {
+        self.world.command(node, Command::Leave);
+        self.until(secs(20), |it| it.state(node).is_none_or(State::has_left));
+        self.world.crash(node);
+        self.start(node, self.disc);
+    }
+
+    /// Has nodes start with a list from now on that has this node, or lacks it.
+    pub(super) fn change_list(&mut self, node: usize, random: &mut Random) {
+        let is_settled = self.is_whole() && self.lists.values().all(|list| *list == self.list);
+        let least = if self.disc == Disc::Kept { 1 } else { 3 };
+        if !is_settled || self.is_reckless || self.list.len() < least {
+            return;
+        }
+        let other = random.index(self.world.len());
+        match self.list.contains(&node) {
+            true if self.list.len() > least => self.list.retain(|it| *it != node),
+            true if self.list.len() > 1 && !self.list.contains(&other) => {
+                self.list.retain(|it| *it != node);
+                self.list.push(other);
+            }
+            true => {}
+            false => self.list.push(node),
+        }
+    }
+
+    /// Has a node write until a write is committed.
+    pub(super) fn write(&mut self, node: usize) {
+        for _ in 0..10 {
+            let number = self.number();
+            self.world.command(node, Command::Transfer(number, 0, 1));
+            if self.until(secs(3), |it| {
+                it.has_said(|it| matches!(it, Event::Committed(of, ..) if *of == number))
+            }) {
+                return;
+            }
+        }
+        self.world.fail("progress", &format!("n{node} cannot write"));
+    }
+
+    /// Ends all faults, finishes the change of the list, reforms a group that is lost, and checks all.
+    pub(super) fn come_to_rest(&mut self) {
+        let len = self.world.len();
+        (0..len).for_each(|node| self.start(node, self.disc));
+        self.world.heal();
+        self.world.clear_weather();
+        self.world.run_for(secs(15));
+        for node in 0..len {
+            if self.lists[&node] != self.list {
+                self.restart_in_order(node);
+                self.world.run_for(secs(6));
+            }
+        }
+        if !self.until(secs(45), Self::is_whole) && self.is_reckless {
+            for node in 0..len {
+                self.world.command(node, Command::Reform);
+                self.until(secs(10), Self::is_whole);
+            }
+        }
+        self.expect("the group is whole", secs(30), Self::is_whole);
+        (0..len).for_each(|node| self.write(node));
+        self.world.run_for(secs(15));
+        self.world.rest();
+    }
+}
