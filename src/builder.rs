@@ -56,6 +56,7 @@ impl StartNode for Node {
             pipe: Arc::new(TcpPipe),
             finding: Finding::default(),
             tables: None,
+            has_own_threads: true,
         }
     }
 }
@@ -88,6 +89,7 @@ pub struct NodeBuilder {
     pipe: Arc<dyn Pipe>,
     finding: Finding,
     tables: Option<TablesConfig>,
+    has_own_threads: bool,
 }
 
 #[derive(Debug)]
@@ -324,6 +326,13 @@ impl NodeBuilder {
         self
     }
 
+    /// Runs sessions and services on the program's threads, so that a paused clock is theirs too. For tests.
+    #[doc(hidden)]
+    pub fn without_own_threads(mut self) -> Self {
+        self.has_own_threads = false;
+        self
+    }
+
     /// Lets other nodes spawn `A` on this node.
     pub fn spawnable<A: Spawnable>(mut self) -> Self {
         self.types.push(NodeParts::add_spawnable::<A>);
@@ -417,6 +426,9 @@ impl NodeBuilder {
         }
         let connections = self.cookie.map(|cookie| {
             let mut config = TransportConfig::new(cookie);
+            if !self.has_own_threads {
+                config.threads = 0;
+            }
             config.listen = self.listen;
             config.hidden = self.hidden;
             config.version_max = self.version_max.unwrap_or(config.version_max);
