@@ -5,6 +5,7 @@ use std::fmt;
 use std::marker::PhantomData;
 use std::ops::RangeBounds;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -35,6 +36,8 @@ pub(crate) struct Untyped {
     pub(crate) name: Arc<str>,
     /// The kind of its keys.
     pub(crate) keys: String,
+    /// Whether the catalog was seen to have that kind. It never changes there.
+    is_checked: AtomicBool,
 }
 
 /// A table as it was at one moment. It keeps those rows in memory.
@@ -75,15 +78,27 @@ impl Tables {
         name: &str,
     ) -> Result<Table<K, V>, TableError> {
         check_name(name)?;
-        let raw = Untyped { tables: self.clone(), name: name.into(), keys: K::kind() };
+        let is_checked = AtomicBool::new(false);
+        let raw = Untyped { tables: self.clone(), name: name.into(), keys: K::kind(), is_checked };
         match self.first_view().await {
-            Ok(view) => {
-                drop(Description::read(view.rows.get(CATALOG, name.as_bytes()), &raw.keys)?);
-            }
+            Ok(view) => raw.check_keys(&view)?,
             Err(TableError::NoQuorum(_)) => {}
             Err(error) => return Err(error),
         }
         Ok(Table { raw: Arc::new(raw), types: PhantomData })
+    }
+}
+
+impl Untyped {
+    /// Refuses rows with another kind of key: the table may have been empty when it was opened.
+    pub(crate) fn check_keys(&self, view: &View) -> Result<(), TableError> {
+        if !self.is_checked.load(Ordering::Relaxed)
+            && let Some(row) = view.rows.get(CATALOG, self.name.as_bytes())
+        {
+            Description::read(Some(row), &self.keys)?;
+            self.is_checked.store(true, Ordering::Relaxed);
+        }
+        Ok(())
     }
 }
 
@@ -97,13 +112,14 @@ impl<K: TableKey, V: Serialize + DeserializeOwned> Table<K, V> {
     /// The value of a key in this node's copy.
     ///
     /// # Errors
-    /// `BadValue`; `NoQuorum` until the copy has once been up to date.
+    /// `BadValue` or `WrongKey`; `NoQuorum` until the copy has once been up to date.
     pub fn get<Q: ToKey + ?Sized>(&self, key: &Q) -> Result<Option<V>, TableError>
     where
         K: Borrow<Q>,
     {
         let view = self.raw.tables.shared().view.load();
         let view = view.as_ref().ok_or_else(|| self.raw.tables.trouble())?;
+        self.raw.check_keys(view)?;
         view.rows.get(self.name(), &bytes_of(key)).map(|row| self.value_of(row)).transpose()
     }
 
@@ -118,17 +134,17 @@ impl<K: TableKey, V: Serialize + DeserializeOwned> Table<K, V> {
     /// This node's copy as it is now. That costs no more than a clone of an `Arc`.
     ///
     /// # Errors
-    /// `NoQuorum` until the copy has once been up to date.
+    /// `WrongKey`; `NoQuorum` until the copy has once been up to date.
     pub fn snapshot(&self) -> Result<TableSnapshot<K, V>, TableError> {
-        Ok(self.at(self.raw.tables.view()?))
+        self.at(self.raw.tables.view()?)
     }
 
     /// A snapshot with all writes that were acknowledged before this call, on whichever node.
     ///
     /// # Errors
-    /// `NoQuorum` after 5 s.
+    /// `WrongKey`; `NoQuorum` after 5 s.
     pub async fn fresh(&self) -> Result<TableSnapshot<K, V>, TableError> {
-        Ok(self.at(self.raw.tables.fresh_view().await?))
+        self.at(self.raw.tables.fresh_view().await?)
     }
 
     /// Sets the value of a key.
@@ -174,8 +190,9 @@ impl<K: TableKey, V: Serialize + DeserializeOwned> Table<K, V> {
         self.raw.tables.transaction(move |tx| tx.take(&self.raw, key.clone()))
     }
 
-    pub(crate) fn at(&self, view: Arc<View>) -> TableSnapshot<K, V> {
-        TableSnapshot { table: self.clone(), view }
+    pub(crate) fn at(&self, view: Arc<View>) -> Result<TableSnapshot<K, V>, TableError> {
+        self.raw.check_keys(&view)?;
+        Ok(TableSnapshot { table: self.clone(), view })
     }
 
     pub(crate) fn value_of(&self, row: &Row) -> Result<V, TableError> {

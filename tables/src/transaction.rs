@@ -52,6 +52,8 @@ pub struct Tx<'a> {
     compared: usize,
     /// By table and key.
     writes: BTreeMap<(Arc<str>, Vec<u8>), Option<Encoded>>,
+    /// How many of them are of the program's tables and their indexes.
+    written: usize,
     /// Whether the rows that it writes are held by it: those of a lock.
     pub(crate) is_owned: bool,
 }
@@ -95,8 +97,15 @@ impl Tables {
             }
             let view = self.first_view().await?;
             let (reads, writes) = Default::default();
-            let mut tx =
-                Tx { tables: self, view: &view, reads, compared: 0, writes, is_owned: false };
+            let mut tx = Tx {
+                tables: self,
+                view: &view,
+                reads,
+                compared: 0,
+                writes,
+                written: 0,
+                is_owned: false,
+            };
             match body(&mut tx) {
                 Ok(value) if !tx.writes.is_empty() => {
                     let (change, is_owned, group) = (tx.encode()?, tx.is_owned, view.group);
@@ -127,20 +136,21 @@ impl Tx<'_> {
     /// The value of a key.
     ///
     /// # Errors
-    /// `BadValue`: it is of another type.
+    /// `BadValue` or `WrongKey`: the table has other types.
     pub fn get<K, V, Q>(&mut self, table: &Table<K, V>, key: &Q) -> Result<Option<V>, TableError>
     where
         K: TableKey + Borrow<Q>,
         V: Serialize + DeserializeOwned,
         Q: ToKey + ?Sized,
     {
+        table.raw.check_keys(self.view)?;
         self.row(&table.raw.name, bytes_of(key)).map(|row| table.value_of(&row)).transpose()
     }
 
     /// The rows within a range. A row that comes or goes there meanwhile is a conflict too.
     ///
     /// # Errors
-    /// `BadValue`: one is of another type.
+    /// As [`Tx::get`].
     pub fn range<K: TableKey, V: Serialize + DeserializeOwned>(
         &mut self,
         table: &Table<K, V>,
@@ -152,13 +162,14 @@ impl Tx<'_> {
     /// The first rows within a range, `count` at most. What happens behind the last of them is no conflict.
     ///
     /// # Errors
-    /// `BadValue`: one is of another type.
+    /// As [`Tx::get`].
     pub fn first<K: TableKey, V: Serialize + DeserializeOwned>(
         &mut self,
         table: &Table<K, V>,
         keys: impl RangeBounds<K>,
         count: usize,
     ) -> Result<Vec<(K, V)>, TableError> {
+        table.raw.check_keys(self.view)?;
         self.rows(&table.raw.name, Span::of(&keys), count)
             .iter()
             .map(|row| table.pair_of(row))
@@ -200,6 +211,7 @@ impl Tx<'_> {
     }
 
     pub(crate) fn take(&mut self, table: &Untyped, key: Vec<u8>) -> Result<bool, TableError> {
+        table.check_keys(self.view)?;
         let is_there = self.row(&table.name, key.clone()).is_some();
         if is_there {
             self.change(table, key, None)?;
@@ -218,16 +230,16 @@ impl Tx<'_> {
         let described = self.described(table)?;
         let description = Description::read(described.as_ref(), &table.keys)?;
         let in_indexes = self.index_changes(table, &description, &key, value.as_ref())?;
-        TableError::check_size(
-            "writes of a transaction",
-            self.writes.len() + in_indexes.len() + 1,
-            WRITES_MAX + usize::from(described.is_none()),
-        )?;
+        let place = (Arc::clone(&table.name), key);
+        let places = in_indexes.iter().map(|(place, _)| place).chain([&place]);
+        let written = self.written + places.filter(|it| !self.writes.contains_key(it)).count();
+        TableError::check_size("writes of a transaction", written, WRITES_MAX)?;
+        self.written = written;
         if described.is_none() {
             self.describe(table, &description);
         }
         self.writes.extend(in_indexes);
-        self.write(&table.name, key, value);
+        self.writes.insert(place, value);
         Ok(())
     }
 

@@ -83,6 +83,7 @@ impl<K: TableKey, V: Serialize + DeserializeOwned + 'static> Table<K, V> {
             drop(guard);
             return Err(tables.trouble());
         };
+        let snapshot = self.at(view)?;
         let (count, by_table) = &mut *guard;
         let watches = by_table.entry(Arc::clone(&self.raw.name)).or_default();
         TableError::check_size("watches of a table", watches.len() + 1, WATCHES_MAX)?;
@@ -108,7 +109,7 @@ impl<K: TableKey, V: Serialize + DeserializeOwned + 'static> Table<K, V> {
                     .for_each(|it| it.retain(|_, watch| watch.pid != pid));
             });
         }
-        Ok((watch, self.at(view)))
+        Ok((watch, snapshot))
     }
 
     /// Ends a watch; `false` if it had ended. Events that are in the mailbox stay there.
