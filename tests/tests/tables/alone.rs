@@ -1,0 +1,104 @@
+//! One node without any configuration.
+
+use std::time::Duration;
+
+use starlings::prelude::*;
+use starlings::tables::TableRows;
+use tokio::task::JoinSet;
+use tokio::time::{Instant, sleep};
+
+use crate::group::{add, alone, assert_fails, numbers};
+
+async fn all_works_at_once() {
+    let node = alone().await;
+    let table = node.open_table::<String, u32>("ages").await.unwrap();
+    assert_eq!(table.get("ann").unwrap(), None);
+    table.put("ann", &7).await.unwrap();
+    assert_eq!(table.get("ann").unwrap(), Some(7));
+    assert_eq!(table.fresh().await.unwrap().get("ann").unwrap(), Some(7));
+    let lock = node.lock(["door"]).await.unwrap();
+    let removed = node.transaction(|tx| tx.holds(&lock).and_then(|()| tx.remove(&table, "ann")));
+    assert!(removed.await.unwrap());
+    assert!(!table.remove("ann").await.unwrap());
+    assert_eq!(node.tables().voters().leader.as_ref(), Some(node.name()));
+    node.shutdown().await;
+    assert!(!lock.is_held());
+    assert_fails!(table.put("ann", &8).await, TableError::Closed);
+    assert_fails!(node.open_table::<String, u32>("ages").await, TableError::Closed);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn tables_need_no_configuration() {
+    all_works_at_once().await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn tables_take_no_time_of_a_paused_clock() {
+    let began = Instant::now();
+    all_works_at_once().await;
+    assert!(began.elapsed() < Duration::from_millis(100), "{:?}", began.elapsed());
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_lock_of_a_node_on_its_own_is_kept_for_a_day() {
+    let node = alone().await;
+    let lock = node.lock(["door"]).await.unwrap();
+    sleep(Duration::from_secs(86_400)).await;
+    assert!(lock.is_held());
+    assert_fails!(node.lock(["door"]).await, TableError::Busy { .. });
+}
+
+#[tokio::test(start_paused = true)]
+async fn ranges_and_prefixes_are_in_the_order_of_keys() {
+    let node = alone().await;
+    let table = node.open_table::<(String, i32), ()>("pairs").await.unwrap();
+    for (text, number) in [("b", 1), ("a", 300), ("ab", 0), ("a", -2), ("a\0", 5), ("", 9)] {
+        table.put(&(text.to_owned(), number), &()).await.unwrap();
+    }
+    let seconds = |rows: TableRows<(String, i32), ()>| -> Vec<i32> {
+        rows.map(|row| row.unwrap().0.1).collect()
+    };
+    let (snapshot, key) = (table.snapshot().unwrap(), |text: &str, n| (text.to_owned(), n));
+    assert_eq!(seconds(snapshot.range(..)), [9, -2, 300, 5, 0, 1]);
+    assert_eq!(seconds(snapshot.prefix("a")), [-2, 300]);
+    assert_eq!(seconds(snapshot.range(key("a", 0)..=key("ab", 0))), [300, 5, 0]);
+    assert_eq!(seconds(snapshot.range(key("b", 0)..key("a", 0))), [0; 0]);
+    assert_eq!(table.range(..key("b", 1)).unwrap().next_back().unwrap().unwrap().0, key("ab", 0));
+    table.remove(&key("b", 1)).await.unwrap();
+    assert_eq!((snapshot.stats().rows, table.snapshot().unwrap().stats().rows), (6, 5));
+    assert_eq!(snapshot.get(&key("b", 1)).unwrap(), Some(()), "a snapshot stays as it was");
+}
+
+// promise: table.serial
+#[tokio::test(start_paused = true)]
+async fn a_transaction_sees_its_own_writes_and_leaves_none_if_it_gives_up() {
+    let node = alone().await;
+    let table = numbers(&node).await;
+    table.put(&1, &1).await.unwrap();
+    table.put(&2, &2).await.unwrap();
+    let given_up = node.transaction::<()>(|tx| {
+        tx.remove(&table, &1)?;
+        tx.put(&table, &3, &3)?;
+        assert_eq!(tx.range(&table, ..)?, [(2, 2), (3, 3)]);
+        assert_eq!(tx.first(&table, .., 1)?, [(2, 2)]);
+        Err(Abort("no").into())
+    });
+    assert_fails!(given_up.await, TableError::Aborted(why) if why.to_string() == "no");
+    assert_eq!((table.get(&1).unwrap(), table.get(&3).unwrap()), (Some(1), None));
+}
+
+// promise: table.serial
+#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+async fn threads_that_add_to_one_row_lose_nothing() {
+    let (node, mut adders) = (alone().await, JoinSet::new());
+    let table = numbers(&node).await;
+    for (node, table) in std::iter::repeat_n((node, table.clone()), 8) {
+        adders.spawn(async move {
+            for _ in 0..500 {
+                add(&node, &table, 0).await.unwrap();
+            }
+        });
+    }
+    adders.join_all().await;
+    assert_eq!(table.get(&0).unwrap(), Some(4000));
+}

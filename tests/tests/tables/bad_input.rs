@@ -1,0 +1,185 @@
+//! What a program may get wrong: a typed error names the cause, and nothing is lost.
+
+use starlings::StartNodeError;
+use starlings::prelude::*;
+use starlings::tables::{Cause, KEY_BYTES_MAX, VALUE_BYTES_MAX, WRITES_MAX};
+use tokio::task::JoinSet;
+
+use crate::group::{Group, LIST, agreed, alone, assert_fails, connect, numbers, on_one_clock, put};
+
+#[tokio::test(start_paused = true)]
+async fn keys_values_and_transactions_are_taken_up_to_their_bounds() {
+    let group = Group::of_three().await;
+    let [_, node, other] = group.by_role();
+    let table = node.open_table::<String, String>("texts").await.unwrap();
+    // A key takes two bytes more than its text, and this value three.
+    let (key, value) = ("k".repeat(KEY_BYTES_MAX - 2), "v".repeat(VALUE_BYTES_MAX - 3));
+    table.put(&key, &value).await.unwrap();
+    let refused = table.put(&format!("{key}k"), &String::new()).await;
+    assert_fails!(refused, TableError::TooLarge { size_max: KEY_BYTES_MAX, .. });
+    let refused = table.put("k", &format!("{value}v")).await;
+    assert_fails!(refused, TableError::TooLarge { size_max: VALUE_BYTES_MAX, .. });
+    let write = async |count: usize, value: &String| {
+        node.transaction(|tx| (0..count).try_for_each(|it| tx.put(&table, &it.to_string(), value)))
+            .await
+    };
+    write(3, &value).await.unwrap();
+    assert_fails!(write(4, &value).await, TableError::TooLarge { .. });
+    write(WRITES_MAX, &String::new()).await.unwrap();
+    // Neither the description of a new table counts, nor a row that is written again.
+    let (new, keys) = (numbers(&node).await, || (0..WRITES_MAX as u64).chain([0]));
+    node.transaction(|tx| keys().try_for_each(|key| tx.put(&new, &key, &0))).await.unwrap();
+    let refused = write(WRITES_MAX + 1, &String::new()).await;
+    assert_fails!(refused, TableError::TooLarge { size_max: WRITES_MAX, .. });
+    let there = other.open_table::<String, String>("texts").await.unwrap().fresh().await.unwrap();
+    assert_eq!((there.stats().rows, there.get(&key).unwrap()), (WRITES_MAX + 1, Some(value)));
+}
+
+#[tokio::test(start_paused = true)]
+async fn wrong_names_and_types_are_refused() {
+    let node = alone().await;
+    for name in ["", "starlings.locks", "a\nb", &"n".repeat(256)] {
+        assert_fails!(node.open_table::<u8, u8>(name).await, TableError::BadName);
+    }
+    let early = node.open_table::<String, i64>("numbers").await.unwrap();
+    put(&node, 1, 1).await;
+    assert_fails!(early.put("one", &1).await, TableError::WrongKey { .. });
+    assert_fails!(node.open_table::<i64, i64>("numbers").await, TableError::WrongKey { .. });
+    let texts = node.open_table::<u64, String>("numbers").await.unwrap();
+    assert_fails!(texts.get(&1), TableError::BadValue(_));
+    assert_fails!(node.lock([""; 0]).await, TableError::BadName);
+    assert_fails!(node.lock(["k".repeat(KEY_BYTES_MAX + 1)]).await, TableError::TooLarge { .. });
+    assert_eq!(agreed(&node).await, [(1, 1)]);
+}
+
+/// Sequence: a table is opened while it is empty, and is then first written with other keys of the same length.
+#[tokio::test(start_paused = true)]
+async fn a_handle_with_other_keys_reads_nothing() {
+    let node = alone().await;
+    let early = node.open_table::<i64, i64>("numbers").await.unwrap();
+    put(&node, 1, 1).await;
+    assert_fails!(early.get(&1), TableError::WrongKey { .. });
+    assert_fails!(early.range(..), TableError::WrongKey { .. });
+    assert_fails!(early.fresh().await, TableError::WrongKey { .. });
+    assert_fails!(early.remove(&1).await, TableError::WrongKey { .. });
+    assert_fails!(early.watch(.., node.system().unwrap()), TableError::WrongKey { .. });
+    assert_fails!(node.transaction(|tx| tx.get(&early, &1)).await, TableError::WrongKey { .. });
+    assert_fails!(node.transaction(|tx| tx.range(&early, ..)).await, TableError::WrongKey { .. });
+}
+
+/// Method: each run of the closure has another thread write what it has read.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_transaction_that_never_settles_is_given_up() {
+    let node = alone().await;
+    let table = numbers(&node).await;
+    for from in [0, WRITES_MAX as u64] {
+        let keys = from..from + WRITES_MAX as u64;
+        node.transaction(|tx| keys.clone().try_for_each(|it| tx.put(&table, &it, &1)))
+            .await
+            .unwrap();
+    }
+    let runtime = tokio::runtime::Handle::current();
+    let disturb = || tokio::task::block_in_place(|| runtime.block_on(table.put(&19_999, &1)));
+    let mut runs = 0;
+    let never = node.transaction(|tx| {
+        runs += 1;
+        tx.get(&table, &19_999)?;
+        disturb().and_then(|()| tx.put(&table, &0, &0))
+    });
+    assert_fails!(never.await, TableError::Contended);
+    assert_eq!((std::mem::take(&mut runs), table.get(&0).unwrap()), (16, Some(1)));
+
+    // It reads more rows than are compared one by one, and the last of them changes once.
+    let everything = node.transaction(|tx| {
+        runs += 1;
+        let sum = tx.range(&table, ..)?.iter().map(|(_, value)| value).sum();
+        if runs == 1 {
+            disturb()?;
+        }
+        tx.put(&table, &0, &sum)
+    });
+    everything.await.unwrap();
+    assert_eq!((runs, table.get(&0).unwrap()), (2, Some(20_000)));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_closure_that_panics_writes_nothing_and_stops_nothing() {
+    let node = alone().await;
+    let (there, table) = (node.clone(), numbers(&node).await);
+    let panics = tokio::spawn(async move {
+        there.transaction::<()>(|tx| tx.put(&table, &1, &1).map(|()| panic!("asked to"))).await
+    });
+    assert!(panics.await.is_err());
+    put(&node, 2, 2).await;
+    assert_eq!(agreed(&node).await, [(2, 2)]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn writes_beyond_the_bound_of_a_node_are_refused() {
+    let (group, mut writes) = (Group::of_three().await, JoinSet::new());
+    let [_, node, _] = group.by_role();
+    put(&node, 0, 0).await;
+    group.silence(&node);
+    for (key, table) in (0..1100).zip(std::iter::repeat(numbers(&node).await)) {
+        writes.spawn(async move { table.put(&key, &0).await });
+    }
+    for _ in 1024..1100 {
+        assert_fails!(writes.join_next().await.unwrap().unwrap(), TableError::Overloaded);
+    }
+    group.heal(&node).await;
+    assert!(writes.join_all().await.iter().all(Result::is_ok));
+    assert_eq!(agreed(&node).await.len(), 1024);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_bad_list_is_refused_at_the_start() {
+    let eight = (0..8).map(|number| format!("n{number}@h")).collect();
+    let list = |names: &[&str]| names.iter().map(ToString::to_string).collect::<Vec<_>>();
+    for list in [list(&[]), list(&["a"]), list(&["a@h", "a@h"]), eight] {
+        let started = Node::builder("a@h").tables(list).start().await;
+        assert_fails!(started, StartNodeError::Tables(TableError::BadList(_)));
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn lists_that_differ_found_no_group() {
+    let mut group = Group::default();
+    let a = group.start("a", LIST).await;
+    group.start("b", LIST).await;
+    group.start("c", ["a@h", "c@h"]).await;
+    let refused = numbers(&a).await.put(&1, &1).await;
+    assert_fails!(refused, TableError::NoQuorum(Cause::ListsDiffer(node)) if node.as_str() == "c@h");
+    group.stop("c").await;
+    put(&group.start("c", LIST).await, 1, 1).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn nodes_without_a_list_keep_their_own_tables() {
+    let mut group = Group::default();
+    for (key, name) in [(1, "a"), (2, "b")] {
+        let node = group.add(group.builder(name).start().await.unwrap()).await;
+        put(&node, key, 0).await;
+    }
+    assert_eq!(agreed(&group.nodes[0]).await, [(1, 0)]);
+    assert_eq!(agreed(&group.nodes[1]).await, [(2, 0)]);
+}
+
+/// Sequence: a second node of the same name reaches one voter, while the first one reaches the other.
+#[tokio::test(start_paused = true)]
+async fn a_voter_that_is_started_twice_votes_once() {
+    let group = Group::of_three().await;
+    let [leader, other, first] = group.by_role();
+    put(&leader, 1, 1).await;
+    group.cut_off(&other).await;
+    let twin = Node::builder(first.name().as_str()).cookie("tables").full_mesh(false);
+    let twin = twin.listen("memory:twin").pipe(group.network.pipe("twin")).tables(LIST);
+    let twin = on_one_clock(twin).start().await.unwrap();
+    connect(&twin, &other).await;
+    for node in [&twin, &other, &twin, &other] {
+        assert_fails!(numbers(node).await.put(&1, &3).await, TableError::NoQuorum(_));
+    }
+    put(&first, 1, 2).await;
+    twin.shutdown().await;
+    group.heal(&other).await;
+    assert_eq!(agreed(&other).await, [(1, 2)]);
+}

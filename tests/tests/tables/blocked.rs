@@ -1,0 +1,42 @@
+//! A program that blocks every thread of its runtime.
+
+use std::sync::mpsc;
+use std::time::Duration;
+
+use starlings::prelude::*;
+use tokio::runtime::Builder;
+use tokio::time::{Instant, sleep};
+
+use crate::group::{DEADLINE, Group, add, assert_fails, numbers, stored};
+
+/// Longer than a session lasts without a renewal.
+const BLOCKED_FOR: Duration = Duration::from_secs(12);
+
+#[test]
+fn a_leader_whose_program_blocks_all_threads_leads_on_and_keeps_its_lock() {
+    let runtimes = [(); 4]
+        .map(|()| Builder::new_multi_thread().worker_threads(1).enable_all().build().unwrap());
+    let (folder, mut group) = (tempfile::tempdir().unwrap(), Group::default());
+    for (runtime, name) in runtimes.iter().zip(["a", "b", "c"]) {
+        runtime.block_on(group.start(name, stored(folder.path(), name)));
+    }
+    runtimes[3].block_on(async {
+        group.is_whole().await;
+        let [leader, writer, gone] = group.by_role();
+        // So that each write needs the file of the leader.
+        gone.shutdown().await;
+        let lock = leader.lock(["x"]).await.unwrap();
+        let (table, term) = (numbers(&writer).await, writer.tables().voters().term);
+        let at = group.nodes.iter().position(|node| node.name() == leader.name()).unwrap();
+        let ((began, has_begun), (_ends, has_ended)) = (mpsc::channel(), mpsc::channel::<()>());
+        runtimes[at].spawn(async move { began.send(()).map(|()| has_ended.recv()) });
+        has_begun.recv_timeout(DEADLINE).unwrap();
+        let began = Instant::now();
+        while began.elapsed() < BLOCKED_FOR {
+            add(&writer, &table, 0).await.unwrap();
+            sleep(Duration::from_millis(100)).await;
+        }
+        assert_eq!((writer.tables().voters().term, lock.is_held()), (term, true));
+        assert_fails!(writer.lock(["x"]).timeout(Duration::ZERO).await, TableError::Busy { .. });
+    });
+}

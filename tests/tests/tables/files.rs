@@ -1,0 +1,191 @@
+//! Tables on disc.
+
+use std::path::Path;
+
+use starlings::prelude::*;
+use starlings::tables::{Cause, Halt, VALUE_BYTES_MAX};
+use starlings::{StartNodeError, until};
+use tempfile::tempdir;
+
+use crate::group::{DEADLINE, Group, agreed, assert_fails, numbers, put, stored};
+
+pub(crate) async fn alone_in(file: &Path) -> Result<Node, StartNodeError> {
+    Node::builder("a@h").tables(TablesConfig::alone().stored_in(file)).start().await
+}
+
+// promise: table.stored
+#[tokio::test(flavor = "multi_thread")]
+async fn a_node_on_its_own_finds_its_rows_and_none_of_its_locks() {
+    let (folder, mut tokens) = (tempdir().unwrap(), Vec::new());
+    for life in 0..3 {
+        let node = alone_in(&folder.path().join("a")).await.unwrap();
+        let table = numbers(&node).await;
+        assert_eq!(table.range(..).unwrap().count() as u64, life);
+        table.put(&life, &1).await.unwrap();
+        let lock = node.lock(["x"]).timeout(std::time::Duration::ZERO).await.unwrap();
+        tokens.push(lock.token());
+        node.shutdown().await;
+    }
+    assert!(tokens.is_sorted_by(|one, next| one < next));
+}
+
+// promise: table.stored
+#[tokio::test(flavor = "multi_thread")]
+async fn two_of_three_files_have_all_that_was_acknowledged() {
+    let folder = tempdir().unwrap();
+    let mut group = Group::stored_in(folder.path()).await;
+    group.crash("c").await;
+    put(&group.nodes[0], 1, 1).await;
+    group.crash("a").await;
+    group.crash("b").await;
+    let c = group.start("c", stored(folder.path(), "c")).await;
+    group.start("b", stored(folder.path(), "b")).await;
+    assert_eq!(agreed(&c).await, [(1, 1)]);
+}
+
+// promise: table.stored
+#[tokio::test(flavor = "multi_thread")]
+async fn one_node_grows_to_three_which_save_its_snapshot() {
+    let (folder, mut group) = (tempdir().unwrap(), Group::default());
+    let b = group.start("b", TablesConfig::alone().stored_in(folder.path().join("b"))).await;
+    let big = b.open_table::<u8, String>("big").await.unwrap();
+    for key in 0..3 {
+        big.put(&key, &"x".repeat(VALUE_BYTES_MAX - 3)).await.unwrap();
+    }
+    group.stop("b").await;
+    put(&group.start("b", stored(folder.path(), "b")).await, 1, 1).await;
+    for name in ["a", "c"] {
+        group.start(name, stored(folder.path(), name)).await;
+    }
+    group.is_whole().await;
+    for name in ["b", "a", "c"] {
+        group.stop(name).await;
+    }
+    group.start("a", stored(folder.path(), "a")).await;
+    let c = group.start("c", stored(folder.path(), "c")).await;
+    assert_eq!(agreed(&c).await, [(1, 1)]);
+    let there = c.open_table::<u8, String>("big").await.unwrap();
+    assert_eq!(there.snapshot().unwrap().stats(), big.snapshot().unwrap().stats());
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn what_takes_the_time_of_an_election() {
+    tokio::join!(a_reformed_group_is_saved(), a_file_of_another_group_is_named(), a_backup_halts());
+}
+
+async fn a_reformed_group_is_saved() {
+    let folder = tempdir().unwrap();
+    let mut group = Group::stored_in(folder.path()).await;
+    put(&group.nodes[2], 1, 1).await;
+    for name in ["a", "b"] {
+        group.crash(name).await;
+        std::fs::remove_file(folder.path().join(name)).unwrap();
+    }
+    until(DEADLINE, async || group.nodes[0].tables().reform().await.is_ok()).await.unwrap();
+    group.stop("c").await;
+    for name in ["c", "b", "a"] {
+        group.start(name, stored(folder.path(), name)).await;
+    }
+    group.is_whole().await;
+    assert_eq!(agreed(&group.nodes[0]).await, [(1, 1)]);
+}
+
+async fn a_file_of_another_group_is_named() {
+    let (ours, theirs) = (tempdir().unwrap(), tempdir().unwrap());
+    let mut other = Group::stored_in(theirs.path()).await;
+    put(&other.nodes[2], 7, 7).await;
+    other.stop("c").await;
+    let mut group = Group::stored_in(ours.path()).await;
+    put(&group.nodes[0], 1, 1).await;
+    group.stop("c").await;
+    let c = group.start("c", stored(theirs.path(), "c")).await;
+    let table = numbers(&c).await;
+    assert_fails!(table.get(&7), TableError::NoQuorum(Cause::OtherGroup(_)));
+    assert_eq!(agreed(&group.nodes[0]).await, [(1, 1)]);
+    group.stop("c").await;
+    assert_eq!(agreed(&other.start("c", stored(theirs.path(), "c")).await).await, [(7, 7)]);
+}
+
+async fn a_backup_halts() {
+    let folder = tempdir().unwrap();
+    let (file, backup) = (folder.path().join("c"), folder.path().join("backup"));
+    let mut group = Group::stored_in(folder.path()).await;
+    group.stop("c").await;
+    std::fs::copy(&file, &backup).unwrap();
+    put(&group.start("c", stored(folder.path(), "c")).await, 1, 1).await;
+    group.stop("c").await;
+    std::fs::copy(&backup, &file).unwrap();
+    let c = group.start("c", stored(folder.path(), "c")).await;
+    assert_fails!(c.open_table::<u64, i64>("numbers").await, TableError::Halted(Halt::Backup));
+    group.stop("c").await;
+    std::fs::remove_file(&file).unwrap();
+    assert_eq!(agreed(&group.start("c", stored(folder.path(), "c")).await).await, [(1, 1)]);
+    group.is_whole().await;
+}
+
+/// Goal: a file that cannot be used is refused by its name, and left as it is.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_file_that_is_in_use_torn_or_of_another_node_is_refused() {
+    let folder = tempdir().unwrap();
+    let file = folder.path().join("a");
+    let refused = |started: Result<Node, StartNodeError>| match started {
+        Err(StartNodeError::Tables(TableError::Storage { path, why })) if path == file => why,
+        other => panic!("{other:?}"),
+    };
+    let node = alone_in(&file).await.unwrap();
+    put(&node, 1, 1).await;
+    assert!(refused(alone_in(&file).await).contains("already open"));
+    node.shutdown().await;
+    let other = Group::default().builder("b").tables(stored(folder.path(), "a")).start().await;
+    assert_eq!(refused(other), "it belongs to the node a@h");
+    let whole = std::fs::read(&file).unwrap();
+    let cache = include_bytes!("../it/durable/format-2-all.redb");
+    for bytes in [&whole[..whole.len() / 3], b"no database", b"", cache] {
+        std::fs::write(&file, bytes).unwrap();
+        refused(alone_in(&file).await);
+        assert!(std::fs::read(&file).unwrap() == bytes);
+    }
+    std::fs::write(&file, whole).unwrap();
+    assert_eq!(agreed(&alone_in(&file).await.unwrap()).await, [(1, 1)]);
+}
+
+/// The process that has a full disc, in its environment: its file.
+const LIMITED: &str = "STARLINGS_LIMITED";
+
+/// Goal: a full disc is named and loses nothing, and writes go on when there is room again.
+/// Method: this test runs itself in a process that may only write short files, until it lifts the limit.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_full_disc_is_waited_for() {
+    if let Some(file) = std::env::var_os(LIMITED) {
+        return fill(Path::new(&file)).await;
+    }
+    let folder = tempdir().unwrap();
+    // Blocks of 512 or 1024 bytes.
+    let limited = "trap '' XFSZ; ulimit -S -f 8000; exec \"$0\" --exact \"$1\"";
+    let mut child = tokio::process::Command::new("sh");
+    child.args(["-c", limited]).arg(std::env::current_exe().unwrap());
+    child.arg("files::a_full_disc_is_waited_for").env(LIMITED, folder.path().join("a"));
+    let output = child.output().await.unwrap();
+    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stdout));
+    let node = alone_in(&folder.path().join("a")).await.unwrap();
+    let big = node.open_table::<u8, String>("big").await.unwrap();
+    assert_eq!(agreed(&node).await, [(0, big.range(..).unwrap().count() as i64)]);
+}
+
+async fn fill(file: &Path) {
+    let node = alone_in(file).await.unwrap();
+    let (big, mut count) = (node.open_table::<u8, String>("big").await.unwrap(), 0);
+    let write = loop {
+        match big.put(&count, &"x".repeat(VALUE_BYTES_MAX / 2)).await {
+            Err(TableError::Unknown(write)) => break write,
+            written => count += written.map(|()| 1).unwrap(),
+        }
+    };
+    assert_fails!(big.put(&255, &String::new()).await, TableError::Storage { .. });
+    assert!(big.get(&0).unwrap().is_some());
+    let mut lift = std::process::Command::new("prlimit");
+    lift.args([format!("--pid={}", std::process::id()), "--fsize=unlimited".to_owned()]);
+    assert!(lift.status().unwrap().success());
+    count += u8::from(write.settle().await.unwrap());
+    put(&node, 0, count.into()).await;
+}

@@ -1,0 +1,74 @@
+//! Indexes.
+
+use starlings::prelude::*;
+use starlings::tables::Index;
+
+use crate::group::{Group, agreed, assert_fails, numbers};
+
+async fn by_last_digit(node: &Node) -> Index<i64, u64, i64> {
+    numbers(node).await.index("digit", |value| value % 10).unwrap()
+}
+
+// promise: table.index
+#[tokio::test(start_paused = true)]
+async fn an_index_that_is_built_under_writes_has_each_row_once() {
+    let group = Group::of_three().await;
+    let [a, b, c] = group.by_role();
+    let (table, there) = (numbers(&a).await, numbers(&c).await);
+    a.transaction(|tx| (0..2000).try_for_each(|key| tx.put(&table, &key, &0))).await.unwrap();
+    let [first, second, third] =
+        [by_last_digit(&a).await, by_last_digit(&b).await, by_last_digit(&c).await];
+    assert_fails!(first.get(&0), TableError::IndexNotBuilt(_));
+    let write = async {
+        for step in 0..300_i64 {
+            let key = step.unsigned_abs() * 397 % 2100;
+            match step % 5 {
+                0 => drop(there.remove(&key).await.unwrap()),
+                _ => there.put(&key, &step).await.unwrap(),
+            }
+        }
+    };
+    let (built, too, ()) = tokio::join!(first.build(), second.build(), write);
+    built.and(too).unwrap();
+    let mut rows = agreed(&c).await;
+    rows.sort_by_key(|(key, value)| (value % 10, *key));
+    assert_eq!(third.range(..).unwrap().map(Result::unwrap).collect::<Vec<_>>(), rows);
+    assert_eq!(third.range(3..=3).unwrap().count(), 30);
+    rows.retain(|(_, value)| value % 10 == 3);
+    assert_eq!(third.get(&3).unwrap(), rows);
+}
+
+// promise: table.index
+#[tokio::test(start_paused = true)]
+async fn a_node_that_has_not_declared_an_index_writes_only_once_that_is_removed() {
+    let group = Group::of_three().await;
+    let [a, b, _] = group.by_role();
+    let (index, table) = (by_last_digit(&a).await, numbers(&b).await);
+    table.put(&1, &11).await.unwrap();
+    index.build().await.unwrap();
+    assert_fails!(table.put(&2, &12).await, TableError::UndeclaredIndex(name) if name == "digit");
+    assert_fails!(table.remove(&1).await, TableError::UndeclaredIndex(_));
+    index.remove().await.unwrap();
+    assert_fails!(index.get(&1), TableError::IndexNotBuilt(_));
+    table.put(&1, &12).await.unwrap();
+    index.build().await.unwrap();
+    assert_eq!((index.get(&1).unwrap(), index.get(&2).unwrap()), (vec![], vec![(1, 12)]));
+}
+
+// promise: table.index
+#[tokio::test(start_paused = true)]
+async fn a_transaction_keeps_the_keys_of_an_index_unique() {
+    let group = Group::of_three().await;
+    by_last_digit(&group.nodes[0]).await.build().await.unwrap();
+    let claim = async |key: u8| {
+        let node = &group.nodes[usize::from(key)];
+        let (index, table) = (by_last_digit(node).await, numbers(node).await);
+        let claim = node.transaction(|tx| match tx.find(&index, &7)?[..] {
+            [] => tx.put(&table, &key.into(), &7),
+            _ => Err(Abort("taken").into()),
+        });
+        u8::from(claim.await.is_ok())
+    };
+    let (a, b, c) = tokio::join!(claim(0), claim(1), claim(2));
+    assert_eq!((a + b + c, agreed(&group.nodes[0]).await.len()), (1, 1));
+}

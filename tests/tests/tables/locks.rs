@@ -1,0 +1,119 @@
+//! Locks and leases.
+
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use starlings::prelude::*;
+use tokio::task::JoinSet;
+use tokio::time::{Instant, sleep, timeout};
+
+use crate::group::{Group, agreed, assert_fails, numbers};
+
+const SECOND: Duration = Duration::from_secs(1);
+
+// promise: lock.one
+#[tokio::test(start_paused = true)]
+async fn holders_take_turns_and_their_tokens_rise() {
+    let (group, mut holders) = (Group::of_three().await, JoinSet::new());
+    let tokens = Arc::new(Mutex::new(Vec::new()));
+    let keys = [["x", "y"], ["y", "z"], ["z", "x"]];
+    for (node, keys) in group.nodes.iter().cloned().zip(keys).cycle().take(6) {
+        let tokens = Arc::clone(&tokens);
+        holders.spawn(async move {
+            for _ in 0..20 {
+                let lock = node.lock(keys).await.unwrap();
+                tokens.lock().unwrap().push(lock.token());
+                sleep(Duration::from_millis(3)).await;
+                assert_eq!(tokens.lock().unwrap().last(), Some(&lock.token()));
+            }
+        });
+    }
+    holders.join_all().await;
+    assert!(tokens.lock().unwrap().is_sorted_by(|one, next| one < next));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_lock_is_free_after_unlock_drop_and_shutdown() {
+    let mut group = Group::of_three().await;
+    let [a, b, c] = group.nodes.clone().try_into().unwrap();
+    let lock = a.lock(["x", "y"]).await.unwrap();
+    let busy = b.lock(["z", "y"]).timeout(Duration::ZERO).await;
+    assert_fails!(busy, TableError::Busy { key, node } if key == "y" && node == *a.name());
+    let _other = c.lock(["z"]).timeout(Duration::ZERO).await.unwrap();
+    lock.clone().unlock().await.unwrap();
+    assert!(!lock.is_held());
+    drop(b.lock(["y"]).timeout(Duration::ZERO).await.unwrap());
+    let _kept = a.lock(["y"]).timeout(SECOND).await.unwrap();
+    assert!(timeout(SECOND, b.lock(["y"])).await.is_err());
+    group.stop("a").await;
+    drop(c.lock(["y"]).timeout(SECOND).await.unwrap());
+}
+
+// promise: lock.one
+#[tokio::test(start_paused = true)]
+async fn a_holder_that_is_cut_off_loses_its_lock_before_another_gets_it() {
+    for role in 0..2 {
+        let group = Group::of_three().await;
+        let nodes = group.by_role();
+        let (holder, table) = (&nodes[role], numbers(&nodes[role]).await);
+        let lock = holder.lock(["x"]).await.unwrap();
+        sleep(30 * SECOND).await;
+        group.cut_off(holder).await;
+        let began = Instant::now();
+        let (lost, (next, granted)) = tokio::join!(
+            async {
+                lock.lost().await;
+                began.elapsed()
+            },
+            async { (nodes[2].lock(["x"]).await.unwrap(), began.elapsed()) }
+        );
+        assert!(lost <= 8 * SECOND && lost + 2 * SECOND < granted, "{lost:?}, {granted:?}");
+        assert!(granted < 12 * SECOND && !lock.is_held() && next.token() > lock.token());
+        group.heal(holder).await;
+        let late = holder.transaction(|tx| tx.holds(&lock).and_then(|()| tx.put(&table, &1, &1)));
+        assert_fails!(late.await, TableError::LockLost);
+        drop(lock);
+        assert_fails!(holder.lock(["x"]).timeout(SECOND).await, TableError::Busy { .. });
+        assert!(next.is_held() && holder.lock(["y"]).await.unwrap().is_held());
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_lock_outlasts_a_leader_that_falls_silent() {
+    let group = Group::of_three().await;
+    let [leader, holder, _] = group.by_role();
+    let lock = holder.lock(["x"]).await.unwrap();
+    group.silence(&leader);
+    assert!(timeout(60 * SECOND, lock.lost()).await.is_err() && lock.is_held());
+}
+
+/// Sequence: a holder sends a write while it has the lock, and the write arrives when another one has that.
+// promise: lock.fence
+#[tokio::test(start_paused = true)]
+async fn a_write_that_outlasts_its_lock_is_not_applied() {
+    let group = Group::of_three().await;
+    let [leader, holder, _] = group.by_role();
+    let (lock, table) = (holder.lock(["x"]).await.unwrap(), numbers(&holder).await);
+    group.silence(&holder);
+    let late = holder.transaction(|tx| tx.holds(&lock).and_then(|()| tx.put(&table, &1, &1)));
+    let Err(TableError::Unknown(late)) = late.await else { panic!("it is known") };
+    group.cut_off(&holder).await;
+    let next = leader.lock(["x"]).await.unwrap();
+    group.heal(&holder).await;
+    assert!(!late.settle().await.unwrap() && next.token() > lock.token());
+    assert_eq!(agreed(&holder).await, []);
+}
+
+// promise: lock.fence
+#[tokio::test(start_paused = true)]
+async fn a_lease_runs_out_unless_it_is_extended() {
+    let group = Group::of_three().await;
+    let [a, b, _] = group.by_role();
+    let (lease, began) = (b.tables().lease(["x"], 2 * SECOND).await.unwrap(), Instant::now());
+    sleep(SECOND).await;
+    lease.extend(3 * SECOND).unwrap();
+    let _next = a.lock(["x"]).await.unwrap();
+    assert_eq!((began.elapsed().as_secs(), lease.is_held()), (4, false));
+    assert_fails!(lease.extend(SECOND), TableError::LockLost);
+    assert_fails!(b.transaction(|tx| tx.holds(&lease)).await, TableError::LockLost);
+}

@@ -1,0 +1,22 @@
+//! Tables, locks, strong names and saved state, on real nodes.
+//!
+//! Nodes without files run under a paused clock, so that leases pass at once. Those with files wait side by side.
+
+#![expect(
+    clippy::unwrap_used,
+    clippy::indexing_slicing,
+    reason = "helpers of tests are tests too; an answer of another form fails them"
+)]
+
+mod alone;
+mod bad_input;
+mod blocked;
+mod files;
+mod group;
+mod indexes;
+mod locks;
+mod members;
+mod saved;
+mod strong;
+mod three;
+mod watches;

@@ -1,0 +1,98 @@
+//! Watches of ranges.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use starlings::prelude::*;
+use starlings::tables::{TableChanged, TableLagged};
+use starlings::{CAPACITY_DEFAULT, until};
+
+use crate::group::{DEADLINE, Group, Numbers, agreed, alone, assert_fails, numbers, put};
+
+/// Keeps a copy of a range by a watch.
+#[derive(Debug)]
+struct Mirror {
+    table: Numbers,
+    rows: BTreeMap<u64, i64>,
+    versions: BTreeMap<u64, u64>,
+    lags: u32,
+}
+
+#[actor(name = "test.mirror", spawnable = false)]
+impl Mirror {
+    fn init(table: Numbers, cx: &mut Cx<Self>) -> Result<Self, TableError> {
+        let mut mirror = Self { table, rows: BTreeMap::new(), versions: BTreeMap::new(), lags: 0 };
+        mirror.watch(cx).map(|()| mirror)
+    }
+    #[info]
+    fn changed(&mut self, changed: TableChanged<u64, i64>) -> Result<(), TableError> {
+        let key = changed.key()?;
+        assert!(self.versions.insert(key, changed.version()) < Some(changed.version()));
+        match changed.value()? {
+            Some(value) => self.rows.insert(key, value),
+            None => Some(self.rows.remove(&key).unwrap()),
+        };
+        Ok(())
+    }
+    #[info]
+    fn lagged(&mut self, lagged: TableLagged, cx: &mut Cx<Self>) -> Result<(), TableError> {
+        assert!(!self.table.unwatch(lagged.watch));
+        self.lags += 1;
+        self.watch(cx)
+    }
+    #[cast]
+    async fn dawdle(&mut self) {
+        tokio::time::sleep(Duration::from_secs(1)).await;
+    }
+    #[call]
+    fn seen(&self) -> (Vec<(u64, i64)>, u32) {
+        (self.rows.clone().into_iter().collect(), self.lags)
+    }
+}
+
+impl Mirror {
+    fn watch(&mut self, cx: &Cx<Self>) -> Result<(), TableError> {
+        let (_, snapshot) = self.table.watch(10.., &cx.pid())?;
+        self.rows = snapshot.range(10..).collect::<Result<_, _>>()?;
+        Ok(())
+    }
+}
+
+async fn sees(mirror: &Pid<Mirror>, rows: &[(u64, i64)], lags: u32) {
+    let sees = async || mirror.seen().await.is_ok_and(|seen| seen.0 == rows && seen.1 == lags);
+    until(DEADLINE, sees).await.unwrap();
+}
+
+// promise: table.watch
+#[tokio::test(start_paused = true)]
+async fn a_watch_has_the_changes_of_its_range_also_over_a_partition() {
+    let group = Group::of_three().await;
+    let [writer, watcher, _] = group.by_role();
+    put(&writer, 10, 1).await;
+    let mirror = watcher.spawn::<Mirror>(numbers(&watcher).await).await.unwrap();
+    put(&writer, 9, 1).await;
+    put(&writer, 11, 1).await;
+    sees(&mirror, &[(10, 1), (11, 1)], 0).await;
+    group.cut_off(&watcher).await;
+    numbers(&writer).await.remove(&10).await.unwrap();
+    put(&writer, 11, 2).await;
+    put(&writer, 12, 1).await;
+    group.heal(&watcher).await;
+    sees(&mirror, &[(11, 2), (12, 1)], 0).await;
+    assert_fails!(numbers(&writer).await.watch(.., &mirror), TableError::NoProc);
+}
+
+// promise: table.watch
+#[tokio::test(start_paused = true)]
+async fn a_watcher_that_lags_is_told_and_begins_again() {
+    let node = alone().await;
+    let table = numbers(&node).await;
+    let mirror = node.spawn::<Mirror>(table.clone()).await.unwrap();
+    mirror.dawdle().unwrap();
+    for key in 10..10 + 3 * CAPACITY_DEFAULT as u64 {
+        table.put(&key, &0).await.unwrap();
+    }
+    sees(&mirror, &agreed(&node).await, 1).await;
+    table.put(&10, &1).await.unwrap();
+    sees(&mirror, &agreed(&node).await, 1).await;
+}
