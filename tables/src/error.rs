@@ -121,6 +121,38 @@ impl<E: Into<Box<dyn Error + Send + Sync>>> From<Abort<E>> for TableError {
 }
 
 impl TableError {
+    /// The name of the variant; for `Reform`, that of its error.
+    #[must_use]
+    pub const fn kind(&self) -> &'static str {
+        match self {
+            Self::NoQuorum(_) => "NoQuorum",
+            Self::Unknown(_) => "Unknown",
+            Self::Forgotten => "Forgotten",
+            Self::Contended => "Contended",
+            Self::Aborted(_) => "Aborted",
+            Self::TooLarge { .. } => "TooLarge",
+            Self::Overloaded => "Overloaded",
+            Self::BadValue(_) => "BadValue",
+            Self::BadName => "BadName",
+            Self::WrongKey { .. } => "WrongKey",
+            Self::UndeclaredIndex(_) => "UndeclaredIndex",
+            Self::IndexNotBuilt(_) => "IndexNotBuilt",
+            Self::Busy { .. } => "Busy",
+            Self::LockLost => "LockLost",
+            Self::NoProc => "NoProc",
+            Self::NoSuccessor => "NoSuccessor",
+            Self::NotTakenOver => "NotTakenOver",
+            Self::Replaced => "Replaced",
+            Self::BadList(_) => "BadList",
+            Self::Storage { .. } => "Storage",
+            Self::Halted(_) => "Halted",
+            Self::Reform(ReformError::NoRows) => "NoRows",
+            Self::Reform(ReformError::NotLost) => "NotLost",
+            Self::Reform(ReformError::Behind(_)) => "Behind",
+            Self::Closed => "Closed",
+        }
+    }
+
     pub(crate) const fn check_size(
         what: &'static str,
         size: usize,
