@@ -2,6 +2,8 @@
 
 use std::path::PathBuf;
 
+use starlings::tables::TablesConfig;
+
 /// What `starlings --help` prints.
 pub(crate) const HELP: &str = "\
 Starlings: a node with a prompt.
@@ -20,6 +22,9 @@ options:
   --cookie-file FILE        the secret that the nodes of a cluster share
                             [the variable STARLINGS_COOKIE, else ~/.starlings.cookie,
                             which is made on first use]
+  --tables NODE,NODE,NODE   the nodes that agree on tables, locks and strong names, the
+                            same on all nodes [this node alone]
+  --tables-file FILE        keeps the tables in this file [in memory]
   --hidden                  has groups, names and caches of its own alone
   --json                    no prompt: one JSON object a line for each command
   --eval 'COMMAND; …'       runs these commands first
@@ -53,9 +58,20 @@ pub(crate) struct Args {
     pub(crate) connect: Vec<(String, Option<String>)>,
     pub(crate) discover: Vec<String>,
     pub(crate) cookie_file: Option<PathBuf>,
+    pub(crate) tables: Option<String>,
+    pub(crate) tables_file: Option<PathBuf>,
     pub(crate) hidden: bool,
     pub(crate) json: bool,
     pub(crate) eval: Option<String>,
+}
+
+impl Args {
+    /// What the options say of tables, if anything.
+    pub(crate) fn tables(&self) -> Option<TablesConfig> {
+        let voters = self.tables.as_ref().map(|list| TablesConfig::voters(list.split(',')));
+        let Some(file) = &self.tables_file else { return voters };
+        Some(voters.unwrap_or_else(TablesConfig::alone).stored_in(file))
+    }
 }
 
 /// Reads the command line, without the name of the program.
@@ -88,6 +104,8 @@ fn shell(args: impl Iterator<Item = String>) -> Result<Action, String> {
             "--connect" => parsed.connect.push(peer(&value()?)),
             "--discover" => parsed.discover.push(value()?),
             "--cookie-file" => parsed.cookie_file = Some(value()?.into()),
+            "--tables" => parsed.tables = Some(value()?),
+            "--tables-file" => parsed.tables_file = Some(value()?.into()),
             "--eval" => parsed.eval = Some(value()?),
             "--hidden" => parsed.hidden = true,
             "--json" => parsed.json = true,

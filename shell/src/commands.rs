@@ -9,8 +9,10 @@ mod methods;
 mod names;
 pub(crate) mod nodes;
 mod placed;
+mod reports;
 mod spawning;
 mod table;
+pub(crate) mod tables;
 
 use std::fmt;
 use std::pin::Pin;

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, VecDeque};
 use serde_json::{Value, json};
 use starlings::{Change, Down, DownReason, Exit, ExitReason, NodeEvent};
 
-use crate::commands::caches;
+use crate::commands::{caches, tables};
 use crate::pids::Pids;
 use crate::relay::Event;
 
@@ -55,6 +55,15 @@ fn to_json(event: Event, pids: &mut Pids) -> Value {
             "key": String::from_utf8_lossy(&changed.key),
             "value": changed.value.as_deref().map(caches::to_json),
         }),
+        Event::Table(changed) => json!({
+            "type": "TableChanged",
+            "table": changed.table().name(),
+            "key": changed.key().ok(),
+            "removed": matches!(changed.value(), Ok(None)),
+            "value": changed.value().ok().flatten().map(tables::to_json),
+            "version": changed.version(),
+        }),
+        Event::TableLagged(lagged) => json!({"type": "TableLagged", "table": &*lagged.table}),
     }
 }
 

@@ -2,6 +2,8 @@
 
 use serde::Serialize;
 use serde_json::Value;
+use starlings::inspection::ReportError;
+use starlings::tables::TableError;
 use starlings::{
     CacheError, CallError, CastError, ConnectError, GroupError, GroupsError, KeyError, KeyedError,
     NameError, NamesError, NodeIdError, PidTextError, PutError, RegisterError, RunError,
@@ -34,11 +36,6 @@ impl Failure {
     pub(crate) fn bad_arguments(message: impl ToString) -> Self {
         Self::new("BadArguments", message)
     }
-
-    /// The library does not support this.
-    pub(crate) fn not_available(what: &str) -> Self {
-        Self::new("NotAvailable", format!("{what}: not available yet"))
-    }
 }
 
 macro_rules! from_errors {
@@ -65,6 +62,8 @@ from_errors! {
     GroupsError => groups,
     NamesError => names,
     CacheError => cache,
+    TableError => TableError::kind,
+    ReportError => report,
 }
 
 /// The kind of variants that this version of the shell does not know.
@@ -157,5 +156,14 @@ fn cache(error: &CacheError) -> &'static str {
         CacheError::TooManyWatches => "TooManyWatches",
         CacheError::Unconfirmed { .. } => "Unconfirmed",
         CacheError::Refused(_) | _ => OTHER,
+    }
+}
+
+fn report(error: &ReportError) -> &'static str {
+    match error {
+        ReportError::NoReport { .. } => "NoReport",
+        ReportError::NoColumn { .. } => "NoColumn",
+        ReportError::Call(error) => error.kind(),
+        _ => OTHER,
     }
 }

@@ -113,7 +113,8 @@ fn names(host: &str) -> ExitCode {
 
 async fn run(args: Args) -> Result<ExitCode, Box<dyn Error>> {
     let node = start(&args).await?;
-    let session = Session::start(node.clone(), args.hidden).await?;
+    let mut session = Session::start(node.clone(), args.hidden).await?;
+    session.tables.has_strong_names = args.tables().is_some();
     let input = Input::start(!args.json);
     let (n, output) = (0, Output { json: args.json });
     let hint =
@@ -150,6 +151,9 @@ async fn start(args: &Args) -> Result<Node, Box<dyn Error>> {
     let mut builder = Node::builder(&args.name).listen(listen).cookie(cookie);
     if args.hidden {
         builder = builder.hidden();
+    }
+    if let Some(tables) = args.tables() {
+        builder = builder.tables(tables);
     }
     for url in &args.discover {
         builder = builder.discover(url);

@@ -6,6 +6,7 @@ use std::collections::VecDeque;
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
+use starlings::tables::{TableChanged, TableLagged};
 use starlings::{
     CacheChanged, Cx, Down, Exit, GroupEvent, GroupLagged, NameConflict, NodeEvent, actor,
 };
@@ -41,6 +42,8 @@ pub(crate) enum Event {
     Lagged(GroupLagged),
     Conflict(NameConflict),
     Cache(CacheChanged),
+    Table(TableChanged<String, String>),
+    TableLagged(TableLagged),
 }
 
 /// A function that the actor itself runs: to link, to monitor, to exit, to empty the mailbox.
@@ -88,7 +91,9 @@ impl Relay {
             | Event::Group(_)
             | Event::Lagged(_)
             | Event::Conflict(_)
-            | Event::Cache(_) => None,
+            | Event::Cache(_)
+            | Event::Table(_)
+            | Event::TableLagged(_) => None,
         });
         texts.collect()
     }
@@ -126,6 +131,16 @@ impl Relay {
     #[info]
     fn cache(&mut self, changed: CacheChanged) {
         self.keep(Event::Cache(changed));
+    }
+
+    #[info]
+    fn table(&mut self, changed: TableChanged<String, String>) {
+        self.keep(Event::Table(changed));
+    }
+
+    #[info]
+    fn table_lagged(&mut self, lagged: TableLagged) {
+        self.keep(Event::TableLagged(lagged));
     }
 
     #[info]

@@ -4,7 +4,7 @@ use serde_json::Value;
 use starlings::{AnyPid, Cx, Exit, ExitReason, Node, NodeExt as _, NodeId, Pid, SpawnError};
 use tokio::sync::oneshot;
 
-use crate::commands::{self, Run};
+use crate::commands::{self, Run, tables};
 use crate::failure::Failure;
 use crate::pids::Pids;
 use crate::relay::{Job, Relay, Role};
@@ -33,6 +33,7 @@ impl<T: Into<Value>> From<T> for Answer {
 pub(crate) struct Session {
     pub(crate) node: Node,
     pub(crate) pids: Pids,
+    pub(crate) tables: tables::Kept,
     /// Set by `quit`.
     pub(crate) quits: bool,
     /// Whether the node shares nothing with others.
@@ -48,7 +49,7 @@ impl Session {
     pub(crate) async fn start(node: Node, is_hidden: bool) -> Result<Self, SpawnError> {
         let me = node.spawn::<Relay>(Role::Shell).await?;
         let pids = Pids::new(node.clone());
-        Ok(Self { node, pids, quits: false, is_hidden, me })
+        Ok(Self { node, pids, tables: tables::Kept::default(), quits: false, is_hidden, me })
     }
 
     /// What somebody has to know who reads the answer of a command.

@@ -60,12 +60,6 @@ fn two_columns(usage: &str, about: &str) -> String {
     format!("  {usage:34} {about}\n")
 }
 
-pub(super) fn locks(_: &mut Session, mut words: Words<'_>) -> Outcome {
-    words.need("KEY")?;
-    words.end()?;
-    Err(Failure::not_available("locks"))
-}
-
 pub(super) async fn sleep(_: &mut Session, mut words: Words<'_>) -> Outcome {
     let time = Duration::from_millis(words.parse("MS")?);
     words.end()?;

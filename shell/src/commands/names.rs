@@ -1,7 +1,11 @@
 //! Names of this node, and of the cluster.
 
+use std::time::Duration;
+
 use serde_json::{Map, Value};
-use starlings::{AnyPid, Registry as _};
+use starlings::tables::TableError;
+use starlings::{AnyPid, NodeExt as _, Registry as _};
+use tokio::time::timeout;
 
 use crate::failure::Failure;
 use crate::session::{Outcome, Session};
@@ -41,7 +45,11 @@ pub(super) async fn global_register(session: &mut Session, mut words: Words<'_>)
     let pid = session.pid(&mut words).await?;
     if words.take_if("strong") {
         words.end()?;
-        return Err(Failure::not_available("strong names"));
+        session.tables.has_strong_names = true;
+        return match session.node.register_strong(&name, &pid).await {
+            Err(busy @ TableError::Busy { .. }) => Err(Failure::new("Taken", busy)),
+            registered => Ok(registered.map(|_kept_by_the_actor| true)?.into()),
+        };
     }
     words.end()?;
     let claiming = session.node.names().claim(&name, &pid);
@@ -49,17 +57,26 @@ pub(super) async fn global_register(session: &mut Session, mut words: Words<'_>)
     Ok(true.into())
 }
 
-pub(super) fn global_whereis(session: &mut Session, mut words: Words<'_>) -> Outcome {
+pub(super) async fn global_whereis(session: &mut Session, mut words: Words<'_>) -> Outcome {
     let name = words.need("NAME")?;
     words.end()?;
-    let pid = session.node.names().whereis(&name);
+    let mut pid = session.node.names().whereis(&name);
+    if pid.is_none() && session.tables.has_strong_names {
+        // A node that has never had a quorum knows of none, and would wait for one.
+        let strong = timeout(Duration::ZERO, session.node.tables().whereis_strong(&name)).await;
+        pid = strong.ok().and_then(Result::ok).flatten();
+    }
     Ok(shown(session, pid).into())
 }
 
 pub(super) async fn global_unregister(session: &mut Session, mut words: Words<'_>) -> Outcome {
     let name = words.need("NAME")?;
     words.end()?;
-    session.node.names().unregister(&name).await?;
+    let strong = session.tables.has_strong_names.then(|| session.node.tables().strong_lock(&name));
+    match strong.flatten() {
+        Some(strong) => strong.unlock().await?,
+        None => session.node.names().unregister(&name).await?,
+    }
     Ok(true.into())
 }
 

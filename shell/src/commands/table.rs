@@ -2,7 +2,8 @@
 
 use super::Run::{Later, Now};
 use super::{
-    Command, actors, caches, control, groups, inspect, methods, names, nodes, placed, spawning,
+    Command, actors, caches, control, groups, inspect, methods, names, nodes, placed, reports,
+    spawning, tables,
 };
 
 macro_rules! commands {
@@ -47,8 +48,8 @@ pub(crate) const COMMANDS: &[Command] = commands! {
     now names::whereis: "whereis" "NAME" "who has a name on this node";
     now names::unregister: "unregister" "NAME" "takes a name of this node back; false if nobody had it";
     now names::list: "names" "" "the names of this node, and who has them";
-    later names::global_register: "global register" "NAME PID [strong]" "gives an actor of any node a name in the cluster";
-    now names::global_whereis: "global whereis" "NAME" "who has a name in the cluster";
+    later names::global_register: "global register" "NAME PID [strong]" "gives an actor of any node a name in the cluster; strong: one of this node, by a majority";
+    later names::global_whereis: "global whereis" "NAME" "who has a name in the cluster";
     later names::global_unregister: "global unregister" "NAME" "takes a name of the cluster back";
     now names::global_list: "global names" "" "the names of the cluster, and who has them";
     later placed::placed: "placed" "[NAME]" "who runs the children with cluster names and who is next; which node has how many slots of a kind, what moves and why";
@@ -58,8 +59,8 @@ pub(crate) const COMMANDS: &[Command] = commands! {
     later placed::cast: "keyed cast" "KIND KEY METHOD ARGS…" "has the counter of a key do something, without waiting: add N";
     later placed::keep: "keyed keep" "KIND KEY" "has the counter of a key always run";
     later placed::release: "keyed release" "KIND KEY" "takes that back";
-    now control::locks: "lock" "KEY" "not available yet";
-    now control::locks: "unlock" "KEY" "not available yet";
+    later tables::lock: "lock" "KEY… [timeout MS]" "takes a lock on all keys or none, until unlock or the end of this shell";
+    later tables::unlock: "unlock" "KEY…" "releases the locks that have these keys, each as a whole; false if this shell holds none";
     later groups::join: "group join" "GROUP [PID]" "makes an actor of this node a member; this shell if no other is named";
     later groups::leave: "group leave" "GROUP [PID]" "takes one join back";
     now groups::members: "group members" "GROUP" "the members on all connected nodes";
@@ -80,10 +81,21 @@ pub(crate) const COMMANDS: &[Command] = commands! {
     now caches::keys: "cache keys" "CACHE" "the keys";
     now caches::size: "cache size" "CACHE" "how many keys there are";
     now caches::watch: "cache watch" "CACHE [PREFIX]" "keys and values now; changes then come as CacheChanged";
+    later tables::open: "table open" "TABLE" "opens a table, as its first use does; waits up to 5 s for the rows";
+    later tables::put: "table put" "TABLE KEY JSON" "sets a key, on a majority of the voters";
+    later tables::get: "table get" "TABLE KEY [fresh]" "reads a key on this node; fresh: with all that was acknowledged anywhere";
+    later tables::del: "table del" "TABLE KEY" "removes a key; false if there was nothing";
+    later tables::add: "table add" "TABLE KEY N" "adds N to a number in a transaction, and gives the sum";
+    later tables::range: "table range" "TABLE FROM TO [N]" "the first N rows, or 1000, from FROM on and below TO; an empty TO is no end";
+    later tables::watch: "table watch" "TABLE [FROM TO]" "keys and values now; changes then come as TableChanged";
+    later tables::stats: "table stats" "TABLE" "rows, bytes, and the version of the last change";
+    now tables::voters: "voters" "" "the nodes that have the tables: who votes, who is up, who leads";
+    later tables::reform: "reform" "" "makes a new group of this node's rows, when most voters are gone for good";
     later inspect::tree: "tree" "[NODE]" "the supervision tree of a node";
     later inspect::info: "info" "PID" "what is known of an actor";
     later inspect::stats: "stats" "[NODE]" "the counts of a node";
     later inspect::holdings: "holdings" "[NODE]" "what the services of a node hold, and which nodes lack some of it";
+    later reports::report: "report" "NAME [NODE] [sort COLUMN] [filter TEXT] [limit N]" "rows about a node, such as actors or tables; a wrong NAME lists them";
     later control::sleep: "sleep" "MS" "waits";
     later control::wait: "await" "MS COMMAND == JSON" "repeats a command until it answers this, at most so long";
     now control::quit: "quit" "" "shuts this node down in order";

@@ -41,8 +41,6 @@ fn commands_that_are_wrong_are_refused_by_kind() {
         ("group leave g", "NotJoined"),
         ("group join \"\"", "Empty"),
         ("global unregister nobody", "NotRegistered"),
-        ("global register strongly <0.1> strong", "NotAvailable"),
-        ("lock key", "NotAvailable"),
         ("cache get closed k", "NotOpen"),
         ("cache open \"\"", "BadName"),
         ("stats b@localhost", "NoConnection"),

@@ -1,0 +1,74 @@
+//! The reports of a node, this one or another.
+
+use serde_json::{Map, Value, json};
+use starlings::inspection::{Cell, Query, Report};
+use starlings::{NodeExt as _, Plain};
+
+use crate::pids::Pids;
+use crate::session::{Answer, Outcome, Session};
+use crate::words::Words;
+
+pub(super) async fn report(session: &mut Session, mut words: Words<'_>) -> Outcome {
+    let mut query = Query::new(words.need("NAME")?);
+    let has_node = words.clone().take()?.is_some_and(|word| word.contains('@'));
+    let mut none = Words::new("");
+    let place = session.place(if has_node { &mut words } else { &mut none }).await?;
+    loop {
+        query = if words.take_if("sort") {
+            query.sort_by(words.need("COLUMN")?)
+        } else if words.take_if("filter") {
+            query.filter(words.need("TEXT")?)
+        } else if words.take_if("limit") {
+            query.limit(words.parse("N")?)
+        } else {
+            break;
+        };
+    }
+    words.end()?;
+    let report = session.node.report(&place, query).await?;
+    let rows = report.rows.iter().map(|row| {
+        let cells = row.iter().map(|cell| to_json(cell, &mut session.pids));
+        report.columns.iter().cloned().zip(cells).collect::<Map<_, _>>()
+    });
+    let value = json!({"rows": rows.collect::<Vec<_>>(), "total": report.total});
+    Ok(Answer { value, text: Some(drawn(&report, &mut session.pids)) })
+}
+
+/// Times are milliseconds, as in commands.
+fn to_json(cell: &Cell, pids: &mut Pids) -> Value {
+    match cell {
+        Cell::Empty => Value::Null,
+        Cell::Flag(flag) => (*flag).into(),
+        Cell::Count(count) => (*count).into(),
+        Cell::Time(time) => (time.as_secs_f64() * 1000.0).into(),
+        Cell::Text(text) => text.as_str().into(),
+        Cell::Pid(pid) => pids.show(pid),
+    }
+}
+
+/// The rows below the names of their columns, aligned.
+fn drawn(report: &Report, pids: &mut Pids) -> String {
+    let mut shown = |cell: &Cell| {
+        let Cell::Pid(pid) = cell else { return cell.to_string() };
+        pids.show(pid).as_str().unwrap_or_default().to_owned()
+    };
+    let mut lines: Vec<Vec<_>> =
+        vec![report.columns.iter().map(|it| Plain(it).to_string()).collect()];
+    lines.extend(report.rows.iter().map(|row| row.iter().map(&mut shown).collect()));
+    let width = |at| {
+        lines.iter().filter_map(|line| line.get(at)).map(|it: &String| it.chars().count()).max()
+    };
+    // A longer cell shifts only its own line.
+    let widths: Vec<_> =
+        (0..report.columns.len()).map(|at| width(at).unwrap_or(0).min(60)).collect();
+    let mut text = String::new();
+    for line in &lines {
+        let cells = line.iter().zip(&widths).map(|(cell, width)| format!("{cell:width$}  "));
+        text += cells.collect::<String>().trim_end();
+        text.push('\n');
+    }
+    if report.total > report.rows.len() as u64 {
+        text += &format!("{} of {} rows\n", report.rows.len(), report.total);
+    }
+    text
+}

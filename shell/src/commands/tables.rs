@@ -1,0 +1,175 @@
+//! Tables and locks. Keys are texts, and values are stored as the texts of their JSON.
+
+use std::collections::BTreeMap;
+use std::ops::Bound;
+use std::time::Duration;
+
+use serde_json::{Map, Value, json};
+use starlings::NodeExt as _;
+use starlings::tables::{Abort, Lock, Table, TableError, TableRows, Voters};
+
+use crate::failure::Failure;
+use crate::session::{Outcome, Session};
+use crate::words::Words;
+
+/// Rows that `table range` gives unless it is told. Count.
+const ROWS_DEFAULT: usize = 1000;
+
+type Texts = Table<String, String>;
+
+/// What a shell keeps of tables between commands.
+#[derive(Debug, Default)]
+pub(crate) struct Kept {
+    /// Whether strong names are looked for. That would start the tables of a node that has none.
+    pub(crate) has_strong_names: bool,
+    /// Each opening waits for 5 s on a node that has never had a quorum.
+    tables: BTreeMap<String, Texts>,
+    locks: BTreeMap<String, Lock>,
+}
+
+async fn table(session: &mut Session, name: &str) -> Result<Texts, Failure> {
+    if let Some(table) = session.tables.tables.get(name) {
+        return Ok(table.clone());
+    }
+    let table = session.node.open_table(name).await?;
+    session.tables.tables.insert(name.to_owned(), table.clone());
+    Ok(table)
+}
+
+/// A table to write to. A service could not read a text in a table of other values.
+async fn table_of_texts(session: &mut Session, name: &str) -> Result<Texts, Failure> {
+    let table = table(session, name).await?;
+    table.fresh().await?.range(..).next().transpose()?;
+    Ok(table)
+}
+
+pub(super) async fn open(session: &mut Session, mut words: Words<'_>) -> Outcome {
+    let name = words.need("TABLE")?;
+    words.end()?;
+    table(session, &name).await.map(|_| true.into())
+}
+
+pub(super) async fn put(session: &mut Session, mut words: Words<'_>) -> Outcome {
+    let (name, key, value) = (words.need("TABLE")?, words.need("KEY")?, words.json("JSON")?);
+    words.end()?;
+    table_of_texts(session, &name).await?.put(&*key, &value.to_string()).await?;
+    Ok(true.into())
+}
+
+pub(super) async fn get(session: &mut Session, mut words: Words<'_>) -> Outcome {
+    let (name, key, is_fresh) = (words.need("TABLE")?, words.need("KEY")?, words.take_if("fresh"));
+    words.end()?;
+    let table = table(session, &name).await?;
+    let snapshot = if is_fresh { table.fresh().await } else { table.snapshot() }?;
+    Ok(snapshot.get(&*key)?.map_or(Value::Null, to_json).into())
+}
+
+pub(super) async fn del(session: &mut Session, mut words: Words<'_>) -> Outcome {
+    let (name, key) = (words.need("TABLE")?, words.need("KEY")?);
+    words.end()?;
+    Ok(table(session, &name).await?.remove(&*key).await?.into())
+}
+
+pub(super) async fn add(session: &mut Session, mut words: Words<'_>) -> Outcome {
+    let (name, key, change) = (words.need("TABLE")?, words.need("KEY")?, words.parse("N")?);
+    words.end()?;
+    let table = table_of_texts(session, &name).await?;
+    let added = session.node.transaction(|tx| {
+        let before = tx.get(&table, &*key)?.map_or(Ok(0), |text| text.parse::<i64>());
+        let before =
+            before.map_err(|_| TableError::BadValue("it is no whole number".to_owned()))?;
+        let sum = before.checked_add(change).ok_or(Abort("the sum has more than 64 bits"))?;
+        tx.put(&table, &*key, &sum.to_string()).map(|()| sum)
+    });
+    Ok(added.await?.into())
+}
+
+pub(super) async fn range(session: &mut Session, mut words: Words<'_>) -> Outcome {
+    let (name, keys) = (words.need("TABLE")?, bounds(&mut words)?);
+    let count = if words.rest().is_empty() { ROWS_DEFAULT } else { words.parse("N")? };
+    words.end()?;
+    let rows = pairs(table(session, &name).await?.range(keys)?).take(count);
+    Ok(rows.map(|row| row.map(|row| json!(row))).collect::<Result<Value, _>>()?.into())
+}
+
+pub(super) async fn watch(session: &mut Session, mut words: Words<'_>) -> Outcome {
+    let (name, all) = (words.need("TABLE")?, (Bound::Unbounded, Bound::Unbounded));
+    let keys = if words.rest().is_empty() { all } else { bounds(&mut words)? };
+    words.end()?;
+    let table = table(session, &name).await?;
+    let (watch, snapshot) = table.watch(keys.clone(), session.me())?;
+    let rows = pairs(snapshot.range(keys)).collect::<Result<Map<_, _>, _>>();
+    if rows.is_err() {
+        table.unwatch(watch);
+    }
+    Ok(rows?.into())
+}
+
+pub(super) async fn stats(session: &mut Session, mut words: Words<'_>) -> Outcome {
+    let name = words.need("TABLE")?;
+    words.end()?;
+    let stats = table(session, &name).await?.snapshot()?.stats();
+    Ok(json!({"rows": stats.rows, "bytes": stats.bytes, "version": stats.version}).into())
+}
+
+pub(super) async fn lock(session: &mut Session, mut words: Words<'_>) -> Outcome {
+    let wait = words.take_timeout().unwrap_or(Duration::ZERO);
+    let keys = keys(words)?;
+    let lock = session.node.lock(&keys).timeout(wait).await?;
+    session.tables.locks.extend(keys.into_iter().map(|key| (key, lock.clone())));
+    Ok(json!({"token": [lock.token().epoch, lock.token().version]}).into())
+}
+
+pub(super) async fn unlock(session: &mut Session, words: Words<'_>) -> Outcome {
+    let (keys, kept) = (keys(words)?, &mut session.tables.locks);
+    kept.retain(|_, lock| lock.is_held());
+    let locks: Vec<_> = keys.iter().filter_map(|key| kept.get(key).cloned()).collect();
+    kept.retain(|_, kept| locks.iter().all(|lock| lock.token() != kept.token()));
+    let has_any = !locks.is_empty();
+    for lock in locks {
+        lock.unlock().await?;
+    }
+    Ok(has_any.into())
+}
+
+pub(super) fn voters(session: &mut Session, words: Words<'_>) -> Outcome {
+    words.end()?;
+    let Voters { leader, term, version, members, .. } = session.node.tables().voters();
+    let members = members.iter().map(|member| {
+        let node = member.node.as_ref().map(ToString::to_string);
+        json!({"node": node, "votes": member.votes, "up": member.is_up})
+    });
+    let (leader, members) = (leader.map(|node| node.to_string()), members.collect::<Value>());
+    Ok(json!({"leader": leader, "term": term, "version": version, "members": members}).into())
+}
+
+pub(super) async fn reform(session: &mut Session, words: Words<'_>) -> Outcome {
+    words.end()?;
+    session.node.tables().reform().await?;
+    Ok(true.into())
+}
+
+/// A value as JSON. Other programs may store other texts.
+pub(crate) fn to_json(text: String) -> Value {
+    serde_json::from_str(&text).unwrap_or(Value::String(text))
+}
+
+fn pairs(
+    rows: TableRows<String, String>,
+) -> impl Iterator<Item = Result<(String, Value), TableError>> {
+    rows.map(|row| row.map(|(key, text)| (key, to_json(text))))
+}
+
+/// From a key on, and below another one, unless that is empty.
+fn bounds(words: &mut Words<'_>) -> Result<(Bound<String>, Bound<String>), Failure> {
+    let (from, to) = (words.need("FROM")?.into_owned(), words.need("TO")?.into_owned());
+    Ok((Bound::Included(from), if to.is_empty() { Bound::Unbounded } else { Bound::Excluded(to) }))
+}
+
+fn keys(mut words: Words<'_>) -> Result<Vec<String>, Failure> {
+    let mut keys = vec![words.need("KEY")?.into_owned()];
+    while let Some(key) = words.take()? {
+        keys.push(key.into_owned());
+    }
+    Ok(keys)
+}
