@@ -36,6 +36,7 @@ programs! {
     state_machine
     supervision
     surface
+    tables
     tasks
     timers
     #[cfg(feature = "tls")]
