@@ -2,3 +2,4 @@
 
 pub mod faults;
 pub mod shop;
+pub mod teller;

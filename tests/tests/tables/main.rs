@@ -10,13 +10,20 @@
 
 mod alone;
 mod bad_input;
+#[path = "../it/binary.rs"]
+mod binary;
 mod blocked;
+mod commands;
 mod files;
 mod group;
 mod indexes;
 mod locks;
 mod members;
+mod processes;
 mod saved;
+#[expect(dead_code, reason = "the other binary uses all of it")]
+#[path = "../it/shell.rs"]
+mod shell;
 mod strong;
 mod three;
 mod watches;
