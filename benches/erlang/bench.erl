@@ -49,6 +49,10 @@ loop(Sum) ->
             ok
     end.
 
+measure(table_commit, Count) ->
+    bench_tables:run(1, Count);
+measure(table_commit_16, Count) ->
+    bench_tables:run(16, Count);
 measure(local_cast, Count) ->
     Pid = counter(),
     Start = now_us(),

@@ -21,6 +21,9 @@ const WATCHERS: u64 = 100;
 /// How often a group is read, and a name is looked up.
 const READS: u64 = 1_000_000;
 
+/// Rows of one range of `table_range`.
+const TABLE_RANGE: u64 = 100;
+
 /// `timers_fire` sets its timers for 1 ms ahead, 2 ms, and so on up to this, and then from 1 again.
 const FIRE_MS_MAX: u64 = 100;
 
@@ -85,6 +88,9 @@ impl Subject {
             Self::Starlings if bench.is_of_cache() => {
                 starlings::cache::measure(bench, count).map(Figure::from)
             }
+            Self::Starlings if bench.is_of_tables() => {
+                starlings::tables::measure(bench, count).map(Figure::from)
+            }
             Self::Starlings if is_remote => starlings::remote::measure(bench, count),
             Self::Starlings => starlings::measure(bench, count).map(Figure::from),
             Self::Tokio if is_remote => tokio::tcp::measure(bench, count),
@@ -112,6 +118,11 @@ impl Subject {
             | Self::Erlang => Err(format!("{} has no server here", self.name()).into()),
         }
     }
+}
+
+/// So many keys below `end`, in no order; each once if they are as many. The factor is a prime.
+fn scattered(count: u64, end: u64) -> impl Iterator<Item = u64> {
+    (0..count).map(move |number| number * 2_654_435_761 % end)
 }
 
 fn not_measured<T>(subject: Subject, bench: Bench) -> Result<T> {

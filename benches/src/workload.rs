@@ -64,6 +64,16 @@ pub enum Bench {
     KeyedFind,
     /// Calls to one key on another node, one after the other.
     KeyedCall,
+    /// Rows put into the table of one node, each by a write of its own.
+    TablePut,
+    /// Rows read from a table of so many.
+    TableGet,
+    /// The same in ranges of 100.
+    TableRange,
+    /// Transactions of one caller on a follower of three voters, each of which reads and writes a row.
+    TableCommit,
+    /// The same with 16 callers.
+    TableCommit16,
     /// Entries put into a cache, each under a key of its own.
     CachePut,
     /// Entries read.
@@ -100,6 +110,17 @@ impl Bench {
                 | Self::NameWhereis
                 | Self::NodeLost
                 | Self::NodeReturn
+        )
+    }
+
+    pub fn is_of_tables(self) -> bool {
+        matches!(
+            self,
+            Self::TablePut
+                | Self::TableGet
+                | Self::TableRange
+                | Self::TableCommit
+                | Self::TableCommit16
         )
     }
 
@@ -222,7 +243,7 @@ const GLOBAL_DIVISOR: u64 = 10;
 const LOCAL: &[Subject] = &[Starlings, Tokio, Ractor, Kameo, Erlang];
 const REMOTE: &[Subject] = &[Starlings, Tokio, RactorCluster, KameoRemote, Erlang];
 
-pub static WORKLOADS: [Workload; 44] = [
+pub static WORKLOADS: [Workload; 49] = [
     Workload {
         bench: Bench::LocalCast,
         name: "local_cast",
@@ -523,6 +544,51 @@ pub static WORKLOADS: [Workload; 44] = [
         count: 20_000,
         subjects: &[Starlings],
         targets: &[],
+    },
+    Workload {
+        bench: Bench::TablePut,
+        name: "table_put",
+        row: "tables",
+        unit: Unit::PerSecond,
+        count: 1_000_000,
+        subjects: &[Starlings, Tokio],
+        targets: &[Target::Times(Tokio, 0.5)],
+    },
+    Workload {
+        bench: Bench::TableGet,
+        name: "table_get",
+        row: "tables",
+        unit: Unit::PerSecond,
+        count: 1_000_000,
+        subjects: &[Starlings, Tokio],
+        targets: &[Target::Times(Tokio, 0.5)],
+    },
+    Workload {
+        bench: Bench::TableRange,
+        name: "table_range",
+        row: "tables",
+        unit: Unit::PerSecond,
+        count: 1_000_000,
+        subjects: &[Starlings, Tokio],
+        targets: &[Target::Times(Tokio, 0.5)],
+    },
+    Workload {
+        bench: Bench::TableCommit,
+        name: "table_commit",
+        row: "tables",
+        unit: Unit::PerSecond,
+        count: 8_000,
+        subjects: &[Starlings, Erlang],
+        targets: &[Target::Times(Erlang, 4.0)],
+    },
+    Workload {
+        bench: Bench::TableCommit16,
+        name: "table_commit_16",
+        row: "tables",
+        unit: Unit::PerSecond,
+        count: 32_000,
+        subjects: &[Starlings, Erlang],
+        targets: &[Target::Times(Erlang, 10.0)],
     },
     Workload {
         bench: Bench::CachePut,

@@ -11,13 +11,14 @@ use crate::cost::Meter;
 use crate::figure::Figure;
 use crate::workload::{Bench, WORKLOADS};
 
-const SOURCES: [&str; 7] = [
+const SOURCES: [&str; 8] = [
     concat!(env!("CARGO_MANIFEST_DIR"), "/erlang/bench.erl"),
     concat!(env!("CARGO_MANIFEST_DIR"), "/erlang/bench_bulk.erl"),
     concat!(env!("CARGO_MANIFEST_DIR"), "/erlang/bench_child.erl"),
     concat!(env!("CARGO_MANIFEST_DIR"), "/erlang/bench_monitors.erl"),
     concat!(env!("CARGO_MANIFEST_DIR"), "/erlang/bench_registry.erl"),
     concat!(env!("CARGO_MANIFEST_DIR"), "/erlang/bench_supervision.erl"),
+    concat!(env!("CARGO_MANIFEST_DIR"), "/erlang/bench_tables.erl"),
     concat!(env!("CARGO_MANIFEST_DIR"), "/erlang/bench_timers.erl"),
 ];
 const COOKIE: &str = "benches";
@@ -32,7 +33,7 @@ pub fn measure(bench: Bench, count: u64) -> Result<Figure> {
     let name = workload.ok_or("not a workload")?.name;
     let code = Code::compile()?;
     let run = format!("bench:run({name}, {count}).");
-    if bench.is_of_registry() {
+    if bench.is_of_registry() || bench.is_of_tables() {
         let epmd = Epmd::start()?;
         let start = |name| {
             Server::start(

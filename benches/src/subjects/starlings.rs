@@ -7,6 +7,7 @@ mod monitors;
 pub mod registry;
 pub mod remote;
 mod supervision;
+pub mod tables;
 mod timers;
 
 use std::time::{Duration, Instant};

@@ -41,9 +41,13 @@ impl Sink {
     }
 }
 
-pub async fn node(name: &str) -> child::Result<Node> {
+pub fn builder(name: &str) -> starlings::NodeBuilder {
     let builder = Node::builder(name).listen("127.0.0.1:0").cookie(COOKIE);
-    Ok(builder
+    super::tables::configure(name, builder)
+}
+
+pub async fn node(name: &str) -> child::Result<Node> {
+    Ok(builder(name)
         .spawnable::<Sink>()
         .spawnable::<monitors::Host>()
         .spawnable::<registry::Observer>()
