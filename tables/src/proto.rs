@@ -5,7 +5,7 @@
 //!          ├─ saving                        what waits for the file
 //!          ├─ client ── requests, reads     this node's writes, fresh reads and lease
 //!          └─ voter ─┬─ election            a follower's part
-//!                    ├─ leading ── followers ── copying
+//!                    ├─ leading ── gathering, followers ── copying
 //!                    └─ replica ─┬─ log     Raft
 //!                                └─ store ── rows ── tree, row
 //! ```
@@ -21,6 +21,7 @@ mod client;
 mod copying;
 mod election;
 mod followers;
+mod gathering;
 mod leading;
 mod log;
 mod members;

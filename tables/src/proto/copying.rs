@@ -7,7 +7,7 @@
 //!
 //! The records are cut into pieces anywhere. A few pieces are on their way at a time, and are sent again if none arrives.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::fmt;
 
 use starlings_replication::proto::batch;
@@ -100,6 +100,8 @@ pub(super) struct Receiving {
     /// The term and the number of the transfer.
     of: (u64, u64),
     count: u64,
+    /// Pieces that have overtaken another one, by their numbers.
+    early: BTreeMap<u64, Piece>,
     /// The beginning of a record whose end is in a later piece.
     bytes: Vec<u8>,
     snapshot: Option<Snapshot>,
@@ -118,14 +120,17 @@ impl Receiving {
         if of > self.of {
             *self = Self { of, ..Self::default() };
         }
-        if piece.number != self.count {
-            return Some((self.count, None));
+        if (self.count..self.count + WINDOW as u64).contains(&piece.number) {
+            self.early.insert(piece.number, piece.clone());
         }
-        self.count += 1;
-        if self.read(&piece.bytes).is_none() {
-            *self = Self { of, ..Self::default() };
+        let mut has_last = false;
+        while let Some(piece) = self.early.remove(&self.count) {
+            (self.count, has_last) = (self.count + 1, piece.is_last);
+            if self.read(&piece.bytes).is_none() {
+                *self = Self { of, ..Self::default() };
+            }
         }
-        let is_whole = |it: &mut Snapshot| piece.is_last && self.table == it.head.tables.len();
+        let is_whole = |it: &mut Snapshot| has_last && self.table == it.head.tables.len();
         Some((self.count, self.snapshot.take_if(is_whole)))
     }
 

@@ -20,6 +20,8 @@ pub(super) struct Follower {
     pub(super) round: u64,
     /// When it last answered.
     pub(super) heard: Duration,
+    /// While it answers: the entry after which it needs the log, now or when it has its snapshot.
+    pub(super) needs: Option<u64>,
     /// The last entry that was sent.
     sent: u64,
     /// The last entry that it knows to be committed, or was told.
@@ -39,6 +41,7 @@ impl Follower {
             matched: 0,
             round: 0,
             heard: now,
+            needs: None,
             sent,
             told: 0,
             rewinds: 0,
@@ -48,18 +51,13 @@ impl Follower {
         }
     }
 
-    /// The last entry of the snapshot that it is being sent.
-    pub(super) fn copies(&self) -> Option<u64> {
-        self.copy.as_ref().map(|copy| copy.index)
-    }
-
     pub(super) const fn note_due(&mut self) {
         self.is_due = true;
     }
 
     /// Its session has ended: a snapshot that nobody takes would keep old rows in memory.
     pub(super) fn on_down(&mut self) {
-        (self.copy, self.is_probed) = (None, true);
+        (self.copy, self.needs, self.is_probed) = (None, None, true);
     }
 
     pub(super) fn on_heartbeat(&mut self, mut send: impl FnMut(Body)) {
@@ -80,7 +78,7 @@ impl Follower {
         let is_matched = log.has(answer.last);
         if is_matched {
             (self.matched, self.told) = (self.matched.max(last), self.told.max(answer.commit));
-            (self.sent, self.copy) = (self.sent.max(last), None);
+            (self.sent, self.needs, self.copy) = (self.sent.max(last), Some(self.matched), None);
         }
         if answer.echo.rewinds != self.rewinds || self.copy.is_some() {
             return;
@@ -98,7 +96,8 @@ impl Follower {
         } else if last >= self.matched || self.matched < log.base() {
             *transfers += 1;
             self.copy = replica.snapshot().map(|it| Sending::new(log.term(), *transfers, &it));
-            (self.sent, self.is_probed) = (replica.applied(), true);
+            (self.sent, self.needs, self.is_probed) =
+                (replica.applied(), Some(replica.applied()), true);
         }
     }
 

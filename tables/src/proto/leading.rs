@@ -10,16 +10,14 @@ use bytes::Bytes;
 use starlings_replication::proto::batch::{self, Batch};
 
 use super::followers::Follower;
+use super::gathering::Gathered;
 use super::log::Mail;
 use super::members::Members;
 use super::replica::Replica;
-use super::wire::{Appended, Body, Entry, MemberId, OP_MAX, Op};
+use super::wire::{Appended, Body, Entry, MemberId, Op};
 use super::{HEARTBEAT, SESSION_TIME, SILENCE_MAX, Sizes};
 
-/// Operations that wait for their entry. Bytes. Further ones are dropped, and their nodes send them again.
-const GATHERED_BYTES_MAX: usize = 16 << 20;
-
-/// Reads that wait for their round, with the same effect. Count. A node has eight at most.
+/// Reads that wait for their round; further ones are dropped, and asked again. Count. A node asks once a second.
 const READS_MAX: usize = 1024;
 
 /// How long a copy that does not vote stays a member without answering. 1 min: it outlasts a restart.
@@ -29,8 +27,7 @@ const LEARNER_AWAY_MAX: Duration = Duration::from_secs(60);
 pub(super) struct Leading {
     pub(super) term: u64,
     followers: BTreeMap<MemberId, Follower>,
-    gathered: VecDeque<Bytes>,
-    gathered_bytes: usize,
+    gathered: Gathered,
     /// A majority that answers a round confirms that no later leader was elected before the round began.
     round: u64,
     /// The round that each waits for, who has asked, and the answer.
@@ -46,12 +43,11 @@ pub(super) struct Leading {
 impl Leading {
     pub(super) fn new(now: Duration, term: u64) -> Self {
         let (followers, gathered, reads, renewed) = Default::default();
-        let (beat_at, gathered_bytes, transfers) = (now + HEARTBEAT, 0, 0);
+        let (beat_at, transfers) = (now + HEARTBEAT, 0);
         Self {
             term,
             followers,
             gathered,
-            gathered_bytes,
             round: 0,
             reads,
             renewed,
@@ -67,7 +63,7 @@ impl Leading {
 
     /// The earliest entry after which a follower will need the log.
     pub(super) fn needed(&self) -> Option<u64> {
-        self.followers.values().filter_map(Follower::copies).min()
+        self.followers.values().filter_map(|follower| follower.needs).min()
     }
 
     /// The last entry that a follower is known to have.
@@ -83,12 +79,8 @@ impl Leading {
         }
     }
 
-    pub(super) fn on_submit(&mut self, ops: Bytes) {
-        let is_known = |ops: Vec<batch::Message<'_>>| ops.iter().all(|op| op.number <= OP_MAX);
-        if self.gathered_bytes < GATHERED_BYTES_MAX && batch::read(&ops).is_ok_and(is_known) {
-            self.gathered_bytes += ops.len();
-            self.gathered.push_back(ops);
-        }
+    pub(super) fn on_submit(&mut self, ops: &Bytes, replica: &Replica) {
+        self.gathered.add(ops, replica.store().sessions());
     }
 
     pub(super) fn on_read(
@@ -171,15 +163,7 @@ impl Leading {
             self.is_look_due = false;
             batches.extend(self.ends(now, replica, token));
         }
-        let mut bytes = 0;
-        while let Some(ops) = self
-            .gathered
-            .pop_front_if(|ops| bytes == 0 || (bytes + ops.len()) as u64 <= sizes.message_bytes)
-        {
-            bytes += ops.len();
-            batches.push(ops);
-        }
-        self.gathered_bytes -= bytes;
+        self.gathered.take(sizes.message_bytes, &mut batches);
         let has_ops = !batches.is_empty();
         if has_ops {
             replica.propose(Entry::Ops(batches));

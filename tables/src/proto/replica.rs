@@ -143,8 +143,8 @@ impl Replica {
         Ok(())
     }
 
-    /// Drops the older half of the applied entries once they weigh too much. Those after `needed` stay for longer: a
-    /// follower needs them when it has its snapshot.
+    /// Drops the older half of the applied entries once they weigh too much. Those after `needed` stay until they weigh
+    /// eight times as much: a follower that is catching up needs them.
     pub(super) fn compact(&mut self, needed: Option<u64>, sizes: &Sizes) {
         let is_alone = self.log.config().members().nth(1).is_none();
         let kept =
@@ -154,7 +154,7 @@ impl Replica {
         if weight <= kept {
             return;
         }
-        let needed = needed.filter(|_| weight <= 16 * sizes.log_bytes);
+        let needed = needed.filter(|needed| *needed >= base && weight <= 8 * sizes.log_bytes);
         let last = (base + (applied - base).div_ceil(2)).min(needed.unwrap_or(u64::MAX));
         if let Some((last, config)) = self.log.at(last).filter(|_| last > base) {
             self.log.cut(last, &config);

@@ -137,7 +137,7 @@ impl Store {
         {
             known.remove();
         }
-        if request.number < session.floor || session.outcomes.contains_key(&request.number) {
+        if session.has_done(request.number) {
             return;
         }
         let outcome = act(self);

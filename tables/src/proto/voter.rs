@@ -131,7 +131,7 @@ impl Voter {
             Body::Pieces { transfer, count } => {
                 self.lead(|leading, _| leading.on_pieces(from, transfer, count));
             }
-            Body::Submit(ops) => self.lead(|leading, _| leading.on_submit(ops)),
+            Body::Submit(ops) => self.lead(|leading, replica| leading.on_submit(&ops, replica)),
             Body::Read { number, session } => {
                 self.lead(|leading, replica| leading.on_read(now, from, number, session, replica));
             }

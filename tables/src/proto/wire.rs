@@ -365,6 +365,14 @@ impl<'a> Op<'a> {
     }
 }
 
+impl Session {
+    /// Whether the request with this number has had its outcome.
+    #[must_use]
+    pub fn has_done(&self, number: u64) -> bool {
+        number < self.floor || self.outcomes.contains_key(&number)
+    }
+}
+
 impl Entry {
     /// About what it takes in memory, in a message and in the file. Bytes.
     #[must_use]

@@ -47,7 +47,8 @@ fn run(seed: u64) -> Run {
     let (len, voters) =
         *random.pick(&[(3, 3), (3, 3), (4, 3), (5, 5), (5, 3), (3, 1), (2, 2)]).unwrap();
     let disc = if random.chance(600) { Disc::Kept } else { Disc::None };
-    let is_reckless = random.chance(200);
+    // The only voter founds a new group at once when it has lost its memory, whatever copies are left.
+    let is_reckless = random.chance(200) && voters > 1;
     let label = "tables_keep_their_promises_under_faults";
     let mut cluster = Cluster::new(label, seed, (len, voters), weather, disc, is_reckless);
     // Each kind of fault is absent from half of the runs.
