@@ -17,7 +17,10 @@ use crate::system;
 /// The local name of each node's inspector.
 pub(crate) const INSPECTOR: &str = "starlings.inspector";
 
-/// How long an inspector is looked for by the lane of the program's messages, before the service lane is taken. 1 s: a
+/// That of its stand-in.
+const APART: &str = "starlings.inspector.apart";
+
+/// How long an inspector is looked for before its stand-in is. 1 s: a
 /// node that takes longer blocks its threads.
 const IN_ORDER_WAIT_MAX: Duration = Duration::from_secs(1);
 
@@ -30,9 +33,14 @@ const SUPERVISOR_WAIT_MAX: Duration = Duration::from_secs(3);
 /// Calls of `tree` that are answered at once; further ones get `Overloaded`. Count. Each holds its tree.
 const WALKS_MAX: usize = 256;
 
-/// Answers questions about its node, also while the program blocks all its threads. Each node has one: [`inspector`](crate::NodeExt::inspector).
+/// Answers questions about its node. Each node has one: [`inspector`](crate::NodeExt::inspector).
 #[derive(Debug)]
 pub struct Inspector;
+
+/// The same on the wire, on the service thread: it stands in while the program blocks its threads. It is not asked
+/// otherwise, since its answers overtake the caller's messages, and it does not go by a clock that a test has paused.
+#[derive(Debug)]
+pub(crate) struct InspectorApart;
 
 /// One line of a supervision tree.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -72,46 +80,62 @@ pub struct NodeStats {
 
 pub(crate) async fn inspector(node: &Node, of: &NodeId) -> Result<Pid<Inspector>, CallError> {
     let place = node.on(of);
-    // Asked behind what the caller has sent to that node, so that the inspector's answers show its effects.
-    match tokio::time::timeout(IN_ORDER_WAIT_MAX, place.whereis(INSPECTOR)).await {
-        Ok(found) => found?.map(|pid| node.pid(&pid)).ok_or(CallError::NoProc),
-        Err(_) => place.named(INSPECTOR).await,
+    let apart = async {
+        tokio::time::sleep(IN_ORDER_WAIT_MAX).await;
+        let found = place.named::<InspectorApart>(APART).await.ok()?;
+        found.any().note_on_service_thread();
+        Some(node.pid(found.any()))
+    };
+    tokio::select! {
+        biased;
+        found = place.named(INSPECTOR) => found,
+        Some(found) = apart => Ok(found),
     }
 }
 
-#[actor(name = "starlings.inspector", service_thread = true, crate = starlings_runtime)]
-impl Inspector {
-    fn init(cx: &mut Cx<Self>) -> Result<Self, starlings_runtime::RegisterError> {
-        cx.node().register(INSPECTOR, &cx.pid())?;
-        Ok(Self)
-    }
+macro_rules! inspector {
+    ($name:ident, $local_name:ident, service_thread = $is_apart:tt) => {
+        #[actor(name = "starlings.inspector", service_thread = $is_apart, crate = starlings_runtime)]
+        impl $name {
+            fn init(cx: &mut Cx<Self>) -> Result<Self, starlings_runtime::RegisterError> {
+                cx.node().register($local_name, &cx.pid())?;
+                Ok(Self)
+            }
 
-    /// What is known of an actor of this node.
-    #[call]
-    fn info(&self, pid: AnyPid, cx: &mut Cx<Self>) -> Option<ActorInfo> {
-        cx.node().actor_info(&pid)
-    }
+            /// What is known of an actor of this node.
+            #[call]
+            fn info(&self, pid: AnyPid, cx: &mut Cx<Self>) -> Option<ActorInfo> {
+                cx.node().actor_info(&pid)
+            }
 
-    /// The supervision trees of the node's services and of the program, depth first. A supervisor that does not answer
-    /// within 3 s has no children here; the report `tree` marks it.
-    #[call]
-    fn tree(&self, reply: Reply<Vec<TreeNode>>, cx: &mut Cx<Self>) {
-        let node = cx.node().clone();
-        let Ok(place) = Arc::clone(&node.extension(Walks::default).0).try_acquire_owned() else {
-            return reply.fail(CallError::Overloaded);
-        };
-        tokio::spawn(async move {
-            let lines = tree(&node, SUPERVISOR_WAIT_MAX).await;
-            drop(place);
-            reply.send(lines.into_iter().map(|(line, _)| line).collect());
-        });
-    }
+            /// The supervision trees of the node's services and of the program, depth first. A supervisor that does not
+            /// answer within 3 s has no children here; the report `tree` marks it.
+            #[call]
+            fn tree(&self, reply: Reply<Vec<TreeNode>>, cx: &mut Cx<Self>) {
+                answer_with_tree(cx.node().clone(), reply);
+            }
 
-    /// The node's counts.
-    #[call]
-    fn stats(&self, cx: &mut Cx<Self>) -> NodeStats {
-        stats(cx.node())
-    }
+            /// The node's counts.
+            #[call]
+            fn stats(&self, cx: &mut Cx<Self>) -> NodeStats {
+                stats(cx.node())
+            }
+        }
+    };
+}
+
+inspector!(Inspector, INSPECTOR, service_thread = false);
+inspector!(InspectorApart, APART, service_thread = true);
+
+fn answer_with_tree(node: Node, reply: Reply<Vec<TreeNode>>) {
+    let Ok(place) = Arc::clone(&node.extension(Walks::default).0).try_acquire_owned() else {
+        return reply.fail(CallError::Overloaded);
+    };
+    tokio::spawn(async move {
+        let lines = tree(&node, SUPERVISOR_WAIT_MAX).await;
+        drop(place);
+        reply.send(lines.into_iter().map(|(line, _)| line).collect());
+    });
 }
 
 /// Room for the trees that the inspector of a node walks at once.

@@ -96,8 +96,19 @@ pub use node_ext::{address, inspector, set_heartbeat};
 // The items of the modules, for programs that import them from the root. Without `no_inline`, rustdoc lists them all.
 #[doc(hidden, no_inline)]
 pub use {
-    actors::*, caches::*, groups::*, inspection::*, keyed::*, names::*, nodes::*, spawning::*,
-    supervision::*, timers::*,
+    actors::*,
+    caches::*,
+    groups::*,
+    inspection::{
+        ActorInfo, Counters, Counts, Holding, Inspector, InspectorMethods, NodeStats, Plain,
+        TreeNode,
+    },
+    keyed::*,
+    names::*,
+    nodes::*,
+    spawning::*,
+    supervision::*,
+    timers::*,
 };
 
 /// What programs import: `use starlings::prelude::*;`

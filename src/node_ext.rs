@@ -72,8 +72,8 @@ pub trait NodeExt {
     fn set_heartbeat(&self, interval: Duration, missed_max: u32) -> Result<(), HeartbeatError>;
 
     /// The actor that answers questions about a node, this one or another: its actors, its supervision tree,
-    /// its counts. It is found once that node has what the caller has sent there, or after 1 s: it also answers while
-    /// the program blocks all its threads. [`NodeExt::report`] tells more.
+    /// its counts. Of another node whose program blocks all its threads, this gives a stand-in after 1 s.
+    /// [`NodeExt::report`] tells more.
     ///
     /// # Errors
     /// There is no session with that node, or it has no inspector.

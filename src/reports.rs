@@ -69,7 +69,7 @@ async fn aside(mut rows: Rows, fill: impl FnOnce(&mut Rows) + Send + 'static) ->
     });
     match filled.await {
         Ok(rows) => rows,
-        // The runtime ends, and this task with it; or a panic was reported, and the caller gets a timeout.
+        // The runtime ends, and this task with it; or the caller learns of a panic.
         Err(error) => std::panic::resume_unwind(Box::new(error)),
     }
 }

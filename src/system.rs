@@ -27,7 +27,7 @@ use tokio::runtime::Handle;
 use self::registry::NodeRegistry;
 use crate::builder::StartNodeError;
 use crate::finding::{self, Finding};
-use crate::inspector::Inspector;
+use crate::inspector::{Inspector, InspectorApart};
 
 /// The local name of the supervisor of a node's own services.
 const SYSTEM: &str = "starlings.node";
@@ -86,6 +86,9 @@ pub(crate) async fn start(
         .child(Names::child(DEFAULT_SCOPE));
     system = system.child(starlings_keyed::child()).child(starlings_cache::children());
     system = system.child(spec::<Inspector>(()).id("inspector")).child(Reports::child());
+    if transport.is_some() {
+        system = system.child(spec::<InspectorApart>(()).id("inspector-apart"));
+    }
     if let Some(tables) = tables {
         system = starlings_tables::children(node, tables)
             .await?

@@ -21,6 +21,7 @@ use crate::proto::batch::{self, Batch, Message, NOT_KNOWN, Need};
 use crate::proto::holding::Holding;
 use crate::proto::{Input, Machine, Output};
 use crate::server::{self, Poked};
+use crate::services::Services;
 
 /// How long after the server has run it runs again at the earliest: changes that come in quick succession are sent
 /// together. A single change is sent at once.
@@ -277,7 +278,26 @@ impl<M: Machine, S: Effects<M>> Driver<M, S> {
         result
     }
 
-    /// The same for what leaves nothing to do for the server.
+    /// As [`Driver::apply`], while the service runs: afterwards, what a command changes would reach no other node.
+    ///
+    /// # Errors
+    /// [`Closed`]; the machine has not seen the command.
+    pub fn command<T>(
+        &self,
+        act: impl FnOnce(&mut M, Duration, &mut Vec<Output<M::Event>>) -> T,
+    ) -> Result<T, Closed> {
+        // Under the lock: `Input::Leaving` comes after a command that was taken.
+        self.apply(|machine, now, outbox| self.check_open().map(|()| act(machine, now, outbox)))
+    }
+
+    /// Waits until the nodes that run this service too have sent what they share, or have been silent for some seconds.
+    pub async fn met(&self) {
+        let services = Services::of(&self.node);
+        services.known().await;
+        services.met().await;
+    }
+
+    /// The same as [`Driver::apply`] for what leaves nothing to do for the server.
     fn apply_quietly<T>(
         &self,
         act: impl FnOnce(&mut M, Duration, &mut Vec<Output<M::Event>>) -> T,

@@ -9,8 +9,12 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use parking_lot::RwLock;
-use starlings_runtime::{BoxFuture, CallError, ChildSpec, Node, NodeId, NodeInstance, Reply};
+use starlings_runtime::{
+    BoxFuture, CALL_TIMEOUT_DEFAULT, CallError, ChildSpec, ExitReason, Node, NodeId, NodeInstance,
+    Reply,
+};
 use tokio::sync::Semaphore;
+use tokio::time::timeout;
 
 use crate::driver::{Driver, Effects};
 use crate::proto::report::{self, Cell, Query, Report, ReportError, Rows};
@@ -60,17 +64,18 @@ impl Reports {
         Driver::child("reports", |node| Self::of(node).0)
     }
 
-    /// Adds a report, in place of one with the same name. `fill` pushes all its rows. It must not block, or wait for
-    /// the program's threads without a timeout of tokio.
+    /// Adds a report; `false` if there is one of that name, which stays. `fill` pushes all its rows. It must not block,
+    /// and is dropped after 5 s.
     pub fn add<F: Future<Output = Rows> + Send + 'static>(
         &self,
         name: &str,
         columns: &'static [&'static str],
         fill: impl Fn(Node, Rows) -> F + Send + Sync + 'static,
-    ) {
+    ) -> bool {
         let source =
             Source { columns, fill: Arc::new(move |node, rows| Box::pin(fill(node, rows))) };
-        self.0.effects().by_name.write().insert(name.to_owned(), source);
+        let mut by_name = self.0.effects().by_name.write();
+        !by_name.contains_key(name) && by_name.insert(name.to_owned(), source).is_none()
     }
 
     /// Asks a node for a report, this one or another.
@@ -120,9 +125,15 @@ impl Effects<()> for Sources {
         };
         let node = driver.node().clone();
         driver.spawn(async move {
-            let answer = report::encode(&Ok((source.fill)(node, rows).await.finish()));
+            // In a task of its own, so that a panic is seen.
+            let filled =
+                tokio::spawn(timeout(CALL_TIMEOUT_DEFAULT, (source.fill)(node, rows))).await;
             drop(place);
-            reply.send(answer);
+            match filled {
+                Ok(Ok(rows)) => reply.send(report::encode(&Ok(rows.finish()))),
+                Ok(Err(_)) => reply.fail(CallError::Timeout),
+                Err(error) => reply.fail(CallError::Down(ExitReason::error(error))),
+            }
         });
     }
 }

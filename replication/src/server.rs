@@ -51,15 +51,20 @@ pub(crate) fn child_on(
     spec(Opening(Arc::new(service))).id(id).shutdown(leaving())
 }
 
-/// Starts a child among the own services of a node that runs; does nothing if one has the same id. It ends after the
-/// program's actors, while the sessions still stand. If it fails again and again, the node shuts down.
+/// Starts a child among the own services of a node that runs, with `added/` before its id; does nothing if that one runs.
+/// It ends after the program's actors, while the sessions still stand. If it fails again and again, the node shuts down.
 ///
 /// # Errors
 /// Any [`StartChildError`]; the child does not run.
 pub async fn start(node: &Node, child: ChildSpec) -> Result<(), StartChildError> {
     let system = node.system().ok_or(StartChildError::Failed(SpawnError::ShuttingDown))?;
-    match node.pid::<Supervisor>(system).start_child(child).await {
-        Ok(_) | Err(StartChildError::Refused(ChildError::AlreadyPresent(_))) => Ok(()),
+    let system = node.pid::<Supervisor>(system);
+    let id = match system.start_child(child.id_within("added/")).await {
+        Err(StartChildError::Refused(ChildError::AlreadyPresent(id))) => id,
+        started => return started.map(drop),
+    };
+    match system.restart_child(id).await.map_err(|_| StartChildError::NoSupervisor)? {
+        Ok(_) | Err(StartChildError::Refused(ChildError::Running(_))) => Ok(()),
         Err(error) => Err(error),
     }
 }
@@ -218,7 +223,12 @@ fn leave_before_stop(node: &Node, server: &AnyPid, service: Arc<dyn Service>) {
     node.at_stop(server, move |reason| {
         let (node, reason) = (own.clone(), reason.clone());
         own.run(async move {
-            if reason == ExitReason::Shutdown {
+            let is_own =
+                || node.actor_info(&stopped).is_some_and(|it| it.parent.as_ref() == node.system());
+            if reason == ExitReason::Shutdown && node.is_leaving() && is_own() {
+                // The first that the node stops has all say goodbye: they share one deadline.
+                Services::of(&node).leave().await;
+            } else if reason == ExitReason::Shutdown {
                 leave(&[service]).await;
             }
             node.stop(&stopped, reason);

@@ -179,10 +179,7 @@ impl<K: Ord + Clone + Serialize, V: PartialEq + Serialize> Feed<K, V> {
     fn batch(&self, from: u64) -> (Span, Bytes) {
         let (mut items, mut to) = (Vec::new(), from);
         for (change, key) in self.log.range(from + 1..) {
-            if items.len() >= BATCH_BYTES {
-                break;
-            }
-            to = *change;
+            let before = items.len();
             put_bytes(&mut items, &encode(key));
             match self.latest.get(key).and_then(|(_, value)| value.as_ref()) {
                 None => put_number(&mut items, 0),
@@ -192,6 +189,11 @@ impl<K: Ord + Clone + Serialize, V: PartialEq + Serialize> Feed<K, V> {
                     items.extend_from_slice(&value);
                 }
             }
+            if before > 0 && items.len() > BATCH_BYTES {
+                items.truncate(before);
+                break;
+            }
+            to = *change;
         }
         let is_all = self.log.range(to + 1..).next().is_none();
         let to = if is_all { self.last } else { to };

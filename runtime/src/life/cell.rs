@@ -76,10 +76,6 @@ pub(crate) trait AnyCell: Send + Sync + fmt::Debug {
         true
     }
 
-    fn is_on_service_thread(&self) -> bool {
-        false
-    }
-
     fn close_mailbox(&self);
 
     /// How full its mailbox is.
@@ -352,10 +348,6 @@ impl<A: Actor> AnyCell for ActorCell<A> {
         } else if !self.core.tell_stop(&reason) {
             self.mailbox.stop(reason);
         }
-    }
-
-    fn is_on_service_thread(&self) -> bool {
-        A::ON_SERVICE_THREAD
     }
 
     fn close_mailbox(&self) {

@@ -9,6 +9,7 @@ use std::fmt;
 use std::future::{Future, IntoFuture};
 use std::pin::Pin;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::task::{Context, Poll, Waker, ready};
 use std::time::Duration;
 
@@ -143,14 +144,15 @@ fn send_remote<A: Actor, R: Send + 'static>(
     let key = wire.key(message).ok_or_else(local_only::<A>)?;
     let no_connection = || CastError::NoConnection(peer.instance().node.clone());
     let node = peer.owner().ok_or_else(no_connection)?;
-    let call = node.next_call();
+    let is_apart = peer.apart.load(Ordering::Relaxed) == to;
+    let lane = LaneKey::of_sender().to::<A>().for_services(is_apart);
+    let call = lane.number(node.next_call());
     let answer = Arc::new(Awaited::new());
     peer.wait_for(call, Box::new(Slot { answer: Arc::clone(&answer), decode }));
     let deadline_ms = u32::try_from(timeout.as_millis().max(1)).unwrap_or(u32::MAX);
     let header = |method| Header::Call { to, method, call, deadline_ms };
     let mut payload = |out: &mut Envelope| (wire.encode)(message, out);
     let receiver = ReceiverKey::of_actor(to);
-    let lane = LaneKey::of_sender().to::<A>();
     if let Err(error) = peer.send_method(lane, receiver, (wire.name, key), header, &mut payload) {
         // No answer comes to a call that was not sent, and its slot would keep the session open.
         drop(peer.take_slot(call));

@@ -204,16 +204,7 @@ impl CallBack {
     /// Answers with an error on behalf of the callee. This fails only if the session is lost, which the
     /// caller notices by itself.
     pub(crate) fn refuse(&self, error: CallError) {
-        self.refuse_by(self.lane(self.callee.core().lane()), error);
-    }
-
-    /// The lane of the answer, which is that of its sender unless the callee runs on the service thread.
-    fn lane(&self, of_sender: LaneKey) -> LaneKey {
-        if self.callee.is_on_service_thread() {
-            LaneKey::of_service_answer(self.call)
-        } else {
-            of_sender
-        }
+        self.refuse_by(self.callee.core().lane(), error);
     }
 
     fn refuse_by(&self, lane: LaneKey, error: CallError) {
@@ -236,11 +227,11 @@ impl CallBack {
 impl RemoteReply {
     fn fail(self, error: CallError) {
         *self.0.state.lock() = BackState::Sent;
-        self.0.refuse_by(self.0.lane(LaneKey::of_sender()), error);
+        self.0.refuse_by(LaneKey::of_sender(), error);
     }
 
     fn send(self, encode: PutPayload<'_>) {
-        let (back, lane) = (&self.0, self.0.lane(LaneKey::of_sender()));
+        let (back, lane) = (&self.0, LaneKey::of_sender());
         *back.state.lock() = BackState::Sent;
         let header = Header::Reply { call: back.call };
         let sent = back.peer.answer(lane, &header, encode);

@@ -346,17 +346,10 @@ impl SessionIngress {
     }
 
     fn on_where_is(&self, call: CallRef, name: &str) {
-        let pid = self.node.whereis(name);
-        // Who asks for a service is answered while the program blocks its threads, also if there is no such service.
-        let cell = pid.as_ref().and_then(|pid| self.node.cell(pid.serial()));
-        let lane = match cell {
-            Some(cell) if !cell.is_on_service_thread() => LaneKey::of_sender(),
-            Some(_) | None => LaneKey::of_service_answer(call),
-        };
-        let found = pid.map(|pid| pid.serial());
+        let found = self.node.whereis(name).map(|pid| pid.serial());
         let mut payload = |out: &mut Envelope| wire::append(&found, out.end());
         let header = Header::Reply { call };
-        let _ = self.peer.answer(lane, &header, &mut payload);
+        let _ = self.peer.answer(LaneKey::of_sender(), &header, &mut payload);
     }
 
     fn named(&self, name: &str) -> Option<Arc<dyn AnyCell>> {

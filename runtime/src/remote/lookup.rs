@@ -31,7 +31,7 @@ pub(crate) async fn whereis(
     }
     let no_connection = || CallError::NoConnection(place.clone());
     let peer = node.reach(place).await.map_err(|_| no_connection())?;
-    let call = node.next_call();
+    let call = lane.number(node.next_call());
     let (sender, answer) = oneshot::channel();
     peer.wait_for(call, Box::new(SerialSlot(sender)));
     let _forget = peer.forget_later(call);

@@ -64,6 +64,8 @@ pub(crate) struct Peer {
     pub(super) room: Room,
     /// Whether this life of the node has said that it drains.
     pub(crate) is_leaving: AtomicBool,
+    /// The serial of one actor on its service thread, whose pid has a type that does not say so.
+    pub(crate) apart: AtomicU64,
     /// Held while actors are notified that no session could be established: the next session waits for
     /// that.
     pub(super) telling: Mutex<()>,
@@ -92,6 +94,7 @@ impl Peer {
             breaks: AtomicU64::new(0),
             room: Room::default(),
             is_leaving: AtomicBool::new(false),
+            apart: AtomicU64::new(u64::MAX),
             telling: Mutex::default(),
             used: AtomicBool::new(false),
         }
@@ -235,6 +238,11 @@ impl Peer {
         header: &Header,
         payload: PutPayload<'_>,
     ) -> Result<(), CastError> {
+        let lane = if let Header::Reply { call } | Header::ReplyError { call, .. } = header {
+            lane.answering(*call)
+        } else {
+            lane
+        };
         // If the requester has given up, its node kills the child when this answer arrives.
         let outlives = matches!(header, Header::Spawned { .. });
         let options = SendOptions { lane, urgency: Urgency::Forced, dials: false, outlives };
@@ -395,6 +403,14 @@ impl Peer {
 
     pub(crate) fn session(&self) -> Option<Arc<Session>> {
         self.route.session()
+    }
+}
+
+impl crate::pid::AnyPid {
+    /// Has calls to this actor take the service lane, whatever the type of their pid. For one actor of each node.
+    #[doc(hidden)]
+    pub fn note_on_service_thread(&self) {
+        self.home().apart.store(self.serial(), Ordering::Relaxed);
     }
 }
 

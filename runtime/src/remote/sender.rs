@@ -9,7 +9,7 @@
 //! | a service for which several tasks send, one at a time | its name, hashed |
 //! | mailboxes that pause and resume their senders | one for all |
 //! | any of these, to an actor on the service thread | the same, marked for the service lane |
-//! | an answer of such an actor | the number of the call, marked so: a long answer holds up no other |
+//! | an answer to such a call | the number of the call, which is marked too: a long answer holds up no other |
 //!
 //! Two senders may share a key by chance: then each waits for the other's long messages.
 
@@ -44,7 +44,7 @@ const THREADS: u64 = 2;
 /// Set in keys that are no serials of actors. Serials never get that high.
 const NO_ACTOR: u64 = 1 << 63;
 
-/// Set in keys of the service lane, and in no other.
+/// Set in keys of the service lane, and in the numbers of its calls; in no others.
 const FOR_SERVICES: u64 = 1 << 62;
 
 impl LaneKey {
@@ -70,15 +70,28 @@ impl LaneKey {
         Self::of_hash(xxhash_rust::xxh3::xxh3_64(name.as_bytes()))
     }
 
-    /// Of an answer from the service thread.
-    pub(crate) const fn of_service_answer(call: CallRef) -> Self {
-        Self(FOR_SERVICES | call.0)
+    /// The key of this sender for its answer to a call: that takes the service lane if the call did.
+    #[inline]
+    pub(crate) const fn answering(self, call: CallRef) -> Self {
+        if call.0 & FOR_SERVICES == 0 { self } else { Self(call.0) }
+    }
+
+    /// The number of a call that is sent with this key. It tells the receiver the lane.
+    #[inline]
+    pub(crate) const fn number(self, call: CallRef) -> CallRef {
+        CallRef(call.0 | self.0 & FOR_SERVICES)
+    }
+
+    /// The same sender, for the service lane or as it is.
+    #[inline]
+    pub(crate) const fn for_services(self, is_wanted: bool) -> Self {
+        if is_wanted { Self(FOR_SERVICES | self.0) } else { self }
     }
 
     /// The key of this sender for its messages to an `A`.
     #[inline]
     pub(crate) const fn to<A: Actor>(self) -> Self {
-        if A::ON_SERVICE_THREAD { Self(FOR_SERVICES | self.0) } else { self }
+        self.for_services(A::ON_SERVICE_THREAD)
     }
 
     /// Whether the envelope takes the service lane, if the session has one. That lane is read and written by threads

@@ -257,6 +257,14 @@ impl ChildSpec {
         self
     }
 
+    /// Puts something before its id.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn id_within(mut self, prefix: &str) -> Self {
+        self.id.insert_str(0, prefix);
+        self
+    }
+
     /// Its cluster name, if it has one.
     pub(super) fn name_in_cluster(&self) -> Option<&str> {
         self.name.as_ref()?.in_cluster()

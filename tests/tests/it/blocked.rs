@@ -56,6 +56,16 @@ fn a_program_that_blocks_all_threads_stops_only_what_runs_on_them() {
         until(DEADLINE, async || flags_b.is_on("met")).await.unwrap();
         let watched = a.monitor(&a.names().whereis("of b").unwrap());
 
+        // The pid that `a` remembers of this server is stale from here on.
+        a.report(b.name(), "node").await.unwrap();
+        let server = b.whereis("starlings.reports");
+        b.kill(server.as_ref().unwrap());
+        until(DEADLINE, async || {
+            b.whereis("starlings.reports").is_some_and(|it| Some(it) != server)
+        })
+        .await
+        .unwrap();
+
         let (blocked, began) = (block(&program), Instant::now());
         let me = a.system().unwrap();
         a.names().register("of a", me).unwrap();
@@ -66,6 +76,8 @@ fn a_program_that_blocks_all_threads_stops_only_what_runs_on_them() {
         let inspector = late.inspector(b.name()).await.unwrap();
         let tree = late.report(b.name(), "tree").await.unwrap();
         assert_eq!(tree.column("is_silent").collect::<Vec<_>>(), [&Cell::Flag(true)]);
+        let long = [28_000, 45_000].map(|len| "x".repeat(len));
+        long.iter().for_each(|flag| flags_a.set(flag, true).unwrap());
         let by_old_lanes = old.report(b.name(), "node");
         let meanwhile = async {
             for round in (0..).take_while(|_| began.elapsed() < BLOCKED_FOR) {

@@ -2,12 +2,13 @@
 //!
 //! Each node publishes the latest setting that it knows of each flag. So a flag outlives the node that set it.
 
+use std::error::Error;
 use std::sync::Arc;
 use std::time::Duration;
 
 use starlings::pipe::MemoryNetwork;
 use starlings::prelude::*;
-use starlings_replication::proto::facts::{Facts, Full};
+use starlings_replication::proto::facts::Facts;
 use starlings_replication::proto::{Input, Machine, Output};
 use starlings_replication::{Driver, Effects, Holding, Reports};
 use starlings_runtime::{NodeInstance, StartChildError};
@@ -90,14 +91,16 @@ impl Flags {
             rows
         });
         starlings_replication::start(node, Driver::child("flags", |node| Self::of(node).0)).await?;
+        // Else a flag that is set here at once would lose to an earlier setting of another node.
+        Self::of(node).0.met().await;
         Ok(Self::of(node))
     }
 
-    pub(crate) fn set(&self, flag: &str, is_on: bool) -> Result<(), Full> {
-        self.0.apply(|state, _, _| {
+    pub(crate) fn set(&self, flag: &str, is_on: bool) -> Result<(), Box<dyn Error>> {
+        Ok(self.0.command(|state, _, _| {
             let (count, _) = state.setting(flag);
             state.0.put(flag.to_owned(), Some((count.saturating_add(1), is_on))).map(drop)
-        })
+        })??)
     }
 
     pub(crate) fn is_on(&self, flag: &str) -> bool {
@@ -120,12 +123,13 @@ async fn a_flag_reaches_all_nodes_and_outlives_its_server_and_its_node() {
     Flags::of(c).set("new checkout", false).unwrap();
     on_all(&nodes, |node| !Flags::of(node).is_on("new checkout")).await;
 
-    Flags::of(a).set("last word", true).unwrap();
+    let flags = Flags::of(a);
+    flags.set("last word", true).unwrap();
     a.shutdown().await;
+    assert!(flags.set("too late", true).is_err());
     let d = start(&network, "d").await;
-    Flags::start(&d).await.unwrap();
     connect(&d, b).await;
-    on_all(std::slice::from_ref(&d), |node| Flags::of(node).is_on("last word")).await;
+    assert!(Flags::start(&d).await.unwrap().is_on("last word"));
     let report = b.report(d.name(), "flags").await.unwrap();
     assert_eq!(report.rows[0], ["last word".into(), true.into()]);
 }

@@ -97,6 +97,46 @@ async fn slow_reports_hold_up_no_other_up_to_a_bound() {
     assert!(a.report(b.name(), "node").await.is_ok());
 }
 
+#[tokio::test(start_paused = true)]
+async fn a_report_that_hangs_or_panics_gives_its_place_back_and_replaces_none() {
+    let node = Node::builder("a@h").start().await.unwrap();
+    assert!(Reports::of(&node).add("hangs", &[], |_, _| std::future::pending()));
+    assert!(Reports::of(&node).add("panics", &[], async |_, _| panic!("on purpose")));
+    assert!(!Reports::of(&node).add("node", &[], |_, _| std::future::pending()));
+    for _ in 0..20 {
+        assert_eq!(node.report(node.name(), "hangs").await, Err(CallError::Timeout.into()));
+    }
+    let failed = node.report(node.name(), "panics").await;
+    assert!(matches!(failed, Err(ReportError::Call(CallError::Down(_)))), "{failed:?}");
+    assert_eq!(node.report(node.name(), "node").await.unwrap().total, 1);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_inspector_sees_what_its_caller_has_sent() {
+    let [a, b] = cluster(&MemoryNetwork::default(), ["a", "b"]).await;
+    let inspector = a.inspector(b.name()).await.unwrap();
+    let stuck = a.pid::<Stuck>(b.spawn::<Stuck>(()).await.unwrap().any());
+    for round in 1..=200 {
+        (0..10).for_each(|_| stuck.hang().unwrap());
+        let info = inspector.info(stuck.any().clone()).await.unwrap().unwrap();
+        assert!(info.mailbox_len >= 10 * round - 1);
+    }
+}
+
+#[tokio::test]
+async fn an_added_service_runs_whatever_its_id_and_also_after_it_was_stopped() {
+    let node = Node::builder("a@h").start().await.unwrap();
+    let start = || starlings_replication::start(&node, spec::<Stuck>(()).id("caches").name("mine"));
+    start().await.unwrap();
+    let first = node.whereis("mine").unwrap();
+    start().await.unwrap();
+    assert_eq!(node.whereis("mine"), Some(first));
+    let system = node.pid::<Supervisor>(node.system().unwrap());
+    system.terminate_child("added/caches".into()).await.unwrap().unwrap();
+    start().await.unwrap();
+    assert!(node.whereis("mine").is_some());
+}
+
 /// Goal: the pid that a node remembers of another node's server does not outlast that server.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_server_that_was_restarted_is_asked_again() {
@@ -114,7 +154,11 @@ async fn a_server_that_was_restarted_is_asked_again() {
 fn a_node_starts_and_ends_under_a_paused_clock() {
     let mut runtime = tokio::runtime::Builder::new_current_thread();
     runtime.enable_all().start_paused(true).build().unwrap().block_on(async {
-        node(&MemoryNetwork::default(), "a").start().await.unwrap().shutdown().await;
+        let listens = node(&MemoryNetwork::default(), "a").start().await.unwrap();
+        for _ in 0..100 {
+            listens.inspector(listens.name()).await.unwrap().stats().await.unwrap();
+        }
+        listens.shutdown().await;
         let alone = Node::builder("a@h").start().await.unwrap();
         assert!(alone.report(alone.name(), "tree").await.unwrap().total > 1);
         assert!(alone.inspector(alone.name()).await.unwrap().tree().await.unwrap().len() > 1);
@@ -129,7 +173,7 @@ fn methods_of_inspector_and_servers_have_their_keys() {
     }
     let inspector = [16089624543154733410, 6676284909963357235, 2070934144718185716];
     assert_eq!(keys::<Inspector>(), inspector);
-    assert_eq!(keys::<Server>(), [0, 0]);
+    assert_eq!(keys::<Server>(), [1, 2]);
     assert_eq!(keys::<ServerApart>(), keys::<Server>());
 }
 
