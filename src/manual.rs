@@ -15,6 +15,8 @@ pages! {
     NamesAndGroups "../docs/names-and-groups.md"
     Services "../docs/services.md"
     Caches "../docs/caches.md"
+    Tables "../docs/tables.md"
+    Locks "../docs/locks.md"
     TestingYourProgram "../docs/testing-your-program.md"
     Deployment "../docs/deployment.md"
     Operations "../docs/operations.md"
