@@ -134,6 +134,13 @@ impl Receiving {
         Some((self.count, self.snapshot.take_if(is_whole)))
     }
 
+    /// Drops a part of a snapshot that is needed no more.
+    pub(super) fn abandon(&mut self) {
+        if self.snapshot.is_some() {
+            *self = Self { of: self.of, ..Self::default() };
+        }
+    }
+
     /// Reads the records that these bytes complete; `None` if one is malformed.
     fn read(&mut self, bytes: &[u8]) -> Option<()> {
         self.bytes.extend(bytes);

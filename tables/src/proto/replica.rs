@@ -96,6 +96,9 @@ impl Replica {
             return Err(Halt::Diverged);
         }
         let (last, me) = (self.log.last(), self.log.me());
+        if has_fitted {
+            self.receiving.abandon();
+        }
         self.has_ops |= has_fitted && entries.iter().any(is_ops);
         // An entry of the leader's own term is committed once a majority has saved it. Of three voters, the leader and
         // this one are that, so no caller here waits for the leader's word.

@@ -70,6 +70,8 @@ pub(super) struct Requests {
     said: Option<Duration>,
     numbers: u64,
     pending: BTreeMap<u64, Pending>,
+    /// How many of them are releases: as many as there were locks, and no reason to refuse a write.
+    releases: usize,
     bytes: usize,
     /// The requests from this one on have yet to be sent to the present leader.
     unsent: u64,
@@ -86,6 +88,7 @@ impl Requests {
             said: None,
             numbers: 0,
             pending,
+            releases: 0,
             bytes: 0,
             unsent: 0,
             sent_bytes: 0,
@@ -106,14 +109,15 @@ impl Requests {
 
     /// Takes a write, and gives its number; `None` if too many wait.
     pub(super) fn write(&mut self, now: Duration, change: Bytes, is_owned: bool) -> Option<u64> {
-        let has_room =
-            self.pending.len() < REQUESTS_MAX && self.bytes + change.len() <= REQUESTS_BYTES_MAX;
+        let has_room = self.pending.len() - self.releases < REQUESTS_MAX
+            && self.bytes + change.len() <= REQUESTS_BYTES_MAX;
         has_room.then(|| self.add(Kind::Write { change, is_owned, deadline: now + WAIT_MAX }))
     }
 
     /// Has the rows of a committed write removed.
     pub(super) fn release(&mut self, holder: u64) {
         if self.session.is_some() {
+            self.releases += 1;
             self.add(Kind::Release(holder));
         }
     }
@@ -127,6 +131,7 @@ impl Requests {
 
     fn take(&mut self, number: u64) -> Option<Pending> {
         let pending = self.pending.remove(&number)?;
+        self.releases -= usize::from(matches!(pending.kind, Kind::Release(_)));
         self.bytes -= pending.bytes();
         self.sent_bytes -= if number < self.unsent { pending.bytes() } else { 0 };
         Some(pending)

@@ -101,7 +101,14 @@ impl State {
         if let Some(Saved { identity: Identity { id, group, term, vote, .. }, snapshot, entries }) =
             file.flatten()
         {
-            state.enter(now, group, Replica::restore((id, term, vote), snapshot, entries));
+            let replica = Replica::restore((id, term, vote), snapshot, entries);
+            // A node that ran on its own and never wrote would lead itself beside the group of its list.
+            let is_void = replica.is_blank()
+                && replica.log.config().voters == [id]
+                && !state.list().is_empty();
+            if !is_void {
+                state.enter(now, group, replica);
+            }
         }
         state
     }

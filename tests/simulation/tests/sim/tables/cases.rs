@@ -196,9 +196,10 @@ fn one_node_grows_to_three_and_writes_meanwhile() {
         (0..3).for_each(|node| cluster.world.crash(node));
         cluster.list = vec![0, 1, 2];
         cluster.start(2, Disc::Kept);
+        // The two others have run on their own too, without a write.
         for node in [0, 1] {
             cluster.write(2);
-            cluster.start(node, Disc::Wiped);
+            cluster.start(node, Disc::Kept);
         }
         cluster.come_to_rest();
     });
