@@ -194,7 +194,7 @@ impl Members {
     }
 
     /// A node that has operations of another group.
-    fn stranger(&self) -> Option<&NodeId> {
+    pub(super) fn stranger(&self) -> Option<&NodeId> {
         let is_other = |it: &Standing| !it.is_blank && it.group != self.group;
         self.related().find(|(_, hello)| is_other(&hello.standing)).map(|(peer, _)| &peer.node)
     }

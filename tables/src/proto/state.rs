@@ -407,16 +407,9 @@ impl State {
 
     /// Leaves a group that is void or was reformed, and founds one if that is this node's part.
     fn choose_group(&mut self, now: Duration, mail: &mut Mail, outbox: &mut Outbox) {
-        if let Some((voter, since)) =
-            self.voter.as_ref().and_then(|it| Some((it, it.stalled_since()?)))
-        {
-            let is_void = since + VOID_AFTER <= now
-                && voter.replica.is_blank()
-                && self.members.is_group_void();
-            if is_void || (since + SILENCE_MAX <= now && self.members.is_group_reformed()) {
-                self.leave_group(now, outbox);
-                mail.clear();
-            }
+        if self.voter.as_ref().is_some_and(|voter| self.is_over(now, voter)) {
+            self.leave_group(now, outbox);
+            mail.clear();
         }
         if self.voter.is_none()
             && let Some(voters) = self.members.founders(self.id)
@@ -425,6 +418,15 @@ impl State {
             self.enter(now, group, Replica::new(self.id, Snapshot::default()));
             self.voter.iter_mut().for_each(|voter| voter.found(now, &voters, mail));
         }
+    }
+
+    fn is_over(&self, now: Duration, voter: &Voter) -> bool {
+        let (is_blank, members) = (voter.replica.is_blank(), &self.members);
+        let is_stalled = |time| voter.stalled_since().is_some_and(|since| since + time <= now);
+        // A blank leader knows that its group has nothing, and yields to rows that it had not seen when it was founded.
+        (is_blank && voter.leading().is_some() && members.stranger().is_some())
+            || (is_blank && is_stalled(VOID_AFTER) && members.is_group_void())
+            || (is_stalled(SILENCE_MAX) && members.is_group_reformed())
     }
 
     /// Applies what is committed, answers callers, and hands their requests to the leader. `true`: that has led to more.

@@ -190,6 +190,25 @@ impl Cluster {
         self.world.fail("progress", &format!("n{node} cannot write"));
     }
 
+    /// Reforms the group unless it has a leader, and wipes the nodes that have the rows of another one.
+    fn choose_survivor(&mut self) {
+        let len = self.world.len();
+        for node in 0..len {
+            if self.leader().is_none() {
+                self.world.command(node, Command::Reform);
+                self.world.run_for(secs(2));
+            }
+        }
+        let group = self.leader().and_then(|leader| self.status(leader)?.group);
+        let family = group.map(|group| group.family);
+        for node in 0..len {
+            if self.status(node).unwrap().group.is_some_and(|it| Some(it.family) != family) {
+                self.world.crash(node);
+                self.start(node, if self.disc == Disc::None { Disc::None } else { Disc::Wiped });
+            }
+        }
+    }
+
     /// Ends all faults, finishes the change of the list, reforms a group that is lost, and checks all.
     pub(super) fn come_to_rest(&mut self) {
         let len = self.world.len();
@@ -204,10 +223,7 @@ impl Cluster {
             }
         }
         if !self.until(secs(45), Self::is_whole) && self.is_reckless {
-            for node in 0..len {
-                self.world.command(node, Command::Reform);
-                self.until(secs(10), Self::is_whole);
-            }
+            self.choose_survivor();
         }
         self.expect("the group is whole", secs(30), Self::is_whole);
         (0..len).for_each(|node| self.write(node));
