@@ -88,6 +88,8 @@ impl Tables {
         &self,
         mut body: impl FnMut(&mut Tx<'_>) -> Result<T, TableError>,
     ) -> Result<(T, Option<(Token, Holder)>), TableError> {
+        // Whether this copy has all that was acknowledged before the call.
+        let mut is_fresh = false;
         for run in 0..RUNS_MAX {
             if run > 2 {
                 // Those that meet again and again part by chance.
@@ -122,9 +124,10 @@ impl Tables {
                 }
                 Err(error @ TableError::TooLarge { .. }) => return Err(error),
                 outcome => {
-                    if tx.reads.is_empty() || tx.holds_in(&*self.fresh_view().await?) {
+                    if is_fresh || tx.reads.is_empty() || tx.holds_in(&*self.fresh_view().await?) {
                         return outcome.map(|value| (value, None));
                     }
+                    is_fresh = true;
                 }
             }
         }

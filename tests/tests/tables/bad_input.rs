@@ -89,6 +89,10 @@ async fn a_transaction_that_never_settles_is_given_up() {
     assert_fails!(never.await, TableError::Contended);
     assert_eq!((std::mem::take(&mut runs), table.get(&0).unwrap()), (16, Some(1)));
 
+    // One that only reads needs no quiet moment.
+    let reading = node.transaction(|tx| disturb().and_then(|()| tx.get(&table, &19_999)));
+    assert_eq!(reading.await.unwrap(), Some(1));
+
     // It reads more rows than are compared one by one, and the last of them changes once.
     let everything = node.transaction(|tx| {
         runs += 1;
