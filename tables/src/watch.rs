@@ -1,6 +1,6 @@
 //! Watches: actors that get the changes of a range of a table, as the differences between this node's snapshots.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::ops::RangeBounds;
 use std::sync::Arc;
@@ -56,11 +56,17 @@ struct Watch {
     offer: Offer,
 }
 
-/// How many were made, and those that go on.
 #[derive(Default)]
-pub(crate) struct Watches(Mutex<(u64, ByTable)>);
+pub(crate) struct Watches(Mutex<Watching>);
 
-type ByTable = BTreeMap<Arc<str>, BTreeMap<TableWatch, Watch>>;
+#[derive(Default)]
+struct Watching {
+    /// How many were made.
+    count: u64,
+    by_table: BTreeMap<Arc<str>, BTreeMap<TableWatch, Watch>>,
+    /// The live actors that have ever watched. The end of each is asked for once, since that cannot be taken back.
+    actors: BTreeSet<AnyPid>,
+}
 
 impl<K: TableKey, V: Serialize + DeserializeOwned + 'static> Table<K, V> {
     /// Sends an actor of this node a [`TableChanged`] for each change within a range after the snapshot that this gives.
@@ -84,7 +90,7 @@ impl<K: TableKey, V: Serialize + DeserializeOwned + 'static> Table<K, V> {
             return Err(tables.trouble());
         };
         let snapshot = self.at(view)?;
-        let (count, by_table) = &mut *guard;
+        let Watching { count, by_table, actors } = &mut *guard;
         let watches = by_table.entry(Arc::clone(&self.raw.name)).or_default();
         TableError::check_size("watches of a table", watches.len() + 1, WATCHES_MAX)?;
         *count += 1;
@@ -95,18 +101,14 @@ impl<K: TableKey, V: Serialize + DeserializeOwned + 'static> Table<K, V> {
             table.raw.tables.node().offer(&to, changed)
         };
         // The watch keeps the tables, and they it, until its actor has ended.
-        let (tables, name) = (tables.clone(), Arc::clone(&self.raw.name));
-        let is_first = watches.values().all(|watch| watch.pid != pid);
+        let (tables, is_first) = (tables.clone(), actors.insert(pid.clone()));
         watches.insert(watch, Watch { pid: pid.clone(), span, offer: Box::new(offer) });
         drop(guard);
         if is_first {
             node.at_end(&pid.clone(), move || {
                 let mut watches = tables.shared().watches.0.lock();
-                watches
-                    .1
-                    .get_mut(&name)
-                    .into_iter()
-                    .for_each(|it| it.retain(|_, watch| watch.pid != pid));
+                watches.actors.remove(&pid);
+                watches.by_table.values_mut().for_each(|it| it.retain(|_, watch| watch.pid != pid));
             });
         }
         Ok((watch, snapshot))
@@ -115,7 +117,7 @@ impl<K: TableKey, V: Serialize + DeserializeOwned + 'static> Table<K, V> {
     /// Ends a watch; `false` if it had ended. Events that are in the mailbox stay there.
     pub fn unwatch(&self, watch: TableWatch) -> bool {
         let mut watches = self.raw.tables.shared().watches.0.lock();
-        watches.1.get_mut(self.name()).and_then(|watches| watches.remove(&watch)).is_some()
+        watches.by_table.get_mut(self.name()).and_then(|watches| watches.remove(&watch)).is_some()
     }
 }
 
@@ -130,7 +132,7 @@ impl Watches {
         // Under the lock, so that a new watch begins either before this or after it.
         let mut watches = self.0.lock();
         let before = shown.swap(Some(Arc::clone(view)))?;
-        watches.1.retain(|name, watches| {
+        watches.by_table.retain(|name, watches| {
             let empty = Tree::default();
             let [old, new] = [&before, view]
                 .map(|view| view.rows.table(name).map_or(&empty, |table| &table.rows));

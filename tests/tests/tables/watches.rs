@@ -1,6 +1,7 @@
 //! Watches of ranges.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::Duration;
 
 use starlings::prelude::*;
@@ -37,6 +38,7 @@ impl Mirror {
     #[info]
     fn lagged(&mut self, lagged: TableLagged, cx: &mut Cx<Self>) -> Result<(), TableError> {
         assert!(!self.table.unwatch(lagged.watch));
+        assert!(Arc::strong_count(&lagged.table) < 10, "each watch that has ended left something");
         self.lags += 1;
         self.watch(cx)
     }
@@ -52,6 +54,9 @@ impl Mirror {
 
 impl Mirror {
     fn watch(&mut self, cx: &Cx<Self>) -> Result<(), TableError> {
+        for _ in 0..20 {
+            assert!(self.table.unwatch(self.table.watch(.., &cx.pid())?.0));
+        }
         let (_, snapshot) = self.table.watch(10.., &cx.pid())?;
         self.rows = snapshot.range(10..).collect::<Result<_, _>>()?;
         Ok(())
