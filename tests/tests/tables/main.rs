@@ -15,6 +15,7 @@ mod binary;
 mod blocked;
 mod commands;
 mod files;
+mod formats;
 mod group;
 mod indexes;
 mod locks;
