@@ -3,7 +3,6 @@
 use std::time::Duration;
 
 use starlings_runtime::{AnyPid, ExitReason};
-use tokio::sync::oneshot;
 
 use crate::catalog::NAMES;
 use crate::error::TableError;
@@ -39,8 +38,7 @@ impl Tables {
             return Err(TableError::NoProc);
         }
         let lock = self.locking(NAMES, vec![name.to_owned()], pid.clone()).timeout(wait).await?;
-        let ((ends, ended), kept, name) = (oneshot::channel::<()>(), lock.clone(), name.to_owned());
-        node.at_end(&pid, move || drop(ends));
+        let (ended, kept, name) = (node.monitor(&pid), lock.clone(), name.to_owned());
         self.driver().spawn(async move {
             tokio::select! {
                 _ = ended => drop(kept.unlock().await),
