@@ -173,6 +173,7 @@ fn write(database: &Database, node: &NodeId, has: &Rows, save: &Save) -> Result<
     let writing = database.begin_write()?;
     {
         let (mut about, mut log) = (writing.open_table(ABOUT)?, writing.open_table(LOG)?);
+        about.insert("node", node.as_str().as_bytes())?;
         about.insert("identity", &postcard::to_allocvec(&save.identity)?[..])?;
         log.retain_in(save.kept + 1.., |_, _| false)?;
         for (index, entry) in (save.kept + 1..).zip(&save.entries) {
@@ -180,7 +181,6 @@ fn write(database: &Database, node: &NodeId, has: &Rows, save: &Save) -> Result<
         }
         if let Some(Snapshot { head, rows }) = &save.snapshot {
             about.insert("format", &FORMAT.to_le_bytes()[..])?;
-            about.insert("node", node.as_str().as_bytes())?;
             about.insert("head", &postcard::to_allocvec(head)?[..])?;
             log.retain_in(..=head.last.index, |_, _| false)?;
             let (mut stored, mut outcome) = (writing.open_table(ROWS)?, Ok(()));

@@ -87,10 +87,22 @@ impl<I: TableKey, K: TableKey, V: Serialize + DeserializeOwned> Index<I, K, V> {
     /// As [`Tables::transaction`](crate::Tables::transaction). What is done stays, and a later call does all again.
     pub async fn build(&self) -> Result<(), TableError> {
         let tables = &self.table.raw.tables;
-        if tables.transaction(|tx| self.mark(tx, |is_built| is_built.or(Some(false)))).await?
-            == Some(true)
-        {
-            return Ok(());
+        let begin = |tx: &mut Tx<'_>| {
+            let is_kept = self.mark(tx, |is_built| is_built)?.is_some();
+            // A removal that broke off has left rows, which no writer has kept since.
+            let is_clean = is_kept || tx.rows(&self.rows, Span::default(), 1).is_empty();
+            self.mark(tx, |is_built| is_built.or(is_clean.then_some(false)))
+        };
+        loop {
+            match tables.transaction(begin).await? {
+                Some(true) => return Ok(()),
+                Some(false) => break,
+                None => match self.clear().await {
+                    // Another node has begun to build it.
+                    Ok(()) | Err(TableError::IndexNotBuilt(_)) => {}
+                    Err(error) => return Err(error),
+                },
+            }
         }
         self.in_batches(
             &self.table.raw.name,
@@ -119,6 +131,11 @@ impl<I: TableKey, K: TableKey, V: Serialize + DeserializeOwned> Index<I, K, V> {
     /// As [`Tables::transaction`](crate::Tables::transaction). A later call removes what is left.
     pub async fn remove(&self) -> Result<(), TableError> {
         self.table.raw.tables.transaction(|tx| self.mark(tx, |_| None)).await?;
+        self.clear().await
+    }
+
+    /// Removes the rows of an index that is not kept.
+    async fn clear(&self) -> Result<(), TableError> {
         let remove = |tx: &mut Tx<'_>, row: &Row| {
             tx.write(&self.rows, row.key().to_vec(), None);
             Ok(())

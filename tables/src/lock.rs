@@ -39,7 +39,7 @@ pub struct Token {
 
 /// A lock that was granted. Cheap to clone; it is released when the last clone is dropped.
 ///
-/// It is lost if its node has no quorum for 8 s, and nobody else gets it within 11 s of that. A holder can be suspended
+/// It is lost 8 s after its node last reached a quorum, and nobody else gets it before 11 s are over. A holder can be suspended
 /// between a look at [`Lock::is_held`] and its next step. So only [`Tx::holds`], and stores that compare the
 /// [`Token`], exclude others for certain.
 #[derive(Debug, Clone)]

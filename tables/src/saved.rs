@@ -15,7 +15,7 @@ use crate::transaction::{Encoded, Tx, check_sizes};
 /// Lets an actor with a cluster name, a strong name or a key keep its state in the tables. Its next life reads it there,
 /// on whichever node, and after any crash.
 pub trait SaveState {
-    /// Takes the state over, and gives what was saved last. From then on no earlier life can save. Call it in `init`.
+    /// Takes the state over, and gives what was saved last. From then on no other life can save, unless it calls this again. Call it in `init`.
     ///
     /// # Errors
     /// `NoSuccessor`; `BadValue` if the state is no `T`, which then stays as it is; and those of a transaction.

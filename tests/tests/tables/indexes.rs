@@ -72,3 +72,25 @@ async fn a_transaction_keeps_the_keys_of_an_index_unique() {
     let (a, b, c) = tokio::join!(claim(0), claim(1), claim(2));
     assert_eq!((a + b + c, agreed(&group.nodes[0]).await.len()), (1, 1));
 }
+
+/// Sequence: a removal breaks off, the table changes, and the index is built again.
+#[tokio::test(start_paused = true)]
+async fn an_index_that_is_built_again_has_no_rows_of_a_removal_that_broke_off() {
+    let group = Group::of_three().await;
+    let [a, ..] = group.by_role();
+    let (table, index) = (numbers(&a).await, by_last_digit(&a).await);
+    a.transaction(|tx| (0..2000).try_for_each(|key| tx.put(&table, &key, &0))).await.unwrap();
+    index.build().await.unwrap();
+    let is_begun = async {
+        while index.get(&1).is_ok() {
+            tokio::task::yield_now().await;
+        }
+    };
+    tokio::select! {
+        _ = index.remove() => panic!("it takes many transactions"),
+        () = is_begun => {}
+    }
+    table.put(&1999, &7).await.unwrap();
+    index.build().await.unwrap();
+    assert_eq!(index.get(&0).unwrap().len(), 1999);
+}
