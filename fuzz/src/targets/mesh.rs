@@ -1,8 +1,8 @@
 //! What the nodes of a mesh say to each other, and what an inspector answers.
 
-use starlings_discovery::fuzzing::Mesh;
 use starlings::runtime::{ActorInfo, append, decode};
 use starlings::{NodeStats, TreeNode};
+use starlings_discovery::fuzzing::Mesh;
 
 use super::handshake::instance;
 use crate::parts;
