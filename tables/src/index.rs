@@ -91,7 +91,7 @@ impl<I: TableKey, K: TableKey, V: Serialize + DeserializeOwned> Index<I, K, V> {
             let is_kept = self.mark(tx, |is_built| is_built)?.is_some();
             // A removal that broke off has left rows, which no writer has kept since.
             let is_clean = is_kept || tx.rows(&self.rows, Span::default(), 1).is_empty();
-            self.mark(tx, |is_built| is_built.or(is_clean.then_some(false)))
+            self.mark(tx, |is_built| is_built.or_else(|| is_clean.then_some(false)))
         };
         loop {
             match tables.transaction(begin).await? {
