@@ -609,3 +609,6 @@ impl Machine for State {
         if *peer == self.me { !self.list().is_empty() } else { self.members.is_related_to(peer) }
     }
 }
+
+#[cfg(test)]
+mod tests;

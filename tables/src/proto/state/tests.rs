@@ -1,0 +1,201 @@
+//! Rules whose breach shows only after a rare order of messages, so that the simulation misses it: each test plays that
+//! order to one voter of three.
+
+use starlings_replication::proto::batch;
+use starlings_runtime::{AnyPid, Incarnation};
+
+use super::*;
+use crate::proto::wire::{Append, Appended, Echo};
+
+const GROUP: Group = Group { family: 1, began: 1, salt: 0 };
+
+/// The end of the log in the file.
+const LAST: Position = Position { term: 1, index: 1 };
+
+/// The places of the other voters in the list.
+const B: usize = 1;
+const C: usize = 2;
+
+/// The first voter, just restarted from its file.
+struct Restarted {
+    state: State,
+    now: Duration,
+    voters: [(NodeInstance, MemberId); 3],
+    /// What it has done since the last look.
+    outbox: Outbox,
+}
+
+impl Restarted {
+    fn new() -> Self {
+        let voters = ["a@h", "b@h", "c@h"].map(|name| {
+            let node: NodeId = name.parse().unwrap();
+            let id = new_id(&node, &mut Random(1));
+            (NodeInstance { node, incarnation: Incarnation(7) }, id)
+        });
+        let list: Vec<_> = voters.iter().map(|(life, _)| life.node.clone()).collect();
+        let (me, id) = voters[0].clone();
+        let mut snapshot = Snapshot::default();
+        (snapshot.head.last, snapshot.head.sessions.begun) = (LAST, 1);
+        snapshot.head.config.voters = voters.iter().map(|(_, id)| *id).collect();
+        let identity = Identity { id, group: GROUP, term: 1, vote: None, saves: 1 };
+        let file = Some(Some(Saved { identity, snapshot, entries: Vec::new() }));
+        let setup = Setup { me, list: list.clone(), file, seed: 1, sizes: Sizes::default() };
+        let now = Duration::ZERO;
+        let mut voter = Self { state: State::new(now, setup), now, voters, outbox: Vec::new() };
+        for from in [B, C] {
+            let (life, id) = voter.voters[from].clone();
+            let up = Input::Up { home: AnyPid::unbound(life, 0), version: 1 };
+            voter.state.handle(now, up, &mut voter.outbox);
+            let hello = Hello {
+                serial: 1,
+                asks: false,
+                list: list.clone(),
+                standing: Standing { id, group: Some(GROUP), ..Standing::default() },
+                op_max: OP_MAX,
+                opened: Mark::default(),
+                marks: Vec::new(),
+            };
+            voter.receive(from, &Batch::of(HELLO, Need::Required, &hello));
+        }
+        voter
+    }
+
+    fn receive(&mut self, from: usize, bytes: &[u8]) {
+        for message in batch::read(bytes).unwrap() {
+            let input = Input::Received { from: &self.voters[from].0, message };
+            self.state.handle(self.now, input, &mut self.outbox);
+        }
+    }
+
+    /// Hands it a message; a save that follows from it stays under way.
+    fn tell(&mut self, from: usize, body: Body) {
+        let route =
+            Route { group: GROUP, from: self.voters[from].1, to: self.voters[0].1, saves: 0 };
+        self.receive(from, &Batch::of(MEMBER, Need::Required, &(route, body)));
+    }
+
+    /// What it has sent to a voter since the last look.
+    fn sent(&mut self, to: usize) -> Vec<Body> {
+        let mut bodies = Vec::new();
+        for output in self.outbox.extract_if(.., |output| {
+            matches!(output, Output::Send { to: nodes, .. } if nodes.contains(&self.voters[to].0))
+        }) {
+            let Output::Send { bytes, .. } = output else { continue };
+            let messages = batch::read(&bytes).unwrap();
+            let of_members = messages.iter().filter(|message| message.number == MEMBER);
+            bodies.extend(of_members.map(|it| it.read::<(Route, Body)>().unwrap().0.1));
+        }
+        bodies
+    }
+
+    /// The same, once all is saved.
+    fn sent_after_saves(&mut self, to: usize) -> Vec<Body> {
+        while self.state.is_saving() {
+            self.state.saved(self.now, &mut self.outbox);
+        }
+        self.sent(to)
+    }
+
+    /// Lets time pass until it asks for votes. Gives the number of the question, and the term.
+    fn next_pre_vote(&mut self) -> (u64, u64) {
+        self.sent_after_saves(B);
+        for _ in 0..100 {
+            self.now = self.now.max(self.state.deadline().unwrap());
+            self.state.handle(self.now, Input::Elapsed, &mut self.outbox);
+            if let Some(Body::PreVote { number, term, .. }) = self.sent_after_saves(B).pop() {
+                return (number, term);
+            }
+        }
+        panic!("it asks for no votes");
+    }
+
+    /// Has `b` take all that it is sent. Gives its last answer.
+    fn follow(&mut self) -> Option<Appended> {
+        let mut answers = Vec::new();
+        while let Some(Body::Append(append)) = self.sent_after_saves(B).pop() {
+            let Append { term, commit, echo, before, entries, .. } = append;
+            let index = before.index + entries.len() as u64;
+            let last = if entries.is_empty() { before } else { Position { term, index } };
+            let answer = echo.map(|echo| Appended { term, last, commit, has_fitted: true, echo });
+            answer.into_iter().for_each(|answer| self.tell(B, Body::Appended(answer)));
+            answers.extend(answer);
+        }
+        answers.pop()
+    }
+
+    fn has_shown_rows(&self) -> bool {
+        self.outbox.iter().any(|output| matches!(output, Output::Event(Event::View(_))))
+    }
+}
+
+fn heartbeat(term: u64, echo: Option<Echo>) -> Body {
+    Body::Append(Append { term, commit: 1, saved: 1, echo, before: LAST, entries: Vec::new() })
+}
+
+/// Goal: a voter that is restarted does not vote twice in a term.
+#[test]
+fn a_vote_is_saved_before_it_is_sent() {
+    let mut voter = Restarted::new();
+    voter.sent_after_saves(B);
+    voter.tell(B, Body::Vote { term: 2, last: LAST });
+    assert_eq!(voter.sent(B), []);
+    let Some(Output::Event(Event::Save(save))) = voter.outbox.last() else { panic!("no save") };
+    assert_eq!((save.identity.term, save.identity.vote), (2, Some(voter.voters[B].1)));
+    assert_eq!(voter.sent_after_saves(B), [Body::Voted { term: 2, is_granted: true }]);
+}
+
+/// Goal: the voter with the longest log is elected, also if its term is behind.
+#[test]
+fn a_refused_pre_vote_brings_the_term_up_to_date() {
+    let mut voter = Restarted::new();
+    let (number, term) = voter.next_pre_vote();
+    assert_eq!(term, 2);
+    voter.tell(B, Body::PreVoted { number, term: 7, is_granted: false });
+    assert_eq!(voter.next_pre_vote().1, 8);
+}
+
+/// Goal: a leader that was deposed just now serves no fresh read.
+#[test]
+fn a_read_waits_for_a_round_that_began_after_it() {
+    let mut voter = Restarted::new();
+    let (number, term) = voter.next_pre_vote();
+    voter.tell(B, Body::PreVoted { number, term: 1, is_granted: true });
+    voter.sent_after_saves(B);
+    voter.tell(B, Body::Voted { term, is_granted: true });
+    let earlier = voter.follow().unwrap();
+
+    let is_answer = |body: &Body| matches!(body, Body::ReadAt { number: 5, .. });
+    voter.tell(C, Body::Read { number: 5, session: None });
+    voter.tell(B, Body::Appended(earlier));
+    assert!(!voter.sent_after_saves(C).iter().any(is_answer));
+    voter.follow();
+    assert!(voter.sent_after_saves(C).iter().any(is_answer));
+}
+
+/// Goal: a leader of a later term does not take the answer for one to a round of that term.
+#[test]
+fn the_round_of_an_earlier_term_is_not_echoed() {
+    let mut voter = Restarted::new();
+    let echo = Echo { round: 9, rewinds: 1 };
+    for (term, expected) in [(5, echo), (4, Echo::default())] {
+        voter.tell(B, heartbeat(term, Some(echo)));
+        let answer = voter.sent_after_saves(B).into_iter().find_map(|body| match body {
+            Body::Appended(answer) => Some((answer.term, answer.echo)),
+            _ => None,
+        });
+        assert_eq!(answer, Some((5, expected)));
+    }
+}
+
+/// Goal: after a restart, a program reads no older rows than it had read before.
+#[test]
+fn the_rows_of_a_file_are_shown_only_once_they_are_up_to_date() {
+    let mut voter = Restarted::new();
+    voter.tell(B, heartbeat(1, None));
+    let Some(Body::Read { number, .. }) = voter.sent_after_saves(B).pop() else {
+        panic!("it does not ask the leader")
+    };
+    assert!(!voter.has_shown_rows());
+    voter.tell(B, Body::ReadAt { number, index: LAST.index });
+    assert!(voter.has_shown_rows());
+}
