@@ -47,7 +47,6 @@ pub(crate) enum Written {
 ///
 /// # Errors
 /// `BadList` or `Storage`; nothing is left open.
-#[cfg_attr(not(feature = "durable"), expect(clippy::unused_async, reason = "a file is read"))]
 pub async fn children(node: &Node, config: TablesConfig) -> Result<Vec<ChildSpec>, TableError> {
     let list = config.list()?;
     #[cfg(feature = "durable")]

@@ -144,6 +144,17 @@ fn a_vote_is_saved_before_it_is_sent() {
     assert_eq!(voter.sent_after_saves(B), [Body::Voted { term: 2, is_granted: true }]);
 }
 
+/// Goal: a voter that is restarted does not go back to a leader that it has left.
+#[test]
+fn a_term_is_saved_before_its_leader_is_answered() {
+    let mut voter = Restarted::new();
+    voter.sent_after_saves(B);
+    voter.tell(B, heartbeat(5, Some(Echo::default())));
+    assert_eq!(voter.sent(B), []);
+    let Some(Output::Event(Event::Save(save))) = voter.outbox.last() else { panic!("no save") };
+    assert_eq!((save.identity.term, save.identity.vote), (5, None));
+}
+
 /// Goal: the voter with the longest log is elected, also if its term is behind.
 #[test]
 fn a_refused_pre_vote_brings_the_term_up_to_date() {
