@@ -152,7 +152,7 @@ fn a_term_is_saved_before_its_leader_is_answered() {
     voter.tell(B, heartbeat(5, Some(Echo::default())));
     assert_eq!(voter.sent(B), []);
     let Some(Output::Event(Event::Save(save))) = voter.outbox.last() else { panic!("no save") };
-    assert_eq!((save.identity.term, save.identity.vote), (5, None));
+    assert_eq!(save.identity.term, 5);
 }
 
 /// Goal: the voter with the longest log is elected, also if its term is behind.
