@@ -173,7 +173,7 @@ fn methods_of_inspector_and_servers_have_their_keys() {
     }
     let inspector = [16089624543154733410, 6676284909963357235, 2070934144718185716];
     assert_eq!(keys::<Inspector>(), inspector);
-    assert_eq!(keys::<Server>(), [1, 2]);
+    assert_eq!(keys::<Server>(), [4061710467816963709, 18179345579548102748]);
     assert_eq!(keys::<ServerApart>(), keys::<Server>());
 }
 
