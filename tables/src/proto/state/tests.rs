@@ -190,9 +190,9 @@ fn the_round_of_an_earlier_term_is_not_echoed() {
     let echo = Echo { round: 9, rewinds: 1 };
     for (term, expected) in [(5, echo), (4, Echo::default())] {
         voter.tell(B, heartbeat(term, Some(echo)));
-        let answer = voter.sent_after_saves(B).into_iter().find_map(|body| match body {
-            Body::Appended(answer) => Some((answer.term, answer.echo)),
-            _ => None,
+        let answer = voter.sent_after_saves(B).into_iter().find_map(|body| {
+            let Body::Appended(answer) = body else { return None };
+            Some((answer.term, answer.echo))
         });
         assert_eq!(answer, Some((5, expected)));
     }
