@@ -185,12 +185,14 @@ impl Members {
             || self.stranger().is_some()
     }
 
-    /// Whether somebody has reformed the group of this node.
-    pub(super) fn is_group_reformed(&self) -> bool {
-        let groups = self.related().filter_map(|(_, hello)| hello.standing.group.zip(self.group));
-        groups
-            .into_iter()
-            .any(|(theirs, own)| theirs.family == own.family && theirs.began > own.began)
+    /// A node of this group whose list has no name of this node's list.
+    pub(super) fn unrelated_member(&self) -> Option<&NodeId> {
+        let is_member = |it: &Hello| self.group.is_some() && it.standing.group == self.group;
+        let is_unrelated = |it: &Hello| is_member(it) && !self.is_related(it);
+        let mut peers = self.peers.iter();
+        peers
+            .find(|(_, hello)| hello.as_ref().is_some_and(is_unrelated))
+            .map(|(peer, _)| &peer.node)
     }
 
     /// A node that has operations of another group.
@@ -226,6 +228,10 @@ impl Members {
             self.present.iter().filter(|(id, _)| !config.members().any(|it| it == **id))
         {
             let is_listed = self.hello(peer).is_some_and(|hello| hello.list.contains(&peer.node));
+            // A rolling restart under new names would else run out of places.
+            if config.voters.len() + learners.len() >= COPIES_MAX {
+                learners.retain(|id| self.is_present(*id));
+            }
             if is_listed || config.voters.len() + learners.len() < COPIES_MAX {
                 learners.push(*id);
             }
@@ -284,10 +290,13 @@ impl Members {
             self.peers.iter().filter_map(|(peer, hello)| Some((&peer.node, hello.as_ref()?)));
         let other_list =
             said.find(|(node, hello)| self.list.contains(node) && hello.list != self.list);
-        match (self.stranger(), other_list) {
+        match (
+            self.stranger(),
+            other_list.map(|(node, _)| node).or_else(|| self.unrelated_member()),
+        ) {
             _ if has_quorum => Cause::Electing,
             (Some(node), _) if self.group.is_some() => Cause::OtherGroup(node.clone()),
-            (_, Some((node, _))) => Cause::ListsDiffer(node.clone()),
+            (_, Some(node)) => Cause::ListsDiffer(node.clone()),
             _ if !missing.is_empty() => Cause::Missing(missing),
             _ if is_led => Cause::NoCopy,
             (stranger, _) if stranger.is_some() || self.group.is_some() => Cause::MajorityLost,

@@ -158,6 +158,7 @@ impl State {
             voter.replica.log.config().is_quorum(|id| id == self.id || self.members.is_present(id));
         if is_busy
             || has_quorum
+            || self.members.unrelated_member().is_some()
             || voter.stalled_since().is_none_or(|since| now < since + SILENCE_MAX)
         {
             return Err(ReformError::NotLost);
@@ -319,6 +320,7 @@ impl State {
                 .filter(|it| it.id != standing.id)
                 .inspect(|it| voter.on_member(now, it.id, None));
             voter.on_member(now, standing.id, Some(&standing));
+            before.inspect(|before| voter.on_change_of_group(before.group, standing.group));
         }
     }
 
@@ -426,7 +428,7 @@ impl State {
         // A blank leader knows that its group has nothing, and yields to rows that it had not seen when it was founded.
         (is_blank && voter.leading().is_some() && members.stranger().is_some())
             || (is_blank && is_stalled(VOID_AFTER) && members.is_group_void())
-            || (is_stalled(SILENCE_MAX) && members.is_group_reformed())
+            || voter.is_reformed
     }
 
     /// Applies what is committed, answers callers, and hands their requests to the leader. `true`: that has led to more.

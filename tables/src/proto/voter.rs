@@ -20,12 +20,15 @@ pub(super) struct Voter {
     election: Election,
     leading: Option<Leading>,
     resigned: u64,
+    /// Whether its rows are in a reformed group, which it is to follow.
+    pub(super) is_reformed: bool,
     random: Random,
 }
 
 impl Voter {
     pub(super) const fn new(now: Duration, group: Group, replica: Replica, random: Random) -> Self {
-        Self { group, replica, election: Election::new(now), leading: None, resigned: 0, random }
+        let election = Election::new(now);
+        Self { group, replica, election, leading: None, resigned: 0, is_reformed: false, random }
     }
 
     /// Begins the log of a new group.
@@ -77,6 +80,16 @@ impl Voter {
         if (leader == Some(id) && has_quit) || (leader.is_none() && standing.is_some()) {
             self.election.hurry(now, &mut self.random);
         }
+    }
+
+    /// A connected node has named one group, and now names another one.
+    ///
+    /// Only a member that sees the reform happen follows it: its log was then compared with that of the new group. Any other
+    /// may have writes that the new group lacks, so it keeps its rows.
+    pub(super) fn on_change_of_group(&mut self, before: Option<Group>, after: Option<Group>) {
+        let is_later = |it: Group| it.family == self.group.family && it.began > self.group.began;
+        self.is_reformed |=
+            before == Some(self.group) && after.is_some_and(is_later) && self.leader().is_none();
     }
 
     pub(super) fn on_message(

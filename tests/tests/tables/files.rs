@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use starlings::prelude::*;
-use starlings::tables::{Cause, Halt, VALUE_BYTES_MAX};
+use starlings::tables::{Cause, Halt, ReformError, VALUE_BYTES_MAX};
 use starlings::{StartNodeError, until};
 use tempfile::tempdir;
 
@@ -188,4 +188,15 @@ async fn fill(file: &Path) {
     assert!(lift.status().unwrap().success());
     count += u8::from(write.settle().await.unwrap());
     put(&node, 0, count.into()).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_voter_that_is_started_without_its_list_is_told_so_and_cannot_reform() {
+    let folder = tempdir().unwrap();
+    let mut group = Group::stored_in(folder.path()).await;
+    put(&group.nodes[2], 1, 1).await;
+    group.stop("c").await;
+    let c = group.start("c", TablesConfig::alone().stored_in(folder.path().join("c"))).await;
+    assert_fails!(numbers(&c).await.put(&2, &2).await, TableError::NoQuorum(Cause::ListsDiffer(_)));
+    assert_fails!(c.tables().reform().await, TableError::Reform(ReformError::NotLost));
 }

@@ -85,3 +85,34 @@ async fn a_survivor_reforms_a_group_whose_majority_has_lost_its_rows() {
     assert_eq!(agreed(&a).await, [(1, 1)]);
     assert!(a.lock(["x"]).await.unwrap().token() > lock.token() && !lock.is_held());
 }
+
+/// Goal: `reform` beyond a partition costs the majority nothing, also when that later loses its leader.
+#[tokio::test(start_paused = true)]
+async fn a_majority_keeps_its_rows_beside_a_group_that_was_reformed_by_mistake() {
+    let group = Group::of_three().await;
+    let [leader, follower, apart] = group.by_role();
+    put(&apart, 1, 1).await;
+    group.cut_off(&apart).await;
+    until(DEADLINE, async || apart.tables().reform().await.is_ok()).await.unwrap();
+    group.heal(&apart).await;
+    put(&leader, 2, 2).await;
+
+    group.silence(&leader);
+    until(DEADLINE, async || follower.connected_instance(leader.name()).is_none()).await.unwrap();
+    assert!(numbers(&follower).await.fresh().await.is_err());
+    group.heal(&leader).await;
+    assert_eq!(agreed(&leader).await, [(1, 1), (2, 2)]);
+    assert_eq!(agreed(&follower).await, [(1, 1), (2, 2)]);
+    assert_eq!(agreed(&apart).await, [(1, 1)]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_new_copy_takes_the_place_of_one_that_has_left_a_full_group() {
+    let mut group = Group::of_three().await;
+    put(&group.nodes[0], 1, 1).await;
+    for number in 0..13 {
+        agreed(&group.start(&format!("old{number}"), LIST).await).await;
+    }
+    group.stop("old0").await;
+    assert_eq!(numbers(&group.start("new", LIST).await).await.get(&1).unwrap(), Some(1));
+}
