@@ -119,10 +119,7 @@ impl<I: TableKey, K: TableKey, V: Serialize + DeserializeOwned> Index<I, K, V> {
             },
             true,
         )
-        .await?;
-        let is_built =
-            tables.transaction(|tx| self.mark(tx, |is_built| is_built.map(|_| true))).await?;
-        is_built.map(drop).ok_or_else(|| self.not_built())
+        .await
     }
 
     /// Removes the index and its rows. The rows of the table stay.
@@ -218,24 +215,39 @@ impl<I: TableKey, K: TableKey, V: Serialize + DeserializeOwned> Index<I, K, V> {
         Ok(is_built)
     }
 
-    /// Visits all rows of a table, some in each transaction, for as long as the index is kept, or is not.
+    /// Visits all rows of a table, some in each transaction, for as long as the index is kept, or is not. One that is kept
+    /// is built by the last of them.
     async fn in_batches(
         &self,
         table: &Arc<str>,
         visit: impl Fn(&mut Tx<'_>, &Row) -> Result<(), TableError>,
         is_kept: bool,
     ) -> Result<(), TableError> {
-        let mut next = Some(Vec::new());
-        while let Some(from) = next {
+        // The version of the table's description, and the key before which all rows were visited under it.
+        let (mut next, mut count) = (Some((None, Vec::new())), BATCH);
+        while let Some((seen, from)) = &next {
             let batch = |tx: &mut Tx<'_>| {
-                if self.mark(tx, |is_built| is_built)?.is_some() != is_kept {
-                    return Err(self.not_built());
+                match self.mark(tx, |is_built| is_built)? {
+                    is_built if is_built.is_some() != is_kept => return Err(self.not_built()),
+                    Some(true) => return Ok(None),
+                    _ => {}
                 }
-                let rows = tx.rows(table, Span { from: from.clone(), to: None }, BATCH);
+                // Under another description, the index may have been removed and begun again.
+                let version = tx.described(&self.table.raw)?.as_ref().map(Row::version);
+                let from = if version == *seen { from.clone() } else { Vec::new() };
+                let rows = tx.rows(table, Span { from, to: None }, count);
                 rows.iter().try_for_each(|row| visit(tx, row))?;
-                Ok(rows.last().map(|row| after(row.key().to_vec())))
+                if rows.is_empty() {
+                    self.mark(tx, |is_built| is_built.map(|_| true))?;
+                }
+                Ok(rows.last().map(|row| (version, after(row.key().to_vec()))))
             };
-            next = self.table.raw.tables.transaction(batch).await?;
+            match self.table.raw.tables.transaction(batch).await {
+                Ok(later) => (next, count) = (later, BATCH.min(2 * count)),
+                // Fewer rows meet fewer writers.
+                Err(TableError::Contended) if count > 1 => count /= 2,
+                Err(error) => return Err(error),
+            }
         }
         Ok(())
     }
@@ -285,7 +297,11 @@ impl Tx<'_> {
         for index in &description.indexes {
             let rows: Arc<str> = index_table(&table.name, index.name).into();
             let key_of = |value| self.index_key(&rows, index.name, index.keys, key, value);
-            let old = before.as_ref().map(|row| key_of((row.value(), row.form()))).transpose()?;
+            let old = match before.as_ref().map(|row| key_of((row.value(), row.form()))) {
+                // Such a row is not in the index.
+                Some(Err(TableError::TooLarge { .. })) => None,
+                old => old.transpose()?,
+            };
             let new = value.map(|(bytes, form)| key_of((bytes, *form))).transpose()?;
             if old != new {
                 changes.extend(old.map(|key| ((Arc::clone(&rows), key), None)));

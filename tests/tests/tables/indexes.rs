@@ -3,7 +3,7 @@
 use starlings::prelude::*;
 use starlings::tables::Index;
 
-use crate::group::{Group, agreed, assert_fails, numbers};
+use crate::group::{Group, agreed, alone, assert_fails, numbers};
 
 async fn by_last_digit(node: &Node) -> Index<i64, u64, i64> {
     numbers(node).await.index("digit", |value| value % 10).unwrap()
@@ -93,4 +93,43 @@ async fn an_index_that_is_built_again_has_no_rows_of_a_removal_that_broke_off() 
     table.put(&1999, &7).await.unwrap();
     index.build().await.unwrap();
     assert_eq!(index.get(&0).unwrap().len(), 1999);
+}
+
+/// Method: one build stands still after some batches, while another node removes the index and only begins it again.
+#[tokio::test(start_paused = true)]
+async fn a_build_begins_again_if_its_index_was_removed_and_begun_meanwhile() {
+    async fn entries(node: &Node, count: u64) {
+        let version = node.tables().voters().version + count;
+        while node.tables().voters().version < version {
+            tokio::task::yield_now().await;
+        }
+    }
+    let group = Group::of_three().await;
+    let [leader, follower, _] = group.by_role();
+    let tables = [numbers(&leader).await, numbers(&follower).await];
+    leader
+        .transaction(|tx| (0..1000).try_for_each(|key| tx.put(&tables[0], &key, &1)))
+        .await
+        .unwrap();
+    tables[1].fresh().await.unwrap();
+    let [other, index] = tables.map(|table| table.index("all", |value: &i64| *value).unwrap());
+    let mut build = Box::pin(index.build());
+    tokio::select! { _ = &mut build => panic!("too fast"), () = entries(&follower, 4) => {} }
+    other.remove().await.unwrap();
+    tokio::select! { _ = other.build() => panic!("too fast"), () = entries(&leader, 1) => {} }
+    numbers(&follower).await.fresh().await.unwrap();
+    build.await.unwrap();
+    assert_eq!(index.get(&1).unwrap().len(), 1000);
+}
+
+#[tokio::test]
+async fn a_row_whose_key_is_too_long_for_an_index_can_be_mended() {
+    let node = alone().await;
+    let texts = node.open_table::<u64, String>("texts").await.unwrap();
+    texts.put(&1, &"x".repeat(2000)).await.unwrap();
+    let index = texts.index("text", String::clone).unwrap();
+    assert_fails!(index.build().await, TableError::TooLarge { .. });
+    texts.put(&1, &"y".to_owned()).await.unwrap();
+    index.build().await.unwrap();
+    assert_eq!(index.get("y").unwrap(), [(1, "y".to_owned())]);
 }
