@@ -64,7 +64,7 @@ impl Effects<State> for Shared {
             #[cfg(not(feature = "durable"))]
             Event::Save(_) => {}
             Event::Halted(why) => {
-                self.view.store(None);
+                self.watches.withdraw(node, &self.view);
                 tracing::error!(node = %node.name(), %why, "the tables of this node have halted");
             }
             Event::Apart(peer) if state.list().is_empty() => {

@@ -37,7 +37,7 @@ pub struct TableChanged<K, V> {
     is_removed: bool,
 }
 
-/// A watch has ended, since its actor did not keep up: an event. Watch again, and begin with the new snapshot.
+/// A watch has ended, since its actor did not keep up or the node has halted: an event. Watch again, and begin with the new snapshot.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct TableLagged {
@@ -122,6 +122,17 @@ impl<K: TableKey, V: Serialize + DeserializeOwned + 'static> Table<K, V> {
 }
 
 impl Watches {
+    /// Shows readers no rows any more, and ends all watches.
+    pub(crate) fn withdraw(&self, node: &Node, shown: &ArcSwapOption<View>) {
+        let mut watches = self.0.lock();
+        shown.store(None);
+        for (table, watches) in std::mem::take(&mut watches.by_table) {
+            for (watch, Watch { pid, .. }) in watches {
+                node.notify_failure(&pid, TableLagged { table: Arc::clone(&table), watch });
+            }
+        }
+    }
+
     /// Shows readers the next rows, and watchers how they differ. Gives the rows before.
     pub(crate) fn publish(
         &self,
@@ -136,19 +147,28 @@ impl Watches {
             let empty = Tree::default();
             let [old, new] = [&before, view]
                 .map(|view| view.rows.table(name).map_or(&empty, |table| &table.rows));
+            // In the order of their keys; and whether each row is removed.
+            let mut changes = Vec::new();
             new.changes_since(old, |old, new| {
-                let Some(row) = new.or(old) else { return };
-                let version = new.map_or(view.index, Row::version);
-                watches.retain(|watch, Watch { pid, span, offer }| {
-                    let goes_on = !span.contains(row.key()) || offer(row, new.is_none(), version);
-                    if !goes_on {
-                        node.notify_failure(
-                            pid,
-                            TableLagged { table: Arc::clone(name), watch: *watch },
-                        );
-                    }
-                    goes_on
+                changes.extend(new.or(old).map(|row| (row.clone(), new.is_none())));
+            });
+            if changes.is_empty() {
+                return !watches.is_empty();
+            }
+            watches.retain(|watch, Watch { pid, span, offer }| {
+                let first = changes.partition_point(|(row, _)| row.key() < span.from.as_slice());
+                let mut within =
+                    changes.iter().skip(first).take_while(|(row, _)| span.contains(row.key()));
+                let goes_on = within.all(|(row, is_removed)| {
+                    offer(row, *is_removed, if *is_removed { view.index } else { row.version() })
                 });
+                if !goes_on {
+                    node.notify_failure(
+                        pid,
+                        TableLagged { table: Arc::clone(name), watch: *watch },
+                    );
+                }
+                goes_on
             });
             !watches.is_empty()
         });
