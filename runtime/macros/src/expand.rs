@@ -3,7 +3,7 @@
 mod calling;
 mod remote;
 
-use calling::{invoke, outcome};
+use calling::{context, invoke, outcome};
 use proc_macro2::TokenStream;
 use quote::{format_ident, quote};
 pub(crate) use remote::travels;
@@ -160,7 +160,7 @@ fn behaviour(actor: &Actor) -> TokenStream {
             const ON_THREAD: bool = true;
         )
     });
-    let (info, terminate) = (info(actor), terminate(actor));
+    let (cx, info, terminate) = (context(), info(actor), terminate(actor));
     let (guards, refuse, defer) = (guards(actor), refuse(actor), defer(actor));
     quote! {
         #[automatically_derived]
@@ -177,14 +177,14 @@ fn behaviour(actor: &Actor) -> TokenStream {
             #on_thread
             #on_service_thread
 
-            async fn init(#args_pat: #args_ty, cx: &mut #rt::Cx<Self>) -> #rt::Result<Self> {
+            async fn init(#args_pat: #args_ty, #cx: &mut #rt::Cx<Self>) -> #rt::Result<Self> {
                 #init
             }
 
             async fn handle(
                 &mut self,
                 mut message: #message,
-                cx: &mut #rt::Cx<Self>,
+                #cx: &mut #rt::Cx<Self>,
             ) -> #rt::Result<()> {
                 #defer
                 match message { #(#arms)* }
@@ -252,15 +252,15 @@ fn refuse(actor: &Actor) -> TokenStream {
     }
 }
 
-/// Notes the replies that `handle` leaves for later. Not in their arms, where an argument may be named `cx`.
+/// Notes the replies that `handle` leaves for later.
 fn defer(actor: &Actor) -> Option<TokenStream> {
-    let message = message_ident(actor);
+    let (message, cx) = (message_ident(actor), context());
     let calls: Vec<_> = calls(actor).filter(|call| call.defers_reply()).map(variant).collect();
     calls.first()?;
     Some(quote! {
         #[allow(unreachable_patterns, reason = "an actor may have such calls only")]
         match &mut message {
-            #(#message::#calls { reply, .. } => cx.defer(reply),)*
+            #(#message::#calls { reply, .. } => #cx.defer(reply),)*
             _ => {}
         }
     })
@@ -287,10 +287,12 @@ fn arm(actor: &Actor, method: &Method) -> TokenStream {
             quote!(#message::#variant { #(#args,)* reply } => #outcome)
         }
         Kind::Call(_) => {
-            let call = invoke(function);
+            let (call, cx) = (invoke(function), context());
+            let answering = actor.options.overflow.is_some().then(|| quote!(#cx.before_answer();));
             quote! {
                 #message::#variant { #(#args,)* reply } => {
                     let value = #call;
+                    #answering
                     reply.send(value);
                     ::core::result::Result::Ok(())
                 }
@@ -300,6 +302,7 @@ fn arm(actor: &Actor, method: &Method) -> TokenStream {
 }
 
 fn info(actor: &Actor) -> TokenStream {
+    let cx = context();
     let rt = &actor.options.runtime;
     if actor.infos.is_empty() {
         return quote!();
@@ -317,20 +320,21 @@ fn info(actor: &Actor) -> TokenStream {
         quote!(#(#event)*)
     });
     quote! {
-        async fn info(&mut self, info: #rt::Info, cx: &mut #rt::Cx<Self>) -> #rt::Result<()> {
+        async fn info(&mut self, info: #rt::Info, #cx: &mut #rt::Cx<Self>) -> #rt::Result<()> {
             #(#attempts)*
-            #rt::unhandled_info(cx.node(), &cx.pid(), &info);
+            #rt::unhandled_info(#cx.node(), &#cx.pid(), &info);
             ::core::result::Result::Ok(())
         }
     }
 }
 
 fn terminate(actor: &Actor) -> Option<TokenStream> {
+    let cx = context();
     let (function, rt) = (actor.terminate.as_ref()?, &actor.options.runtime);
     let (reason, _) = function.arguments().next()?;
     let call = invoke(function);
     Some(quote! {
-        async fn terminate(&mut self, #reason: &#rt::ExitReason, cx: &mut #rt::Cx<Self>) {
+        async fn terminate(&mut self, #reason: &#rt::ExitReason, #cx: &mut #rt::Cx<Self>) {
             #call;
         }
     })

@@ -236,6 +236,12 @@ impl<A: Actor> Cx<A> {
         self.handoff().inspect(|handoff| handoff.note_debt(&debt));
         reply.set_debt(debt);
     }
+
+    /// A method has returned the answer to its call, which is sent next.
+    #[doc(hidden)]
+    pub fn before_answer(&self) {
+        self.cell.mailbox.spare_queued();
+    }
 }
 
 /// Events, timers and tasks.

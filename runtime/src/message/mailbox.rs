@@ -199,6 +199,19 @@ impl<M> Mailbox<M> {
         self.state.lock().is_drained
     }
 
+    /// With `DropOldest`, counts the queue as taken if the actor has nothing else in hand. Called before an answer.
+    ///
+    /// The answer wakes the caller, whose next message can come before or after the actor takes the queue. In the first
+    /// order it would push out a message that the actor is free to handle.
+    pub(crate) fn spare_queued(&self) {
+        if self.overflow == Overflow::DropOldest {
+            let mut state = self.state.lock();
+            if self.handled() >= state.taken && state.queued() <= self.capacity {
+                state.look_at = state.pushed.saturating_add(self.capacity);
+            }
+        }
+    }
+
     /// Notes that the actor has taken one more message.
     pub(crate) fn note_handled(&self) {
         let handled = self.handled.load(Ordering::Relaxed);

@@ -2,7 +2,9 @@
 
 mod remote;
 
+use std::pin::pin;
 use std::sync::Arc;
+use std::task::{Context, Wake, Waker};
 use std::time::Duration;
 
 use starlings_runtime::{CallError, CastError, Cx, ExitReason, Node, Pid, actor};
@@ -156,6 +158,28 @@ async fn drop_oldest_keeps_the_latest_and_answers_the_calls_it_drops() {
     .await;
     assert_eq!(keeper.kept().await, Ok(vec![2, 3, 4, 5]));
     assert_eq!(node.counters().read().overflows, 3);
+}
+
+/// Sequence: the answer wakes the caller, whose thread sends before the actor's thread has taken the full queue.
+#[tokio::test(start_paused = true)]
+async fn a_caller_that_has_its_answer_pushes_out_nothing_that_the_actor_is_free_to_take() {
+    struct Caller(Pid<DropsOldest>);
+    impl Wake for Caller {
+        fn wake(self: Arc<Self>) {
+            self.0.keep(4).unwrap();
+        }
+    }
+    let node = node("a@h");
+    let keeper = node.spawn::<DropsOldest>(()).await.unwrap();
+    keeper.wait(1000).unwrap();
+    let mut call = pin!(keeper.kept().send());
+    let waker = Waker::from(Arc::new(Caller(keeper.clone())));
+    assert!(call.as_mut().poll(&mut Context::from_waker(&waker)).is_pending());
+    let handled = async |count| node.actor_info(keeper.any()).unwrap().handled >= count;
+    eventually("it has both in hand", async || handled(1).await).await;
+    (0..4).for_each(|item| keeper.keep(item).unwrap());
+    eventually("it has caught up", async || handled(6).await).await;
+    assert_eq!(keeper.kept().await, Ok(vec![0, 1, 2, 3, 4]));
 }
 
 #[tokio::test(start_paused = true)]

@@ -1,11 +1,16 @@
 //! Calls of the user's functions.
 
 use proc_macro2::{Span, TokenStream};
-use quote::{quote, quote_spanned};
+use quote::{ToTokens as _, quote, quote_spanned};
 use syn::spanned::Spanned;
 use syn::{Ident, Path};
 
 use crate::parse::{Function, Param};
+
+/// The variable that holds the context. An argument of the user's that is named `cx` does not hide it.
+pub(super) fn context() -> Ident {
+    Ident::new("cx", Span::mixed_site())
+}
 
 /// The call of a function whose error ends the actor, whatever it is; `take` is given what it returns.
 pub(super) fn outcome(take: &TokenStream, rt: &Path, function: &Function) -> TokenStream {
@@ -30,7 +35,7 @@ pub(super) fn invoke(function: &Function) -> TokenStream {
     let name = &function.ident;
     let receiver = function.takes_self.then(|| quote!(self));
     let args = function.params.iter().map(|param| match param {
-        Param::Context => quote!(cx),
+        Param::Context => context().into_token_stream(),
         Param::Reply(_) => quote!(reply),
         Param::Argument(ident, _) => quote!(#ident),
     });
