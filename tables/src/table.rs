@@ -257,7 +257,7 @@ impl<K: TableKey, V: Serialize + DeserializeOwned> Iterator for TableRows<K, V> 
     type Item = Result<(K, V), TableError>;
 
     fn next(&mut self) -> Option<Self::Item> {
-        self.rows.next().map(|row| self.table.pair_of(&row))
+        self.rows.advance().map(|row| self.table.pair_of(row))
     }
 }
 

@@ -112,10 +112,20 @@ impl Rows {
         });
     }
 
+    /// Visits the rows of one table that differ from those of an earlier snapshot, in order: each row, and whether it is
+    /// removed.
+    pub fn changes_in(&self, table: &str, earlier: &Self, mut visit: impl FnMut(&Row, bool)) {
+        let empty = Tree::default();
+        let [old, new] = [earlier, self].map(|it| it.table(table).map_or(&empty, |it| &it.rows));
+        new.changes_since(old, |old, new| {
+            new.or(old).inspect(|row| visit(row, new.is_none()));
+        });
+    }
+
     /// The rows of a table within a span, in order.
     pub fn within(&self, table: &str, span: Span) -> Within {
         let rows = self.table(table).map(|table| table.rows.clone()).unwrap_or_default();
-        Within { cursor: rows.from(&span.from), rows, span, last: None }
+        Within { cursor: rows.from(&span.from), rows, to: span.to }
     }
 }
 
@@ -125,29 +135,31 @@ impl Rows {
 pub struct Within {
     rows: Tree<Row>,
     cursor: super::tree::Cursor<Row>,
-    /// Its end moves down with each row that is taken from there.
-    span: Span,
-    last: Option<Row>,
+    /// The end of the span. It moves down with each row that is taken from there.
+    to: Option<Vec<u8>>,
+}
+
+impl Within {
+    /// The next row, without a clone.
+    pub fn advance(&mut self) -> Option<&Row> {
+        self.cursor.advance().filter(|row| self.to.as_deref().is_none_or(|to| row.key() < to))
+    }
 }
 
 impl Iterator for Within {
     type Item = Row;
 
     fn next(&mut self) -> Option<Row> {
-        let row = self.cursor.next()?;
-        self.last = Some(row.clone());
-        self.span.to.as_deref().is_none_or(|to| row.key() < to).then_some(row)
+        self.advance().cloned()
     }
 }
 
 impl DoubleEndedIterator for Within {
     fn next_back(&mut self) -> Option<Row> {
-        let row = self.rows.last_before(self.span.to.as_deref())?;
-        let is_taken = self.last.as_ref().is_some_and(|last| row.key() <= last.key());
-        if is_taken || *row.key() < *self.span.from {
-            return None;
-        }
-        self.span.to = Some(row.key().to_vec());
+        let first = self.cursor.peek()?;
+        let row =
+            self.rows.last_before(self.to.as_deref()).filter(|row| row.key() >= first.key())?;
+        self.to = Some(row.key().to_vec());
         Some(row.clone())
     }
 }

@@ -3,7 +3,10 @@
 #![expect(clippy::indexing_slicing, reason = "places come from a search in the same node")]
 
 use std::cmp::Ordering;
+use std::hint::black_box;
 use std::sync::Arc;
+
+use smallvec::SmallVec;
 
 /// Most items of a leaf, and children of a branch. Count. A change of a shared tree copies so many pointers on each
 /// level; with twice as many it takes a third longer, and a lookup hardly less.
@@ -28,42 +31,68 @@ pub struct Tree<T> {
     len: usize,
 }
 
+/// Within the node, so that a lookup follows one pointer on each level. A node is split after it has grown.
+type Slots<T> = SmallVec<[T; WIDTH_MAX + 1]>;
+
 #[derive(Debug, Clone)]
-enum Node<T> {
-    /// Items behind the [`head`] of their keys.
-    Leaf(Vec<(u64, T)>),
-    /// The keys of child `n + 1` begin at bound `n`. Most copies of a branch share its bounds.
-    Branch { height: u8, bounds: Arc<Vec<Bound>>, children: Vec<Arc<Self>> },
+#[repr(C)]
+struct Node<T> {
+    /// The [`head`] of each item's key, or of each bound.
+    heads: Slots<u64>,
+    parts: Parts<T>,
 }
 
-type Bound = (u64, Arc<[u8]>);
+#[derive(Debug, Clone)]
+enum Parts<T> {
+    Leaf(Slots<T>),
+    Branch(Branch<T>),
+}
+
+#[derive(Debug, Clone)]
+struct Branch<T> {
+    height: u8,
+    /// The keys of child `n + 1` begin at bound `n`. Most copies of a branch share its bounds.
+    bounds: Arc<Vec<Bound>>,
+    children: Slots<Arc<Node<T>>>,
+}
+
+type Bound = Arc<[u8]>;
 
 /// The first eight bytes of a key. Most comparisons need no more, and so follow no pointer.
 fn head(key: &[u8]) -> u64 {
-    let mut first = [0; 8];
-    let len = key.len().min(8);
-    first[..len].copy_from_slice(&key[..len]);
-    u64::from_be_bytes(first)
+    u64::from_be_bytes(key.first_chunk().copied().unwrap_or_else(|| {
+        let mut first = [0; 8];
+        first[..key.len()].copy_from_slice(key);
+        first
+    }))
 }
 
-fn find<T: Item>(items: &[(u64, T)], key: &[u8]) -> Result<usize, usize> {
+/// The places whose head is that of a key.
+fn alike(heads: &[u64], key: &[u8]) -> std::ops::Range<usize> {
     let wanted = head(key);
     // In a row, and not by halves: the processor then loads the node's cache lines side by side.
-    let first = items.iter().filter(|(head, _)| *head < wanted).count();
-    let same = items[first..].iter().take_while(|(head, _)| *head == wanted).count();
-    let found = items[first..first + same].binary_search_by(|(_, item)| item.key().cmp(key));
-    found.map(|at| first + at).map_err(|at| first + at)
+    let first = heads.iter().filter(|head| **head < wanted).count();
+    first..first + heads[first..].iter().take_while(|head| **head == wanted).count()
 }
 
-fn child_of(bounds: &[Bound], key: &[u8]) -> usize {
-    let wanted = head(key);
-    let first = bounds.iter().filter(|(head, _)| *head < wanted).count();
-    first + bounds[first..].partition_point(|(head, bound)| *head == wanted && **bound <= *key)
+fn find<T: Item>(heads: &[u64], items: &[T], key: &[u8]) -> Result<usize, usize> {
+    let alike = alike(heads, key);
+    let found = items[alike.clone()].binary_search_by(|item| item.key().cmp(key));
+    found.map(|at| alike.start + at).map_err(|at| alike.start + at)
+}
+
+/// The node, to change it: a copy if it is shared.
+fn own<T: Item>(node: &mut Arc<Node<T>>) -> &mut Node<T> {
+    if Arc::strong_count(node) > 1 {
+        node.prefetch();
+    }
+    Arc::make_mut(node)
 }
 
 impl<T> Default for Tree<T> {
     fn default() -> Self {
-        Self { root: Arc::new(Node::Leaf(Vec::new())), len: 0 }
+        let root = Node { heads: Slots::new(), parts: Parts::Leaf(Slots::new()) };
+        Self { root: Arc::new(root), len: 0 }
     }
 }
 
@@ -85,21 +114,24 @@ impl<T: Item> Tree<T> {
     pub fn get(&self, key: &[u8]) -> Option<&T> {
         let mut node = &*self.root;
         loop {
-            match node {
-                Node::Leaf(items) => return find(items, key).ok().map(|at| &items[at].1),
-                Node::Branch { bounds, children, .. } => node = &children[child_of(bounds, key)],
+            match &node.parts {
+                Parts::Leaf(items) => return Some(&items[find(&node.heads, items, key).ok()?]),
+                Parts::Branch(branch) => node = &branch.children[branch.find(&node.heads, key)],
             }
         }
     }
 
     /// The same, to change all of it but its key.
     pub fn get_mut(&mut self, key: &[u8]) -> Option<&mut T> {
-        let mut node = Arc::make_mut(&mut self.root);
+        let mut node = own(&mut self.root);
         loop {
-            match node {
-                Node::Leaf(items) => return find(items, key).ok().map(|at| &mut items[at].1),
-                Node::Branch { bounds, children, .. } => {
-                    node = Arc::make_mut(&mut children[child_of(bounds, key)]);
+            match &mut node.parts {
+                Parts::Leaf(items) => {
+                    return find(&node.heads, items, key).ok().map(|at| &mut items[at]);
+                }
+                Parts::Branch(branch) => {
+                    let at = branch.find(&node.heads, key);
+                    node = own(&mut branch.children[at]);
                 }
             }
         }
@@ -107,12 +139,13 @@ impl<T: Item> Tree<T> {
 
     /// Puts an item, and gives the one that had its key.
     pub fn insert(&mut self, item: T) -> Option<T> {
-        let root = Arc::make_mut(&mut self.root);
+        let root = own(&mut self.root);
         let before = root.insert(item);
         if let Some((bound, right)) = root.split() {
-            let (height, left) = (root.height() + 1, Arc::clone(&self.root));
-            let (bounds, children) = (Arc::new(vec![bound]), vec![left, right]);
-            self.root = Arc::new(Node::Branch { height, bounds, children });
+            let (height, heads) = (root.height() + 1, Slots::from_slice(&[head(&bound)]));
+            let children = [Arc::clone(&self.root), right].into_iter().collect();
+            let parts = Parts::Branch(Branch { height, bounds: Arc::new(vec![bound]), children });
+            self.root = Arc::new(Node { heads, parts });
         }
         self.len += usize::from(before.is_none());
         before
@@ -121,9 +154,9 @@ impl<T: Item> Tree<T> {
     /// Takes the item with this key out.
     pub fn remove(&mut self, key: &[u8]) -> Option<T> {
         self.get(key)?;
-        let removed = Arc::make_mut(&mut self.root).remove(key);
-        if let Node::Branch { children, .. } = &*self.root
-            && let [only] = &children[..]
+        let removed = own(&mut self.root).remove(key);
+        if let Parts::Branch(branch) = &self.root.parts
+            && let [only] = &branch.children[..]
         {
             self.root = Arc::clone(only);
         }
@@ -137,15 +170,16 @@ impl<T: Item> Tree<T> {
         let mut path = Vec::with_capacity(usize::from(self.root.height()) + 1);
         let mut node = &self.root;
         loop {
-            match &**node {
-                Node::Leaf(items) => {
-                    path.push((Arc::clone(node), find(items, key).unwrap_or_else(|at| at)));
+            match &node.parts {
+                Parts::Leaf(items) => {
+                    let at = find(&node.heads, items, key).unwrap_or_else(|at| at);
+                    path.push((Arc::clone(node), at));
                     return Cursor { path };
                 }
-                Node::Branch { bounds, children, .. } => {
-                    let at = child_of(bounds, key);
+                Parts::Branch(branch) => {
+                    let at = branch.find(&node.heads, key);
                     path.push((Arc::clone(node), at + 1));
-                    node = &children[at];
+                    node = &branch.children[at];
                 }
             }
         }
@@ -214,58 +248,71 @@ impl<T> Clone for Part<'_, T> {
 /// Replaces the node on top by its parts.
 fn open<'a, T>(parts: &mut Vec<Part<'a, T>>, node: &'a Node<T>) {
     parts.pop();
-    match node {
-        Node::Leaf(items) => parts.extend(items.iter().rev().map(|(at, it)| Part::Item(*at, it))),
-        Node::Branch { children, .. } => parts.extend(children.iter().rev().map(Part::Node)),
+    match &node.parts {
+        Parts::Leaf(items) => {
+            parts.extend(node.heads.iter().zip(items).rev().map(|(at, it)| Part::Item(*at, it)));
+        }
+        Parts::Branch(branch) => parts.extend(branch.children.iter().rev().map(Part::Node)),
     }
 }
 
 impl<T: Item> Node<T> {
     const fn height(&self) -> u8 {
-        match self {
-            Self::Leaf(_) => 0,
-            Self::Branch { height, .. } => *height,
+        match &self.parts {
+            Parts::Leaf(_) => 0,
+            Parts::Branch(branch) => branch.height,
         }
     }
 
-    const fn width(&self) -> usize {
-        match self {
-            Self::Leaf(items) => items.len(),
-            Self::Branch { children, .. } => children.len(),
-        }
+    fn width(&self) -> usize {
+        self.heads.len() + usize::from(self.height() > 0)
+    }
+
+    /// Reads a word of each part. These loads miss the cache side by side; those of a clone wait for each other, since
+    /// each is an atomic operation.
+    fn prefetch(&self) {
+        black_box::<usize>(match &self.parts {
+            Parts::Leaf(items) => items.iter().map(|item| item.key().len()).sum(),
+            Parts::Branch(branch) => branch.children.iter().map(Arc::strong_count).sum(),
+        });
     }
 
     fn insert(&mut self, item: T) -> Option<T> {
-        match self {
-            Self::Leaf(items) => match find(items, item.key()) {
-                Ok(at) => Some(std::mem::replace(&mut items[at].1, item)),
+        match &mut self.parts {
+            Parts::Leaf(items) => match find(&self.heads, items, item.key()) {
+                Ok(at) => Some(std::mem::replace(&mut items[at], item)),
                 Err(at) => {
-                    items.reserve_exact(1);
-                    items.insert(at, (head(item.key()), item));
+                    self.heads.insert(at, head(item.key()));
+                    items.insert(at, item);
                     None
                 }
             },
-            Self::Branch { bounds, children, .. } => {
-                let at = child_of(bounds, item.key());
-                let before = Arc::make_mut(&mut children[at]).insert(item);
-                split_child(bounds, children, at);
+            Parts::Branch(branch) => {
+                let at = branch.find(&self.heads, item.key());
+                let before = own(&mut branch.children[at]).insert(item);
+                branch.split_child(&mut self.heads, at);
                 before
             }
         }
     }
 
     fn remove(&mut self, key: &[u8]) -> Option<T> {
-        match self {
-            Self::Leaf(items) => find(items, key).ok().map(|at| items.remove(at).1),
-            Self::Branch { bounds, children, .. } => {
-                let at = child_of(bounds, key);
-                let removed = Arc::make_mut(&mut children[at]).remove(key);
-                if children[at].width() < WIDTH_MIN {
+        match &mut self.parts {
+            Parts::Leaf(items) => {
+                let at = find(&self.heads, items, key).ok()?;
+                self.heads.remove(at);
+                Some(items.remove(at))
+            }
+            Parts::Branch(branch) => {
+                let at = branch.find(&self.heads, key);
+                let removed = own(&mut branch.children[at]).remove(key);
+                if branch.children[at].width() < WIDTH_MIN {
                     let left = at.saturating_sub(1);
-                    let right = Arc::unwrap_or_clone(children.remove(left + 1));
-                    let bound = Arc::make_mut(bounds).remove(left);
-                    Arc::make_mut(&mut children[left]).append(bound, right);
-                    split_child(bounds, children, left);
+                    let right = Arc::unwrap_or_clone(branch.children.remove(left + 1));
+                    let bound = Arc::make_mut(&mut branch.bounds).remove(left);
+                    self.heads.remove(left);
+                    own(&mut branch.children[left]).append(bound, right);
+                    branch.split_child(&mut self.heads, left);
                 }
                 removed
             }
@@ -275,56 +322,76 @@ impl<T: Item> Node<T> {
     /// Cuts the upper half off a node that is too wide.
     fn split(&mut self) -> Option<(Bound, Arc<Self>)> {
         let half = Some(self.width()).filter(|width| *width > WIDTH_MAX)? / 2;
-        let (bound, right) = match self {
-            Self::Leaf(items) => {
-                let right = items.split_off(half);
-                items.shrink_to_fit();
-                ((right[0].0, right[0].1.key().into()), Self::Leaf(right))
-            }
-            Self::Branch { height, bounds, children } => {
+        let heads = split_off(&mut self.heads, half);
+        let (bound, parts) = match &mut self.parts {
+            Parts::Leaf(items) => (items[half].key().into(), Parts::Leaf(split_off(items, half))),
+            Parts::Branch(Branch { height, bounds, children }) => {
                 let left = Arc::make_mut(bounds);
-                let (bounds, children) = (Arc::new(left.split_off(half)), children.split_off(half));
-                (left.pop()?, Self::Branch { height: *height, bounds, children })
+                let (bounds, children) =
+                    (Arc::new(left.split_off(half)), split_off(children, half));
+                self.heads.pop();
+                (left.pop()?, Parts::Branch(Branch { height: *height, bounds, children }))
             }
         };
-        Some((bound, Arc::new(right)))
+        Some((bound, Arc::new(Self { heads, parts })))
     }
 
     fn append(&mut self, bound: Bound, right: Self) {
-        match (self, right) {
-            (Self::Leaf(items), Self::Leaf(more)) => items.extend(more),
-            (
-                Self::Branch { bounds, children, .. },
-                Self::Branch { bounds: b, children: c, .. },
-            ) => {
-                Arc::make_mut(bounds).extend([bound].into_iter().chain(b.iter().cloned()));
-                children.extend(c);
+        match (&mut self.parts, right.parts) {
+            (Parts::Leaf(items), Parts::Leaf(more)) => items.extend(more),
+            (Parts::Branch(branch), Parts::Branch(more)) => {
+                self.heads.push(head(&bound));
+                let bounds = [bound].into_iter().chain(more.bounds.iter().cloned());
+                Arc::make_mut(&mut branch.bounds).extend(bounds);
+                branch.children.extend(more.children);
             }
             _ => unreachable!("neighbours have the same height"),
         }
+        self.heads.extend(right.heads);
     }
 
     fn last_before(&self, key: Option<&[u8]>) -> Option<&T> {
-        match self {
-            Self::Leaf(items) => {
-                let end = key.map_or(items.len(), |key| find(items, key).unwrap_or_else(|at| at));
-                items[..end].last().map(|(_, item)| item)
+        match &self.parts {
+            Parts::Leaf(items) => {
+                let place = |key| find(&self.heads, items, key).unwrap_or_else(|at| at);
+                items[..key.map_or(items.len(), place)].last()
             }
-            Self::Branch { bounds, children, .. } => {
-                let at = key.map_or(bounds.len(), |key| child_of(bounds, key));
-                children[at].last_before(key).or_else(|| children[..at].last()?.last_before(None))
+            Parts::Branch(branch) => {
+                let at = key.map_or(self.heads.len(), |key| branch.find(&self.heads, key));
+                let before = || branch.children[..at].last()?.last_before(None);
+                branch.children[at].last_before(key).or_else(before)
             }
         }
     }
 }
 
-fn split_child<T: Item>(bounds: &mut Arc<Vec<Bound>>, children: &mut Vec<Arc<Node<T>>>, at: usize) {
-    if children[at].width() > WIDTH_MAX
-        && let Some((bound, right)) = Arc::make_mut(&mut children[at]).split()
-    {
-        Arc::make_mut(bounds).insert(at, bound);
-        children.insert(at + 1, right);
+impl<T: Item> Branch<T> {
+    /// The place of the child that a key belongs in.
+    fn find(&self, heads: &[u64], key: &[u8]) -> usize {
+        let alike = alike(heads, key);
+        // The bounds lie elsewhere in memory.
+        if alike.is_empty() {
+            return alike.start;
+        }
+        alike.start + self.bounds[alike].partition_point(|bound| **bound <= *key)
     }
+
+    fn split_child(&mut self, heads: &mut Slots<u64>, at: usize) {
+        if self.children[at].width() > WIDTH_MAX
+            && let Some((bound, right)) = own(&mut self.children[at]).split()
+        {
+            heads.insert(at, head(&bound));
+            Arc::make_mut(&mut self.bounds).insert(at, bound);
+            self.children.insert(at + 1, right);
+        }
+    }
+}
+
+fn split_off<T>(slots: &mut Slots<T>, at: usize) -> Slots<T> {
+    let rest = slots.drain(at..).collect();
+    // Two neighbours that were merged may have outgrown their node.
+    slots.shrink_to_fit();
+    rest
 }
 
 /// A place in a snapshot of a tree.
@@ -334,22 +401,40 @@ pub struct Cursor<T> {
     path: Vec<(Arc<Node<T>>, usize)>,
 }
 
+impl<T: Item> Cursor<T> {
+    /// The next item, which stays the next one.
+    pub fn peek(&mut self) -> Option<&T> {
+        self.settle().map(|(items, next)| &items[*next])
+    }
+
+    /// The next item, without a clone.
+    pub fn advance(&mut self) -> Option<&T> {
+        self.settle().map(|(items, next)| &items[std::mem::replace(next, *next + 1)])
+    }
+
+    /// Goes to the leaf that has the next item.
+    fn settle(&mut self) -> Option<(&[T], &mut usize)> {
+        while let Some((node, next)) = self.path.last_mut() {
+            match &node.parts {
+                _ if *next >= node.width() => drop(self.path.pop()),
+                Parts::Leaf(_) => break,
+                Parts::Branch(branch) => {
+                    let child = Arc::clone(&branch.children[std::mem::replace(next, *next + 1)]);
+                    child.prefetch();
+                    self.path.push((child, 0));
+                }
+            }
+        }
+        let (node, next) = self.path.last_mut()?;
+        if let Parts::Leaf(items) = &node.parts { Some((items, next)) } else { None }
+    }
+}
+
 impl<T: Item> Iterator for Cursor<T> {
     type Item = T;
 
     fn next(&mut self) -> Option<T> {
-        loop {
-            let (node, next) = self.path.last_mut()?;
-            let at = std::mem::replace(next, *next + 1);
-            match &**node {
-                Node::Leaf(items) if at < items.len() => return Some(items[at].1.clone()),
-                Node::Branch { children, .. } if at < children.len() => {
-                    let child = Arc::clone(&children[at]);
-                    self.path.push((child, 0));
-                }
-                Node::Leaf(_) | Node::Branch { .. } => drop(self.path.pop()),
-            }
-        }
+        self.advance().cloned()
     }
 }
 
