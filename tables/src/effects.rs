@@ -13,6 +13,7 @@ use tokio::sync::oneshot;
 use crate::index::Declared;
 use crate::lock::Holders;
 use crate::proto::{Answer, Event, State, View};
+use crate::waiters::Waiters;
 use crate::watch::Watches;
 
 /// What the caller of a write gets.
@@ -33,6 +34,7 @@ pub(crate) struct Shared {
     pub(crate) readers: Mutex<std::collections::VecDeque<(u64, oneshot::Sender<bool>)>>,
     pub(crate) watches: Watches,
     pub(crate) holders: Holders,
+    pub(crate) waiters: Waiters,
     pub(crate) indexes: Declared,
     #[cfg(feature = "durable")]
     pub(crate) file: Option<Arc<crate::file::File>>,
@@ -45,8 +47,10 @@ impl Effects<State> for Shared {
         match event {
             Event::View(view) => {
                 let view = Arc::new(view);
-                let before = self.watches.publish(node, &self.view, &view);
-                self.holders.on_view(before.as_deref(), &view);
+                match self.watches.publish(node, &self.view, &view) {
+                    Some(before) => self.waiters.on_view(&before, &view),
+                    None => self.waiters.wake_all(),
+                }
             }
             Event::Answer(number, answer) => self.on_answer(number, answer),
             Event::Read { ticket, is_fresh } => {
@@ -65,6 +69,7 @@ impl Effects<State> for Shared {
             Event::Save(_) => {}
             Event::Halted(why) => {
                 self.watches.withdraw(node, &self.view);
+                self.waiters.wake_all();
                 tracing::error!(node = %node.name(), %why, "the tables of this node have halted");
             }
             Event::Apart(peer) if state.list().is_empty() => {

@@ -11,8 +11,8 @@
 //!
 //! | to | see |
 //! |---|---|
-//! | read and write | `table`, `transaction`, `catalog`, `index`, `watch` |
-//! | exclude others | `lock`, `strong`, `saved` |
+//! | read and write | `table`, `transaction`, `read_set`, `catalog`, `index`, `watch` |
+//! | exclude others | `lock`, `waiters`, `strong`, `saved` |
 //! | run the machine | `config`, `service`, `effects`, `voters`, `file` |
 
 pub mod proto;
@@ -25,12 +25,14 @@ mod error;
 mod file;
 mod index;
 mod lock;
+mod read_set;
 mod saved;
 mod service;
 mod strong;
 mod table;
 mod transaction;
 mod voters;
+mod waiters;
 mod watch;
 
 pub use config::TablesConfig;

@@ -2,16 +2,16 @@
 //! while it waits for the others.
 
 use std::collections::BTreeMap;
+use std::fmt;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
-use std::{fmt, pin};
 
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use starlings_runtime::{Alarm, AnyPid, BoxFuture, Node, encode_kept};
-use tokio::sync::{Notify, watch};
-use tokio::time::{Instant, timeout_at};
+use tokio::sync::watch;
+use tokio::time::Instant;
 
 use crate::catalog::{LOCKS, NAMES};
 use crate::effects::micros;
@@ -51,7 +51,7 @@ struct Granted {
     holder: Holder,
     token: Token,
     /// The table, and the first of its keys there: all come and go together.
-    row: (Arc<str>, Vec<u8>),
+    row: (&'static str, Vec<u8>),
     /// When a lease runs out, in microseconds of the machine, and what ends it then.
     until: AtomicU64,
     alarm: Alarm,
@@ -91,15 +91,13 @@ pub(crate) struct Holders {
     by_number: Mutex<BTreeMap<u64, watch::Sender<Hold>>>,
     /// The end of the lease of the session, in microseconds of the machine.
     lease: AtomicU64,
-    /// Notified when a lock or a name has changed.
-    changed: Notify,
     /// The strong names that actors of this node have.
     names: Mutex<BTreeMap<Vec<u8>, Weak<Granted>>>,
 }
 
 impl Tables {
     /// Asks for a lock on some keys, all at once or none. Awaiting it waits until all are free, for 30 s by default.
-    /// Those that wait are not served in their order, and a task that holds a key waits for it like any other.
+    /// Waiters of different nodes are served in no order, and a task that holds a key waits for it like any other.
     pub fn lock(&self, keys: impl IntoIterator<Item = impl Into<String>>) -> Locking {
         self.locking(
             LOCKS,
@@ -134,22 +132,6 @@ impl Tables {
     pub(crate) fn holder_of(&self, row: &Row) -> Result<AnyPid, TableError> {
         self.node().read_kept(row.value(), row.form()).map_err(TableError::BadValue)
     }
-
-    /// Waits until `look` gives something. It is called again at each change of locks and names, until the deadline.
-    async fn until<T, F: Future<Output = Option<T>>>(
-        &self,
-        deadline: Instant,
-        look: impl Fn() -> F,
-    ) -> Option<T> {
-        loop {
-            let mut changed = pin::pin!(self.shared().holders.changed.notified());
-            changed.as_mut().enable();
-            if let Some(found) = look().await {
-                return Some(found);
-            }
-            timeout_at(deadline, changed).await.ok().filter(|()| Instant::now() < deadline)?;
-        }
-    }
 }
 
 impl Locking {
@@ -157,6 +139,16 @@ impl Locking {
     pub fn timeout(mut self, wait: Duration) -> Self {
         self.wait = wait.min(FAR);
         self
+    }
+
+    /// Whether this node's copy shows a holder of a key.
+    fn is_taken(&self, key: &[u8]) -> bool {
+        let view = self.tables.shared().view.load();
+        view.as_ref().is_some_and(|view| view.rows.get(self.table, key).is_some())
+    }
+
+    fn taken(&self) -> Option<&[u8]> {
+        self.keys.iter().map(String::as_bytes).find(|key| self.is_taken(key))
     }
 
     async fn take(self) -> Result<Lock, TableError> {
@@ -181,14 +173,16 @@ impl Locking {
             tx.is_owned = true;
             Ok(())
         };
-        let is_taken = |view: Arc<View>| {
-            self.keys.iter().any(|key| view.rows.get(&table, key.as_bytes()).is_some())
-        };
         let (token, holder) = loop {
-            // A waiter asks nobody while this copy shows a holder.
-            tables
-                .until(deadline, async || (!tables.view().is_ok_and(is_taken)).then_some(()))
-                .await;
+            // A waiter asks nobody while this copy shows a holder. Its turn lasts while that key is taken, and for one
+            // claim: it keeps nobody from a key that is free.
+            let key = self.taken().unwrap_or(&first);
+            let waiter = tables.shared().waiters.join(self.table, key);
+            let _turn = waiter.turn(deadline).await;
+            let is_free = waiter.until(deadline, || !self.is_taken(key)).await;
+            if is_free && self.taken().is_some() && Instant::now() < deadline {
+                continue;
+            }
             match tables.run(claim).await {
                 Ok(((), held)) => break held.ok_or(TableError::LockLost)?,
                 Err(TableError::Busy { .. } | TableError::Contended)
@@ -199,7 +193,8 @@ impl Locking {
             }
         };
         let (until, alarm) = (AtomicU64::new(u64::MAX), Alarm::default());
-        let lock = Lock(Arc::new(Granted { holder, token, row: (table, first), until, alarm }));
+        let lock =
+            Lock(Arc::new(Granted { holder, token, row: (self.table, first), until, alarm }));
         if self.table == NAMES {
             tables
                 .shared()
@@ -286,8 +281,13 @@ impl Lock {
     pub async fn unlock(self) -> Result<(), TableError> {
         let tables = &self.0.holder.tables;
         self.0.holder.release(Hold::Released);
-        let is_gone = async || tables.view().is_ok_and(|view| !self.is_in(&view)).then_some(());
-        tables.until(Instant::now() + WAIT_MAX, is_gone).await.ok_or_else(|| tables.trouble())
+        let waiter = tables.shared().waiters.join(self.0.row.0, &self.0.row.1);
+        let is_gone = || tables.view().is_ok_and(|view| !self.is_in(&view));
+        waiter
+            .until(Instant::now() + WAIT_MAX, is_gone)
+            .await
+            .then_some(())
+            .ok_or_else(|| tables.trouble())
     }
 
     fn is_in(&self, view: &View) -> bool {
@@ -304,7 +304,7 @@ impl Tx<'_> {
     /// `LockLost`.
     pub fn holds(&mut self, lock: &Lock) -> Result<(), TableError> {
         let (table, key) = &lock.0.row;
-        self.row(table, key.clone());
+        self.row(&(*table).into(), key.clone());
         let is_held = *lock.0.holder.hold.borrow() == Hold::Held && lock.is_in(self.view);
         if is_held { Ok(()) } else { Err(TableError::LockLost) }
     }
@@ -336,23 +336,13 @@ impl Drop for Holder {
 impl Drop for Granted {
     fn drop(&mut self) {
         let mut names = self.holder.tables.shared().holders.names.lock();
-        if &*self.row.0 == NAMES && names.get(&self.row.1).is_some_and(|it| it.strong_count() == 0)
-        {
+        if self.row.0 == NAMES && names.get(&self.row.1).is_some_and(|it| it.strong_count() == 0) {
             names.remove(&self.row.1);
         }
     }
 }
 
 impl Holders {
-    pub(crate) fn on_view(&self, before: Option<&View>, view: &View) {
-        let written = |view: &View| {
-            (view.group, [LOCKS, NAMES].map(|name| view.rows.table(name).map(|it| it.written)))
-        };
-        if before.map(written) != Some(written(view)) {
-            self.changed.notify_waiters();
-        }
-    }
-
     pub(crate) fn on_lease(&self, until: Duration) {
         self.lease.store(micros(until), Ordering::Release);
     }

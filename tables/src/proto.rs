@@ -171,7 +171,7 @@ fn names(nodes: &[NodeId]) -> String {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum ReformError {
-    /// This node is in no group, or takes no part in it.
+    /// This node is in no group, has got nothing of it yet, or takes no part in it.
     #[error("this node has no rows to make a group of")]
     NoRows,
     /// A majority is connected, or a leader was heard within 5 s.

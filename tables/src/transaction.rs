@@ -17,8 +17,10 @@ use crate::lock::{Holder, Token};
 use crate::proto::View;
 use crate::proto::keys::{Span, TableKey, ToKey, after, bytes_of};
 use crate::proto::row::Row;
+use crate::proto::rows::Rows;
 use crate::proto::tree::Item as _;
-use crate::proto::wire::{Change, Read, Write};
+use crate::proto::wire::{Change, Write};
+use crate::read_set::ReadSet;
 use crate::service::{Tables, Written};
 use crate::table::{Table, Untyped};
 
@@ -34,10 +36,6 @@ pub const TRANSACTION_BYTES_MAX: usize = 4 << 20;
 /// Most rows that a transaction writes, those of indexes among them. Count. Each copy takes some 20 ms for them.
 pub const WRITES_MAX: usize = 10_000;
 
-/// Rows and ranges that are compared one by one when a transaction is applied. Count. Of what it reads beyond them, the
-/// whole table must be unchanged.
-const COMPARED_MAX: usize = 10_000;
-
 /// How often a transaction runs before it is given up. Count. Between the later runs it waits, up to a second in all.
 const RUNS_MAX: u32 = 16;
 
@@ -48,20 +46,17 @@ pub(crate) type Encoded = (Vec<u8>, Form);
 pub struct Tx<'a> {
     pub(crate) tables: &'a Tables,
     pub(crate) view: &'a View,
-    reads: Vec<(Arc<str>, Seen)>,
-    compared: usize,
+    reads: ReadSet,
     /// By table and key.
     writes: BTreeMap<(Arc<str>, Vec<u8>), Option<Encoded>>,
+    /// The snapshot with these writes, once a range was read that has one of them.
+    overlay: Option<Rows>,
+    /// The tables that it is the first to write to. Count.
+    new_tables: usize,
     /// How many of them are of the program's tables and their indexes.
     written: usize,
     /// Whether the rows that it writes are held by it: those of a lock.
     pub(crate) is_owned: bool,
-}
-
-enum Seen {
-    Key(Vec<u8>, bool),
-    Range(Span, u32),
-    All,
 }
 
 impl Tables {
@@ -98,13 +93,13 @@ impl Tables {
                 tokio::time::sleep(Duration::from_millis(chance % (1 << (run - 2).min(8)))).await;
             }
             let view = self.first_view().await?;
-            let (reads, writes) = Default::default();
             let mut tx = Tx {
                 tables: self,
                 view: &view,
-                reads,
-                compared: 0,
-                writes,
+                reads: ReadSet::default(),
+                writes: BTreeMap::new(),
+                overlay: None,
+                new_tables: 0,
                 written: 0,
                 is_owned: false,
             };
@@ -239,17 +234,20 @@ impl Tx<'_> {
         TableError::check_size("writes of a transaction", written, WRITES_MAX)?;
         self.written = written;
         if described.is_none() {
+            self.new_tables += 1;
             self.describe(table, &description);
         }
-        self.writes.extend(in_indexes);
-        self.writes.insert(place, value);
+        for ((table, key), value) in in_indexes.into_iter().chain([(place, value)]) {
+            self.write(&table, key, value);
+        }
         Ok(())
     }
 
     /// The row of a table in the catalog.
     pub(crate) fn described(&mut self, table: &Untyped) -> Result<Option<Row>, TableError> {
         let row = self.row(&self.tables.shared().indexes.catalog, table.name.as_bytes().to_vec());
-        let count = self.view.rows.table(CATALOG).map_or(0, |catalog| catalog.rows.len());
+        let count =
+            self.view.rows.table(CATALOG).map_or(0, |catalog| catalog.rows.len()) + self.new_tables;
         TableError::check_size("tables", if row.is_some() { 0 } else { count + 1 }, TABLES_MAX)?;
         Ok(row)
     }
@@ -263,6 +261,9 @@ impl Tx<'_> {
     }
 
     pub(crate) fn write(&mut self, table: &Arc<str>, key: Vec<u8>, value: Option<Encoded>) {
+        if let Some(overlay) = &mut self.overlay {
+            overlay.set(0, table, &key, written_row(&key, value.as_ref()));
+        }
         self.writes.insert((Arc::clone(table), key), value);
     }
 
@@ -272,61 +273,37 @@ impl Tx<'_> {
         if let Some(written) = self.writes.get(&place) {
             return written_row(&place.1, written.as_ref());
         }
-        let (row, key) = (self.view.rows.get(table, &place.1).cloned(), place.1);
-        let is_same = |(name, seen): &(Arc<str>, Seen)| {
-            name == table && matches!(seen, Seen::Key(it, _) if *it == key)
-        };
-        // Each write reads the description of its table.
-        if !self.reads.iter().rev().take(8).any(is_same) {
-            self.note(table, 1, Seen::Key(key, row.is_some()));
-        }
+        let row = self.view.rows.get(table, &place.1).cloned();
+        self.reads.note_key(table, place.1, row.is_some());
         row
     }
 
     /// Reads the first rows of a span.
     pub(crate) fn rows(&mut self, table: &Arc<str>, mut span: Span, count: usize) -> Vec<Row> {
-        let mut own = self.view.rows.clone();
-        let written = self.writes.range((Arc::clone(table), span.from.clone())..);
-        for ((_, key), value) in
-            written.take_while(|((name, key), _)| name == table && span.contains(key))
+        let written = self.writes.range((Arc::clone(table), span.from.clone())..).next();
+        if self.overlay.is_none()
+            && written.is_some_and(|((name, key), _)| name == table && span.contains(key))
         {
-            own.set(0, table, key, written_row(key, value.as_ref()));
+            let overlay = self.overlay.insert(self.view.rows.clone());
+            for ((table, key), value) in &self.writes {
+                overlay.set(0, table, key, written_row(key, value.as_ref()));
+            }
         }
+        let own = self.overlay.as_ref().unwrap_or(&self.view.rows);
         let rows: Vec<_> = own.within(table, span.clone()).take(count).collect();
         if rows.len() == count {
             span.to = Some(
                 rows.last().map_or_else(|| span.from.clone(), |row| after(row.key().to_vec())),
             );
         }
-        let count = self.view.rows.within(table, span.clone()).take(COMPARED_MAX).count();
-        self.note(table, count + 1, Seen::Range(span, u32::try_from(count).unwrap_or(u32::MAX)));
+        self.reads.note_span(table, span, &self.view.rows);
         rows
-    }
-
-    fn note(&mut self, table: &Arc<str>, compared: usize, seen: Seen) {
-        let is_whole = |(name, seen): &(Arc<str>, Seen)| name == table && matches!(seen, Seen::All);
-        if self.compared + compared <= COMPARED_MAX {
-            self.compared += compared;
-            self.reads.push((Arc::clone(table), seen));
-        } else if !self.reads.iter().rev().any(is_whole) {
-            self.reads.push((Arc::clone(table), Seen::All));
-        }
-    }
-
-    fn reads(&self) -> impl Iterator<Item = Read<'_>> {
-        self.reads.iter().map(|(table, seen)| match seen {
-            Seen::Key(key, is_there) => Read::Key { table, key, is_there: *is_there },
-            Seen::Range(Span { from, to }, count) => {
-                Read::Range { table, from, to: to.as_deref(), count: *count }
-            }
-            Seen::All => Read::Table { table },
-        })
     }
 
     /// Whether all that it has read is so in later rows too.
     fn holds_in(&self, later: &View) -> bool {
         later.group == self.view.group
-            && self.reads().all(|read| later.rows.holds(self.view.index, &read))
+            && self.reads.iter().all(|read| later.rows.holds(self.view.index, &read))
     }
 
     fn encode(&self) -> Result<bytes::Bytes, TableError> {
@@ -340,8 +317,11 @@ impl Tx<'_> {
                 is_owned: self.is_owned,
             }
         });
-        let change =
-            Change { at: self.view.index, reads: self.reads().collect(), writes: writes.collect() };
+        let change = Change {
+            at: self.view.index,
+            reads: self.reads.iter().collect(),
+            writes: writes.collect(),
+        };
         let bytes = postcard::to_extend(&change, Vec::with_capacity(256)).unwrap_or_default();
         TableError::check_size("bytes of a transaction", bytes.len(), TRANSACTION_BYTES_MAX)?;
         Ok(bytes.into())

@@ -1,10 +1,13 @@
 //! The group as people see it: who votes and leads, the reports, and `reform`.
 
+use std::time::Duration;
+
 use starlings_replication::Reports;
 use starlings_runtime::{Node, NodeId};
+use tokio::time::{sleep, timeout};
 
 use crate::error::TableError;
-use crate::proto::{State, is_of};
+use crate::proto::{State, WAIT_MAX, is_of};
 use crate::service::Tables;
 
 /// The group of a node, as that node knows it.
@@ -45,12 +48,25 @@ impl Tables {
     ///
     /// Writes that only the lost voters had are lost. If those still run beyond a partition, there are two groups.
     ///
+    /// The only member of a group may always reform it. It loses its locks, and later tokens have a new epoch.
+    ///
     /// # Errors
     /// `Reform` if the group is not lost, or another node has more of it: nothing has changed. `Storage` or `NoQuorum` if
     /// the new group could not be saved within 5 s.
     pub async fn reform(&self) -> Result<(), TableError> {
         self.check_open().await?;
-        self.driver().apply(State::reform)?;
+        let reform = |state: &mut State, now, outbox: &mut _| {
+            (!state.is_saving()).then(|| state.reform(now, outbox))
+        };
+        let reformed = async {
+            loop {
+                match self.driver().apply(reform) {
+                    Some(outcome) => return outcome,
+                    None => sleep(Duration::from_millis(1)).await,
+                }
+            }
+        };
+        timeout(WAIT_MAX, reformed).await.map_err(|_| self.trouble())??;
         tracing::warn!(node = %self.node().name(), "the tables are reformed, with this node as their only voter");
         self.fresh_view().await.map(drop)
     }

@@ -15,7 +15,7 @@ use crate::error::TableError;
 use crate::proto::View;
 use crate::proto::keys::{Span, TableKey};
 use crate::proto::row::Row;
-use crate::proto::tree::{Item as _, Tree};
+use crate::proto::tree::Item as _;
 use crate::table::{Table, TableSnapshot};
 
 /// Watches of one table on one node; further ones are refused. Count. Each change is held against each.
@@ -37,7 +37,8 @@ pub struct TableChanged<K, V> {
     is_removed: bool,
 }
 
-/// A watch has ended, since its actor did not keep up or the node has halted: an event. Watch again, and begin with the new snapshot.
+/// A watch has ended, since its actor did not keep up, or the node has halted or follows a reformed group: an event.
+/// Watch again, and begin with the new snapshot.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct TableLagged {
@@ -121,16 +122,22 @@ impl<K: TableKey, V: Serialize + DeserializeOwned + 'static> Table<K, V> {
     }
 }
 
+impl Watching {
+    fn end_all(&mut self, node: &Node) {
+        for (table, watches) in std::mem::take(&mut self.by_table) {
+            for (watch, Watch { pid, .. }) in watches {
+                node.notify_failure(&pid, TableLagged { table: Arc::clone(&table), watch });
+            }
+        }
+    }
+}
+
 impl Watches {
     /// Shows readers no rows any more, and ends all watches.
     pub(crate) fn withdraw(&self, node: &Node, shown: &ArcSwapOption<View>) {
         let mut watches = self.0.lock();
         shown.store(None);
-        for (table, watches) in std::mem::take(&mut watches.by_table) {
-            for (watch, Watch { pid, .. }) in watches {
-                node.notify_failure(&pid, TableLagged { table: Arc::clone(&table), watch });
-            }
-        }
+        watches.end_all(node);
     }
 
     /// Shows readers the next rows, and watchers how they differ. Gives the rows before.
@@ -143,14 +150,14 @@ impl Watches {
         // Under the lock, so that a new watch begins either before this or after it.
         let mut watches = self.0.lock();
         let before = shown.swap(Some(Arc::clone(view)))?;
+        // The versions of two groups do not compare.
+        if before.group != view.group {
+            watches.end_all(node);
+        }
         watches.by_table.retain(|name, watches| {
-            let empty = Tree::default();
-            let [old, new] = [&before, view]
-                .map(|view| view.rows.table(name).map_or(&empty, |table| &table.rows));
-            // In the order of their keys; and whether each row is removed.
             let mut changes = Vec::new();
-            new.changes_since(old, |old, new| {
-                changes.extend(new.or(old).map(|row| (row.clone(), new.is_none())));
+            view.rows.changes_in(name, &before.rows, |row, is_removed| {
+                changes.push((row.clone(), is_removed))
             });
             if changes.is_empty() {
                 return !watches.is_empty();

@@ -10,7 +10,7 @@ use std::time::Duration;
 use super::wire::Body;
 use super::{HEARTBEAT, WAIT_MAX};
 
-/// Questions whose answers are waited for. Count. Answers to older ones are too late for any caller.
+/// Questions whose answers are waited for. Count. A later one serves the callers of one that is dropped.
 const QUESTIONS_MAX: usize = 8;
 
 #[derive(Debug)]
@@ -119,12 +119,35 @@ impl Reads {
         (self.numbers, self.asked) = (self.numbers + 1, Some((now, self.tickets, renews)));
         let (number, ticket, session) = (self.numbers, self.tickets, renews);
         self.questions.push_back(Question { number, sent: now, ticket, session, index: None });
-        self.questions.drain(..self.questions.len().saturating_sub(QUESTIONS_MAX));
+        if self.questions.len() > QUESTIONS_MAX {
+            // The oldest answer is the first that a copy which lags can reach.
+            let has_answer = self.questions.front().is_some_and(|it| it.index.is_some());
+            self.questions.remove(usize::from(has_answer));
+        }
         Some(Body::Read { number, session })
     }
 
     /// Numbers of questions begin at random: a member with a file gets answers that were meant for its last process.
     pub(super) fn new(first: u64) -> Self {
         Self { numbers: first >> 32 << 16, ..Self::default() }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Sequence: each answer names an entry that the copy applies only twenty answers later.
+    #[test]
+    fn a_copy_that_lags_by_many_answers_serves_its_reads() {
+        let mut reads = Reads::new(0);
+        let served = (0..40_u64).find_map(|round| {
+            let now = Duration::from_millis(10 * round);
+            reads.ask(now);
+            let Some(Body::Read { number, .. }) = reads.flush(now, None) else { return Some(0) };
+            reads.on_answer(number, round + 20);
+            reads.observe(round)
+        });
+        assert_eq!(served, Some(1));
     }
 }

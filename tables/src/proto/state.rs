@@ -156,12 +156,16 @@ impl State {
         let last = voter.replica.log.last();
         let has_quorum =
             voter.replica.log.config().is_quorum(|id| id == self.id || self.members.is_present(id));
-        if is_busy
-            || has_quorum
-            || self.members.unrelated_member().is_some()
-            || voter.stalled_since().is_none_or(|since| now < since + SILENCE_MAX)
-        {
+        let is_lost = !has_quorum
+            && self.members.unrelated_member().is_none()
+            && voter.stalled_since().is_some_and(|since| since + SILENCE_MAX <= now);
+        // The only member leaves nobody behind: it gets a new epoch, as after it was restored from a backup.
+        let is_only = voter.replica.log.config().members().eq([self.id]);
+        if is_busy || !(is_lost || is_only) {
             return Err(ReformError::NotLost);
+        }
+        if voter.replica.is_blank() && !is_only {
+            return Err(ReformError::NoRows);
         }
         if let Some(node) = self.members.ahead_of(last) {
             return Err(ReformError::Behind(node.clone()));
@@ -173,7 +177,10 @@ impl State {
         }
         let (mut snapshot, old) =
             (voter.replica.snapshot().ok_or(ReformError::NoRows)?, voter.group);
+        let id = self.id;
         self.leave_group(now, outbox);
+        // By its id it knows that the sessions of the old group have no node any more.
+        self.id = if is_only { id } else { self.id };
         snapshot.head.config = Config { voters: vec![self.id], ..Config::default() };
         // Beyond the first entry, so that those who join get the snapshot.
         snapshot.head.last = Position { term: last.term, index: last.index + 1 };
@@ -246,7 +253,9 @@ impl State {
         self.voter.as_ref().map(|voter| voter.replica.log.config())
     }
 
-    fn is_saving(&self) -> bool {
+    /// Whether it waits for its file.
+    #[must_use]
+    pub fn is_saving(&self) -> bool {
         self.file.as_ref().is_some_and(Saving::is_busy)
     }
 
@@ -320,7 +329,7 @@ impl State {
                 .filter(|it| it.id != standing.id)
                 .inspect(|it| voter.on_member(now, it.id, None));
             voter.on_member(now, standing.id, Some(&standing));
-            before.inspect(|before| voter.on_change_of_group(before.group, standing.group));
+            before.inspect(|before| voter.on_change_of_group(before, standing.group));
         }
     }
 

@@ -86,10 +86,11 @@ impl Voter {
     ///
     /// Only a member that sees the reform happen follows it: its log was then compared with that of the new group. Any other
     /// may have writes that the new group lacks, so it keeps its rows.
-    pub(super) fn on_change_of_group(&mut self, before: Option<Group>, after: Option<Group>) {
+    pub(super) fn on_change_of_group(&mut self, before: &Standing, after: Option<Group>) {
         let is_later = |it: Group| it.family == self.group.family && it.began > self.group.began;
-        self.is_reformed |=
-            before == Some(self.group) && after.is_some_and(is_later) && self.leader().is_none();
+        self.is_reformed |= before.group == Some(self.group)
+            && after.is_some_and(is_later)
+            && self.leader().is_none();
     }
 
     pub(super) fn on_message(

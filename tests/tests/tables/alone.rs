@@ -102,3 +102,29 @@ async fn threads_that_add_to_one_row_lose_nothing() {
     adders.join_all().await;
     assert_eq!(table.get(&0).unwrap(), Some(4000));
 }
+
+/// Goal: each row of such a loop counts once. So a write behind its rows is no conflict, and one among them is.
+#[tokio::test]
+async fn a_loop_that_takes_the_first_row_has_read_those_rows_alone() {
+    for (written, runs_wanted) in [(19_999, 1), (9001, 2)] {
+        let node = alone().await;
+        let (table, mut runs) = (numbers(&node).await, 0);
+        let fill =
+            node.transaction(|tx| (0..9000).try_for_each(|key| tx.put(&table, &(2 * key), &0)));
+        fill.await.unwrap();
+        let taking = node.transaction(|tx| {
+            runs += 1;
+            if runs == 1 {
+                // A node on its own commits at the first poll.
+                let put = std::pin::pin!(table.put(&written, &0));
+                let _ = put.poll(&mut std::task::Context::from_waker(std::task::Waker::noop()));
+            }
+            (0..8000).try_for_each(|_| {
+                let (key, _) = tx.first(&table, .., 1)?[0];
+                tx.remove(&table, &key).map(drop)
+            })
+        });
+        taking.await.unwrap();
+        assert_eq!((runs, table.snapshot().unwrap().stats().rows), (runs_wanted, 1001));
+    }
+}

@@ -187,3 +187,17 @@ async fn a_voter_that_is_started_twice_votes_once() {
     group.heal(&other).await;
     assert_eq!(agreed(&other).await, [(1, 2)]);
 }
+
+#[tokio::test]
+async fn one_transaction_makes_no_more_tables_than_there_may_be() {
+    let (node, mut tables) = (alone().await, Vec::new());
+    for number in 0..=4096 {
+        tables.push(node.open_table::<u8, u8>(&number.to_string()).await.unwrap());
+    }
+    let write = async |tables: &[Table<u8, u8>]| {
+        node.transaction(|tx| tables.iter().try_for_each(|table| tx.put(table, &0, &0))).await
+    };
+    assert_fails!(write(&tables).await, TableError::TooLarge { size_max: 4096, .. });
+    write(&tables[1..]).await.unwrap();
+    assert_fails!(write(&tables[..1]).await, TableError::TooLarge { size_max: 4096, .. });
+}

@@ -70,7 +70,34 @@ async fn one_node_grows_to_three_which_save_its_snapshot() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn what_takes_the_time_of_an_election() {
-    tokio::join!(a_reformed_group_is_saved(), a_file_of_another_group_is_named(), a_backup_halts());
+    tokio::join!(
+        a_reformed_group_is_saved(),
+        a_file_of_another_group_is_named(),
+        a_backup_halts(),
+        all_go_back_to_a_backup()
+    );
+}
+
+/// The steps of the manual.
+async fn all_go_back_to_a_backup() {
+    let (folder, restored) = (tempdir().unwrap(), tempdir().unwrap());
+    let mut group = Group::stored_in(folder.path()).await;
+    put(&group.nodes[1], 1, 1).await;
+    group.stop("b").await;
+    std::fs::copy(folder.path().join("b"), restored.path().join("b")).unwrap();
+    put(&group.nodes[0], 2, 2).await;
+    let token = group.nodes[0].lock(["x"]).await.unwrap().token();
+    for name in ["a", "c"] {
+        group.stop(name).await;
+    }
+    let b = group.start("b", stored(restored.path(), "b")).await;
+    until(DEADLINE, async || b.tables().reform().await.is_ok()).await.unwrap();
+    for name in ["a", "c"] {
+        group.start(name, stored(restored.path(), name)).await;
+    }
+    group.is_whole().await;
+    assert_eq!(agreed(&group.nodes[0]).await, [(1, 1)]);
+    assert!(group.nodes[0].lock(["x"]).await.unwrap().token() > token);
 }
 
 async fn a_reformed_group_is_saved() {
@@ -199,4 +226,28 @@ async fn a_voter_that_is_started_without_its_list_is_told_so_and_cannot_reform()
     let c = group.start("c", TablesConfig::alone().stored_in(folder.path().join("c"))).await;
     assert_fails!(numbers(&c).await.put(&2, &2).await, TableError::NoQuorum(Cause::ListsDiffer(_)));
     assert_fails!(c.tables().reform().await, TableError::Reform(ReformError::NotLost));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_node_on_its_own_goes_back_to_a_backup_and_its_tokens_rise() {
+    let folder = tempdir().unwrap();
+    let (file, backup) = (folder.path().join("a"), folder.path().join("backup"));
+    let mut tokens = Vec::new();
+    for life in 0..2 {
+        let node = alone_in(&file).await.unwrap();
+        put(&node, life, 1).await;
+        tokens.push(node.lock(["x"]).await.unwrap().token());
+        node.shutdown().await;
+        if life == 0 {
+            std::fs::copy(&file, &backup).unwrap();
+        }
+    }
+    std::fs::copy(&backup, &file).unwrap();
+    let node = alone_in(&file).await.unwrap();
+    let old = node.lock(["x"]).await.unwrap();
+    node.tables().reform().await.unwrap();
+    tokens.push(node.lock(["x"]).timeout(std::time::Duration::ZERO).await.unwrap().token());
+    assert!(tokens.is_sorted_by(|one, next| one < next) && !old.is_held());
+    node.shutdown().await;
+    assert_eq!(agreed(&alone_in(&file).await.unwrap()).await, [(0, 1)]);
 }

@@ -117,3 +117,24 @@ async fn a_lease_runs_out_unless_it_is_extended() {
     assert_fails!(lease.extend(SECOND), TableError::LockLost);
     assert_fails!(b.transaction(|tx| tx.holds(&lease)).await, TableError::LockLost);
 }
+
+/// Goal: waiters cost the group a grant and a release each, and those of one node and key are served in their order.
+#[tokio::test(start_paused = true)]
+async fn many_waiters_for_one_key_ask_one_after_the_other() {
+    const WAITERS: u64 = 1500;
+    let group = Group::of_three().await;
+    let [leader, node, _] = group.by_role();
+    let (first, mut waiters) = (leader.lock(["hot"]).await.unwrap(), JoinSet::new());
+    numbers(&node).await.fresh().await.unwrap();
+    for number in 0..WAITERS {
+        let lock = node.lock([format!("own/{number}"), "hot".to_owned()]).timeout(600 * SECOND);
+        waiters.spawn(async move { (number, lock.await.unwrap().token()) });
+    }
+    sleep(SECOND).await;
+    // Who waits for one key keeps nobody from its others.
+    node.lock(["own/0"]).timeout(Duration::ZERO).await.unwrap().unlock().await.unwrap();
+    first.unlock().await.unwrap();
+    let mut tokens = waiters.join_all().await;
+    tokens.sort_unstable();
+    assert!(tokens.is_sorted_by_key(|(_, token)| token));
+}

@@ -101,3 +101,13 @@ async fn a_watcher_that_lags_is_told_and_begins_again() {
     table.put(&10, &1).await.unwrap();
     sees(&mirror, &agreed(&node).await, 1).await;
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_watch_ends_with_its_group() {
+    let node = alone().await;
+    put(&node, 10, 1).await;
+    let mirror = node.spawn::<Mirror>(numbers(&node).await).await.unwrap();
+    node.tables().reform().await.unwrap();
+    put(&node, 11, 1).await;
+    sees(&mirror, &[(10, 1), (11, 1)], 1).await;
+}

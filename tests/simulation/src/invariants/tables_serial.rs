@@ -11,7 +11,7 @@ use crate::machines::tables::{DONE, Event, LOCKS, Node};
 use crate::world::{Step, World};
 
 /// One log, one leader in a term, writes that are applied once or never as their callers were told, fresh reads that
-/// lack nothing, and one holder of a lock at a time.
+/// lack nothing, one holder of a lock at a time, and no copy that gives up a write to follow another group.
 #[derive(Debug, Default)]
 pub struct TablesSerial {
     /// Whether a majority of the memories may be lost, so that one group follows another.
@@ -98,6 +98,7 @@ impl TablesSerial {
             Event::Forgotten(number) => {
                 check(self.is_reckless, || format!("the outcome of {number} is forgotten"))
             }
+            Event::Dropped(number) => Err(format!("a copy has dropped the write {number}")),
             Event::Asked(_)
             | Event::Unknown(_)
             | Event::Fresh(..)

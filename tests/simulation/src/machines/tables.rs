@@ -10,6 +10,7 @@ use starlings_runtime::{AnyPid, NodeId, NodeInstance};
 use starlings_tables::proto::keys::Span;
 use starlings_tables::proto::row::Row;
 use starlings_tables::proto::rows::Rows;
+use starlings_tables::proto::tree::Item as _;
 use starlings_tables::proto::wire::{Change, Group, MemberId, Outcome, Read, Write};
 use starlings_tables::proto::{self, Answer, Save, Saved, Setup, Sizes, State, View};
 
@@ -90,6 +91,8 @@ pub enum Event {
     Granted(u8, Group, u64),
     /// A lock is lost.
     Lost(u8),
+    /// The node has followed another group, which lacks this write that its readers had seen.
+    Dropped(u64),
     /// What came of a reform.
     Reformed(Result<(), proto::ReformError>),
 }
@@ -109,6 +112,8 @@ pub struct Node {
     slow_save: Duration,
     paused: Option<(Duration, Vec<InputOf<Self>>)>,
     view: Option<View>,
+    /// The last view of this life, or of an earlier one with this file.
+    seen: Option<View>,
     lease: Duration,
     led: Option<(Group, u64)>,
     /// By the machine's number: the test's, and the lock that it is for.
@@ -154,6 +159,7 @@ impl Node {
             Disc::Kept => self.disc.take(),
             Disc::Backup => self.backup.clone(),
         };
+        self.seen = self.seen.take().filter(|_| disc == Disc::Kept);
         let (file, list) =
             ((disc != Disc::None).then(|| self.disc.clone()), list.iter().map(name).collect());
         let setup =
@@ -321,8 +327,10 @@ impl Node {
                 let sum =
                     view.rows.within(ACCOUNTS, Span::default()).map(|row| balance(&row)).sum();
                 let shown = Event::Shown(view.group, view.index, hash(&view.rows), sum);
+                let before = self.seen.replace(view.clone()).filter(|it| it.group != view.group);
+                let dropped = before.and_then(|before| dropped(&before.rows, &view.rows));
                 self.view = Some(view);
-                return vec![shown];
+                return [shown].into_iter().chain(dropped.map(Event::Dropped)).collect();
             }
             proto::Event::Answer(own, answer) => {
                 return self.on_answer(own, answer).into_iter().collect();
@@ -402,6 +410,13 @@ const fn is_save(output: &KitOutput<proto::Event>) -> bool {
     matches!(output, KitOutput::Event(proto::Event::Save(_)))
 }
 
+/// A write that earlier rows have, and later ones lack.
+fn dropped(earlier: &Rows, later: &Rows) -> Option<u64> {
+    let row =
+        earlier.within(DONE, Span::default()).find(|it| later.get(DONE, it.key()).is_none())?;
+    Some(u64::from_be_bytes(row.key().try_into().expect("a number")))
+}
+
 fn balance(row: &Row) -> i64 {
     i64::from_le_bytes(row.value().try_into().expect("a balance"))
 }
@@ -426,7 +441,7 @@ impl Machine for Node {
 
     fn new(me: NodeInstance, seed: u64) -> Self {
         let (up, writes, reads, held) = Default::default();
-        let (state, disc, backup, saving, paused, view, led) = Default::default();
+        let (state, disc, backup, saving, paused, view, seen, led) = Default::default();
         let (random, clock, slow_save, lease) =
             (Random::new(seed), (Duration::ZERO, 1000), Duration::ZERO, Duration::ZERO);
         Self {
@@ -441,6 +456,7 @@ impl Machine for Node {
             slow_save,
             paused,
             view,
+            seen,
             lease,
             led,
             writes,
@@ -454,7 +470,7 @@ impl Machine for Node {
         if let Some((_, save)) = before.saving.take().filter(|_| before.random.chance(500)) {
             before.store(save);
         }
-        Self { disc: before.disc, backup: before.backup, ..Self::new(me, seed) }
+        Self { disc: before.disc, backup: before.backup, seen: before.seen, ..Self::new(me, seed) }
     }
 
     fn handle(&mut self, now: Duration, input: InputOf<Self>, outputs: &mut Outputs) {

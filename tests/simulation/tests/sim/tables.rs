@@ -1,4 +1,5 @@
-//! Tables under faults: partitions, loss, crashes with and without discs, pauses, clocks that are off, changing lists.
+//! Tables under faults: partitions, loss, crashes with and without discs, pauses, clocks that are off, changing lists,
+//! and the mistakes of operators.
 
 #![expect(clippy::unwrap_used, clippy::indexing_slicing, reason = "helpers of tests are tests too")]
 
@@ -52,7 +53,7 @@ fn run(seed: u64) -> Run {
     let label = "tables_keep_their_promises_under_faults";
     let mut cluster = Cluster::new(label, seed, (len, voters), weather, disc, is_reckless);
     // Each kind of fault is absent from half of the runs.
-    let rates: [u32; 10] = [60, 40, 80, 60, 25, 30, 30, 30, 8, 30].map(|most| {
+    let rates: [u32; 12] = [60, 40, 80, 60, 25, 30, 30, 30, 8, 30, 15, 600].map(|most| {
         if random.chance(500) { u32::try_from(random.below(most)).unwrap() } else { 0 }
     });
     for _ in 0..ROUNDS {
@@ -117,6 +118,9 @@ fn strike(cluster: &mut Cluster, fault: usize, random: &mut Random) {
         9 if cluster.disc == Disc::Kept && random.chance(300) => {
             (0..len).for_each(|node| cluster.crash(node));
         }
+        10 => cluster.restart_without_list(node),
+        // Whether or not the majority lives beyond a partition.
+        11 if cluster.is_reckless => drop(cluster.world.command(node, Command::Reform)),
         _ => {}
     }
 }

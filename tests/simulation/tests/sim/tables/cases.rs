@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use starlings_simulation::machines::tables::{Command, Disc, Event};
 use starlings_simulation::world::{Random, Weather, run_all, seeds};
-use starlings_tables::proto::{Cause, Halt, ReformError};
+use starlings_tables::proto::{COPIES_MAX, Cause, Halt, ReformError};
 
 use super::cluster::{Cluster, secs};
 
@@ -273,5 +273,68 @@ fn files_of_two_groups_stay_as_they_are() {
         cluster.world.run_for(secs(60));
         assert_eq!(groups(&cluster), before);
         assert_ne!(before[0], before[1]);
+    });
+}
+
+/// Sequence: the two groups meet, and later the majority has no leader for a while.
+#[test]
+fn a_majority_keeps_its_rows_beside_a_minority_that_was_reformed() {
+    case("a_majority_keeps_its_rows", Disc::Kept, true, |cluster| {
+        let [leader, _, apart] = settled(cluster);
+        cluster.world.partition(&[apart]);
+        cluster.world.run_for(secs(20));
+        assert_eq!(
+            cluster.world.command(apart, Command::Reform).pop(),
+            Some(Event::Reformed(Ok(())))
+        );
+        cluster.write(leader);
+        cluster.world.heal();
+        cluster.world.run_for(secs(10));
+        cluster.world.crash(leader);
+        cluster.start(leader, Disc::Kept);
+        cluster.world.partition(&[leader]);
+        cluster.world.run_for(secs(30));
+    });
+}
+
+#[test]
+fn a_voter_without_its_list_is_not_reformed() {
+    case("a_voter_without_its_list", Disc::Kept, false, |cluster| {
+        let [_, node, _] = settled(cluster);
+        cluster.restart_without_list(node);
+        cluster.world.run_for(secs(20));
+        assert!(matches!(cluster.state(node).unwrap().cause(), Cause::ListsDiffer(_)));
+        let refused = Event::Reformed(Err(ReformError::NotLost));
+        assert_eq!(cluster.world.command(node, Command::Reform).pop(), Some(refused));
+    });
+}
+
+#[test]
+fn a_member_that_has_got_no_rows_is_not_reformed() {
+    case("a_member_that_has_got_no_rows", Disc::Kept, false, |cluster| {
+        cluster.expect("the group is whole", secs(30), Cluster::is_whole);
+        cluster.world.partition(&[2]);
+        cluster.write(0);
+        cluster.world.run_for(secs(20));
+        let refused = Event::Reformed(Err(ReformError::NoRows));
+        assert_eq!(cluster.world.command(2, Command::Reform).pop(), Some(refused));
+    });
+}
+
+/// Sequence: a rolling restart of copies under new names, in a group that is full.
+#[test]
+fn a_new_copy_takes_the_place_of_one_that_has_left() {
+    run_all(&seeds(2), |seed| {
+        let (weather, last) = (Weather::sessions(&mut Random::new(seed)), COPIES_MAX);
+        let mut cluster =
+            Cluster::new("a_new_copy_takes", seed, (last + 1, 3), weather, Disc::Kept, false);
+        cluster.world.crash(last);
+        let is_full = |it: &Cluster| it.status(0).unwrap().config.members().count() == COPIES_MAX;
+        cluster.expect("the group is full", secs(30), is_full);
+        cluster.world.crash(last - 1);
+        cluster.start(last, Disc::Kept);
+        cluster.expect("it has a copy", secs(20), |it| {
+            it.world.machine(last).unwrap().view().is_some()
+        });
     });
 }

@@ -21,7 +21,8 @@ pub(super) struct Cluster {
     pub(super) disc: Disc,
     /// The list that nodes start with.
     pub(super) list: Vec<usize>,
-    is_reckless: bool,
+    /// Whether a majority may be lost, and a group be reformed.
+    pub(super) is_reckless: bool,
     /// The list that each node has started with.
     lists: BTreeMap<usize, Vec<usize>>,
     numbers: u64,
@@ -157,6 +158,20 @@ impl Cluster {
         self.start(node, self.disc);
     }
 
+    /// Restarts a node that has rows without a list of voters, by mistake. Its next start has the list again.
+    pub(super) fn restart_without_list(&mut self, node: usize) {
+        let rows = self.state(node).and_then(State::snapshot);
+        if self.disc == Disc::Kept
+            && self.may_forget()
+            && rows.is_some_and(|it| it.head.sessions.begun > 0)
+        {
+            let list = std::mem::take(&mut self.list);
+            self.world.crash(node);
+            self.start(node, Disc::Kept);
+            self.list = list;
+        }
+    }
+
     /// Has nodes start with a list from now on that has this node, or lacks it.
     pub(super) fn change_list(&mut self, node: usize, random: &mut Random) {
         let is_settled = self.is_whole() && self.lists.values().all(|list| *list == self.list);
@@ -200,9 +215,8 @@ impl Cluster {
             }
         }
         let group = self.leader().and_then(|leader| self.status(leader)?.group);
-        let family = group.map(|group| group.family);
         for node in 0..len {
-            if self.status(node).unwrap().group.is_some_and(|it| Some(it.family) != family) {
+            if self.status(node).unwrap().group.is_some_and(|it| Some(it) != group) {
                 self.world.crash(node);
                 self.start(node, if self.disc == Disc::None { Disc::None } else { Disc::Wiped });
             }
