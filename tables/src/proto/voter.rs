@@ -84,11 +84,13 @@ impl Voter {
 
     /// A connected node has named one group, and now names another one.
     ///
-    /// Only a member that sees the reform happen follows it: its log was then compared with that of the new group. Any other
+    /// Only a member that sees the reform happen follows it, and only if that node's log went as far as its own. Any other
     /// may have writes that the new group lacks, so it keeps its rows.
     pub(super) fn on_change_of_group(&mut self, before: &Standing, after: Option<Group>) {
         let is_later = |it: Group| it.family == self.group.family && it.began > self.group.began;
-        self.is_reformed |= before.group == Some(self.group)
+        let has_all = before.stalled_at.is_some_and(|last| last >= self.replica.log.last());
+        self.is_reformed |= has_all
+            && before.group == Some(self.group)
             && after.is_some_and(is_later)
             && self.leader().is_none();
     }

@@ -39,25 +39,22 @@ impl Restarted {
         snapshot.head.config.voters = voters.iter().map(|(_, id)| *id).collect();
         let identity = Identity { id, group: GROUP, term: 1, vote: None, saves: 1 };
         let file = Some(Some(Saved { identity, snapshot, entries: Vec::new() }));
-        let setup = Setup { me, list: list.clone(), file, seed: 1, sizes: Sizes::default() };
+        let setup = Setup { me, list, file, seed: 1, sizes: Sizes::default() };
         let now = Duration::ZERO;
         let mut voter = Self { state: State::new(now, setup), now, voters, outbox: Vec::new() };
         for from in [B, C] {
             let (life, id) = voter.voters[from].clone();
             let up = Input::Up { home: AnyPid::unbound(life, 0), version: 1 };
             voter.state.handle(now, up, &mut voter.outbox);
-            let hello = Hello {
-                serial: 1,
-                asks: false,
-                list: list.clone(),
-                standing: Standing { id, group: Some(GROUP), ..Standing::default() },
-                op_max: OP_MAX,
-                opened: Mark::default(),
-                marks: Vec::new(),
-            };
-            voter.receive(from, &Batch::of(HELLO, Need::Required, &hello));
+            voter.greet(from, 1, Standing { id, group: Some(GROUP), ..Standing::default() });
         }
         voter
+    }
+
+    fn greet(&mut self, from: usize, serial: u64, standing: Standing) {
+        let (list, opened, marks) = (self.state.list().to_vec(), Mark::default(), Vec::new());
+        let hello = Hello { serial, asks: false, list, standing, op_max: OP_MAX, opened, marks };
+        self.receive(from, &Batch::of(HELLO, Need::Required, &hello));
     }
 
     fn receive(&mut self, from: usize, bytes: &[u8]) {
@@ -209,4 +206,25 @@ fn the_rows_of_a_file_are_shown_only_once_they_are_up_to_date() {
     assert!(!voter.has_shown_rows());
     voter.tell(B, Body::ReadAt { number, index: LAST.index });
     assert!(voter.has_shown_rows());
+}
+
+/// Sequence: a node reforms by what it last heard of this one, which has got more entries since.
+#[test]
+fn a_member_follows_no_reform_of_a_shorter_log() {
+    for (theirs, follows) in [(LAST, true), (Position { index: 0, ..LAST }, false)] {
+        let mut voter = Restarted::new();
+        let before = Standing {
+            id: voter.voters[B].1,
+            group: Some(GROUP),
+            stalled_at: Some(theirs),
+            ..Standing::default()
+        };
+        voter.greet(B, 2, before);
+        voter.greet(
+            B,
+            3,
+            Standing { id: 1, group: Some(Group { began: 2, ..GROUP }), ..Standing::default() },
+        );
+        assert_eq!(voter.state.group().is_none(), follows);
+    }
 }
