@@ -43,6 +43,12 @@ pub const TARGETS: &[Target] = &[
     Target { name: "names", run: targets::services::names, seeds: seeds::names },
     Target { name: "keyed", run: targets::services::keyed, seeds: seeds::keyed },
     Target { name: "cache", run: targets::services::cache, seeds: seeds::cache },
+    Target { name: "tables_leader", run: targets::tables::leader, seeds: seeds::tables::leader },
+    Target {
+        name: "tables_follower",
+        run: targets::tables::follower,
+        seeds: seeds::tables::follower,
+    },
 ];
 
 /// Inputs of targets that take several messages: each behind its length, two bytes, the lesser first.

@@ -21,6 +21,7 @@ use crate::targets::node::{asks_for_child, facts, function};
 mod mesh;
 mod pipes;
 mod services;
+pub mod tables;
 
 pub use mesh::{inspector, mesh};
 pub use pipes::{certificates, proxy, upgrade, websocket};
@@ -201,6 +202,7 @@ pub fn check() {
         assert!(cut.len() == 6 && !is_broken, "{cut:?}");
     }
     services::check();
+    tables::check();
     for message in mesh().into_iter().flat_map(taken) {
         let mut node = starlings_discovery::fuzzing::Mesh::new(&instance("a@h").node);
         assert!(node.receive(&instance("b@h"), &message), "{message:?}");

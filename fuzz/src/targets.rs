@@ -21,6 +21,7 @@
 //! | `feed` | what happens to the facts of two nodes, and to the messages between them | in the end each knows the facts of the other, and both are silent |
 //! | `directory`, `groups`, `names`, `keyed` | batches of two peers that come and go, to the machine of the service | it sends to its peers only, is never due for ever, and nothing is left of a node that is gone |
 //! | `cache` | messages to the machine of a cache | a write of the node's own is read |
+//! | `tables_leader`, `tables_follower` | messages of two voters to a third | it sends to its peers only, is never due for ever, and a write has one outcome |
 
 pub mod bodies;
 pub mod bulk;
@@ -35,3 +36,4 @@ pub mod pid;
 pub mod pipes;
 pub mod services;
 pub(crate) mod story;
+pub mod tables;

@@ -10,7 +10,7 @@ use starlings_registry::{Key, Metadata};
 use starlings_replication::proto::batch::{self, Batch, Need};
 use starlings_replication::proto::directory::Directory;
 
-use super::story::{Story, home};
+use super::story::{Lives, Story, home};
 
 /// A batch. What is read can be written again, and is read the same then.
 pub fn batch(bytes: &[u8]) {
@@ -108,7 +108,7 @@ pub fn cache(bytes: &[u8]) {
         state.put(now, b"key", &put, &mut Vec::new()).expect("it is short");
     };
     put(&mut state, Duration::ZERO);
-    let mut state = Story::of_last_lives(bytes, state).machine;
+    let mut state = Story::tell(bytes, state, Lives::Last).machine;
     put(&mut state, Duration::from_secs(1_000_000));
     let entry = state.table().get(b"key");
     assert!(entry.is_some_and(|entry| entry.value() == b"v"), "a write of this node's own is read");

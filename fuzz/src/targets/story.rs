@@ -24,8 +24,18 @@ pub(crate) struct Story<M: Machine> {
     pub(crate) refused: usize,
     now: Duration,
     connected: BTreeSet<NodeInstance>,
-    /// Whether the life of a node that came last counts, and not the one with the greatest incarnation.
-    takes_last_life: bool,
+    lives: Lives,
+}
+
+/// Which lives of a node a machine takes for connected.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Lives {
+    /// The one with the greatest incarnation.
+    Greatest,
+    /// The one that came last, whose clock may have been set back.
+    Last,
+    /// Each, until it is told that this one is gone.
+    Each,
 }
 
 /// Any pid of a node.
@@ -37,18 +47,13 @@ impl<M: Machine> Story<M> {
     /// Tells it to a machine: both peers are connected, each part of the input is a step, and at the end the
     /// peers are gone, and all that was due is done.
     pub(crate) fn of(bytes: &[u8], machine: M) -> Self {
-        Self::tell(bytes, machine, false)
+        Self::tell(bytes, machine, Lives::Greatest)
     }
 
-    /// The same for a machine that takes the life of a node that came last, whose clock may have been set back.
-    pub(crate) fn of_last_lives(bytes: &[u8], machine: M) -> Self {
-        Self::tell(bytes, machine, true)
-    }
-
-    fn tell(bytes: &[u8], machine: M, takes_last_life: bool) -> Self {
+    /// The same for a machine that takes other lives.
+    pub(crate) fn tell(bytes: &[u8], machine: M, lives: Lives) -> Self {
         let (events, connected) = Default::default();
-        let mut story =
-            Self { machine, events, refused: 0, now: Duration::ZERO, connected, takes_last_life };
+        let mut story = Self { machine, events, refused: 0, now: Duration::ZERO, connected, lives };
         PEERS.iter().for_each(|peer| story.connect(home(peer)));
         parts(bytes).for_each(|part| story.step(part));
         for peer in story.connected.clone() {
@@ -86,8 +91,8 @@ impl<M: Machine> Story<M> {
     fn connect(&mut self, home: AnyPid) {
         let peer = home.instance().clone();
         let is_later = |life: &NodeInstance| life.node == peer.node && *life > peer;
-        if self.takes_last_life || !self.connected.iter().any(is_later) {
-            self.connected.retain(|life| life.node != peer.node);
+        if self.lives != Lives::Greatest || !self.connected.iter().any(is_later) {
+            self.connected.retain(|life| life.node != peer.node || self.lives == Lives::Each);
             self.connected.insert(peer);
         }
         self.handle(Input::Up { home, version: HANDING_ON_SINCE });

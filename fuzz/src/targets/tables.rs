@@ -1,0 +1,60 @@
+//! The machine of tables, as one of three voters, while its program writes, locks and reads.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use starlings_replication::proto::batch;
+use starlings_tables::proto::wire::{Change, Write};
+use starlings_tables::proto::{Answer, Event, Setup, Sizes, State};
+
+use super::handshake::instance;
+use super::story::{Lives, Story};
+
+/// The first of its list, so it founds the group.
+pub(crate) const LEADER: &str = "a@h";
+
+/// The last of its list.
+pub(crate) const FOLLOWER: &str = "d@h";
+
+/// So small that a few writes make a snapshot in several pieces.
+const SIZES: Sizes = Sizes { message_bytes: 100, log_bytes: 100, snapshot_after_bytes: 100 };
+
+/// A voter whose list has the two peers of a story, and a third node. Two writes and a read wait.
+pub(crate) fn voter(node: &str, third: &str) -> State {
+    let list = ["b@h", "c@h", third].map(|name| instance(name).node).into();
+    let (now, seed) = (Duration::ZERO, node.bytes().map(u64::from).sum());
+    let mut state =
+        State::new(now, Setup { me: instance(node), list, file: None, seed, sizes: SIZES });
+    for (table, is_owned) in [("rows", false), ("locks", true)] {
+        let write = Write { table, key: node.as_bytes(), value: Some(b"value"), form: 0, is_owned };
+        let change = batch::encode(&Change { at: 0, reads: Vec::new(), writes: vec![write] });
+        state.write(now, change.into(), is_owned).expect("there is room");
+    }
+    state.read(now);
+    state
+}
+
+/// Messages to the voter that founds the group.
+pub fn leader(bytes: &[u8]) {
+    answers(LEADER, bytes);
+}
+
+/// Messages to a voter that is invited.
+pub fn follower(bytes: &[u8]) {
+    answers(FOLLOWER, bytes);
+}
+
+/// Tells a node a story, and gives the last answers to its writes.
+pub(crate) fn answers(node: &str, bytes: &[u8]) -> Vec<Answer> {
+    let (mut answered, mut answers) = (BTreeSet::new(), Vec::new());
+    for event in Story::tell(bytes, voter(node, node), Lives::Each).events {
+        if let Event::Answer(number, answer) = event {
+            assert!(!answered.contains(&number), "nothing follows the outcome of a write");
+            if answer != Answer::Unknown {
+                answered.insert(number);
+                answers.push(answer);
+            }
+        }
+    }
+    answers
+}
