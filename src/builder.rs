@@ -410,6 +410,9 @@ impl NodeBuilder {
 
     async fn run(self) -> Result<Node, StartNodeError> {
         let instance = NodeInstance { node: self.name.parse()?, incarnation: new_incarnation() };
+        if self.hidden && self.tables.as_ref().is_some_and(TablesConfig::has_voters) {
+            return Err(TableError::BadList("a hidden node shares no tables".to_owned()).into());
+        }
         let mut parts = NodeParts::new(instance);
         starlings_replication::announce(&mut parts);
         for add in &self.types {

@@ -68,7 +68,7 @@ fn builder() -> Builder {
 pub fn read<T>(
     file: &Kept,
     read: impl FnOnce(&Database) -> Result<T, Refusal>,
-) -> Result<T, Failure> {
+) -> Result<T, Refusal> {
     glance(file, |database| match database.check_integrity()? {
         true => read(database),
         false => Err(Refusal::Damaged("something in it has changed".into())),
@@ -82,12 +82,12 @@ pub fn read<T>(
 pub fn glance<T>(
     file: &Kept,
     read: impl FnOnce(&mut Database) -> Result<T, Refusal>,
-) -> Result<T, Failure> {
+) -> Result<T, Refusal> {
     let mut database = caught(|| try_out(file))?;
     let read = caught(|| read(&mut database));
     // Closed apart: a panic while another one is handled would end the process.
     close(database);
-    Ok(read?)
+    read
 }
 
 /// Opens a file for writing.

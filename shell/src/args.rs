@@ -117,6 +117,9 @@ fn shell(args: impl Iterator<Item = String>) -> Result<Action, String> {
     if parsed.name.is_empty() {
         return Err("--name is missing, as in --name node1@localhost".to_owned());
     }
+    if parsed.hidden && parsed.tables.is_some() {
+        return Err("a hidden shell shares no tables: leave out --hidden or --tables".to_owned());
+    }
     Ok(Action::Shell(parsed))
 }
 

@@ -115,6 +115,7 @@ async fn run(args: Args) -> Result<ExitCode, Box<dyn Error>> {
     let node = start(&args).await?;
     let mut session = Session::start(node.clone(), args.hidden).await?;
     session.tables.has_strong_names = args.tables().is_some();
+    session.tables.has_voters = args.tables.is_some();
     let input = Input::start(!args.json);
     let (n, output) = (0, Output { json: args.json });
     let hint =

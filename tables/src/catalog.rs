@@ -43,12 +43,14 @@ impl<'a> Description<'a> {
     /// That of a table with this kind of keys, from its row in the catalog, if it has one.
     pub(crate) fn read(row: Option<&'a Row>, keys: &'a str) -> Result<Self, TableError> {
         let Some(row) = row else { return Ok(Self { keys, indexes: Vec::new() }) };
-        let (description, _): (Self, _) =
-            postcard::take_from_bytes(row.value()).map_err(|error| {
-                TableError::BadValue(format!("the description of the table: {error}"))
-            })?;
+        let description = Self::decode(row)?;
         check_keys(description.keys, keys)?;
         Ok(description)
+    }
+
+    pub(crate) fn decode(row: &'a Row) -> Result<Self, TableError> {
+        let bad = |error| TableError::BadValue(format!("the description of the table: {error}"));
+        Ok(postcard::take_from_bytes(row.value()).map_err(bad)?.0)
     }
 
     pub(crate) fn encode(&self) -> Vec<u8> {

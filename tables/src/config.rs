@@ -24,6 +24,12 @@ impl TablesConfig {
         Self::default()
     }
 
+    /// Whether it has a list of voters.
+    #[must_use]
+    pub const fn has_voters(&self) -> bool {
+        self.voters.is_some()
+    }
+
     /// Tables that these nodes agree on, 1 to 7, in any order. Give all nodes the same list; those that are not on it hold
     /// copies and do not vote. A majority of the list must be connected to write.
     pub fn voters(nodes: impl IntoIterator<Item = impl AsRef<str>>) -> Self {

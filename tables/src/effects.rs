@@ -72,6 +72,13 @@ impl Effects<State> for Shared {
                 self.waiters.wake_all();
                 tracing::error!(node = %node.name(), %why, "the tables of this node have halted");
             }
+            Event::Leader(Ok(leader)) => {
+                tracing::info!(node = %node.name(), %leader, "the tables have a leader")
+            }
+            Event::Leader(Err(why)) => {
+                tracing::warn!(node = %node.name(), %why, "the tables have no leader")
+            }
+            Event::Leaving => self.waiters.wake_all(),
             Event::Apart(peer) if state.list().is_empty() => {
                 tracing::warn!(node = %node.name(), %peer,
                 "two nodes have tables, and do not share them: give each node `.tables([..])` with the names of the voters");

@@ -51,7 +51,7 @@ pub enum TableError {
         "a name has 1 to 255 bytes and no control character, and does not begin with `starlings.`"
     )]
     BadName,
-    /// The table, or its index, was first written with another kind of key.
+    /// The table, or its index, has another kind of key.
     #[error("the keys are {}, not {wanted}", Plain(stored))]
     WrongKey {
         /// The kind that it has.

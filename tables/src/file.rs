@@ -36,6 +36,9 @@ const LOG: TableDefinition<'_, u64, &[u8]> = TableDefinition::new("log");
 /// The format of the file. A file of a later one is refused.
 const FORMAT: u32 = 1;
 
+/// What to do about a damaged file. A backup lacks what the voter has promised, and the others may not notice.
+const DAMAGED: &str = "move it away, and the node gets its rows from the others; put a backup in its place only if no other node has a file";
+
 /// The local name of the actor.
 const WRITER: &str = "starlings.tables.file";
 
@@ -73,7 +76,13 @@ impl File {
         let (place, name) = (path.clone(), node.clone());
         let load = move || -> Result<_, Failure> {
             let file = Kept::open_or_make(&place)?;
-            Ok((disc::read(&file, |database| read(database, &name, is_alone))?, file))
+            match disc::read(&file, |database| read(database, &name, is_alone)) {
+                Ok(saved) => Ok((saved, file)),
+                Err(disc::Refusal::Unfit(why)) => Err(why),
+                Err(disc::Refusal::Damaged(why)) => {
+                    Err(format!("it is damaged ({why}): {DAMAGED}").into())
+                }
+            }
         };
         let loaded =
             tokio::task::spawn_blocking(load).await.unwrap_or_else(|error| Err(error.into()));
@@ -170,7 +179,9 @@ fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, postcard::Error> {
 
 /// Makes a save in a file that has these rows. Making it twice changes nothing.
 fn write(database: &Database, node: &NodeId, has: &Rows, save: &Save) -> Result<(), Failure> {
-    let writing = database.begin_write()?;
+    let mut writing = database.begin_write()?;
+    // With one phase, a last commit that is damaged after a kill counts as one that never was.
+    writing.set_two_phase_commit(true);
     {
         let (mut about, mut log) = (writing.open_table(ABOUT)?, writing.open_table(LOG)?);
         about.insert("node", node.as_str().as_bytes())?;

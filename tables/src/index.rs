@@ -23,7 +23,7 @@ use crate::table::{Table, Untyped};
 use crate::transaction::{Encoded, Tx, check_sizes};
 
 /// Rows that one transaction puts into an index that is being built, or takes out of one. Count. A write to any of them
-/// meanwhile has it run again.
+/// meanwhile has it run again, without that row.
 const BATCH: usize = 128;
 
 /// A second order of the rows of a table, by a key that is computed from each value. Several rows may have the same.
@@ -215,8 +215,8 @@ impl<I: TableKey, K: TableKey, V: Serialize + DeserializeOwned> Index<I, K, V> {
         Ok(is_built)
     }
 
-    /// Visits all rows of a table, some in each transaction, for as long as the index is kept, or is not. One that is kept
-    /// is built by the last of them.
+    /// Visits the rows of a table that are older than its description, some in each transaction, for as long as the index
+    /// is kept, or is not. One that is kept is built by the last of them: writers put later rows into it.
     async fn in_batches(
         &self,
         table: &Arc<str>,
@@ -224,7 +224,7 @@ impl<I: TableKey, K: TableKey, V: Serialize + DeserializeOwned> Index<I, K, V> {
         is_kept: bool,
     ) -> Result<(), TableError> {
         // The version of the table's description, and the key before which all rows were visited under it.
-        let (mut next, mut count) = (Some((None, Vec::new())), BATCH);
+        let mut next = Some((None, Vec::new()));
         while let Some((seen, from)) = &next {
             let batch = |tx: &mut Tx<'_>| {
                 match self.mark(tx, |is_built| is_built)? {
@@ -235,19 +235,19 @@ impl<I: TableKey, K: TableKey, V: Serialize + DeserializeOwned> Index<I, K, V> {
                 // Under another description, the index may have been removed and begun again.
                 let version = tx.described(&self.table.raw)?.as_ref().map(Row::version);
                 let from = if version == *seen { from.clone() } else { Vec::new() };
-                let rows = tx.rows(table, Span { from, to: None }, count);
-                rows.iter().try_for_each(|row| visit(tx, row))?;
-                if rows.is_empty() {
+                let rows = tx.view.rows.within(table, Span { from, to: None });
+                let rows: Vec<_> =
+                    rows.filter(|row| Some(row.version()) <= version).take(BATCH).collect();
+                for row in &rows {
+                    tx.row(table, row.key().to_vec());
+                    visit(tx, row)?;
+                }
+                if rows.len() < BATCH {
                     self.mark(tx, |is_built| is_built.map(|_| true))?;
                 }
-                Ok(rows.last().map(|row| (version, after(row.key().to_vec()))))
+                Ok(rows.get(BATCH - 1).map(|row| (version, after(row.key().to_vec()))))
             };
-            match self.table.raw.tables.transaction(batch).await {
-                Ok(later) => (next, count) = (later, BATCH.min(2 * count)),
-                // Fewer rows meet fewer writers.
-                Err(TableError::Contended) if count > 1 => count /= 2,
-                Err(error) => return Err(error),
-            }
+            next = self.table.raw.tables.transaction(batch).await?;
         }
         Ok(())
     }
@@ -303,8 +303,11 @@ impl Tx<'_> {
                 old => old.transpose()?,
             };
             let new = value.map(|(bytes, form)| key_of((bytes, *form))).transpose()?;
-            if old != new {
-                changes.extend(old.map(|key| ((Arc::clone(&rows), key), None)));
+            if old != new || !index.is_built {
+                changes.extend(
+                    old.filter(|old| Some(old) != new.as_ref())
+                        .map(|key| ((Arc::clone(&rows), key), None)),
+                );
                 changes.extend(new.map(|key| ((Arc::clone(&rows), key), Some((Vec::new(), 0)))));
             }
         }

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
-use starlings_runtime::{Alarm, AnyPid, BoxFuture, Node, encode_kept};
+use starlings_runtime::{Alarm, AnyPid, BoxFuture, Node, Plain, encode_kept};
 use tokio::sync::watch;
 use tokio::time::Instant;
 
@@ -88,7 +88,8 @@ pub(crate) struct Holder {
 /// What this node holds.
 #[derive(Debug, Default)]
 pub(crate) struct Holders {
-    by_number: Mutex<BTreeMap<u64, watch::Sender<Hold>>>,
+    /// Each with its first key, once it is granted.
+    by_number: Mutex<BTreeMap<u64, (watch::Sender<Hold>, String)>>,
     /// The end of the lease of the session, in microseconds of the machine.
     lease: AtomicU64,
     /// The strong names that actors of this node have.
@@ -141,10 +142,11 @@ impl Locking {
         self
     }
 
-    /// Whether this node's copy shows a holder of a key.
+    /// Whether a key is to be waited for: this node's copy shows a holder, and may still change.
     fn is_taken(&self, key: &[u8]) -> bool {
         let view = self.tables.shared().view.load();
         view.as_ref().is_some_and(|view| view.rows.get(self.table, key).is_some())
+            && !self.tables.has_left()
     }
 
     fn taken(&self) -> Option<&[u8]> {
@@ -173,25 +175,30 @@ impl Locking {
             tx.is_owned = true;
             Ok(())
         };
-        let (token, holder) = loop {
-            // A waiter asks nobody while this copy shows a holder. Its turn lasts while that key is taken, and for one
-            // claim: it keeps nobody from a key that is free.
+        let (token, holder) = 'lines: loop {
+            // A waiter asks nobody while this copy shows a holder. Its turn lasts until another key is in its way: it
+            // keeps nobody from a key that is free.
             let key = self.taken().unwrap_or(&first);
             let waiter = tables.shared().waiters.join(self.table, key);
             let _turn = waiter.turn(deadline).await;
-            let is_free = waiter.until(deadline, || !self.is_taken(key)).await;
-            if is_free && self.taken().is_some() && Instant::now() < deadline {
-                continue;
-            }
-            match tables.run(claim).await {
-                Ok(((), held)) => break held.ok_or(TableError::LockLost)?,
-                Err(TableError::Busy { .. } | TableError::Contended)
-                    if Instant::now() < deadline => {}
-                // Its rows are released if they come about, so the caller has nothing to settle.
-                Err(TableError::Unknown(_) | TableError::Forgotten) => return Err(tables.trouble()),
-                Err(error) => return Err(error),
+            loop {
+                waiter.until(deadline, || !self.is_taken(key)).await;
+                if !self.is_taken(key) && self.taken().is_some() && Instant::now() < deadline {
+                    break;
+                }
+                match tables.run(claim).await {
+                    Ok(((), held)) => break 'lines held.ok_or(TableError::LockLost)?,
+                    Err(TableError::Busy { .. } | TableError::Contended)
+                        if Instant::now() < deadline => {}
+                    // Its rows are released if they come about, so the caller has nothing to settle.
+                    Err(TableError::Unknown(_) | TableError::Forgotten) => {
+                        return Err(tables.trouble());
+                    }
+                    Err(error) => return Err(error),
+                }
             }
         };
+        tables.shared().holders.name(holder.number, &first);
         let (until, alarm) = (AtomicU64::new(u64::MAX), Alarm::default());
         let lock =
             Lock(Arc::new(Granted { holder, token, row: (self.table, first), until, alarm }));
@@ -314,7 +321,7 @@ impl Holder {
     /// For a write that has just got its number. The machine is locked.
     pub(crate) fn new(tables: &Tables, number: u64) -> Self {
         let (sender, hold) = watch::channel(Hold::Held);
-        tables.shared().holders.by_number.lock().insert(number, sender);
+        tables.shared().holders.by_number.lock().insert(number, (sender, String::new()));
         Self { tables: tables.clone(), number, hold }
     }
 
@@ -348,14 +355,22 @@ impl Holders {
     }
 
     pub(crate) fn on_lost(&self, node: &Node, number: u64) {
-        if self.end(number, Hold::Lost) && !node.is_leaving() {
-            tracing::warn!(node = %node.name(), "a lock or a strong name is lost: its lease was not renewed");
+        if let Some(key) = self.end(number, Hold::Lost).filter(|_| !node.is_leaving()) {
+            tracing::warn!(node = %node.name(), key = %Plain(&key), "a lock or a strong name is lost: its lease was not renewed");
         }
     }
 
-    fn end(&self, number: u64, hold: Hold) -> bool {
-        let holder = self.by_number.lock().remove(&number);
-        holder.map(|holder| holder.send_replace(hold)).is_some()
+    fn name(&self, number: u64, key: &[u8]) {
+        if let Some((_, name)) = self.by_number.lock().get_mut(&number) {
+            *name = String::from_utf8_lossy(key).into_owned();
+        }
+    }
+
+    /// Gives the first key of what has ended.
+    fn end(&self, number: u64, hold: Hold) -> Option<String> {
+        let (holder, key) = self.by_number.lock().remove(&number)?;
+        holder.send_replace(hold);
+        Some(key)
     }
 }
 

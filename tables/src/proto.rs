@@ -2,6 +2,7 @@
 //!
 //! ```text
 //!   state ─┬─ members                       who founds, joins and votes
+//!          ├─ news                          what the log says about the leader
 //!          ├─ saving                        what waits for the file
 //!          ├─ client ── requests, reads     this node's writes, fresh reads and lease
 //!          └─ voter ─┬─ election            a follower's part
@@ -25,6 +26,7 @@ mod gathering;
 mod leading;
 mod log;
 mod members;
+mod news;
 mod reads;
 mod replica;
 mod requests;
@@ -112,6 +114,10 @@ pub enum Event {
     Save(Box<Save>),
     /// The node takes no part any more.
     Halted(Halt),
+    /// The node has another leader; or has had none for 10 s, and why.
+    Leader(Result<NodeId, Cause>),
+    /// The node shuts down.
+    Leaving,
     /// A node has tables that have nothing to do with those of this one.
     Apart(NodeId),
     /// A node of the list has rows of another group.
@@ -135,6 +141,9 @@ pub enum Halt {
     /// The log has an operation that this build does not know.
     #[error("the log was written by a later build")]
     LaterBuild,
+    /// Another node is the same member.
+    #[error("the file is a copy of another node's: move it away, and the node joins anew")]
+    Twin,
 }
 
 /// Why a node has no leader.
@@ -158,6 +167,9 @@ pub enum Cause {
         "the leader has not taken this node in: it is out of reach, or has {COPIES_MAX} copies"
     )]
     NoCopy,
+    /// The file of this node, or of a voter that a majority needs, has taken no save for 5 s.
+    #[error("{0} cannot save its tables: its log says why")]
+    Stuck(NodeId),
     /// A majority is connected, and has not answered in time.
     #[error("the voters are connected, and have not answered in time")]
     Electing,

@@ -115,13 +115,17 @@ impl Tables {
         self.driver().check_open().map_err(|_| TableError::Closed)
     }
 
+    pub(crate) fn has_left(&self) -> bool {
+        self.node().is_leaving() && self.driver().check_open().is_err()
+    }
+
     /// Why nothing is agreed on.
     pub(crate) fn trouble(&self) -> TableError {
         #[cfg(feature = "durable")]
         if let Some(failure) = self.shared().file.as_ref().and_then(|file| file.failure()) {
             return failure;
         }
-        if self.node().is_leaving() && self.driver().check_open().is_err() {
+        if self.has_left() {
             return TableError::Closed;
         }
         self.driver().read(|state| {

@@ -5,7 +5,7 @@ use std::fmt;
 use std::marker::PhantomData;
 use std::ops::RangeBounds;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -16,7 +16,7 @@ use crate::error::TableError;
 use crate::proto::View;
 use crate::proto::keys::{Span, TableKey, ToKey, bytes_of, key_of};
 use crate::proto::row::Row;
-use crate::proto::rows::Within;
+use crate::proto::rows::{Rows, Within};
 use crate::proto::tree::Item as _;
 use crate::service::Tables;
 
@@ -36,8 +36,8 @@ pub(crate) struct Untyped {
     pub(crate) name: Arc<str>,
     /// The kind of its keys.
     pub(crate) keys: String,
-    /// Whether the catalog was seen to have that kind. It never changes there.
-    is_checked: AtomicBool,
+    /// The version of the catalog that was seen to have that kind, mixed with the beginning of its group.
+    checked: AtomicU64,
 }
 
 /// A table as it was at one moment. It keeps those rows in memory.
@@ -78,8 +78,8 @@ impl Tables {
         name: &str,
     ) -> Result<Table<K, V>, TableError> {
         check_name(name)?;
-        let is_checked = AtomicBool::new(false);
-        let raw = Untyped { tables: self.clone(), name: name.into(), keys: K::kind(), is_checked };
+        let checked = AtomicU64::new(0);
+        let raw = Untyped { tables: self.clone(), name: name.into(), keys: K::kind(), checked };
         match self.first_view().await {
             Ok(view) => raw.check_keys(&view)?,
             Err(TableError::NoQuorum(_)) => {}
@@ -92,13 +92,23 @@ impl Tables {
 impl Untyped {
     /// Refuses rows with another kind of key: the table may have been empty when it was opened.
     pub(crate) fn check_keys(&self, view: &View) -> Result<(), TableError> {
-        if !self.is_checked.load(Ordering::Relaxed)
-            && let Some(row) = view.rows.get(CATALOG, self.name.as_bytes())
-        {
-            Description::read(Some(row), &self.keys)?;
-            self.is_checked.store(true, Ordering::Relaxed);
+        let Some(catalog) = view.rows.table(CATALOG) else { return Ok(()) };
+        let version = catalog.written ^ view.group.began;
+        if self.checked.load(Ordering::Relaxed) != version {
+            let row = catalog.rows.get(self.name.as_bytes());
+            match Description::read(row, &self.keys) {
+                Ok(_) => self.checked.store(version, Ordering::Relaxed),
+                Err(_) if row.is_some_and(|row| self.is_blank(row, &view.rows)) => {}
+                Err(error) => return Err(error),
+            }
         }
         Ok(())
+    }
+
+    /// Whether it has neither rows nor indexes, by its row in the catalog. Then it takes any kind of key.
+    pub(crate) fn is_blank(&self, described: &Row, rows: &Rows) -> bool {
+        rows.table(&self.name).is_none_or(|table| table.rows.is_empty())
+            && Description::decode(described).is_ok_and(|it| it.indexes.is_empty())
     }
 }
 

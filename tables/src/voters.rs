@@ -6,7 +6,10 @@ use starlings_replication::Reports;
 use starlings_runtime::{Node, NodeId};
 use tokio::time::{sleep, timeout};
 
+use crate::catalog::{LOCKS, NAMES};
 use crate::error::TableError;
+use crate::proto::keys::Span;
+use crate::proto::tree::Item as _;
 use crate::proto::{State, WAIT_MAX, is_of};
 use crate::service::Tables;
 
@@ -20,7 +23,7 @@ pub struct Voters {
     pub term: u64,
     /// The version of this node's copy.
     pub version: u64,
-    /// The members; none before the node is in a group.
+    /// The members. Before the node is in a group: the nodes of its list, none of them up.
     pub members: Vec<Member>,
 }
 
@@ -32,8 +35,10 @@ pub struct Member {
     pub node: Option<NodeId>,
     /// Whether it votes.
     pub votes: bool,
-    /// Whether it is connected. A node that has lost its rows is another member.
+    /// Whether it is connected, and has not waited for its file for 5 s. A node that has lost its rows is another member.
     pub is_up: bool,
+    /// Whether this node's list of voters names it.
+    pub is_listed: bool,
 }
 
 impl Tables {
@@ -41,6 +46,19 @@ impl Tables {
     #[must_use]
     pub fn voters(&self) -> Voters {
         self.driver().read(voters)
+    }
+
+    /// Waits until this node reaches a majority and its copy is up to date, for as long as that takes.
+    ///
+    /// # Errors
+    /// `Halted`, `Storage` or `Closed`.
+    pub async fn ready(&self) -> Result<(), TableError> {
+        loop {
+            match self.fresh_view().await {
+                Err(TableError::NoQuorum(_)) => {}
+                outcome => return outcome.map(drop),
+            }
+        }
     }
 
     /// Makes a new group of this node's rows, when a majority of the voters is gone for good. This node is then the only
@@ -77,30 +95,45 @@ fn voters(state: &State) -> Voters {
     let member = |id| {
         let listed = || state.list().iter().find(|node| is_of(id, node));
         let node = state.node_of(id).or_else(listed).cloned();
-        Member { node, votes: status.config.is_voter(id), is_up: state.node_of(id).is_some() }
+        let is_listed = node.as_ref().is_some_and(|node| state.list().contains(node));
+        Member { node, votes: status.config.is_voter(id), is_up: state.is_up(id), is_listed }
     };
     let mut members: Vec<_> = status.config.members().map(member).collect();
+    if members.is_empty() {
+        let listed = |node: &NodeId| Member {
+            node: Some(node.clone()),
+            votes: true,
+            is_up: false,
+            is_listed: true,
+        };
+        members.extend(state.list().iter().map(listed));
+    }
     members.sort_by(|one, other| one.node.cmp(&other.node));
     let leader = status.leader.and_then(|id| state.node_of(id)).cloned();
     Voters { leader, term: status.term, version: status.applied, members }
 }
 
-/// Adds the reports `voters` and `tables` to a node.
+/// Adds the reports `voters`, `tables` and `locks` to a node.
 pub(crate) fn add_reports(node: &Node) {
     let reports = Reports::of(node);
-    reports.add("voters", &["node", "votes", "is_up", "leads"], async |node, mut rows| {
-        let Voters { leader, members, .. } = Tables::of(&node).voters();
-        for Member { node, votes, is_up } in members {
-            let leads = is_up && node == leader;
-            rows.push([
-                node.map(|node| node.to_string()).into(),
-                votes.into(),
-                is_up.into(),
-                leads.into(),
-            ]);
-        }
-        rows
-    });
+    reports.add(
+        "voters",
+        &["node", "votes", "is_up", "leads", "is_listed"],
+        async |node, mut rows| {
+            let Voters { leader, members, .. } = Tables::of(&node).voters();
+            for Member { node, votes, is_up, is_listed } in members {
+                let leads = is_up && node == leader;
+                rows.push([
+                    node.map(|node| node.to_string()).into(),
+                    votes.into(),
+                    is_up.into(),
+                    leads.into(),
+                    is_listed.into(),
+                ]);
+            }
+            rows
+        },
+    );
     reports.add("tables", &["table", "rows", "bytes", "version"], async |node, mut rows| {
         for table in Tables::of(&node).view().iter().flat_map(|view| view.rows.tables()) {
             rows.push([
@@ -109,6 +142,23 @@ pub(crate) fn add_reports(node: &Node) {
                 table.bytes.into(),
                 table.written.into(),
             ]);
+        }
+        rows
+    });
+    reports.add("locks", &["key", "is_name", "node", "version"], async |node, mut rows| {
+        let tables = Tables::of(&node);
+        let Ok(view) = tables.view() else { return rows };
+        for table in [LOCKS, NAMES] {
+            for row in view.rows.within(table, Span::default()) {
+                let holder = tables.holder_of(&row).ok().map(|pid| pid.node().to_string());
+                let key = String::from_utf8_lossy(row.key()).into_owned();
+                rows.push([
+                    key.into(),
+                    (table == NAMES).into(),
+                    holder.into(),
+                    row.version().into(),
+                ]);
+            }
         }
         rows
     });

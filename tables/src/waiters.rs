@@ -54,7 +54,7 @@ impl Waiters {
         }
     }
 
-    /// Wakes all lines: the rows have come, or are withdrawn.
+    /// Wakes all lines: the rows have come or are withdrawn, or the node shuts down.
     pub(crate) fn wake_all(&self) {
         self.0.lock().values().for_each(|(line, _)| line.changed.notify_waiters());
     }

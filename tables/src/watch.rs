@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::ops::RangeBounds;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 
 use arc_swap::ArcSwapOption;
 use parking_lot::Mutex;
@@ -18,12 +19,20 @@ use crate::proto::row::Row;
 use crate::proto::tree::Item as _;
 use crate::table::{Table, TableSnapshot};
 
-/// Watches of one table on one node; further ones are refused. Count. Each change is held against each.
+/// Watches of one table on one node; further ones are refused. Count. Each searches the changes of each entry.
 const WATCHES_MAX: usize = 10_000;
+
+/// Rows in the events of one watch that its actor has not dropped. Bytes. Beyond them the watch ends. 64 MiB, as for the
+/// messages of other nodes in a mailbox.
+const BEHIND_BYTES_MAX: usize = 64 << 20;
 
 /// Names a watch on its node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct TableWatch(u64);
+pub struct TableWatch {
+    /// The serial of its actor.
+    actor: u64,
+    number: u64,
+}
 
 /// A row of a watched range was put or removed: an event.
 ///
@@ -35,6 +44,8 @@ pub struct TableChanged<K, V> {
     /// The new row, or the one that was removed.
     row: Row,
     is_removed: bool,
+    /// The bytes of all events of its watch.
+    behind: Arc<AtomicUsize>,
 }
 
 /// A watch has ended, since its actor did not keep up, or the node has halted or follows a reformed group: an event.
@@ -95,11 +106,15 @@ impl<K: TableKey, V: Serialize + DeserializeOwned + 'static> Table<K, V> {
         let watches = by_table.entry(Arc::clone(&self.raw.name)).or_default();
         TableError::check_size("watches of a table", watches.len() + 1, WATCHES_MAX)?;
         *count += 1;
-        let (watch, table, to) = (TableWatch(*count), self.clone(), pid.clone());
+        let (watch, table, to) =
+            (TableWatch { actor: pid.serial(), number: *count }, self.clone(), pid.clone());
+        let behind = Arc::new(AtomicUsize::new(0));
         let offer = move |row: &Row, is_removed, version| {
+            let before = behind.fetch_add(row.bytes().len(), Ordering::Relaxed);
+            let (row, behind) = (row.clone(), Arc::clone(&behind));
             let changed =
-                TableChanged { table: table.clone(), watch, version, row: row.clone(), is_removed };
-            table.raw.tables.node().offer(&to, changed)
+                TableChanged { table: table.clone(), watch, version, row, is_removed, behind };
+            before < BEHIND_BYTES_MAX && table.raw.tables.node().offer(&to, changed)
         };
         // The watch keeps the tables, and they it, until its actor has ended.
         let (tables, is_first) = (tables.clone(), actors.insert(pid.clone()));
@@ -109,7 +124,11 @@ impl<K: TableKey, V: Serialize + DeserializeOwned + 'static> Table<K, V> {
             node.at_end(&pid.clone(), move || {
                 let mut watches = tables.shared().watches.0.lock();
                 watches.actors.remove(&pid);
-                watches.by_table.values_mut().for_each(|it| it.retain(|_, watch| watch.pid != pid));
+                let [first, last] =
+                    [0, u64::MAX].map(|number| TableWatch { actor: pid.serial(), number });
+                for watches in watches.by_table.values_mut() {
+                    watches.extract_if(first..=last, |_, _| true).for_each(drop);
+                }
             });
         }
         Ok((watch, snapshot))
@@ -216,6 +235,12 @@ impl<K: TableKey, V: Serialize + DeserializeOwned> TableChanged<K, V> {
     /// `BadValue`: it is of another type.
     pub fn value(&self) -> Result<Option<V>, TableError> {
         (!self.is_removed).then(|| self.table.value_of(&self.row)).transpose()
+    }
+}
+
+impl<K, V> Drop for TableChanged<K, V> {
+    fn drop(&mut self) {
+        self.behind.fetch_sub(self.row.bytes().len(), Ordering::Relaxed);
     }
 }
 

@@ -45,6 +45,7 @@ pub(super) async fn global_register(session: &mut Session, mut words: Words<'_>)
     let pid = session.pid(&mut words).await?;
     if words.take_if("strong") {
         words.end()?;
+        super::tables::check_shared(session).await?;
         session.tables.has_strong_names = true;
         return match session.node.register_strong(&name, &pid).await {
             Err(busy @ TableError::Busy { .. }) => Err(Failure::new("Taken", busy)),

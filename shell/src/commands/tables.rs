@@ -22,12 +22,35 @@ type Texts = Table<String, String>;
 pub(crate) struct Kept {
     /// Whether strong names are looked for. That would start the tables of a node that has none.
     pub(crate) has_strong_names: bool,
+    /// Whether the shell has a list of voters.
+    pub(crate) has_voters: bool,
     /// Each opening waits for 5 s on a node that has never had a quorum.
     tables: BTreeMap<String, Texts>,
     locks: BTreeMap<String, Lock>,
 }
 
+/// Refuses tables and locks of the shell's own beside a node that shares some: they would be taken for those.
+pub(super) async fn check_shared(session: &Session) -> Result<(), Failure> {
+    let peers = session.node.nodes().into_iter().chain(session.node.hidden_nodes());
+    for peer in peers.filter(|_| !session.tables.has_voters) {
+        let Ok(voters) = session.node.report(&peer, "voters").await else { continue };
+        let listed = voters.column("node").zip(voters.column("is_listed"));
+        let list: Vec<_> =
+            listed.filter(|it| *it.1 == true.into()).map(|it| it.0.to_string()).collect();
+        if !list.is_empty() {
+            let advice =
+                format!("start this shell with --tables {}, and without --hidden", list.join(","));
+            return Err(Failure::new(
+                "NotShared",
+                format!("{peer} shares tables, and this shell has its own: {advice}"),
+            ));
+        }
+    }
+    Ok(())
+}
+
 async fn table(session: &mut Session, name: &str) -> Result<Texts, Failure> {
+    check_shared(session).await?;
     if let Some(table) = session.tables.tables.get(name) {
         return Ok(table.clone());
     }
@@ -67,7 +90,7 @@ pub(super) async fn get(session: &mut Session, mut words: Words<'_>) -> Outcome 
 pub(super) async fn del(session: &mut Session, mut words: Words<'_>) -> Outcome {
     let (name, key) = (words.need("TABLE")?, words.need("KEY")?);
     words.end()?;
-    Ok(table(session, &name).await?.remove(&*key).await?.into())
+    Ok(table_of_texts(session, &name).await?.remove(&*key).await?.into())
 }
 
 pub(super) async fn add(session: &mut Session, mut words: Words<'_>) -> Outcome {
@@ -115,6 +138,7 @@ pub(super) async fn stats(session: &mut Session, mut words: Words<'_>) -> Outcom
 pub(super) async fn lock(session: &mut Session, mut words: Words<'_>) -> Outcome {
     let wait = words.take_timeout().unwrap_or(Duration::ZERO);
     let keys = keys(words)?;
+    check_shared(session).await?;
     let lock = session.node.lock(&keys).timeout(wait).await?;
     session.tables.locks.extend(keys.into_iter().map(|key| (key, lock.clone())));
     Ok(json!({"token": [lock.token().epoch, lock.token().version]}).into())

@@ -278,7 +278,7 @@ impl Members {
     }
 
     /// Why this node has no leader.
-    pub(super) fn cause(&self, me: MemberId, config: Option<&Config>) -> Cause {
+    pub(super) fn cause(&self, me: MemberId, config: Option<&Config>, has_leader: bool) -> Cause {
         let missing = self.listed(&self.list).filter(|(_, hello)| hello.is_none());
         let missing: Vec<_> = missing.map(|(name, _)| name.clone()).collect();
         let is_led = self
@@ -286,6 +286,7 @@ impl Members {
             .any(|(_, it)| it.standing.group.is_some() && it.standing.stalled_at.is_none());
         let has_quorum =
             config.is_some_and(|config| config.is_quorum(|id| id == me || self.is_present(id)));
+        let is_voter = config.is_some_and(|config| config.is_voter(me));
         let mut said =
             self.peers.iter().filter_map(|(peer, hello)| Some((&peer.node, hello.as_ref()?)));
         let other_list =
@@ -294,7 +295,10 @@ impl Members {
             self.stranger(),
             other_list.map(|(node, _)| node).or_else(|| self.unrelated_member()),
         ) {
-            _ if has_quorum => Cause::Electing,
+            // A majority that has a leader of which this node does not hear elects no other.
+            _ if has_quorum && (has_leader || !is_led || (is_voter && missing.is_empty())) => {
+                Cause::Electing
+            }
             (Some(node), _) if self.group.is_some() => Cause::OtherGroup(node.clone()),
             (_, Some(node)) => Cause::ListsDiffer(node.clone()),
             _ if !missing.is_empty() => Cause::Missing(missing),

@@ -23,6 +23,10 @@ const REQUESTS_BYTES_MAX: usize = 16 << 20;
 /// the store keeps of one session.
 const AHEAD_MAX: u64 = 1 << 14;
 
+/// What a slow link carries in a heartbeat. Bytes. Requests are not sent again while they may still be on such a link:
+/// renewals would wait behind the copies.
+const SLOW_LINK_BYTES: usize = 128 << 10;
+
 /// What the caller of a write learns.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Answer {
@@ -211,7 +215,8 @@ impl Requests {
 
     fn resend_at(&self) -> Option<Duration> {
         let oldest = self.pending.range(..self.unsent).next().and_then(|(_, pending)| pending.sent);
-        oldest.or(self.said).map(|sent| sent + HEARTBEAT)
+        let beats = u32::try_from(1 + self.sent_bytes / SLOW_LINK_BYTES).unwrap_or(u32::MAX);
+        oldest.or(self.said).map(|sent| sent + HEARTBEAT * beats)
     }
 
     pub(super) fn deadline(&self) -> Option<Duration> {
@@ -259,5 +264,22 @@ impl Requests {
         self.said = Some(now);
         op.write(&mut batch);
         Some(batch.into_bytes())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_long_write_is_not_sent_again_while_a_slow_link_may_carry_it() {
+        for (bytes, is_sent_again) in [(100, true), (3 << 20, false)] {
+            let (mut requests, sizes) =
+                (Requests { session: Some(1), ..Requests::new(1) }, Sizes::default());
+            requests.write(Duration::ZERO, vec![0; bytes].into(), false);
+            assert!(requests.flush(Duration::ZERO, 1, true, &sizes).is_some());
+            requests.on_elapsed(4 * HEARTBEAT, &mut Vec::new());
+            assert_eq!(requests.flush(4 * HEARTBEAT, 1, true, &sizes).is_some(), is_sent_again);
+        }
     }
 }

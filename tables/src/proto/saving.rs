@@ -3,9 +3,12 @@
 //! While a save is under way, the member takes no message, and sends none that rests on what is being saved. What
 //! arrives meanwhile is then handled together, and shares the next save.
 
+use std::time::Duration;
+
 use serde::{Deserialize, Serialize};
 use starlings_runtime::NodeInstance;
 
+use super::SILENCE_MAX;
 use super::log::Mail;
 use super::store::Snapshot;
 use super::wire::{Body, Entry, Group, MemberId, Route};
@@ -57,8 +60,8 @@ pub struct Save {
 pub(super) struct Saving {
     /// How many saves are done.
     pub(super) saves: u64,
-    /// While one is under way: the messages that leave when it is done.
-    held: Option<Mail>,
+    /// While one is under way: when it began, and the messages that leave when it is done.
+    held: Option<(Duration, Mail)>,
     waiting: Vec<(NodeInstance, Route, Body)>,
 }
 
@@ -71,13 +74,18 @@ impl Saving {
         self.held.is_some()
     }
 
+    /// Whether the save takes longer than others wait for a member.
+    pub(super) fn is_stuck(&self, now: Duration) -> bool {
+        self.held.as_ref().is_some_and(|(began, _)| *began + SILENCE_MAX <= now)
+    }
+
     /// A save begins. The entries of a leader go ahead, and are saved by its followers at the same time, unless its term
     /// is not saved yet.
-    pub(super) fn begin(&mut self, has_new_vote: bool, mail: &mut Mail) {
+    pub(super) fn begin(&mut self, now: Duration, has_new_vote: bool, mail: &mut Mail) {
         let waits = |(_, body): &mut (MemberId, Body)| {
             has_new_vote || !matches!(body, Body::Append(_) | Body::Submit(_))
         };
-        self.held = Some(mail.extract_if(.., waits).collect());
+        self.held = Some((now, mail.extract_if(.., waits).collect()));
     }
 
     pub(super) fn hold(&mut self, from: NodeInstance, route: Route, body: Body) {
@@ -89,6 +97,6 @@ impl Saving {
     /// The save is done. Gives what may leave now, and what has arrived meanwhile.
     pub(super) fn finish(&mut self) -> (Mail, Vec<(NodeInstance, Route, Body)>) {
         self.saves += 1;
-        (self.held.take().unwrap_or_default(), std::mem::take(&mut self.waiting))
+        (self.held.take().unwrap_or_default().1, std::mem::take(&mut self.waiting))
     }
 }

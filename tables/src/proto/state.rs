@@ -10,7 +10,8 @@ use starlings_runtime::{NodeId, NodeInstance};
 
 use super::client::Client;
 use super::log::Mail;
-use super::members::{Members, is_behind, new_id};
+use super::members::{Members, is_behind, is_of, new_id};
+use super::news::News;
 use super::replica::Replica;
 use super::saving::{Identity, Save, Saved, Saving};
 use super::store::Snapshot;
@@ -56,6 +57,7 @@ pub struct State {
     said: (Standing, u64, Duration),
     /// The group and the entry of the last [`View`].
     shown: Option<(Group, u64)>,
+    news: News,
     random: Random,
     sizes: Sizes,
 }
@@ -94,6 +96,7 @@ impl State {
             halt: None,
             said: (Standing::default(), 0, now),
             shown: None,
+            news: News::new(now),
             me,
             random,
             sizes,
@@ -197,13 +200,12 @@ impl State {
     /// What the node knows of its group.
     #[must_use]
     pub fn status(&self) -> Status {
-        let (voter, replica) =
-            (self.voter.as_ref(), self.voter.as_ref().map(|voter| &voter.replica));
+        let replica = self.voter.as_ref().map(|voter| &voter.replica);
         Status {
             id: self.id,
             group: self.group(),
             config: self.config().cloned().unwrap_or_default(),
-            leader: voter.and_then(Voter::leader).filter(|_| self.halt.is_none()),
+            leader: self.leader(),
             term: replica.map_or(0, |replica| replica.log.term()),
             applied: replica.map_or(0, Replica::applied),
         }
@@ -246,7 +248,29 @@ impl State {
     /// Why it has no leader.
     #[must_use]
     pub fn cause(&self) -> Cause {
-        self.members.cause(self.id, self.config())
+        let stuck = self.config().and_then(|config| {
+            let mut voters = config.members().filter(|id| config.is_voter(*id));
+            let is_needed = !config.is_quorum(|id| self.is_up(id));
+            let stuck =
+                voters.find(|id| is_needed && self.node_of(*id).is_some() && !self.is_up(*id));
+            self.node_of(stuck.or(self.said.0.is_stuck.then_some(self.id))?).cloned()
+        });
+        stuck.map_or_else(
+            || self.members.cause(self.id, self.config(), self.leader().is_some()),
+            Cause::Stuck,
+        )
+    }
+
+    /// Whether a member is connected, and takes part.
+    #[must_use]
+    pub fn is_up(&self, id: MemberId) -> bool {
+        let other = || Some(self.members.hello(self.members.node_of(id)?)?.standing);
+        let standing = if id == self.id { Some(self.said.0) } else { other() };
+        standing.is_some_and(|it| !it.is_stuck && !it.has_halted)
+    }
+
+    fn leader(&self) -> Option<MemberId> {
+        self.voter.as_ref()?.leader().filter(|_| self.halt.is_none() && !self.said.0.is_stuck)
     }
 
     fn config(&self) -> Option<&Config> {
@@ -319,17 +343,20 @@ impl State {
         }
         let is_stranger =
             |it: &Standing| !it.is_blank && self.group().is_some_and(|own| it.group != Some(own));
-        if !self.members.is_related_to(from) {
-            outbox.extend(before.is_none().then(|| Output::Event(Event::Apart(from.node.clone()))));
-        } else if is_stranger(&standing) && !before.as_ref().is_some_and(is_stranger) {
-            outbox.push(Output::Event(Event::OtherGroup(from.node.clone())));
-        }
+        let is_other = is_stranger(&standing) && !before.as_ref().is_some_and(is_stranger);
         if let Some(voter) = &mut self.voter {
             before
                 .filter(|it| it.id != standing.id)
                 .inspect(|it| voter.on_member(now, it.id, None));
             voter.on_member(now, standing.id, Some(&standing));
             before.inspect(|before| voter.on_change_of_group(before, standing.group));
+        }
+        if !self.members.is_related_to(from) {
+            outbox.extend(before.is_none().then(|| Output::Event(Event::Apart(from.node.clone()))));
+        } else if standing.id == self.id && !is_of(self.id, &self.me.node) {
+            self.halt.get_or_insert(Halt::Twin);
+        } else if is_other && !self.voter.as_ref().is_some_and(|voter| voter.is_reformed) {
+            outbox.push(Output::Event(Event::OtherGroup(from.node.clone())));
         }
     }
 
@@ -374,7 +401,7 @@ impl State {
 
     fn step_with(&mut self, now: Duration, mut mail: Mail, outbox: &mut Outbox) {
         if self.is_saving() {
-            return;
+            return self.greet(now, outbox);
         }
         if self.halt.is_none() {
             self.choose_group(now, &mut mail, outbox);
@@ -402,7 +429,7 @@ impl State {
                 };
                 let (kept, entries) =
                     (log.unchanged(), log.after(log.unchanged()).cloned().collect());
-                file.begin(log.has_new_vote(), &mut mail);
+                file.begin(now, log.has_new_vote(), &mut mail);
                 self.send(&mut mail, outbox);
                 return outbox.push(Output::Event(Event::Save(Box::new(Save {
                     identity,
@@ -496,16 +523,28 @@ impl State {
 
     /// Tells the others where this node stands, if that has changed or is due. Only what is saved is told.
     fn greet(&mut self, now: Duration, outbox: &mut Outbox) {
-        let standing = self.voter.as_ref().map_or_else(
-            || Standing { id: self.id, is_blank: true, ..Standing::default() },
-            Voter::standing,
-        );
-        let standing = Standing { has_halted: self.halt.is_some(), ..standing };
+        let standing = match (&self.file, &self.voter) {
+            (Some(file), _) if file.is_busy() => {
+                Standing { is_stuck: file.is_stuck(now), ..self.said.0 }
+            }
+            (_, Some(voter)) => Standing { has_halted: self.halt.is_some(), ..voter.standing() },
+            (_, None) => Standing {
+                id: self.id,
+                is_blank: true,
+                has_halted: self.halt.is_some(),
+                ..Standing::default()
+            },
+        };
         if standing == self.said.0 && now < self.said.2 {
             return;
         }
         let count = u32::try_from(self.members.peers().count()).unwrap_or(u32::MAX);
         (self.said.0, self.said.2) = (standing, now + HEARTBEAT * (1 + count / 16));
+        if !self.list().is_empty() && self.halt.is_none() {
+            let leader =
+                self.leader().and_then(|id| self.node_of(id)).cloned().ok_or_else(|| self.cause());
+            outbox.extend(self.news.note(now, leader).map(Output::Event));
+        }
         for asks in [true, false] {
             let is_told = |(peer, is_silent): &(&NodeInstance, bool)| {
                 *is_silent == asks && (asks || self.members.is_related_to(peer))
@@ -551,6 +590,7 @@ impl Machine for State {
             }
             Input::Leaving => {
                 self.with_client(outbox, |client, events| client.set_leaving(true, events));
+                outbox.push(Output::Event(Event::Leaving));
             }
             Input::Elapsed => {
                 self.with_client(outbox, |client, events| client.on_elapsed(now, events));
@@ -565,8 +605,7 @@ impl Machine for State {
         let takes_part = !self.is_saving() && self.halt.is_none();
         let is_watched =
             !self.list().is_empty() || self.members.peers().any(|(_, is_silent)| is_silent);
-        let hello =
-            Some(self.said.2).filter(|_| !self.is_saving() && (is_watched || self.said.0.id == 0));
+        let hello = Some(self.said.2).filter(|_| is_watched || self.said.0.id == 0);
         let voter =
             self.voter.as_ref().filter(|it| takes_part && (is_watched || it.leading().is_none()));
         [hello, voter.map(Voter::deadline), self.client.deadline(takes_part)]

@@ -34,6 +34,7 @@ pub struct Tree<T> {
 /// Within the node, so that a lookup follows one pointer on each level. A node is split after it has grown.
 type Slots<T> = SmallVec<[T; WIDTH_MAX + 1]>;
 
+/// The heads come first, beside the count of its `Arc`.
 #[derive(Debug, Clone)]
 #[repr(C)]
 struct Node<T> {

@@ -62,6 +62,7 @@ impl Voter {
             stalled_at: self.stalled_since().map(|_| self.replica.log.last()),
             resigned: self.resigned,
             has_halted: false,
+            is_stuck: false,
         }
     }
 
@@ -74,8 +75,9 @@ impl Voter {
         if let Some(leading) = &mut self.leading {
             return leading.on_member(id, standing.is_some());
         }
-        let has_quit =
-            standing.is_none_or(|it| it.has_halted || it.resigned >= self.replica.log.term());
+        let has_quit = standing.is_none_or(|it| {
+            it.has_halted || it.is_stuck || it.resigned >= self.replica.log.term()
+        });
         let leader = self.election.leader();
         if (leader == Some(id) && has_quit) || (leader.is_none() && standing.is_some()) {
             self.election.hurry(now, &mut self.random);

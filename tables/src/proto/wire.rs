@@ -104,6 +104,8 @@ pub struct Standing {
     pub resigned: u64,
     /// Whether it takes no part any more.
     pub has_halted: bool,
+    /// Whether it has waited for its file for 5 s.
+    pub is_stuck: bool,
 }
 
 /// The head of each message between members. One for another group or id is dropped.

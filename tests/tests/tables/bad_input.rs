@@ -201,3 +201,26 @@ async fn one_transaction_makes_no_more_tables_than_there_may_be() {
     write(&tables[1..]).await.unwrap();
     assert_fails!(write(&tables[..1]).await, TableError::TooLarge { size_max: 4096, .. });
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_table_without_rows_takes_another_kind_of_key() {
+    let node = alone().await;
+    let (table, mistaken) =
+        (numbers(&node).await, node.open_table::<String, i64>("numbers").await.unwrap());
+    mistaken.put("x", &1).await.unwrap();
+    assert_fails!(table.put(&1, &1).await, TableError::WrongKey { .. });
+    assert!(mistaken.remove("x").await.unwrap());
+    let both =
+        node.transaction(|tx| tx.put(&mistaken, "x", &1).and_then(|()| tx.put(&table, &1, &1)));
+    assert_fails!(both.await, TableError::WrongKey { .. });
+    numbers(&node).await.put(&1, &1).await.unwrap();
+    assert_eq!(table.get(&1).unwrap(), Some(1));
+    assert_fails!(mistaken.range(..), TableError::WrongKey { .. });
+    assert_fails!(mistaken.put("x", &1).await, TableError::WrongKey { .. });
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_hidden_node_takes_no_list() {
+    let started = Node::builder("a@h").hidden().tables(LIST).start().await;
+    assert_fails!(started, StartNodeError::Tables(TableError::BadList(_)));
+}

@@ -32,6 +32,12 @@ fn three_shells_share_tables_locks_and_strong_names() {
     );
 
     let first = a.ok("lock x y")["token"][1].as_u64().unwrap();
+    assert_eq!(a.ok("report locks filter y")["rows"][0]["node"], "a@localhost");
+    let mut apart = Shell::start_with("apart@localhost", &["--hidden"], COOKIE);
+    apart.connect(&a);
+    for command in ["lock x", "table get t n", "table put t n 1"] {
+        assert_eq!(apart.refused(command), "NotShared");
+    }
     assert_eq!((b.refused("lock y z"), b.ok("unlock y")), ("Busy".to_owned(), json!(false)));
     assert_eq!((a.ok("unlock y"), a.ok("unlock x")), (json!(true), json!(false)));
     assert!(b.ok("lock x")["token"][1].as_u64().unwrap() > first);

@@ -251,3 +251,40 @@ async fn a_node_on_its_own_goes_back_to_a_backup_and_its_tokens_rise() {
     node.shutdown().await;
     assert_eq!(agreed(&alone_in(&file).await.unwrap()).await, [(0, 1)]);
 }
+
+/// Method: a copy of the file of a node that runs is what a kill leaves.
+#[tokio::test(flavor = "multi_thread")]
+async fn damage_to_the_last_write_before_a_kill_is_noticed() {
+    let folder = tempdir().unwrap();
+    let (file, image) = (folder.path().join("a"), folder.path().join("image"));
+    let node = alone_in(&file).await.unwrap();
+    node.open_table::<u8, String>("texts")
+        .await
+        .unwrap()
+        .put(&1, &"acknowledged".to_owned())
+        .await
+        .unwrap();
+    let mut bytes = std::fs::read(&file).unwrap();
+    let at = bytes.windows(12).position(|it| it == b"acknowledged").unwrap();
+    bytes[at] ^= 1;
+    std::fs::write(&image, bytes).unwrap();
+    assert_fails!(alone_in(&image).await, StartNodeError::Tables(TableError::Storage { why, .. })
+        if why.contains("only if no other node has a file"));
+}
+
+/// Sequence: a copy of a file is opened by a node without a list, which may have any name, and then gets the list.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_node_with_the_copy_of_a_file_halts_when_it_meets_the_owner() {
+    let (folder, mut group) = (tempdir().unwrap(), Group::default());
+    let [own, copy] = ["a", "b"].map(|name| folder.path().join(name));
+    put(&group.start("a", TablesConfig::alone().stored_in(&own)).await, 1, 1).await;
+    group.stop("a").await;
+    std::fs::copy(&own, &copy).unwrap();
+    agreed(&group.start("b", TablesConfig::alone().stored_in(&copy)).await).await;
+    group.stop("b").await;
+    let a = group.start("a", stored(folder.path(), "a")).await;
+    let b = group.start("b", stored(folder.path(), "b")).await.tables();
+    let has_halted = async || matches!(b.ready().await, Err(TableError::Halted(Halt::Twin)));
+    until(DEADLINE, has_halted).await.unwrap();
+    assert_eq!(agreed(&a).await, [(1, 1)]);
+}

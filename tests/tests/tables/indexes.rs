@@ -3,7 +3,7 @@
 use starlings::prelude::*;
 use starlings::tables::Index;
 
-use crate::group::{Group, agreed, alone, assert_fails, numbers};
+use crate::group::{DEADLINE, Group, agreed, alone, assert_fails, numbers};
 
 async fn by_last_digit(node: &Node) -> Index<i64, u64, i64> {
     numbers(node).await.index("digit", |value| value % 10).unwrap()
@@ -132,4 +132,28 @@ async fn a_row_whose_key_is_too_long_for_an_index_can_be_mended() {
     texts.put(&1, &"y".to_owned()).await.unwrap();
     index.build().await.unwrap();
     assert_eq!(index.get("y").unwrap(), [(1, "y".to_owned())]);
+}
+
+/// Sequence: without a pause, the leader appends rows and writes one again, with the same key in the index.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_build_ends_whatever_is_written_meanwhile() {
+    let group = Group::of_three().await;
+    let [leader, builder, _] = group.by_role();
+    let (table, index) = (numbers(&leader).await, by_last_digit(&builder).await);
+    by_last_digit(&leader).await;
+    leader.transaction(|tx| (0..1000).try_for_each(|key| tx.put(&table, &key, &0))).await.unwrap();
+    let write = async {
+        for key in 1000.. {
+            leader
+                .transaction(|tx| [500, key].iter().try_for_each(|key| tx.put(&table, key, &0)))
+                .await
+                .unwrap();
+        }
+    };
+    tokio::select! {
+        built = tokio::time::timeout(DEADLINE, index.build()) => built.unwrap().unwrap(),
+        () = write => panic!("the keys have run out"),
+    }
+    let rows = agreed(&builder).await;
+    assert!(index.get(&0).unwrap().starts_with(&rows));
 }

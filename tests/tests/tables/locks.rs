@@ -138,3 +138,36 @@ async fn many_waiters_for_one_key_ask_one_after_the_other() {
     tokens.sort_unstable();
     assert!(tokens.is_sorted_by_key(|(_, token)| token));
 }
+
+/// Sequence: the first waiter of a node loses the key to another node.
+#[tokio::test(start_paused = true)]
+async fn a_waiter_keeps_its_place_until_it_has_the_lock() {
+    let group = Group::of_three().await;
+    let [leader, node, _] = group.by_role();
+    let (first, mut waiters) = (leader.lock(["x"]).await.unwrap(), Vec::new());
+    for node in [&node, &node, &leader] {
+        let lock = node.lock(["x"]);
+        waiters.push(tokio::spawn(async move {
+            let lock = lock.await.unwrap();
+            sleep(SECOND).await;
+            lock.token()
+        }));
+        sleep(SECOND).await;
+    }
+    drop(first);
+    assert!(waiters.remove(0).await.unwrap() < waiters.remove(0).await.unwrap());
+}
+
+#[tokio::test(start_paused = true)]
+async fn waiters_end_with_their_node() {
+    let group = Group::of_three().await;
+    let [leader, node, _] = group.by_role();
+    let _lock = leader.lock(["x"]).await.unwrap();
+    let waiters =
+        [(); 2].map(|()| tokio::spawn(node.lock(["x"]).timeout(Duration::MAX).into_future()));
+    sleep(SECOND).await;
+    node.shutdown().await;
+    for waiter in waiters {
+        assert_fails!(timeout(SECOND, waiter).await.unwrap().unwrap(), TableError::Closed);
+    }
+}

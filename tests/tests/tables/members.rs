@@ -7,16 +7,21 @@ use starlings::tables::{Cause, ReformError, VALUE_BYTES_MAX};
 use starlings::until;
 use tokio::time::sleep;
 
-use crate::group::{DEADLINE, Group, LIST, agreed, assert_fails, numbers, put};
+use crate::group::{DEADLINE, Group, LIST, agreed, assert_fails, numbers, put, short};
 
 #[tokio::test(start_paused = true)]
 async fn a_table_opens_before_the_other_voters_have_started() {
     let mut group = Group::default();
     let table = numbers(&group.start("b", LIST).await).await;
     assert_fails!(table.get(&1), TableError::NoQuorum(Cause::Missing(_)));
+    let tables = group.nodes[0].tables();
+    assert!(tables.voters().members.iter().map(|it| (it.votes, it.is_up)).eq([(true, false); 3]));
+    let ready = tokio::spawn(async move { tables.ready().await });
+    sleep(DEADLINE).await;
     group.start("a", LIST).await;
     group.start("c", LIST).await;
-    until(DEADLINE, async || table.get(&1).is_ok()).await.unwrap();
+    ready.await.unwrap().unwrap();
+    assert_eq!(table.get(&1).unwrap(), None);
 }
 
 #[tokio::test(start_paused = true)]
@@ -115,4 +120,14 @@ async fn a_new_copy_takes_the_place_of_one_that_has_left_a_full_group() {
     }
     group.stop("old0").await;
     assert_eq!(numbers(&group.start("new", LIST).await).await.get(&1).unwrap(), Some(1));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_voter_that_does_not_reach_the_leader_names_it() {
+    let group = Group::of_three().await;
+    let [leader, node, _] = group.by_role();
+    group.network.part(short(&leader), short(&node));
+    sleep(Duration::from_secs(10)).await;
+    let refused = numbers(&node).await.put(&1, &1).await;
+    assert_fails!(refused, TableError::NoQuorum(Cause::Missing(nodes)) if nodes == [leader.name().clone()]);
 }

@@ -183,12 +183,17 @@ async fn reports_show_voters_and_tables() {
     group.cut_off(&gone).await;
     put(&leader, 2, 2).await;
     let voters = asker.report(leader.name(), "voters").await.unwrap();
-    assert_eq!(voters.columns, ["node", "votes", "is_up", "leads"]);
+    assert_eq!(voters.columns, ["node", "votes", "is_up", "leads", "is_listed"]);
     for (node, is_up, leads) in
         [(&leader, true, true), (&asker, true, false), (&gone, false, false)]
     {
-        let row =
-            vec![Cell::Text(node.name().to_string()), true.into(), is_up.into(), leads.into()];
+        let row = vec![
+            Cell::Text(node.name().to_string()),
+            true.into(),
+            is_up.into(),
+            leads.into(),
+            true.into(),
+        ];
         assert!(voters.rows.contains(&row), "{voters:?}");
     }
     let tables = asker.report(leader.name(), "tables").await.unwrap();

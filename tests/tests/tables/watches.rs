@@ -8,7 +8,7 @@ use starlings::prelude::*;
 use starlings::tables::{TableChanged, TableLagged};
 use starlings::{CAPACITY_DEFAULT, until};
 
-use crate::group::{DEADLINE, Group, Numbers, agreed, alone, assert_fails, numbers, put};
+use crate::group::{DEADLINE, Group, Idle, Numbers, agreed, alone, assert_fails, numbers, put};
 
 /// Keeps a copy of a range by a watch.
 #[derive(Debug)]
@@ -110,4 +110,21 @@ async fn a_watch_ends_with_its_group() {
     node.tables().reform().await.unwrap();
     put(&node, 11, 1).await;
     sees(&mirror, &[(10, 1), (11, 1)], 1).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_watcher_is_not_left_more_bytes_than_its_bound() {
+    let node = alone().await;
+    let table = node.open_table::<u8, bytes::Bytes>("long").await.unwrap();
+    let (keeps_up, lags) = (
+        node.spawn::<Idle>(()).await.unwrap(),
+        node.spawn::<Mirror>(numbers(&node).await).await.unwrap(),
+    );
+    let watches = [keeps_up.any(), lags.any()].map(|pid| table.watch(.., pid).unwrap().0);
+    lags.dawdle().unwrap();
+    for _ in 0..70 {
+        table.put(&0, &vec![0; 1_000_000].into()).await.unwrap();
+        tokio::task::yield_now().await;
+    }
+    assert_eq!(watches.map(|watch| table.unwatch(watch)), [true, false]);
 }

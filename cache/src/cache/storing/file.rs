@@ -88,10 +88,10 @@ pub(super) fn load(
 
 /// What the last save has left in a file, which stays as it is.
 pub(super) fn mark_of(file: &Kept) -> Result<u64, Failure> {
-    disc::glance(file, |database| match database.begin_read()?.open_table(ABOUT) {
+    Ok(disc::glance(file, |database| match database.begin_read()?.open_table(ABOUT) {
         Err(TableError::TableDoesNotExist(_)) => Ok(0),
         about => Ok(mark(&about?)?),
-    })
+    })?)
 }
 
 fn read(

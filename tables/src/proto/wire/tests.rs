@@ -32,7 +32,7 @@ fn messages_have_their_bytes() {
         opened,
         marks: vec![(9, opened)],
     };
-    has(&batch::encode(&hello), "01 01 0103614068 07 01010203 00 010304 02 00 05 0102 01090102");
+    has(&batch::encode(&hello), "01 01 0103614068 07 01010203 00 010304 02 00 00 05 0102 01090102");
     let config = Config { voters: vec![1], new_voters: vec![2], learners: vec![3] };
     let entries =
         vec![Entry::Term(5), Entry::Config(config), Entry::Ops(vec![Bytes::from_static(b"x")])];

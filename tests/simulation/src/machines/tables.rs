@@ -360,7 +360,10 @@ impl Node {
                 self.saving = Some((now + takes + std::mem::take(&mut self.slow_save), *save));
             }
             proto::Event::Halted(_) => self.view = None,
-            proto::Event::Apart(_) | proto::Event::OtherGroup(_) => {}
+            proto::Event::Apart(_)
+            | proto::Event::OtherGroup(_)
+            | proto::Event::Leader(_)
+            | proto::Event::Leaving => {}
         }
         Vec::new()
     }

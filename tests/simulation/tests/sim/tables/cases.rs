@@ -338,3 +338,21 @@ fn a_new_copy_takes_the_place_of_one_that_has_left() {
         });
     });
 }
+
+/// Goal: an operator does not stop a second voter beside one whose disc takes nothing.
+#[test]
+fn a_voter_whose_file_hangs_is_not_up() {
+    case("a_voter_whose_file_hangs", Disc::Kept, false, |cluster| {
+        let [stuck, node, other] = settled(cluster);
+        let id = cluster.status(stuck).unwrap().id;
+        let is_up = |it: &Cluster| [stuck, node].map(|at| it.state(at).unwrap().is_up(id));
+        cluster.world.command(stuck, Command::SlowDisc(secs(60)));
+        cluster.write(node);
+        cluster.expect("both know", secs(10), |it| is_up(it) == [false; 2]);
+        assert_eq!(cluster.status(stuck).unwrap().leader, None);
+        cluster.world.crash(other);
+        let named = Cause::Stuck(format!("n{stuck}@sim").parse().unwrap());
+        cluster.expect("it is named", secs(10), |it| it.state(node).unwrap().cause() == named);
+        cluster.expect("it is back", secs(60), |it| is_up(it) == [true; 2]);
+    });
+}
