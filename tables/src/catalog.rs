@@ -8,7 +8,7 @@ use starlings_replication::proto::batch;
 use crate::error::TableError;
 use crate::proto::row::Row;
 
-/// Each table of the program, by its name: a [`Description`].
+/// Each table of the program, by its name: a [`Description`], or no bytes once it is reset.
 pub(crate) const CATALOG: &str = "starlings.tables";
 
 /// Locks, and strong names: the pid of the holder, or one of its node.
@@ -42,15 +42,18 @@ pub(crate) struct IndexDescription<'a> {
 impl<'a> Description<'a> {
     /// That of a table with this kind of keys, from its row in the catalog, if it has one.
     pub(crate) fn read(row: Option<&'a Row>, keys: &'a str) -> Result<Self, TableError> {
-        let Some(row) = row else { return Ok(Self { keys, indexes: Vec::new() }) };
-        let description = Self::decode(row)?;
+        let description = Self::decode(row)?.unwrap_or_else(|| Self { keys, indexes: Vec::new() });
         check_keys(description.keys, keys)?;
         Ok(description)
     }
 
-    pub(crate) fn decode(row: &'a Row) -> Result<Self, TableError> {
+    /// `None` for a table that was never written to, or was reset.
+    pub(crate) fn decode(row: Option<&'a Row>) -> Result<Option<Self>, TableError> {
+        let Some(bytes) = row.map(Row::value).filter(|bytes| !bytes.is_empty()) else {
+            return Ok(None);
+        };
         let bad = |error| TableError::BadValue(format!("the description of the table: {error}"));
-        Ok(postcard::take_from_bytes(row.value()).map_err(bad)?.0)
+        Ok(Some(postcard::take_from_bytes(bytes).map_err(bad)?.0))
     }
 
     pub(crate) fn encode(&self) -> Vec<u8> {

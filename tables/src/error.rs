@@ -59,6 +59,9 @@ pub enum TableError {
         /// The kind of this handle.
         wanted: String,
     },
+    /// The table has rows or an index, so it is not reset.
+    #[error("the table has rows or an index")]
+    NotEmpty,
     /// The table has an index that this node has not declared, so it could not write it along.
     #[error("the table has the index {}, which this node has not declared", Plain(.0))]
     UndeclaredIndex(String),
@@ -135,6 +138,7 @@ impl TableError {
             Self::BadValue(_) => "BadValue",
             Self::BadName => "BadName",
             Self::WrongKey { .. } => "WrongKey",
+            Self::NotEmpty => "NotEmpty",
             Self::UndeclaredIndex(_) => "UndeclaredIndex",
             Self::IndexNotBuilt(_) => "IndexNotBuilt",
             Self::Busy { .. } => "Busy",

@@ -236,8 +236,10 @@ impl<I: TableKey, K: TableKey, V: Serialize + DeserializeOwned> Index<I, K, V> {
                 let version = tx.described(&self.table.raw)?.as_ref().map(Row::version);
                 let from = if version == *seen { from.clone() } else { Vec::new() };
                 let rows = tx.view.rows.within(table, Span { from, to: None });
-                let rows: Vec<_> =
-                    rows.filter(|row| Some(row.version()) <= version).take(BATCH).collect();
+                let rows: Vec<_> = rows
+                    .filter(|row| !is_kept || Some(row.version()) <= version)
+                    .take(BATCH)
+                    .collect();
                 for row in &rows {
                     tx.row(table, row.key().to_vec());
                     visit(tx, row)?;
@@ -247,7 +249,11 @@ impl<I: TableKey, K: TableKey, V: Serialize + DeserializeOwned> Index<I, K, V> {
                 }
                 Ok(rows.get(BATCH - 1).map(|row| (version, after(row.key().to_vec()))))
             };
-            next = self.table.raw.tables.transaction(batch).await?;
+            match self.table.raw.tables.transaction(batch).await {
+                // Each conflict has left fewer old rows.
+                Err(TableError::Contended) => {}
+                later => next = later?,
+            }
         }
         Ok(())
     }

@@ -142,7 +142,9 @@ pub enum Halt {
     #[error("the log was written by a later build")]
     LaterBuild,
     /// Another node is the same member.
-    #[error("the file is a copy of another node's: move it away, and the node joins anew")]
+    #[error(
+        "another node has a copy of the same file: keep one of the two, and start the other node without its file"
+    )]
     Twin,
 }
 

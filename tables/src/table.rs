@@ -16,9 +16,10 @@ use crate::error::TableError;
 use crate::proto::View;
 use crate::proto::keys::{Span, TableKey, ToKey, bytes_of, key_of};
 use crate::proto::row::Row;
-use crate::proto::rows::{Rows, Within};
+use crate::proto::rows::Within;
 use crate::proto::tree::Item as _;
 use crate::service::Tables;
+use crate::transaction::Encoded;
 
 /// A sorted map that the nodes of a group agree on. Cheap to clone.
 ///
@@ -87,6 +88,27 @@ impl Tables {
         }
         Ok(Table { raw: Arc::new(raw), types: PhantomData })
     }
+
+    /// Lets a table without rows and indexes take another kind of key with its next write.
+    ///
+    /// # Errors
+    /// `NotEmpty`, `BadName`, and those of [`Tables::transaction`].
+    pub async fn reset(&self, name: &str) -> Result<(), TableError> {
+        check_name(name)?;
+        let reset = self.transaction(|tx| {
+            let (catalog, key) = (CATALOG.into(), name.as_bytes().to_vec());
+            let row = tx.row(&catalog, key.clone());
+            let Some(description) = Description::decode(row.as_ref())? else { return Ok(()) };
+            if !description.indexes.is_empty()
+                || !tx.rows(&name.into(), Span::default(), 1).is_empty()
+            {
+                return Err(TableError::NotEmpty);
+            }
+            tx.write(&catalog, key, Some(Encoded::default()));
+            Ok(())
+        });
+        reset.await
+    }
 }
 
 impl Untyped {
@@ -95,20 +117,10 @@ impl Untyped {
         let Some(catalog) = view.rows.table(CATALOG) else { return Ok(()) };
         let version = catalog.written ^ view.group.began;
         if self.checked.load(Ordering::Relaxed) != version {
-            let row = catalog.rows.get(self.name.as_bytes());
-            match Description::read(row, &self.keys) {
-                Ok(_) => self.checked.store(version, Ordering::Relaxed),
-                Err(_) if row.is_some_and(|row| self.is_blank(row, &view.rows)) => {}
-                Err(error) => return Err(error),
-            }
+            Description::read(catalog.rows.get(self.name.as_bytes()), &self.keys)?;
+            self.checked.store(version, Ordering::Relaxed);
         }
         Ok(())
-    }
-
-    /// Whether it has neither rows nor indexes, by its row in the catalog. Then it takes any kind of key.
-    pub(crate) fn is_blank(&self, described: &Row, rows: &Rows) -> bool {
-        rows.table(&self.name).is_none_or(|table| table.rows.is_empty())
-            && Description::decode(described).is_ok_and(|it| it.indexes.is_empty())
     }
 }
 

@@ -243,18 +243,13 @@ impl Tx<'_> {
         Ok(())
     }
 
-    /// The row of a table in the catalog, unless it is blank and has had another kind of key.
+    /// The row of a table in the catalog, unless it is reset.
     pub(crate) fn described(&mut self, table: &Untyped) -> Result<Option<Row>, TableError> {
         let row = self.row(&self.tables.shared().indexes.catalog, table.name.as_bytes().to_vec());
         let count =
             self.view.rows.table(CATALOG).map_or(0, |catalog| catalog.rows.len()) + self.new_tables;
         TableError::check_size("tables", if row.is_some() { 0 } else { count + 1 }, TABLES_MAX)?;
-        let mut is_void = |row: &Row| {
-            table.is_blank(row, &self.view.rows)
-                && Description::read(Some(row), &table.keys).is_err()
-                && self.rows(&table.name, Span::default(), 1).is_empty()
-        };
-        Ok(row.filter(|row| !is_void(row)))
+        Ok(row.filter(|row| !row.value().is_empty()))
     }
 
     pub(crate) fn describe(&mut self, table: &Untyped, description: &Description<'_>) {

@@ -17,7 +17,7 @@ use crate::proto::View;
 use crate::proto::keys::{Span, TableKey};
 use crate::proto::row::Row;
 use crate::proto::tree::Item as _;
-use crate::table::{Table, TableSnapshot};
+use crate::table::{Table, TableSnapshot, Untyped};
 
 /// Watches of one table on one node; further ones are refused. Count. Each searches the changes of each entry.
 const WATCHES_MAX: usize = 10_000;
@@ -48,8 +48,8 @@ pub struct TableChanged<K, V> {
     behind: Arc<AtomicUsize>,
 }
 
-/// A watch has ended, since its actor did not keep up, or the node has halted or follows a reformed group: an event.
-/// Watch again, and begin with the new snapshot.
+/// A watch has ended: an event. Its actor did not keep up, the table has got another kind of key, or the node has halted
+/// or follows a reformed group. Watch again, and begin with the new snapshot.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct TableLagged {
@@ -64,6 +64,7 @@ type Offer = Box<dyn Fn(&Row, bool, u64) -> bool + Send + Sync>;
 
 struct Watch {
     pid: AnyPid,
+    table: Arc<Untyped>,
     span: Span,
     offer: Offer,
 }
@@ -118,7 +119,10 @@ impl<K: TableKey, V: Serialize + DeserializeOwned + 'static> Table<K, V> {
         };
         // The watch keeps the tables, and they it, until its actor has ended.
         let (tables, is_first) = (tables.clone(), actors.insert(pid.clone()));
-        watches.insert(watch, Watch { pid: pid.clone(), span, offer: Box::new(offer) });
+        watches.insert(
+            watch,
+            Watch { pid: pid.clone(), table: Arc::clone(&self.raw), span, offer: Box::new(offer) },
+        );
         drop(guard);
         if is_first {
             node.at_end(&pid.clone(), move || {
@@ -181,13 +185,18 @@ impl Watches {
             if changes.is_empty() {
                 return !watches.is_empty();
             }
-            watches.retain(|watch, Watch { pid, span, offer }| {
+            watches.retain(|watch, Watch { pid, table, span, offer }| {
                 let first = changes.partition_point(|(row, _)| row.key() < span.from.as_slice());
                 let mut within =
                     changes.iter().skip(first).take_while(|(row, _)| span.contains(row.key()));
-                let goes_on = within.all(|(row, is_removed)| {
-                    offer(row, *is_removed, if *is_removed { view.index } else { row.version() })
-                });
+                let goes_on = table.check_keys(view).is_ok()
+                    && within.all(|(row, is_removed)| {
+                        offer(
+                            row,
+                            *is_removed,
+                            if *is_removed { view.index } else { row.version() },
+                        )
+                    });
                 if !goes_on {
                     node.notify_failure(
                         pid,

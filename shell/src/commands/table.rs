@@ -89,6 +89,7 @@ pub(crate) const COMMANDS: &[Command] = commands! {
     later tables::range: "table range" "TABLE FROM TO [N]" "the first N rows, or 1000, from FROM on and below TO; an empty TO is no end";
     later tables::watch: "table watch" "TABLE [FROM TO]" "keys and values now; changes then come as TableChanged";
     later tables::stats: "table stats" "TABLE" "rows, bytes, and the version of the last change";
+    later tables::reset: "table reset" "TABLE" "lets a table without rows take another kind of key";
     now tables::voters: "voters" "" "the nodes that have the tables: who votes, who is up, who leads";
     later tables::reform: "reform" "" "makes a new group of this node's rows, when most voters are gone for good";
     later inspect::tree: "tree" "[NODE]" "the supervision tree of a node";

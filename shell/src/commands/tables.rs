@@ -5,8 +5,9 @@ use std::ops::Bound;
 use std::time::Duration;
 
 use serde_json::{Map, Value, json};
-use starlings::NodeExt as _;
+use starlings::inspection::ReportError;
 use starlings::tables::{Abort, Lock, Table, TableError, TableRows, Voters};
+use starlings::{CallError, NodeExt as _};
 
 use crate::failure::Failure;
 use crate::session::{Outcome, Session};
@@ -33,7 +34,16 @@ pub(crate) struct Kept {
 pub(super) async fn check_shared(session: &Session) -> Result<(), Failure> {
     let peers = session.node.nodes().into_iter().chain(session.node.hidden_nodes());
     for peer in peers.filter(|_| !session.tables.has_voters) {
-        let Ok(voters) = session.node.report(&peer, "voters").await else { continue };
+        let voters = match session.node.report(&peer, "voters").await {
+            // It runs no tables, or is of a build without reports.
+            Err(ReportError::NoReport { .. } | ReportError::Call(CallError::NoProc)) => continue,
+            voters => voters.map_err(|why| {
+                Failure::new(
+                    "NotShared",
+                    format!("{peer} may share tables, and does not say: {why}"),
+                )
+            })?,
+        };
         let listed = voters.column("node").zip(voters.column("is_listed"));
         let list: Vec<_> =
             listed.filter(|it| *it.1 == true.into()).map(|it| it.0.to_string()).collect();
@@ -135,6 +145,14 @@ pub(super) async fn stats(session: &mut Session, mut words: Words<'_>) -> Outcom
     Ok(json!({"rows": stats.rows, "bytes": stats.bytes, "version": stats.version}).into())
 }
 
+pub(super) async fn reset(session: &mut Session, mut words: Words<'_>) -> Outcome {
+    let name = words.need("TABLE")?;
+    words.end()?;
+    check_shared(session).await?;
+    session.node.tables().reset(&name).await?;
+    Ok(true.into())
+}
+
 pub(super) async fn lock(session: &mut Session, mut words: Words<'_>) -> Outcome {
     let wait = words.take_timeout().unwrap_or(Duration::ZERO);
     let keys = keys(words)?;
@@ -169,6 +187,7 @@ pub(super) fn voters(session: &mut Session, words: Words<'_>) -> Outcome {
 
 pub(super) async fn reform(session: &mut Session, words: Words<'_>) -> Outcome {
     words.end()?;
+    check_shared(session).await?;
     session.node.tables().reform().await?;
     Ok(true.into())
 }

@@ -21,7 +21,7 @@ pub trait ToKey {
 /// The type of the keys of a table: an integer, `bool`, `String`, `Vec<u8>`, an array of bytes, or a tuple of up to
 /// four of these. A type of one's own hands all three functions on to one of them.
 pub trait TableKey: ToKey + Sized + Send + 'static {
-    /// Names the kind of key. While a table has rows, it refuses other names.
+    /// Names the kind of key. A table keeps the name that it was first written with, and refuses others.
     fn kind() -> String;
 
     /// Takes a key off the front of its bytes.

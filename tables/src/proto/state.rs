@@ -53,6 +53,7 @@ pub struct State {
     file: Option<Saving>,
     opened: Mark,
     halt: Option<Halt>,
+    is_halt_told: bool,
     /// What it last told all others, how many hellos it has sent, and when the next is due.
     said: (Standing, u64, Duration),
     /// The group and the entry of the last [`View`].
@@ -94,6 +95,7 @@ impl State {
             file: file.is_some().then(|| Saving::new(saves)),
             opened: Mark { start: random.next(), saves },
             halt: None,
+            is_halt_told: false,
             said: (Standing::default(), 0, now),
             shown: None,
             news: News::new(now),
@@ -141,6 +143,7 @@ impl State {
         };
         self.voter.iter_mut().for_each(|voter| voter.replica.log.note_saved());
         self.greet(now, outbox);
+        mail.retain(|_| self.halt.is_none());
         self.send(&mut mail, outbox);
         for (from, route, body) in waiting {
             self.on_member(now, &from, route, body, &mut mail);
@@ -400,7 +403,7 @@ impl State {
     }
 
     fn step_with(&mut self, now: Duration, mut mail: Mail, outbox: &mut Outbox) {
-        if self.is_saving() {
+        if self.is_saving() && self.halt.is_none() {
             return self.greet(now, outbox);
         }
         if self.halt.is_none() {
@@ -409,7 +412,7 @@ impl State {
             while self.halt.is_none() && self.advance(now, &mut mail, outbox) {}
         }
         if let Some(halt) = self.halt {
-            if !self.said.0.has_halted {
+            if !std::mem::replace(&mut self.is_halt_told, true) {
                 self.with_client(outbox, |client, events| client.start_over(now, events));
                 outbox.push(Output::Event(Event::Halted(halt)));
             }
@@ -527,14 +530,10 @@ impl State {
             (Some(file), _) if file.is_busy() => {
                 Standing { is_stuck: file.is_stuck(now), ..self.said.0 }
             }
-            (_, Some(voter)) => Standing { has_halted: self.halt.is_some(), ..voter.standing() },
-            (_, None) => Standing {
-                id: self.id,
-                is_blank: true,
-                has_halted: self.halt.is_some(),
-                ..Standing::default()
-            },
+            (_, Some(voter)) => voter.standing(),
+            (_, None) => Standing { id: self.id, is_blank: true, ..Standing::default() },
         };
+        let standing = Standing { has_halted: self.halt.is_some(), ..standing };
         if standing == self.said.0 && now < self.said.2 {
             return;
         }

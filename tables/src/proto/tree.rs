@@ -34,18 +34,10 @@ pub struct Tree<T> {
 /// Within the node, so that a lookup follows one pointer on each level. A node is split after it has grown.
 type Slots<T> = SmallVec<[T; WIDTH_MAX + 1]>;
 
-/// The heads come first, beside the count of its `Arc`.
 #[derive(Debug, Clone)]
-#[repr(C)]
-struct Node<T> {
-    /// The [`head`] of each item's key, or of each bound.
-    heads: Slots<u64>,
-    parts: Parts<T>,
-}
-
-#[derive(Debug, Clone)]
-enum Parts<T> {
-    Leaf(Slots<T>),
+enum Node<T> {
+    /// Items behind the [`head`] of their keys.
+    Leaf(Slots<(u64, T)>),
     Branch(Branch<T>),
 }
 
@@ -54,6 +46,8 @@ struct Branch<T> {
     height: u8,
     /// The keys of child `n + 1` begin at bound `n`. Most copies of a branch share its bounds.
     bounds: Arc<Vec<Bound>>,
+    /// The [`head`] of each bound.
+    heads: Slots<u64>,
     children: Slots<Arc<Node<T>>>,
 }
 
@@ -69,16 +63,16 @@ fn head(key: &[u8]) -> u64 {
 }
 
 /// The places whose head is that of a key.
-fn alike(heads: &[u64], key: &[u8]) -> std::ops::Range<usize> {
+fn alike<S>(slots: &[S], head_of: impl Fn(&S) -> u64, key: &[u8]) -> std::ops::Range<usize> {
     let wanted = head(key);
     // In a row, and not by halves: the processor then loads the node's cache lines side by side.
-    let first = heads.iter().filter(|head| **head < wanted).count();
-    first..first + heads[first..].iter().take_while(|head| **head == wanted).count()
+    let first = slots.iter().filter(|slot| head_of(slot) < wanted).count();
+    first..first + slots[first..].iter().take_while(|slot| head_of(slot) == wanted).count()
 }
 
-fn find<T: Item>(heads: &[u64], items: &[T], key: &[u8]) -> Result<usize, usize> {
-    let alike = alike(heads, key);
-    let found = items[alike.clone()].binary_search_by(|item| item.key().cmp(key));
+fn find<T: Item>(items: &[(u64, T)], key: &[u8]) -> Result<usize, usize> {
+    let alike = alike(items, |(head, _)| *head, key);
+    let found = items[alike.clone()].binary_search_by(|(_, item)| item.key().cmp(key));
     found.map(|at| alike.start + at).map_err(|at| alike.start + at)
 }
 
@@ -92,8 +86,7 @@ fn own<T: Item>(node: &mut Arc<Node<T>>) -> &mut Node<T> {
 
 impl<T> Default for Tree<T> {
     fn default() -> Self {
-        let root = Node { heads: Slots::new(), parts: Parts::Leaf(Slots::new()) };
-        Self { root: Arc::new(root), len: 0 }
+        Self { root: Arc::new(Node::Leaf(Slots::new())), len: 0 }
     }
 }
 
@@ -115,9 +108,9 @@ impl<T: Item> Tree<T> {
     pub fn get(&self, key: &[u8]) -> Option<&T> {
         let mut node = &*self.root;
         loop {
-            match &node.parts {
-                Parts::Leaf(items) => return Some(&items[find(&node.heads, items, key).ok()?]),
-                Parts::Branch(branch) => node = &branch.children[branch.find(&node.heads, key)],
+            match node {
+                Node::Leaf(items) => return Some(&items[find(items, key).ok()?].1),
+                Node::Branch(branch) => node = &branch.children[branch.find(key)],
             }
         }
     }
@@ -126,12 +119,12 @@ impl<T: Item> Tree<T> {
     pub fn get_mut(&mut self, key: &[u8]) -> Option<&mut T> {
         let mut node = own(&mut self.root);
         loop {
-            match &mut node.parts {
-                Parts::Leaf(items) => {
-                    return find(&node.heads, items, key).ok().map(|at| &mut items[at]);
+            match node {
+                Node::Leaf(items) => {
+                    return find(items, key).ok().map(|at| &mut items[at].1);
                 }
-                Parts::Branch(branch) => {
-                    let at = branch.find(&node.heads, key);
+                Node::Branch(branch) => {
+                    let at = branch.find(key);
                     node = own(&mut branch.children[at]);
                 }
             }
@@ -145,8 +138,8 @@ impl<T: Item> Tree<T> {
         if let Some((bound, right)) = root.split() {
             let (height, heads) = (root.height() + 1, Slots::from_slice(&[head(&bound)]));
             let children = [Arc::clone(&self.root), right].into_iter().collect();
-            let parts = Parts::Branch(Branch { height, bounds: Arc::new(vec![bound]), children });
-            self.root = Arc::new(Node { heads, parts });
+            let bounds = Arc::new(vec![bound]);
+            self.root = Arc::new(Node::Branch(Branch { height, bounds, heads, children }));
         }
         self.len += usize::from(before.is_none());
         before
@@ -156,7 +149,7 @@ impl<T: Item> Tree<T> {
     pub fn remove(&mut self, key: &[u8]) -> Option<T> {
         self.get(key)?;
         let removed = own(&mut self.root).remove(key);
-        if let Parts::Branch(branch) = &self.root.parts
+        if let Node::Branch(branch) = &*self.root
             && let [only] = &branch.children[..]
         {
             self.root = Arc::clone(only);
@@ -171,14 +164,14 @@ impl<T: Item> Tree<T> {
         let mut path = Vec::with_capacity(usize::from(self.root.height()) + 1);
         let mut node = &self.root;
         loop {
-            match &node.parts {
-                Parts::Leaf(items) => {
-                    let at = find(&node.heads, items, key).unwrap_or_else(|at| at);
+            match &**node {
+                Node::Leaf(items) => {
+                    let at = find(items, key).unwrap_or_else(|at| at);
                     path.push((Arc::clone(node), at));
                     return Cursor { path };
                 }
-                Parts::Branch(branch) => {
-                    let at = branch.find(&node.heads, key);
+                Node::Branch(branch) => {
+                    let at = branch.find(key);
                     path.push((Arc::clone(node), at + 1));
                     node = &branch.children[at];
                 }
@@ -249,71 +242,69 @@ impl<T> Clone for Part<'_, T> {
 /// Replaces the node on top by its parts.
 fn open<'a, T>(parts: &mut Vec<Part<'a, T>>, node: &'a Node<T>) {
     parts.pop();
-    match &node.parts {
-        Parts::Leaf(items) => {
-            parts.extend(node.heads.iter().zip(items).rev().map(|(at, it)| Part::Item(*at, it)));
+    match node {
+        Node::Leaf(items) => {
+            parts.extend(items.iter().rev().map(|(at, it)| Part::Item(*at, it)));
         }
-        Parts::Branch(branch) => parts.extend(branch.children.iter().rev().map(Part::Node)),
+        Node::Branch(branch) => parts.extend(branch.children.iter().rev().map(Part::Node)),
     }
 }
 
 impl<T: Item> Node<T> {
     const fn height(&self) -> u8 {
-        match &self.parts {
-            Parts::Leaf(_) => 0,
-            Parts::Branch(branch) => branch.height,
+        match self {
+            Self::Leaf(_) => 0,
+            Self::Branch(branch) => branch.height,
         }
     }
 
     fn width(&self) -> usize {
-        self.heads.len() + usize::from(self.height() > 0)
+        match self {
+            Self::Leaf(items) => items.len(),
+            Self::Branch(branch) => branch.children.len(),
+        }
     }
 
     /// Reads a word of each part. These loads miss the cache side by side; those of a clone wait for each other, since
     /// each is an atomic operation.
     fn prefetch(&self) {
-        black_box::<usize>(match &self.parts {
-            Parts::Leaf(items) => items.iter().map(|item| item.key().len()).sum(),
-            Parts::Branch(branch) => branch.children.iter().map(Arc::strong_count).sum(),
+        black_box::<usize>(match self {
+            Self::Leaf(items) => items.iter().map(|(_, item)| item.key().len()).sum(),
+            Self::Branch(branch) => branch.children.iter().map(Arc::strong_count).sum(),
         });
     }
 
     fn insert(&mut self, item: T) -> Option<T> {
-        match &mut self.parts {
-            Parts::Leaf(items) => match find(&self.heads, items, item.key()) {
-                Ok(at) => Some(std::mem::replace(&mut items[at], item)),
+        match self {
+            Self::Leaf(items) => match find(items, item.key()) {
+                Ok(at) => Some(std::mem::replace(&mut items[at].1, item)),
                 Err(at) => {
-                    self.heads.insert(at, head(item.key()));
-                    items.insert(at, item);
+                    items.insert(at, (head(item.key()), item));
                     None
                 }
             },
-            Parts::Branch(branch) => {
-                let at = branch.find(&self.heads, item.key());
+            Self::Branch(branch) => {
+                let at = branch.find(item.key());
                 let before = own(&mut branch.children[at]).insert(item);
-                branch.split_child(&mut self.heads, at);
+                branch.split_child(at);
                 before
             }
         }
     }
 
     fn remove(&mut self, key: &[u8]) -> Option<T> {
-        match &mut self.parts {
-            Parts::Leaf(items) => {
-                let at = find(&self.heads, items, key).ok()?;
-                self.heads.remove(at);
-                Some(items.remove(at))
-            }
-            Parts::Branch(branch) => {
-                let at = branch.find(&self.heads, key);
+        match self {
+            Self::Leaf(items) => find(items, key).ok().map(|at| items.remove(at).1),
+            Self::Branch(branch) => {
+                let at = branch.find(key);
                 let removed = own(&mut branch.children[at]).remove(key);
                 if branch.children[at].width() < WIDTH_MIN {
                     let left = at.saturating_sub(1);
                     let right = Arc::unwrap_or_clone(branch.children.remove(left + 1));
                     let bound = Arc::make_mut(&mut branch.bounds).remove(left);
-                    self.heads.remove(left);
+                    branch.heads.remove(left);
                     own(&mut branch.children[left]).append(bound, right);
-                    branch.split_child(&mut self.heads, left);
+                    branch.split_child(left);
                 }
                 removed
             }
@@ -323,42 +314,44 @@ impl<T: Item> Node<T> {
     /// Cuts the upper half off a node that is too wide.
     fn split(&mut self) -> Option<(Bound, Arc<Self>)> {
         let half = Some(self.width()).filter(|width| *width > WIDTH_MAX)? / 2;
-        let heads = split_off(&mut self.heads, half);
-        let (bound, parts) = match &mut self.parts {
-            Parts::Leaf(items) => (items[half].key().into(), Parts::Leaf(split_off(items, half))),
-            Parts::Branch(Branch { height, bounds, children }) => {
-                let left = Arc::make_mut(bounds);
-                let (bounds, children) =
-                    (Arc::new(left.split_off(half)), split_off(children, half));
-                self.heads.pop();
-                (left.pop()?, Parts::Branch(Branch { height: *height, bounds, children }))
+        let (bound, right) = match self {
+            Self::Leaf(items) => (items[half].1.key().into(), Self::Leaf(split_off(items, half))),
+            Self::Branch(left) => {
+                let bounds = Arc::make_mut(&mut left.bounds);
+                let right = Branch {
+                    height: left.height,
+                    bounds: Arc::new(bounds.split_off(half)),
+                    heads: split_off(&mut left.heads, half),
+                    children: split_off(&mut left.children, half),
+                };
+                left.heads.pop();
+                (bounds.pop()?, Self::Branch(right))
             }
         };
-        Some((bound, Arc::new(Self { heads, parts })))
+        Some((bound, Arc::new(right)))
     }
 
     fn append(&mut self, bound: Bound, right: Self) {
-        match (&mut self.parts, right.parts) {
-            (Parts::Leaf(items), Parts::Leaf(more)) => items.extend(more),
-            (Parts::Branch(branch), Parts::Branch(more)) => {
-                self.heads.push(head(&bound));
+        match (self, right) {
+            (Self::Leaf(items), Self::Leaf(more)) => items.extend(more),
+            (Self::Branch(branch), Self::Branch(more)) => {
+                branch.heads.extend([head(&bound)].into_iter().chain(more.heads));
                 let bounds = [bound].into_iter().chain(more.bounds.iter().cloned());
                 Arc::make_mut(&mut branch.bounds).extend(bounds);
                 branch.children.extend(more.children);
             }
             _ => unreachable!("neighbours have the same height"),
         }
-        self.heads.extend(right.heads);
     }
 
     fn last_before(&self, key: Option<&[u8]>) -> Option<&T> {
-        match &self.parts {
-            Parts::Leaf(items) => {
-                let place = |key| find(&self.heads, items, key).unwrap_or_else(|at| at);
-                items[..key.map_or(items.len(), place)].last()
+        match self {
+            Self::Leaf(items) => {
+                let place = |key| find(items, key).unwrap_or_else(|at| at);
+                items[..key.map_or(items.len(), place)].last().map(|(_, item)| item)
             }
-            Parts::Branch(branch) => {
-                let at = key.map_or(self.heads.len(), |key| branch.find(&self.heads, key));
+            Self::Branch(branch) => {
+                let at = key.map_or(branch.heads.len(), |key| branch.find(key));
                 let before = || branch.children[..at].last()?.last_before(None);
                 branch.children[at].last_before(key).or_else(before)
             }
@@ -368,8 +361,8 @@ impl<T: Item> Node<T> {
 
 impl<T: Item> Branch<T> {
     /// The place of the child that a key belongs in.
-    fn find(&self, heads: &[u64], key: &[u8]) -> usize {
-        let alike = alike(heads, key);
+    fn find(&self, key: &[u8]) -> usize {
+        let alike = alike(&self.heads, |head| *head, key);
         // The bounds lie elsewhere in memory.
         if alike.is_empty() {
             return alike.start;
@@ -377,11 +370,11 @@ impl<T: Item> Branch<T> {
         alike.start + self.bounds[alike].partition_point(|bound| **bound <= *key)
     }
 
-    fn split_child(&mut self, heads: &mut Slots<u64>, at: usize) {
+    fn split_child(&mut self, at: usize) {
         if self.children[at].width() > WIDTH_MAX
             && let Some((bound, right)) = own(&mut self.children[at]).split()
         {
-            heads.insert(at, head(&bound));
+            self.heads.insert(at, head(&bound));
             Arc::make_mut(&mut self.bounds).insert(at, bound);
             self.children.insert(at + 1, right);
         }
@@ -405,21 +398,21 @@ pub struct Cursor<T> {
 impl<T: Item> Cursor<T> {
     /// The next item, which stays the next one.
     pub fn peek(&mut self) -> Option<&T> {
-        self.settle().map(|(items, next)| &items[*next])
+        self.settle().map(|(items, next)| &items[*next].1)
     }
 
     /// The next item, without a clone.
     pub fn advance(&mut self) -> Option<&T> {
-        self.settle().map(|(items, next)| &items[std::mem::replace(next, *next + 1)])
+        self.settle().map(|(items, next)| &items[std::mem::replace(next, *next + 1)].1)
     }
 
     /// Goes to the leaf that has the next item.
-    fn settle(&mut self) -> Option<(&[T], &mut usize)> {
+    fn settle(&mut self) -> Option<(&[(u64, T)], &mut usize)> {
         while let Some((node, next)) = self.path.last_mut() {
-            match &node.parts {
+            match &**node {
                 _ if *next >= node.width() => drop(self.path.pop()),
-                Parts::Leaf(_) => break,
-                Parts::Branch(branch) => {
+                Node::Leaf(_) => break,
+                Node::Branch(branch) => {
                     let child = Arc::clone(&branch.children[std::mem::replace(next, *next + 1)]);
                     child.prefetch();
                     self.path.push((child, 0));
@@ -427,7 +420,7 @@ impl<T: Item> Cursor<T> {
             }
         }
         let (node, next) = self.path.last_mut()?;
-        if let Parts::Leaf(items) = &node.parts { Some((items, next)) } else { None }
+        if let Node::Leaf(items) = &**node { Some((items, next)) } else { None }
     }
 }
 

@@ -76,6 +76,7 @@ async fn main() -> Outcome {
         nodes.push(node);
     }
     let (a, b, c) = (&nodes[0], &nodes[1], &nodes[2]);
+    c.tables().ready().await?;
     let (here, there): (Stock, Stock) =
         (a.open_table("stock").await?, b.open_table("stock").await?);
     let tea = (Shelf(1), "tea".to_owned());
@@ -121,6 +122,7 @@ async fn main() -> Outcome {
     let refused = notes.put(&1, &"x".repeat(VALUE_BYTES_MAX)).await;
     assert_eq!(refused.unwrap_err().kind(), "TooLarge");
     assert!(!notes.remove(&1).await? && notes.range(..)?.next_back().is_none());
+    c.tables().reset("notes").await?;
     let Voters { members, .. } = c.tables().voters();
     assert!(members.iter().all(|Member { votes, .. }| *votes));
     assert!(matches!(c.tables().reform().await, Err(TableError::Reform(ReformError::NotLost))));

@@ -5,7 +5,9 @@ use starlings::prelude::*;
 use starlings::tables::{Cause, KEY_BYTES_MAX, VALUE_BYTES_MAX, WRITES_MAX};
 use tokio::task::JoinSet;
 
-use crate::group::{Group, LIST, agreed, alone, assert_fails, connect, numbers, on_one_clock, put};
+use crate::group::{
+    Group, Idle, LIST, agreed, alone, assert_fails, connect, numbers, on_one_clock, put,
+};
 
 #[tokio::test(start_paused = true)]
 async fn keys_values_and_transactions_are_taken_up_to_their_bounds() {
@@ -203,18 +205,23 @@ async fn one_transaction_makes_no_more_tables_than_there_may_be() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_table_without_rows_takes_another_kind_of_key() {
+async fn a_table_that_is_reset_takes_another_kind_of_key() {
     let node = alone().await;
     let (table, mistaken) =
         (numbers(&node).await, node.open_table::<String, i64>("numbers").await.unwrap());
     mistaken.put("x", &1).await.unwrap();
     assert_fails!(table.put(&1, &1).await, TableError::WrongKey { .. });
+    assert_fails!(node.tables().reset("numbers").await, TableError::NotEmpty);
     assert!(mistaken.remove("x").await.unwrap());
+    assert_fails!(table.put(&1, &1).await, TableError::WrongKey { .. });
+    let (watch, _) = mistaken.watch(.., &node.spawn::<Idle>(()).await.unwrap()).unwrap();
+    node.tables().reset("numbers").await.unwrap();
     let both =
         node.transaction(|tx| tx.put(&mistaken, "x", &1).and_then(|()| tx.put(&table, &1, &1)));
     assert_fails!(both.await, TableError::WrongKey { .. });
     numbers(&node).await.put(&1, &1).await.unwrap();
     assert_eq!(table.get(&1).unwrap(), Some(1));
+    assert!(!mistaken.unwatch(watch), "it has ended");
     assert_fails!(mistaken.range(..), TableError::WrongKey { .. });
     assert_fails!(mistaken.put("x", &1).await, TableError::WrongKey { .. });
 }

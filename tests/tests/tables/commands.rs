@@ -35,7 +35,7 @@ fn three_shells_share_tables_locks_and_strong_names() {
     assert_eq!(a.ok("report locks filter y")["rows"][0]["node"], "a@localhost");
     let mut apart = Shell::start_with("apart@localhost", &["--hidden"], COOKIE);
     apart.connect(&a);
-    for command in ["lock x", "table get t n", "table put t n 1"] {
+    for command in ["lock x", "table get t n", "table put t n 1", "reform"] {
         assert_eq!(apart.refused(command), "NotShared");
     }
     assert_eq!((b.refused("lock y z"), b.ok("unlock y")), ("Busy".to_owned(), json!(false)));
@@ -84,6 +84,7 @@ fn what_is_wrong_is_named() {
     shell.ok(&format!("table add t most {}", i64::MAX));
     for (command, kind) in [
         ("table open starlings.locks", "BadName"),
+        ("table reset t", "NotEmpty"),
         ("table put t k", "BadCommand"),
         ("table get t k stale", "BadCommand"),
         ("table range t a", "BadCommand"),

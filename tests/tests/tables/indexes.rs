@@ -157,3 +157,22 @@ async fn a_build_ends_whatever_is_written_meanwhile() {
     let rows = agreed(&builder).await;
     assert!(index.get(&0).unwrap().starts_with(&rows));
 }
+
+/// Sequence: the leader writes the rows again in their order, so each batch of the builder has one that it changes next.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_build_outlasts_a_writer_that_is_ahead_of_it() {
+    const ROWS: u64 = 5000;
+    let group = Group::of_three().await;
+    let [leader, builder, _] = group.by_role();
+    let (table, index) = (numbers(&leader).await, by_last_digit(&builder).await);
+    by_last_digit(&leader).await;
+    leader.transaction(|tx| (0..ROWS).try_for_each(|key| tx.put(&table, &key, &0))).await.unwrap();
+    let write = async {
+        for key in 0..ROWS {
+            table.put(&key, &1).await.unwrap();
+        }
+    };
+    tokio::join!(index.build(), write).0.unwrap();
+    let rows = agreed(&builder).await;
+    assert_eq!((index.get(&1).unwrap(), index.get(&0).unwrap()), (rows, Vec::new()));
+}

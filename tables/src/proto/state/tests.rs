@@ -228,3 +228,20 @@ fn a_member_follows_no_reform_of_a_shorter_log() {
         assert_eq!(voter.state.group().is_none(), follows);
     }
 }
+
+/// Sequence: while it saves its vote, it hears that its file is from a backup.
+#[test]
+fn a_halt_during_a_save_is_told_once_and_holds_back_the_vote() {
+    let mut voter = Restarted::new();
+    voter.sent_after_saves(B);
+    voter.tell(B, Body::Vote { term: 2, last: LAST });
+    assert!(voter.state.is_saving());
+    let (list, opened) = (voter.state.list().to_vec(), Mark::default());
+    let standing = Standing { id: voter.voters[B].1, group: Some(GROUP), ..Standing::default() };
+    let marks = vec![(voter.voters[0].1, Mark { start: 0, saves: 9 })];
+    let hello = Hello { serial: 2, asks: false, list, standing, op_max: OP_MAX, opened, marks };
+    voter.receive(B, &Batch::of(HELLO, Need::Required, &hello));
+    assert!(voter.sent_after_saves(B).is_empty());
+    let halts = voter.outbox.iter().filter(|it| matches!(it, Output::Event(Event::Halted(_))));
+    assert_eq!(halts.count(), 1);
+}
