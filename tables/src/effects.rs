@@ -73,10 +73,10 @@ impl Effects<State> for Shared {
                 tracing::error!(node = %node.name(), %why, "the tables of this node have halted");
             }
             Event::Leader(Ok(leader)) => {
-                tracing::info!(node = %node.name(), %leader, "the tables have a leader")
+                tracing::info!(node = %node.name(), %leader, "the tables have a leader");
             }
             Event::Leader(Err(why)) => {
-                tracing::warn!(node = %node.name(), %why, "the tables have no leader")
+                tracing::warn!(node = %node.name(), %why, "the tables have no leader");
             }
             Event::Leaving => self.waiters.wake_all(),
             Event::Apart(peer) if state.list().is_empty() => {

@@ -180,7 +180,7 @@ impl Watches {
         watches.by_table.retain(|name, watches| {
             let mut changes = Vec::new();
             view.rows.changes_in(name, &before.rows, |row, is_removed| {
-                changes.push((row.clone(), is_removed))
+                changes.push((row.clone(), is_removed));
             });
             if changes.is_empty() {
                 return !watches.is_empty();

@@ -251,17 +251,15 @@ impl State {
     /// Why it has no leader.
     #[must_use]
     pub fn cause(&self) -> Cause {
-        let stuck = self.config().and_then(|config| {
-            let mut voters = config.members().filter(|id| config.is_voter(*id));
-            let is_needed = !config.is_quorum(|id| self.is_up(id));
-            let stuck =
-                voters.find(|id| is_needed && self.node_of(*id).is_some() && !self.is_up(*id));
-            self.node_of(stuck.or(self.said.0.is_stuck.then_some(self.id))?).cloned()
-        });
-        stuck.map_or_else(
-            || self.members.cause(self.id, self.config(), self.leader().is_some()),
-            Cause::Stuck,
-        )
+        if self.said.0.is_stuck {
+            return Cause::Stuck(self.me.node.clone());
+        }
+        let config = self.config().filter(|config| !config.is_quorum(|id| self.is_up(id)));
+        let voters = config.into_iter().flat_map(|it| it.members().filter(|id| it.is_voter(*id)));
+        match voters.filter(|id| !self.is_up(*id)).find_map(|id| self.node_of(id)) {
+            Some(stuck) => Cause::Stuck(stuck.clone()),
+            None => self.members.cause(self.id, self.config(), self.leader().is_some()),
+        }
     }
 
     /// Whether a member is connected, and takes part.

@@ -35,6 +35,7 @@ pub struct Tree<T> {
 type Slots<T> = SmallVec<[T; WIDTH_MAX + 1]>;
 
 #[derive(Debug, Clone)]
+#[expect(clippy::large_enum_variant, reason = "a leaf of rows is larger still")]
 enum Node<T> {
     /// Items behind the [`head`] of their keys.
     Leaf(Slots<(u64, T)>),
