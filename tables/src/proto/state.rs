@@ -107,9 +107,10 @@ impl State {
             file.flatten()
         {
             let replica = Replica::restore((id, term, vote), snapshot, entries);
-            // A node that ran on its own and never wrote would lead itself beside the group of its list.
+            // A node that ran on its own and never wrote would lead itself beside the group of its list. One with a copy
+            // stays: that may have an operation which this node had not saved.
             let is_void = replica.is_blank()
-                && replica.log.config().voters == [id]
+                && replica.log.config().members().eq([id])
                 && !state.list().is_empty();
             if !is_void {
                 state.enter(now, group, replica);

@@ -356,3 +356,21 @@ fn a_voter_whose_file_hangs_is_not_up() {
         cluster.expect("it is back", secs(60), |it| is_up(it) == [true; 2]);
     });
 }
+
+/// Sequence: the only voter sends its first operation to a copy, and dies before it has saved that.
+#[test]
+fn the_only_voter_keeps_a_blank_group_that_has_a_copy() {
+    run_all(&seeds(12), |seed| {
+        let weather = Weather::sessions(&mut Random::new(seed));
+        let mut cluster =
+            Cluster::new("the_only_voter_keeps", seed, (2, 1), weather, Disc::Kept, false);
+        cluster.expect("the group is whole", secs(30), Cluster::is_whole);
+        cluster.world.run_for(secs(2));
+        let number = cluster.number();
+        cluster.world.command(0, Command::SlowDisc(secs(2)));
+        cluster.world.command(0, Command::Transfer(number, 0, 1));
+        cluster.world.run_for(secs(1));
+        cluster.world.crash(0);
+        cluster.come_to_rest();
+    });
+}
