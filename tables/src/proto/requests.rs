@@ -233,6 +233,10 @@ impl Requests {
     ) -> Option<Bytes> {
         let floor = *self.pending.keys().next()?;
         let Some(session) = self.session else { return self.say(now, Op::Begin(self.token, me)) };
+        // The leader would hold them while its entry is under way: one message for all costs less.
+        if floor < self.unsent && ((self.bytes - self.sent_bytes) as u64) < sizes.message_bytes {
+            return None;
+        }
         let (mut batch, mut bytes) = (None, 0);
         for (number, pending) in self.pending.range_mut(self.unsent..).take(MESSAGES_MAX) {
             let is_full = (bytes > 0 && (bytes + pending.bytes()) as u64 > sizes.message_bytes)
