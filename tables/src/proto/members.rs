@@ -178,11 +178,14 @@ impl Members {
         self.listed(&self.list).map(|(_, hello)| id(hello)).chain([Some(me)]).collect()
     }
 
-    /// Whether a blank member without a leader may forget its group: nobody on the list has an operation, or somebody has
-    /// those of another group.
-    pub(super) fn is_group_void(&self) -> bool {
+    /// Whether each other node of the list has said that it has no operation.
+    pub(super) fn are_blank(&self) -> bool {
         self.listed(&self.list).all(|(_, hello)| hello.is_some_and(|hello| hello.standing.is_blank))
-            || self.stranger().is_some()
+    }
+
+    /// Whether this member and those that are connected with it are a majority.
+    pub(super) fn have_quorum(&self, me: MemberId, config: &Config) -> bool {
+        config.is_quorum(|id| id == me || self.is_present(id))
     }
 
     /// A node of this group whose list has no name of this node's list.
@@ -284,8 +287,7 @@ impl Members {
         let is_led = self
             .related()
             .any(|(_, it)| it.standing.group.is_some() && it.standing.stalled_at.is_none());
-        let has_quorum =
-            config.is_some_and(|config| config.is_quorum(|id| id == me || self.is_present(id)));
+        let has_quorum = config.is_some_and(|config| self.have_quorum(me, config));
         let is_voter = config.is_some_and(|config| config.is_voter(me));
         let mut said =
             self.peers.iter().filter_map(|(peer, hello)| Some((&peer.node, hello.as_ref()?)));

@@ -149,7 +149,7 @@ impl Replica {
     /// Drops the older half of the applied entries once they weigh too much. Those after `needed` stay until they weigh
     /// eight times as much: a follower that is catching up needs them.
     pub(super) fn compact(&mut self, needed: Option<u64>, sizes: &Sizes) {
-        let is_alone = self.log.config().members().nth(1).is_none();
+        let is_alone = self.log.config().is_only(self.log.me());
         let kept =
             if is_alone { sizes.log_bytes.min(sizes.message_bytes) } else { sizes.log_bytes };
         let (base, applied) = (self.log.base(), self.applied);

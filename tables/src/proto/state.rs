@@ -109,9 +109,8 @@ impl State {
             let replica = Replica::restore((id, term, vote), snapshot, entries);
             // A node that ran on its own and never wrote would lead itself beside the group of its list. One with a copy
             // stays: that may have an operation which this node had not saved.
-            let is_void = replica.is_blank()
-                && replica.log.config().members().eq([id])
-                && !state.list().is_empty();
+            let is_void =
+                replica.is_blank() && replica.log.config().is_only(id) && !state.list().is_empty();
             if !is_void {
                 state.enter(now, group, replica);
             }
@@ -161,13 +160,12 @@ impl State {
         let voter =
             self.voter.as_mut().filter(|_| self.halt.is_none()).ok_or(ReformError::NoRows)?;
         let last = voter.replica.log.last();
-        let has_quorum =
-            voter.replica.log.config().is_quorum(|id| id == self.id || self.members.is_present(id));
+        let has_quorum = self.members.have_quorum(self.id, voter.replica.log.config());
         let is_lost = !has_quorum
             && self.members.unrelated_member().is_none()
             && voter.stalled_since().is_some_and(|since| since + SILENCE_MAX <= now);
         // The only member leaves nobody behind: it gets a new epoch, as after it was restored from a backup.
-        let is_only = voter.replica.log.config().members().eq([self.id]);
+        let is_only = voter.replica.log.config().is_only(self.id);
         if is_busy || !(is_lost || is_only) {
             return Err(ReformError::NotLost);
         }
@@ -464,9 +462,13 @@ impl State {
         let (is_blank, members) = (voter.replica.is_blank(), &self.members);
         let is_stalled = |time| voter.stalled_since().is_some_and(|since| since + time <= now);
         // A blank leader knows that its group has nothing, and yields to rows that it had not seen when it was founded.
-        (is_blank && voter.leading().is_some() && members.stranger().is_some())
-            || (is_blank && is_stalled(VOID_AFTER) && members.is_group_void())
-            || voter.is_reformed
+        let yields =
+            members.stranger().is_some() && (voter.leading().is_some() || is_stalled(VOID_AFTER));
+        // A connected majority will elect, and a hello of a node that stands still may be older than its first operation.
+        let is_void = is_stalled(VOID_AFTER)
+            && members.are_blank()
+            && !members.have_quorum(self.id, voter.replica.log.config());
+        (is_blank && (yields || is_void)) || voter.is_reformed
     }
 
     /// Applies what is committed, answers callers, and hands their requests to the leader. `true`: that has led to more.
@@ -493,9 +495,7 @@ impl State {
         outbox.extend(events.into_iter().map(Output::Event));
         // A leader that is cut off from its majority takes no writes: their callers would not learn the outcomes.
         let is_able = |leader: &MemberId| match *leader == self.id {
-            true => {
-                replica.log.config().is_quorum(|id| id == self.id || self.members.is_present(id))
-            }
+            true => self.members.have_quorum(self.id, replica.log.config()),
             false => self.members.is_present(*leader),
         };
         let leader = voter.leader().filter(is_able).map(|leader| (leader, replica.log.term()));
@@ -617,7 +617,7 @@ impl Machine for State {
     fn has_left(&self) -> bool {
         let Some(voter) = self.voter.as_ref().filter(|_| self.halt.is_none()) else { return true };
         let (log, config) = (&voter.replica.log, voter.replica.log.config());
-        if !config.is_quorum(|id| id == self.id || self.members.is_present(id)) {
+        if !self.members.have_quorum(self.id, config) {
             return true;
         }
         let is_needed = self.file.is_none() && config.is_voter(self.id);

@@ -401,6 +401,12 @@ impl Config {
         self.voters.contains(&id) || self.new_voters.contains(&id)
     }
 
+    /// Whether there is no member but this one.
+    #[must_use]
+    pub fn is_only(&self, id: MemberId) -> bool {
+        self.members().eq([id])
+    }
+
     /// All members, each once.
     pub fn members(&self) -> impl Iterator<Item = MemberId> {
         let new = self.new_voters.iter().filter(|id| !self.voters.contains(id));

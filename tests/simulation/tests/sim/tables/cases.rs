@@ -374,3 +374,25 @@ fn the_only_voter_keeps_a_blank_group_that_has_a_copy() {
         cluster.come_to_rest();
     });
 }
+
+/// Sequence: the leader takes the first operation and stands still before it has told of it. The hello that the other voter
+/// has of it says that it is blank, for longer than any election takes.
+#[test]
+fn a_blank_member_stays_while_a_majority_is_connected() {
+    run_all(&seeds(12), |seed| {
+        let weather = Weather::sessions(&mut Random::new(seed));
+        let mut cluster =
+            Cluster::new("a_blank_member_stays_while_a", seed, (2, 2), weather, Disc::Kept, false);
+        cluster.expect("the group is whole", secs(30), Cluster::is_whole);
+        cluster.world.run_for(secs(2));
+        let (leader, number) = (cluster.leader().unwrap(), cluster.number());
+        cluster.world.command(leader, Command::SlowDisc(secs(30)));
+        cluster.world.partition(&[leader]);
+        cluster.world.command(leader, Command::Transfer(number, 0, 1));
+        cluster.world.run_for(Duration::from_millis(100));
+        cluster.world.drop_session(0, 1);
+        cluster.world.heal();
+        cluster.world.run_for(secs(40));
+        cluster.come_to_rest();
+    });
+}
