@@ -161,7 +161,7 @@ pub(crate) fn stats(node: &Node) -> NodeStats {
 }
 
 /// A line of a tree. Of a supervisor that was asked, it says whether that gave no answer.
-type Line = (TreeNode, Option<bool>);
+pub(crate) type Line = (TreeNode, Option<bool>);
 
 /// All supervision trees, depth first. Supervisors are asked side by side, and each has `wait` to answer.
 pub(crate) async fn tree(node: &Node, wait: Duration) -> Vec<Line> {

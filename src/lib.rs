@@ -64,8 +64,11 @@
 //! | `durable` | `stored_in`: [`caches`] and [`tables`] on disc |
 //! | `dns` | `DnsQuery` in [`discovery`]: SRV records, and DNS servers of one's choice |
 //! | `kubernetes` | `Kubernetes` and `Rancher` in [`discovery`] |
+//! | `commands` | the module `commands`: the actors and commands of a program in the shell |
 //! | `async-trait` | ractor's feature of this name, for programs that use it: see [`interop`] |
 
+#[cfg(feature = "commands")]
+pub mod commands;
 pub mod pipe;
 
 mod builder;

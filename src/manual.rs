@@ -19,7 +19,8 @@ pages! {
     Locks "../docs/locks.md"
     TestingYourProgram "../docs/testing-your-program.md"
     Deployment "../docs/deployment.md"
-    Operations "../docs/operations.md"
+    #[cfg(feature = "commands")] Operations "../docs/operations.md"
+    Reports "../docs/reports.md"
     Upgrades "../docs/upgrades.md"
     #[cfg(all(feature = "tls", feature = "websocket"))] Pipes "../docs/pipes.md"
 }

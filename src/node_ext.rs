@@ -131,12 +131,8 @@ pub trait NodeExt {
     /// Asks a node for rows about itself, this one or another. It answers also while its program blocks all its
     /// threads.
     ///
-    /// | Report | One row for |
-    /// |---|---|
-    /// | `node` | the node: its counts |
-    /// | `actors` | each actor, with its mailbox |
-    /// | `tree` | each line of the supervision trees, depth first |
-    /// | `services` | each of the node's own services, with what it holds |
+    /// Each node has `node`, `actors`, `tree`, `events`, `sessions` and more: see `docs/reports.md`. A program adds its own
+    /// with [`Reports`](crate::inspection::Reports).
     ///
     /// ```
     /// # use starlings::prelude::*;

@@ -184,7 +184,7 @@ pub(crate) fn address(node: &Node) -> Option<String> {
     transport(node)?.local_address().map(ToOwned::to_owned)
 }
 
-fn transport(node: &Node) -> Option<Arc<Transport>> {
+pub(crate) fn transport(node: &Node) -> Option<Arc<Transport>> {
     node.find_extension::<Arc<Transport>>().as_deref().cloned()
 }
 

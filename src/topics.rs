@@ -135,8 +135,10 @@ pub mod tables {
 
 /// Inspecting a node, this one or another.
 pub mod inspection {
-    pub use starlings_replication::{Cell, Holding, Query, Report, ReportError};
+    pub use starlings_replication::{Cell, Holding, Query, Report, ReportError, Reports, Rows};
     pub use starlings_runtime::{ActorInfo, Counters, Counts, Plain};
 
     pub use crate::inspector::{Inspector, InspectorMethods, NodeStats, TreeNode};
+    #[doc(hidden)]
+    pub use crate::reports::sessions::peers_in;
 }

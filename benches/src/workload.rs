@@ -96,6 +96,12 @@ pub enum Bench {
     Mesh,
     /// What they take when nothing happens.
     MeshIdle,
+    /// So many actors are sorted for the observer's page.
+    ObserverList,
+    /// What a node with so many actors and an observer takes while nobody looks.
+    ObserverIdle,
+    /// The same while a page is open.
+    ObserverOpen,
 }
 
 impl Bench {
@@ -706,5 +712,41 @@ pub static WORKLOADS: [Workload; 49] = [
         count: 100,
         subjects: &[Starlings],
         targets: &[Target::AtMost(0.15)],
+    },
+    Workload {
+        bench: Bench::ObserverList,
+        name: "observer_list",
+        row: "observer",
+        unit: Unit::Seconds,
+        count: 100_000,
+        subjects: &[Starlings],
+        targets: &[Target::AtMost(1.0)],
+    },
+    Workload {
+        bench: Bench::ObserverList,
+        name: "observer_list_1m",
+        row: "observer",
+        unit: Unit::Seconds,
+        count: 1_000_000,
+        subjects: &[Starlings],
+        targets: &[],
+    },
+    Workload {
+        bench: Bench::ObserverIdle,
+        name: "observer_idle",
+        row: "observer",
+        unit: Unit::Cores,
+        count: 100_000,
+        subjects: &[Starlings],
+        targets: &[],
+    },
+    Workload {
+        bench: Bench::ObserverOpen,
+        name: "observer_open",
+        row: "observer",
+        unit: Unit::Cores,
+        count: 100_000,
+        subjects: &[Starlings],
+        targets: &[Target::AtMost(0.05)],
     },
 ];

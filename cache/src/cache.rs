@@ -43,7 +43,7 @@ pub use collections::{CacheMap, CacheSet};
 pub use confirming::Confirm;
 pub use loading::LoadError;
 use loading::Loads;
-pub use opening::{CacheOpening, OpenCaches, children};
+pub use opening::{CacheOpening, OpenCaches, add_reports, children};
 use wall::wall_ms;
 pub use watch::{CacheChanged, CacheLagged, Snapshot, WATCHES_MAX, WatchId};
 

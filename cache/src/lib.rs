@@ -7,6 +7,8 @@
 mod cache;
 pub mod proto;
 
+#[doc(hidden)]
+pub use cache::add_reports;
 pub use cache::{
     CACHE_NAME_BYTES_MAX, Cache, CacheChange, CacheChanged, CacheEntry, CacheError, CacheLagged,
     CacheMap, CacheOpening, CacheSet, CacheStats, Changes, Confirm, LoadError, OpenCaches,

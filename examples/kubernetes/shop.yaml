@@ -1,4 +1,4 @@
-# Three nodes that find each other by the name of their service: `dns:shop:4040`.
+# Three pods of the program shop.rs, which find each other by the name of their service: `dns:shop:4040`.
 # The cookie: kubectl create secret generic shop --from-literal=cookie="$(openssl rand -hex 32)"
 apiVersion: v1
 kind: Service
@@ -10,28 +10,50 @@ spec:
   selector: {app: shop}
   ports: [{name: starlings, port: 4040}]
 ---
+# For customers: only pods that are ready.
+apiVersion: v1
+kind: Service
+metadata: {name: shop-http}
+spec:
+  selector: {app: shop}
+  ports: [{name: http, port: 80, targetPort: http}]
+---
 apiVersion: apps/v1
 kind: StatefulSet
 metadata: {name: shop}
 spec:
   serviceName: shop
   replicas: 3
-  # A node listens before its actors run: the next one is restarted only after this.
-  minReadySeconds: 10
   selector: {matchLabels: {app: shop}}
   template:
-    metadata: {labels: {app: shop}}
+    metadata:
+      labels: {app: shop}
+      annotations: {prometheus.io/scrape: "true", prometheus.io/port: "9911"}
     spec:
-      # Longer than what the program gives `shutdown_within`.
+      # Longer than the two times below, and the 7 s that the program adds.
       terminationGracePeriodSeconds: 30
       containers:
         - name: shop
           image: shop:1
-          ports: [{name: starlings, containerPort: 4040}]
-          # For `drain_within`: a node finishes its calls before it stops its actors.
-          env: [{name: DRAIN_SECONDS, value: "15"}]
-          # With `QuicPipe` no TCP port answers: probe a port of the program then.
-          readinessProbe: {tcpSocket: {port: starlings}}
-          livenessProbe: {tcpSocket: {port: starlings}}
+          ports:
+            - {name: starlings, containerPort: 4040}
+            - {name: observer, containerPort: 9911}
+            - {name: http, containerPort: 8080}
+          env:
+            - {name: POD, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
+            - {name: NODE, value: "shop@$(POD).shop"}
+            - {name: LISTEN, value: "0.0.0.0:4040"}
+            - {name: ADVERTISE, value: "$(POD).shop:4040"}
+            - {name: STARLINGS_DISCOVER, value: "dns:shop:4040"}
+            - {name: COOKIE_FILE, value: /run/secrets/shop/cookie}
+            - {name: OBSERVER, value: "0.0.0.0:9911"}
+            - {name: HTTP, value: "0.0.0.0:8080"}
+            # For `withdraw`: the pod takes requests until all that send some have heard that it ends.
+            - {name: WITHDRAW_SECONDS, value: "5"}
+            # For `drain_within`: a node finishes its calls before it stops its actors.
+            - {name: DRAIN_SECONDS, value: "15"}
+          startupProbe: {httpGet: {path: /health/startup, port: observer}, periodSeconds: 1, failureThreshold: 120}
+          livenessProbe: {httpGet: {path: /health/live, port: observer}, periodSeconds: 5, failureThreshold: 3}
+          readinessProbe: {httpGet: {path: /health/ready, port: observer}, periodSeconds: 1, failureThreshold: 2}
           volumeMounts: [{name: cookie, mountPath: /run/secrets/shop}]
       volumes: [{name: cookie, secret: {secretName: shop}}]

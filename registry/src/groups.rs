@@ -387,6 +387,19 @@ impl<'a> IntoIterator for &'a Members {
     }
 }
 
+/// Visits the scope, the key and the members of all groups that a node knows, in no order.
+#[expect(clippy::disallowed_methods, reason = "a report sorts, and need not be of one moment")]
+pub(crate) fn each(node: &Node, mut visit: impl FnMut(&str, &str, Members)) {
+    for driver in GroupsEffects::scopes(node) {
+        let GroupsEffects { scope, table } = driver.effects();
+        let groups: Vec<_> = table.iter().map(|it| (it.key().clone(), Arc::clone(&it))).collect();
+        let groups = groups.into_iter().map(|(key, group)| (key, group.members()));
+        for (key, members) in groups.filter(|(_, members)| !members.is_empty()) {
+            visit(scope, key.as_str(), members);
+        }
+    }
+}
+
 impl fmt::Debug for Groups {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_tuple("Groups").field(&self.0.effects().scope).finish()

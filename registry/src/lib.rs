@@ -7,6 +7,7 @@ mod groups;
 mod key;
 mod names;
 pub mod proto;
+mod reports;
 
 pub use groups::{GroupEvent, GroupLagged, Groups, GroupsError, Pick, fanout};
 pub use key::{KEY_BYTES_MAX, Key, KeyError, METADATA_BYTES_MAX, Metadata};
@@ -16,6 +17,8 @@ pub use names::{
 };
 pub use proto::groups::{Change, GroupError, Members, MonitorId, TooManyMonitors};
 pub use proto::names::NameError;
+#[doc(hidden)]
+pub use reports::add_reports;
 pub use starlings_replication::proto::facts::{FACTS_BYTES_MAX, FACTS_MAX, TooManyFacts};
 pub use starlings_runtime::OnConflict;
 

@@ -25,7 +25,7 @@ use starlings_replication::proto::facts::Home;
 use starlings_replication::{Closed, Driver, Effects, Scoped};
 use starlings_runtime::{
     Actor, AnyPid, CallError, ChildSpec, ExitReason, Node, NodeInstance, OnConflict, Pid, Plain,
-    Spawn, SpawnError,
+    Spawn, SpawnError, Topic,
 };
 
 use crate::key::{Key, KeyError, Metadata};
@@ -112,6 +112,8 @@ impl Effects<State> for NamesEffects {
             Event::Moved { name, from, to } => {
                 self.policies.lock().remove(&name);
                 tracing::info!(name = %Plain(&name), ?from, ?to, "name moved");
+                let why = format_args!("{to} has taken it");
+                node.journal().note((Topic::Names, "Moved"), &name, Some(&from), &why);
             }
         }
     }
@@ -356,6 +358,17 @@ impl Names {
             effects.set_policy(name, policy);
             Ok(())
         })
+    }
+}
+
+/// Visits the scope, the name and the owner of all cluster names that a node knows, in no order.
+#[expect(clippy::disallowed_methods, reason = "a report sorts, and need not be of one moment")]
+pub(crate) fn each(node: &Node, mut visit: impl FnMut(&str, &str, &AnyPid)) {
+    for driver in NamesEffects::scopes(node) {
+        let NamesEffects { scope, owners, .. } = driver.effects();
+        for entry in owners.iter().filter(|entry| !entry.1.is_gone()) {
+            visit(scope, entry.key().as_str(), &entry.0);
+        }
     }
 }
 

@@ -14,7 +14,7 @@ use starlings_runtime::{
     Reply,
 };
 use tokio::sync::Semaphore;
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 
 use crate::driver::{Driver, Effects};
 use crate::proto::report::{self, Cell, Query, Report, ReportError, Rows};
@@ -59,6 +59,7 @@ impl Reports {
     }
 
     /// The server, to stand under the supervisor of the node's own services.
+    #[doc(hidden)]
     #[must_use]
     pub fn child() -> ChildSpec {
         Driver::child("reports", |node| Self::of(node).0)
@@ -76,6 +77,33 @@ impl Reports {
             Source { columns, fill: Arc::new(move |node, rows| Box::pin(fill(node, rows))) };
         let mut by_name = self.0.effects().by_name.write();
         !by_name.contains_key(name) && by_name.insert(name.to_owned(), source).is_none()
+    }
+
+    /// As [`Reports::add`], for rows that take a lock or long to make: `fill` runs on a thread for blocking work.
+    pub fn add_blocking(
+        &self,
+        name: &str,
+        columns: &'static [&'static str],
+        fill: impl Fn(&Node, &mut Rows) + Send + Sync + 'static,
+    ) -> bool {
+        let fill = Arc::new(fill);
+        self.add(name, columns, move |node, rows| {
+            let fill = Arc::clone(&fill);
+            rows.aside(move |rows| fill(&node, rows))
+        })
+    }
+
+    /// The names of the reports.
+    #[must_use]
+    pub fn list(&self) -> Vec<String> {
+        self.0.effects().by_name.read().keys().cloned().collect()
+    }
+
+    /// Makes a report of this node in the caller's task: also for a node without a service thread, whose program blocks.
+    #[doc(hidden)]
+    pub async fn make(&self, query: Query) -> Result<Report, ReportError> {
+        let (source, rows) = self.0.effects().begin(query)?;
+        fill(self.0.node().clone(), &source, rows).await
     }
 
     /// Asks a node for a report, this one or another.
@@ -125,15 +153,37 @@ impl Effects<()> for Sources {
         };
         let node = driver.node().clone();
         driver.spawn(async move {
-            // In a task of its own, so that a panic is seen.
-            let filled =
-                tokio::spawn(timeout(CALL_TIMEOUT_DEFAULT, (source.fill)(node, rows))).await;
+            let filled = fill(node, &source, rows).await;
             drop(place);
             match filled {
-                Ok(Ok(rows)) => reply.send(report::encode(&Ok(rows.finish()))),
-                Ok(Err(_)) => reply.fail(CallError::Timeout),
-                Err(error) => reply.fail(CallError::Down(ExitReason::error(error))),
+                Err(ReportError::Call(error)) => reply.fail(error),
+                answer => reply.send(report::encode(&answer)),
             }
         });
+    }
+}
+
+async fn fill(node: Node, source: &Source, rows: Rows) -> Result<Report, ReportError> {
+    let fill = Arc::clone(&source.fill);
+    // In a task of its own, so that a panic is seen.
+    match tokio::spawn(timeout(CALL_TIMEOUT_DEFAULT, async move { fill(node, rows).await })).await {
+        Ok(Ok(rows)) => Ok(rows.finish()),
+        Ok(Err(_)) => Err(CallError::Timeout.into()),
+        Err(error) => Err(CallError::Down(ExitReason::error(error)).into()),
+    }
+}
+
+impl Rows {
+    /// Pushes rows on a thread for blocking work, so that the service thread goes on.
+    #[doc(hidden)]
+    pub async fn aside(mut self, fill: impl FnOnce(&mut Self) + Send + 'static) -> Self {
+        let filled = tokio::task::spawn_blocking(move || {
+            let began = Instant::now();
+            fill(&mut self);
+            self.note_cost(began.elapsed());
+            self
+        });
+        // The runtime ends, and this task with it; or the caller learns of a panic.
+        filled.await.unwrap_or_else(|error| std::panic::resume_unwind(Box::new(error)))
     }
 }

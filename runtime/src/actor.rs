@@ -21,6 +21,7 @@ use crate::message::mailbox::{self, Overflow};
 use crate::message::reply::ReplyTo;
 use crate::reason::ExitReason;
 use crate::remote::envelope::Envelope;
+use crate::remote::invoking::Invoker;
 use crate::remote::round_trip::RoundTrip;
 use crate::remote::wire::MethodKey;
 
@@ -153,6 +154,13 @@ pub trait Remote: Actor {
     #[doc(hidden)]
     #[must_use]
     fn args_trip() -> Option<&'static RoundTrip> {
+        None
+    }
+
+    /// Has the invoker make and send a message of a method; `None` if nothing was sent.
+    #[doc(hidden)]
+    fn invoke(method: usize, invoker: &mut impl Invoker<Self>) -> Option<()> {
+        let _ = (method, invoker);
         None
     }
 

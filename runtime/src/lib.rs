@@ -73,6 +73,10 @@ pub use node::counters::{Counters, Counts};
 #[doc(hidden)]
 pub use node::followers::Follower;
 pub use node::inspect::ActorInfo;
+#[doc(hidden)]
+pub use node::inspect::Seen;
+#[doc(hidden)]
+pub use node::journal::{Entry, Journal, Topic};
 pub use node::names::{NAME_BYTES_MAX, RegisterError};
 pub use node::parts::NodeParts;
 #[doc(hidden)]
@@ -99,6 +103,8 @@ pub use remote::envelope::Envelope;
 pub use remote::fingerprint::{Shape, method_key_of};
 pub use remote::fingerprint::{method_key, shape};
 pub use remote::ingress::{Ingress, ProtocolViolation, SessionIngress};
+#[doc(hidden)]
+pub use remote::invoking::Invoker;
 pub use remote::limits::PeerLimits;
 pub use remote::lookup::encode_cast;
 pub use remote::needs::Hold;

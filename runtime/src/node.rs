@@ -5,6 +5,7 @@ pub(crate) mod alarm;
 pub(crate) mod counters;
 pub(crate) mod followers;
 pub(crate) mod inspect;
+pub(crate) mod journal;
 mod leaving;
 pub(crate) mod membership;
 pub(crate) mod names;
@@ -34,6 +35,7 @@ use crate::life::cell::AnyCell;
 use crate::life::spawn::Spawn;
 use crate::node::counters::Counters;
 use crate::node::followers::Follower;
+use crate::node::journal::Journal;
 use crate::node::leaving::Progress;
 use crate::node::membership::Membership;
 use crate::node::names::{NameTable, RegisterError};
@@ -69,6 +71,7 @@ pub(crate) struct NodeInner {
     registry: OnceLock<Arc<dyn RegistryPort>>,
     extensions: Table<TypeId, Arc<dyn Any + Send + Sync>>,
     counters: Counters,
+    journal: Journal,
     peer_limits: PeerLimits,
     /// How long a shutdown waits for the work that the node has.
     drain_time: Duration,

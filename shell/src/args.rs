@@ -1,5 +1,6 @@
 //! The command line.
 
+use std::hash::{BuildHasher as _, RandomState};
 use std::path::PathBuf;
 
 use starlings::tables::TablesConfig;
@@ -9,10 +10,14 @@ pub(crate) const HELP: &str = "\
 Starlings: a node with a prompt.
 
 usage: starlings shell --name NAME@HOST [options]
+       starlings attach NODE[=ADDRESS] [options]
+                                         a prompt whose commands are about a node that runs
+       starlings observe --connect NODE[=ADDRESS] [options]
+                                         shows a cluster in the browser
        starlings names [HOST[:PORT]]     lists the nodes of a machine
 
 options:
-  --name NAME@HOST          the name of the node; required
+  --name NAME@HOST          the name of the node; required for shell
   --listen HOST:PORT        where other nodes find it [127.0.0.1:0: any free port]
   --connect NODE[=ADDRESS]  connects to a node at the start, and stays connected if its
                             address is given, also if it starts later; may be repeated
@@ -25,6 +30,8 @@ options:
   --tables NODE,NODE,NODE   the nodes that agree on tables, locks and strong names, the
                             same on all nodes [this node alone]
   --tables-file FILE        keeps the tables in this file [in memory]
+  --observer HOST:PORT      serves the page, metrics and probes there; the token is random,
+                            or STARLINGS_OBSERVER_TOKEN [for observe 127.0.0.1:9911]
   --hidden                  has groups, names and caches of its own alone
   --json                    no prompt: one JSON object a line for each command
   --eval 'COMMAND; …'       runs these commands first
@@ -48,6 +55,8 @@ pub(crate) enum Action {
     /// The nodes of a machine: see `starlings names`.
     Names(String),
     Shell(Args),
+    /// A hidden node that only serves the page.
+    Observe(Args),
 }
 
 /// The options of `starlings shell`.
@@ -60,6 +69,9 @@ pub(crate) struct Args {
     pub(crate) cookie_file: Option<PathBuf>,
     pub(crate) tables: Option<String>,
     pub(crate) tables_file: Option<PathBuf>,
+    pub(crate) observer: Option<String>,
+    /// Whether the commands are about the first node of `connect`.
+    pub(crate) is_attached: bool,
     pub(crate) hidden: bool,
     pub(crate) json: bool,
     pub(crate) eval: Option<String>,
@@ -78,16 +90,18 @@ impl Args {
 pub(crate) fn parse(args: impl IntoIterator<Item = String>) -> Result<Action, String> {
     let mut args = args.into_iter();
     match args.next().as_deref() {
-        Some("shell") => shell(args),
+        Some(mode @ ("shell" | "attach" | "observe")) => shell(mode, args),
         Some("names") => Ok(Action::Names(args.next().unwrap_or_else(|| "localhost".to_owned()))),
         Some("-h" | "--help" | "help") => Ok(Action::Help),
         Some("-V" | "--version" | "version") => Ok(Action::Version),
-        Some(other) => Err(format!("{other:?} is neither `shell` nor `names`")),
+        Some(other) => {
+            Err(format!("{other:?} is none of `shell`, `attach`, `observe` and `names`"))
+        }
         None => Err("what to do is missing: `shell`".to_owned()),
     }
 }
 
-fn shell(args: impl Iterator<Item = String>) -> Result<Action, String> {
+fn shell(mode: &str, args: impl Iterator<Item = String>) -> Result<Action, String> {
     let mut words = args.flat_map(|arg| match arg.split_once('=') {
         // `--option=value` is the same as `--option value`.
         Some((option, value)) if option.starts_with("--") => {
@@ -95,7 +109,7 @@ fn shell(args: impl Iterator<Item = String>) -> Result<Action, String> {
         }
         _ => vec![arg],
     });
-    let mut parsed = Args::default();
+    let mut parsed = Args { hidden: mode != "shell", ..Args::default() };
     while let Some(word) = words.next() {
         let mut value = || words.next().ok_or_else(|| format!("{word} needs a value"));
         match word.as_str() {
@@ -107,12 +121,27 @@ fn shell(args: impl Iterator<Item = String>) -> Result<Action, String> {
             "--tables" => parsed.tables = Some(value()?),
             "--tables-file" => parsed.tables_file = Some(value()?.into()),
             "--eval" => parsed.eval = Some(value()?),
+            "--observer" => parsed.observer = Some(value()?),
             "--hidden" => parsed.hidden = true,
             "--json" => parsed.json = true,
             "-h" | "--help" => return Ok(Action::ShellHelp),
             "-V" | "--version" => return Ok(Action::Version),
+            node if mode == "attach" && !parsed.is_attached && !node.starts_with('-') => {
+                parsed.connect.insert(0, peer(node));
+                parsed.is_attached = true;
+            }
             _ => return Err(format!("{word:?} is not an option")),
         }
+    }
+    if mode == "attach" && !parsed.is_attached {
+        return Err("the node is missing, as in `starlings attach shop@h1=h1:4040`".to_owned());
+    }
+    if mode == "observe" && parsed.connect.is_empty() {
+        return Err("--connect is missing, as in --connect shop@h1=h1:4040".to_owned());
+    }
+    if parsed.name.is_empty() && mode != "shell" {
+        // Containers have the same process ids.
+        parsed.name = format!("{mode}-{:08x}@localhost", RandomState::new().hash_one(()) >> 32);
     }
     if parsed.name.is_empty() {
         return Err("--name is missing, as in --name node1@localhost".to_owned());
@@ -120,7 +149,7 @@ fn shell(args: impl Iterator<Item = String>) -> Result<Action, String> {
     if parsed.hidden && parsed.tables.is_some() {
         return Err("a hidden shell shares no tables: leave out --hidden or --tables".to_owned());
     }
-    Ok(Action::Shell(parsed))
+    Ok(if mode == "observe" { Action::Observe(parsed) } else { Action::Shell(parsed) })
 }
 
 fn peer(text: &str) -> (String, Option<String>) {

@@ -1,6 +1,7 @@
 //! The commands: one table, which drives parsing, help and completion.
 
 mod actors;
+pub(crate) mod attached;
 pub(crate) mod caches;
 mod control;
 mod groups;
@@ -13,6 +14,7 @@ mod reports;
 mod spawning;
 mod table;
 pub(crate) mod tables;
+mod troubles;
 
 use std::fmt;
 use std::pin::Pin;
@@ -34,6 +36,13 @@ pub(crate) struct Command {
 }
 
 impl Command {
+    pub(crate) async fn call(&self, session: &mut Session, words: Words<'_>) -> Outcome {
+        match self.run {
+            Run::Now(run) => run(session, words),
+            Run::Later(run) => run(session, words).await,
+        }
+    }
+
     /// Whether it is about what connected nodes share.
     pub(crate) fn is_shared(&self) -> bool {
         let family = self.name.split(' ').next();

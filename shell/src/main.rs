@@ -27,6 +27,7 @@ use std::process::ExitCode;
 
 use starlings::discovery::{NAMES_PORT, names_at};
 use starlings::{Node, NodeExt as _, NodeId, Plain, StartNode as _};
+use starlings_observer::Observer;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tracing_subscriber::EnvFilter;
 
@@ -40,9 +41,13 @@ use session::Session;
 /// The default address to listen on: this machine only, at any free port.
 const LISTEN: &str = "127.0.0.1:0";
 
+/// Where `starlings observe` serves the page by default.
+const OBSERVER: &str = "127.0.0.1:9911";
+
 fn main() -> ExitCode {
     let printed = match args::parse(std::env::args().skip(1)) {
-        Ok(Action::Shell(args)) => return shell(args),
+        Ok(Action::Shell(args)) => return on_runtime(run(args)),
+        Ok(Action::Observe(args)) => return on_runtime(observe(args)),
         Ok(Action::Help) => print(args::HELP),
         Ok(Action::ShellHelp) => {
             let commands = commands::help_text("").unwrap_or_default();
@@ -59,7 +64,7 @@ fn main() -> ExitCode {
     printed.map_or(ExitCode::FAILURE, |()| ExitCode::SUCCESS)
 }
 
-fn shell(args: Args) -> ExitCode {
+fn on_runtime(main: impl Future<Output = Result<ExitCode, Box<dyn Error>>>) -> ExitCode {
     let filter = EnvFilter::try_from_default_env().unwrap_or_else(|_| EnvFilter::new("error"));
     let log = tracing_subscriber::fmt().with_env_filter(filter);
     // A failed write would be reported by `eprintln!`, which panics in the actor that logged.
@@ -71,7 +76,7 @@ fn shell(args: Args) -> ExitCode {
             return ExitCode::FAILURE;
         }
     };
-    let ended = runtime.block_on(run(args));
+    let ended = runtime.block_on(main);
     // An actor that blocks its thread must not keep the program from ending.
     runtime.shutdown_background();
     match ended {
@@ -111,22 +116,58 @@ fn names(host: &str) -> ExitCode {
     }
 }
 
-async fn run(args: Args) -> Result<ExitCode, Box<dyn Error>> {
+/// Serves the page until a signal comes.
+async fn observe(args: Args) -> Result<ExitCode, Box<dyn Error>> {
+    let (mut terminate, mut interrupt) =
+        (signal(SignalKind::terminate())?, signal(SignalKind::interrupt())?);
     let node = start(&args).await?;
-    let mut session = Session::start(node.clone(), args.hidden).await?;
-    session.tables.has_strong_names = args.tables().is_some();
-    session.tables.has_voters = args.tables.is_some();
-    let input = Input::start(!args.json);
-    let (n, output) = (0, Output { json: args.json });
-    let hint =
-        if input.is_terminal() { "Type help for the commands, Ctrl-D to leave.\n" } else { "" };
-    output.greet(&Whoami::of(&node), hint)?;
+    let observing =
+        Observer::new(args.observer.as_deref().unwrap_or(OBSERVER)).outside().start(&node).await?;
+    print(&format!("{}\n", observing.url()))?;
+    let serving = async {
+        connect(&node, &args).await?;
+        pending::<Result<(), Box<dyn Error>>>().await
+    };
+    tokio::select! {
+        _ = terminate.recv() => {}
+        _ = interrupt.recv() => {}
+        served = serving => served?,
+    }
+    node.shutdown().await;
+    Ok(ExitCode::SUCCESS)
+}
+
+/// Connects to the nodes of the command line. A failure is told, and does not end the program.
+async fn connect(node: &Node, args: &Args) -> Result<(), Box<dyn Error>> {
     for (peer, address) in &args.connect {
         if let Err(error) = node.connect_to(peer.parse::<NodeId>()?).await {
             let goes_on = if address.is_some() { "; the shell keeps trying" } else { "" };
             complain(format_args!("{error}{goes_on}"));
         }
     }
+    Ok(())
+}
+
+async fn run(args: Args) -> Result<ExitCode, Box<dyn Error>> {
+    let node = start(&args).await?;
+    let mut session = Session::start(node.clone(), args.hidden).await?;
+    session.tables.has_strong_names = args.tables().is_some();
+    session.tables.has_voters = args.tables.is_some();
+    if let Some((there, _)) = args.connect.first().filter(|_| args.is_attached) {
+        node.connect_to(there).await?;
+        session.there = Some(there.parse()?);
+    }
+    if let Some(address) = &args.observer {
+        let observer = Observer::new(address);
+        let observer = if args.hidden { observer.outside() } else { observer };
+        complain(format_args!("the observer is at {}", observer.start(&node).await?.url()));
+    }
+    let input = Input::start(!args.json);
+    let (n, output) = (0, Output { json: args.json });
+    let hint =
+        if input.is_terminal() { "Type help for the commands, Ctrl-D to leave.\n" } else { "" };
+    output.greet(&Whoami::of(&node), hint)?;
+    connect(&node, &args).await?;
     let terminate = signal(SignalKind::terminate())?;
     let interrupt = signal(SignalKind::interrupt())?;
     let mut shell = Shell { session, input, output, n, succeeded: 0, terminate, interrupt };
@@ -194,7 +235,8 @@ impl Shell {
 
     async fn serve(&mut self) -> std::io::Result<()> {
         loop {
-            let prompt = format!("{}({})> ", self.session.node.name(), self.n + 1);
+            let place = self.session.there.as_ref().unwrap_or_else(|| self.session.node.name());
+            let prompt = format!("{}({})> ", place, self.n + 1);
             let interrupted = interrupted(&mut self.interrupt, !self.input.is_terminal());
             let line = tokio::select! {
                 biased;

@@ -1,14 +1,21 @@
 //! One shell: the node, the actor that is its mailbox, and the state between commands.
 
 use serde_json::Value;
-use starlings::{AnyPid, Cx, Exit, ExitReason, Node, NodeExt as _, NodeId, Pid, SpawnError};
+use starlings::inspection::{Query, peers_in};
+use starlings::{
+    AnyPid, Cx, Exit, ExitReason, Node, NodeExt as _, NodeId, Pid, PidText, Registry as _,
+    SpawnError,
+};
 use tokio::sync::oneshot;
 
-use crate::commands::{self, Run, tables};
+use crate::commands::{self, attached, tables};
 use crate::failure::Failure;
 use crate::pids::Pids;
 use crate::relay::{Job, Relay, Role};
 use crate::words::Words;
+
+/// Peers that are learnt from one node. Count.
+const PEERS_MAX: usize = 500;
 
 /// The answer of a command.
 pub(crate) type Outcome = Result<Answer, Failure>;
@@ -37,7 +44,9 @@ pub(crate) struct Session {
     /// Set by `quit`.
     pub(crate) quits: bool,
     /// Whether the node shares nothing with others.
-    is_hidden: bool,
+    pub(crate) is_hidden: bool,
+    /// The node that the shell is attached to.
+    pub(crate) there: Option<NodeId>,
     me: Pid<Relay>,
 }
 
@@ -49,23 +58,31 @@ impl Session {
     pub(crate) async fn start(node: Node, is_hidden: bool) -> Result<Self, SpawnError> {
         let me = node.spawn::<Relay>(Role::Shell).await?;
         let pids = Pids::new(node.clone());
-        Ok(Self { node, pids, tables: tables::Kept::default(), quits: false, is_hidden, me })
+        Ok(Self {
+            node,
+            pids,
+            tables: tables::Kept::default(),
+            quits: false,
+            is_hidden,
+            there: None,
+            me,
+        })
     }
 
     /// What somebody has to know who reads the answer of a command.
     pub(crate) fn note(&self, line: &str) -> Option<&'static str> {
         let is_shared = || commands::find(line).is_ok_and(|(command, _)| command.is_shared());
-        (self.is_hidden && is_shared()).then_some(HIDDEN)
+        (self.is_hidden && self.there.is_none() && is_shared()).then_some(HIDDEN)
     }
 
     /// Runs one command.
     pub(crate) async fn run(&mut self, line: &str) -> Outcome {
-        let (command, words) = commands::find(line)?;
         self.revive().await?;
-        match command.run {
-            Run::Now(run) => run(self, words),
-            Run::Later(run) => run(self, words).await,
+        if let Some(there) = self.there.clone() {
+            return attached::run(self, &there, line).await;
         }
+        let (command, words) = commands::find(line)?;
+        command.call(self, words).await
     }
 
     /// The shell's own pid.
@@ -98,7 +115,32 @@ impl Session {
 
     /// Parses the next word as a pid.
     pub(crate) async fn pid(&self, words: &mut Words<'_>) -> Result<AnyPid, Failure> {
-        self.pids.read(&words.need("PID")?).await
+        let text = words.need("PID")?;
+        let Some(there) = &self.there else { return self.pids.read(&text).await };
+        // The logs of a node have its own pids in this form.
+        let text = text.replacen("<0.", &format!("<{there}."), 1);
+        if let Ok(PidText { node: Some(place), .. }) = text.parse() {
+            self.reach(&place).await?;
+        }
+        self.pids.read(&text).await
+    }
+
+    /// Parses the next word as a pid, or as a name of the node or else of its cluster.
+    pub(crate) async fn pid_or_name(&self, words: &mut Words<'_>) -> Result<AnyPid, Failure> {
+        let mut after = words.clone();
+        let name = after.need("PID")?;
+        let holder = match &self.there {
+            _ if name.starts_with('<') => None,
+            Some(there) => {
+                let nobody = || Failure::new("NoProc", format!("no actor has the name {name:?}"));
+                Some(attached::holder(self, there, &name).await?.ok_or_else(nobody)?)
+            }
+            None => self.node.whereis(&name).or_else(|| self.node.names().whereis(&name)),
+        };
+        let Some(holder) = holder else { return self.pid(words).await };
+        self.reach(holder.node()).await?;
+        *words = after;
+        Ok(holder)
     }
 
     /// Parses the next word as a pid. Without a word, it is the shell's own pid.
@@ -109,11 +151,11 @@ impl Session {
         }
     }
 
-    /// Parses the next word as a node, and connects to it. Without a word, it is this node.
+    /// Parses the next word as a node, and connects to it. Without a word, it is this node, or the one that it is attached to.
     pub(crate) async fn place(&self, words: &mut Words<'_>) -> Result<NodeId, Failure> {
         let place = match words.take()? {
             Some(name) => name.parse()?,
-            None => self.node.name().clone(),
+            None => self.there.as_ref().unwrap_or_else(|| self.node.name()).clone(),
         };
         self.reach(&place).await?;
         Ok(place)
@@ -121,10 +163,33 @@ impl Session {
 
     /// Connects to a node, unless it is this one or is connected already.
     pub(crate) async fn reach(&self, place: &NodeId) -> Result<(), SpawnError> {
-        if place == self.node.name() || self.node.connected_instance(place).is_some() {
-            return Ok(());
-        }
-        let connected = self.node.connect_to(place).await;
-        connected.map_err(|_| SpawnError::NoConnection(place.clone()))
+        reach(&self.node, self.there.as_ref(), place).await
     }
+}
+
+/// The same; an attached shell asks its node for the address.
+pub(crate) async fn reach(
+    node: &Node,
+    there: Option<&NodeId>,
+    place: &NodeId,
+) -> Result<(), SpawnError> {
+    if place == node.name() || node.connected_instance(place).is_some() {
+        return Ok(());
+    }
+    let mut dial = node.connect_to(place);
+    if let Some(there) = there
+        && let Some((_, Some(address))) =
+            peers_of(node, there).await.into_iter().find(|(peer, _)| peer == place)
+    {
+        dial = dial.at(address);
+    }
+    dial.await.map_err(|_| SpawnError::NoConnection(place.clone()))
+}
+
+/// The visible peers of a node and their addresses; none if it does not answer.
+pub(crate) async fn peers_of(node: &Node, there: &NodeId) -> Vec<(NodeId, Option<String>)> {
+    node.report(there, Query::new("sessions").limit(PEERS_MAX))
+        .await
+        .map(|it| peers_in(&it))
+        .unwrap_or_default()
 }

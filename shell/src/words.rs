@@ -87,6 +87,23 @@ impl<'a> Words<'a> {
         Ok(value)
     }
 
+    /// The rest as values, as they were typed: each is JSON, or else a bare word.
+    pub(crate) fn values(mut self) -> Result<Vec<String>, Failure> {
+        let mut values = Vec::new();
+        while let before @ [first, ..] = self.0.as_bytes() {
+            let typed = self.0;
+            match self.json("an argument") {
+                Ok(_) => {}
+                Err(failure) if b"\"[{".contains(first) => return Err(failure),
+                Err(_) => drop(self.take()?),
+            }
+            values.extend(
+                typed.get(..before.len() - self.0.len()).map(|it| it.trim_end().to_owned()),
+            );
+        }
+        Ok(values)
+    }
+
     /// The rest of the line as it stands, or the text in it if it is one JSON string.
     pub(crate) fn text(self, what: &str) -> Result<String, Failure> {
         if self.0.is_empty() {

@@ -7,7 +7,7 @@ use std::time::Duration;
 use arc_swap::ArcSwapOption;
 use parking_lot::Mutex;
 use starlings_replication::Effects;
-use starlings_runtime::Node;
+use starlings_runtime::{Node, Topic};
 use tokio::sync::oneshot;
 
 use crate::index::Declared;
@@ -71,12 +71,15 @@ impl Effects<State> for Shared {
                 self.watches.withdraw(node, &self.view);
                 self.waiters.wake_all();
                 tracing::error!(node = %node.name(), %why, "the tables of this node have halted");
+                node.journal().note((Topic::Tables, "Halted"), node.name(), None, &why);
             }
             Event::Leader(Ok(leader)) => {
                 tracing::info!(node = %node.name(), %leader, "the tables have a leader");
+                node.journal().note((Topic::Tables, "Leader"), &leader, None, &"");
             }
             Event::Leader(Err(why)) => {
                 tracing::warn!(node = %node.name(), %why, "the tables have no leader");
+                node.journal().note((Topic::Tables, "NoLeader"), node.name(), None, &why);
             }
             Event::Leaving => self.waiters.wake_all(),
             Event::Apart(peer) if state.list().is_empty() => {

@@ -39,7 +39,8 @@ const LAYERS: &[(&str, &[&str])] = &[
             "starlings-transport",
         ],
     ),
-    ("shell", &["starlings"]),
+    ("observer", &["starlings"]),
+    ("shell", &["starlings", "starlings-observer"]),
 ];
 
 /// The folders of the libraries.
@@ -53,6 +54,7 @@ const LIBRARIES: &[&str] = &[
     "cache",
     "keyed",
     "tables",
+    "observer",
 ];
 
 /// What may not stand in a `proto` folder, and what to do instead. The same inputs are to give the same outputs: so a
@@ -234,6 +236,7 @@ fn one_word_for_one_idea() {
         "cache",
         "keyed",
         "tables",
+        "observer",
         "shell",
         "examples",
         "docs",

@@ -15,6 +15,7 @@ use tokio::sync::{Notify, Semaphore, oneshot, watch};
 
 mod board;
 mod book;
+mod counting;
 mod dials;
 mod namesakes;
 mod settings;
@@ -32,6 +33,7 @@ use crate::proto::session;
 use crate::receiver::Receiver;
 use crate::refusals::Refusals;
 use crate::session::{Delivery, Session, drive_session};
+use crate::traffic;
 use crate::wire::{CONTROL_LANE, LANES_MAX, Refusal};
 
 /// The shared part of a transport.
@@ -77,6 +79,7 @@ impl<R: Receiver> Hub<R> {
                 waiters: BTreeMap::new(),
                 book: Book::default(),
                 listener,
+                ended: Default::default(),
             }),
             stopping: watch::Sender::new(false),
             ended: Notify::new(),
@@ -237,9 +240,9 @@ impl<R: Receiver> Hub<R> {
     /// A session is over, and its down was reported.
     pub(crate) fn end(self: &Arc<Self>, node: &NodeId, key: SessionKey) {
         self.change(|board| {
-            if let Some(live) = board.live.remove(node)
-                && !live.is_announced
-            {
+            let live = board.live.remove(node);
+            live.iter().for_each(|live| traffic::add(&mut board.ended, live.session.carried()));
+            if live.is_some_and(|live| !live.is_announced) {
                 let why = "the session ended before it was up";
                 board.resolve(node, &Err(handshake_failed(node, why)));
             }
@@ -328,7 +331,13 @@ impl<R: Receiver> Hub<R> {
         let terms = self.settings.terms();
         let session = Session::new(self.clock, (key.side, lane_count), &agreement, terms);
         let remote = lanes.first().map(|lane| lane.remote_address.clone()).unwrap_or_default();
-        let live = Live { key, session: session.clone(), remote, is_announced: false };
+        let live = Live {
+            key,
+            session: session.clone(),
+            remote,
+            is_announced: false,
+            since: self.clock.now(),
+        };
         board.live.insert(peer.node.clone(), live);
         board.book.on_up(&peer.node);
         let delivery =

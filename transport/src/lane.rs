@@ -13,6 +13,7 @@ use starlings_runtime::{Envelope, LaneKey, Urgency};
 use tokio::sync::Notify;
 
 use crate::frame::{self, FRAME_BYTES_FULL, FRAME_BYTES_MAX, HEADER_BYTES, VARINT_BYTES_MAX};
+use crate::traffic::Meter;
 use crate::until::until;
 use crate::wire::FrameKind;
 
@@ -43,6 +44,7 @@ pub(crate) struct Lane {
     work: Notify,
     /// Notified when the lane has fallen below its soft limit, and when it ends.
     room: Notify,
+    pub(crate) meter: Meter,
 }
 
 #[derive(Debug, Default)]
@@ -50,7 +52,7 @@ struct Out {
     bytes: Vec<u8>,
     /// The start of the last frame, if envelopes are still appended to it.
     begun: Option<usize>,
-    traffic: Traffic,
+    senders: Senders,
     /// Bytes that the writer has taken, but not written yet.
     in_flight: usize,
     /// The sequence number of the begun frame, or of the next one if none is begun.
@@ -63,7 +65,7 @@ struct Out {
 
 /// The senders of the envelopes that wait.
 #[derive(Debug, Default)]
-struct Traffic {
+struct Senders {
     envelopes: u32,
     sender: Option<LaneKey>,
     is_shared: bool,
@@ -74,7 +76,7 @@ struct Traffic {
 /// each spawn.
 const STREAM: u32 = 8;
 
-impl Traffic {
+impl Senders {
     fn add(&mut self, sender: LaneKey) {
         self.is_shared |= *self.sender.get_or_insert(sender) != sender;
         self.envelopes += 1;
@@ -149,7 +151,7 @@ impl Lane {
             }
         };
         frame::put_envelope(envelope, &mut out.bytes);
-        out.traffic.add(sender);
+        out.senders.add(sender);
         if out.bytes.len() - start >= FRAME_BYTES_FULL {
             out.end_frame();
         }
@@ -253,16 +255,23 @@ impl Lane {
             out.end_frame();
             std::mem::swap(&mut out.bytes, batch);
             out.in_flight = batch.len();
-            let is_busy = std::mem::take(&mut out.traffic).is_busy();
+            let senders = std::mem::take(&mut out.senders);
             drop(out);
+            self.meter.note_messages(senders.envelopes.into());
             self.room.notify_waiters();
-            return Some(Work::Write { is_busy });
+            return Some(Work::Write { is_busy: senders.is_busy() });
         }
         if out.phase == Phase::Finishing {
             return Some(Work::Finish);
         }
         out.is_writer_idle = true;
         None
+    }
+
+    /// The bytes that are not written yet.
+    pub(crate) fn queued(&self) -> usize {
+        let out = self.out.lock();
+        out.bytes.len() + out.in_flight
     }
 
     fn has_room(&self) -> bool {

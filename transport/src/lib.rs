@@ -45,6 +45,7 @@ mod session;
 mod testing;
 pub mod text;
 mod threads;
+mod traffic;
 mod transport;
 mod until;
 
@@ -63,6 +64,7 @@ pub use proto::bulk::{BEHIND_BYTES_SOFT, BULK_BYTES_SOFT};
 pub use refusals::Refusals;
 pub use seal::{Seal, TAG_BYTES};
 pub use session::BULK_BYTES_HARD;
+pub use traffic::{LANE_KINDS, SessionTraffic, Traffic};
 pub use transport::{
     AllowPeers, AutoConnect, Locate, Spawner, StartError, Transport, TransportConfig,
 };

@@ -29,6 +29,7 @@ use crate::proto::handshake::Agreement;
 use crate::proto::peers::{SessionKey, Side};
 use crate::proto::session::{IdleRules, Input, Output, State};
 use crate::receiver::{Receiver, SessionReceiver};
+use crate::traffic::Traffic;
 use crate::wire::{CONTROL_LANE, FrameKind, SERVICE_LANE_SINCE, service_lanes};
 
 mod bulk;
@@ -240,6 +241,31 @@ impl Session {
         while self.is_in_doubt() {
             tokio::time::sleep(DOUBT_LOOK).await;
         }
+    }
+
+    /// What its lanes have carried, by their kind. Takes no lock.
+    pub(crate) fn carried(&self) -> [Traffic; 3] {
+        self.by_kind(|lane| lane.meter.read())
+    }
+
+    /// What waits in its lanes, by their kind.
+    pub(crate) fn queued(&self) -> [Traffic; 3] {
+        let queued = |bytes: usize| Traffic { queued_bytes: bytes as u64, ..Traffic::default() };
+        let [control, user, mut bulk] = self.by_kind(|lane| queued(lane.queued()));
+        bulk += queued(self.bulk.queued());
+        [control, user, bulk]
+    }
+
+    fn by_kind(&self, of: impl Fn(&Lane) -> Traffic) -> [Traffic; 3] {
+        let [mut control, mut user, mut bulk] = [Traffic::default(); 3];
+        for (at, lane) in (0..=u8::MAX).zip(&self.lanes) {
+            match self.lane_kind(at) {
+                LaneKind::Control => control += of(lane),
+                LaneKind::User => user += of(lane),
+                LaneKind::Bulk => bulk += of(lane),
+            }
+        }
+        [control, user, bulk]
     }
 
     /// The purpose of a lane.

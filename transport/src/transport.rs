@@ -25,6 +25,7 @@ use crate::proto::session::GRACE;
 use crate::receiver::Receiver;
 use crate::seal::Seal;
 use crate::threads::Threads;
+use crate::traffic::{SessionTraffic, Traffic};
 use crate::until::until;
 use crate::wire::{LANES_MIN, VERSION_MAX, VERSION_MIN, Versions};
 
@@ -148,6 +149,13 @@ impl Transport {
     pub fn address_of_all(&self) -> Option<SocketAddr> {
         let told = self.hub.listener()?.told_address().parse::<SocketAddr>().ok()?;
         told.ip().is_unspecified().then_some(told)
+    }
+
+    /// What all sessions since the start have carried, by the [kind of lane](crate::LANE_KINDS), and what each session
+    /// has that is up.
+    #[must_use]
+    pub fn traffic(&self) -> ([Traffic; 3], Vec<SessionTraffic>) {
+        self.hub.traffic()
     }
 
     /// The host to which the session with a node leads.

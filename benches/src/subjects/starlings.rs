@@ -4,6 +4,7 @@ pub mod cache;
 mod keyed;
 mod mesh;
 mod monitors;
+mod observer;
 pub mod registry;
 pub mod remote;
 mod supervision;
@@ -55,13 +56,16 @@ pub fn measure(bench: Bench, count: u64) -> child::Result<f64> {
         }),
         Bench::Mesh => child::run(mesh::start(count)),
         Bench::MeshIdle => child::run(mesh::idle(count)),
+        Bench::ObserverList => child::run(observer::list(count)),
+        Bench::ObserverIdle => child::run(observer::cores(count, false)),
+        Bench::ObserverOpen => child::run(observer::cores(count, true)),
         _ => not_measured(Subject::Starlings, bench),
     }
 }
 
 async fn node() -> child::Result<Node> {
     let builder = Node::builder("bench@localhost").function(keyed::declare);
-    Ok(builder.start().await?)
+    observer::if_wanted(builder.start().await?).await
 }
 
 /// A counter with room for `count` messages and the call behind them.

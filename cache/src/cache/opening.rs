@@ -10,7 +10,7 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use starlings_replication::{Service, Services, child};
+use starlings_replication::{Cell, Reports, Service, Services, child};
 use starlings_runtime::{
     BoxFuture, ChildError, ChildSpec, Cx, ExitReason, Node, Pid, StartChildError, Supervisor,
     SupervisorSpec, actor, spec,
@@ -19,7 +19,7 @@ use starlings_runtime::{
 #[cfg(feature = "durable")]
 use super::storing::CacheFile;
 use super::wall::wall_ms;
-use super::{CACHE_NAME_BYTES_MAX, Cache, CacheError};
+use super::{CACHE_NAME_BYTES_MAX, Cache, CacheError, CacheStats};
 use crate::proto::Limit;
 use crate::proto::state::{Now, State};
 
@@ -219,6 +219,23 @@ impl Caches {
 pub fn children() -> ChildSpec {
     let keeper = spec::<Reopener>(()).id("reopener").transient();
     SupervisorSpec::one_for_one().name(SUPERVISOR).child(keeper).into_child("caches")
+}
+
+/// Adds the report `caches` to a node.
+#[doc(hidden)]
+pub fn add_reports(node: &Node) {
+    let columns = &["cache", "entries", "bytes", "replicas", "behind", "unsaved", "hits", "misses"];
+    Reports::of(node).add_blocking("caches", columns, |node, rows| {
+        let open = node.find_extension::<Caches>().map(|caches| caches.open.lock().clone());
+        for (name, cache) in open.into_iter().flatten() {
+            let CacheStats { entries, hits, misses, unsaved, replicas, behind } = cache.stats();
+            let behind = behind.iter().map(|(_, lacks)| *lacks).max().unwrap_or(0);
+            let mut row = vec![name.into()];
+            row.extend([entries, cache.table.bytes(), replicas].map(Cell::from));
+            row.extend([behind.into(), unsaved.into(), hits.into(), misses.into()]);
+            rows.push(row);
+        }
+    });
 }
 
 fn supervisor(node: &Node) -> Result<Pid<Supervisor>, CacheError> {

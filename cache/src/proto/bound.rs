@@ -12,7 +12,7 @@ use super::table::{PARTS, part_of};
 use policy::Policy;
 
 /// What an entry takes beside its key and its value, as it counts towards a bound by bytes.
-const ENTRY_BYTES: usize = 64;
+pub(super) const ENTRY_BYTES: usize = 64;
 
 /// Most that a cache may hold on one node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

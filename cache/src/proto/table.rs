@@ -15,7 +15,7 @@ use std::time::Duration;
 use parking_lot::RwLock;
 use xxhash_rust::xxh3::xxh3_64;
 
-use super::bound::{Bound, Limit};
+use super::bound::{Bound, ENTRY_BYTES, Limit};
 use super::entry::Entry;
 use super::idle::{Idle, Slice};
 use super::order::{Change, Order};
@@ -77,6 +77,13 @@ impl Table {
     #[expect(clippy::indexing_slicing, reason = "there are as many parts as `part_of` tells apart")]
     fn part(&self, hash: u64) -> &RwLock<Part> {
         &self.parts[part_of(hash)]
+    }
+
+    /// The bytes of its entries, as a bound counts them.
+    #[must_use]
+    pub fn bytes(&self) -> usize {
+        let parts = self.parts.iter().map(RwLock::read);
+        parts.map(|part| part.bytes() + part.len() * ENTRY_BYTES).sum()
     }
 
     /// The entry of a key.

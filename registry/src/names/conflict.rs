@@ -5,7 +5,7 @@ use std::future::Future;
 use std::sync::Arc;
 use std::time::Duration;
 
-use starlings_runtime::{AnyPid, BoxFuture, ExitReason, Node, OnConflict, Plain};
+use starlings_runtime::{AnyPid, BoxFuture, ExitReason, Node, OnConflict, Plain, Topic};
 
 use super::NamesError;
 use crate::key::Key;
@@ -71,6 +71,8 @@ impl Policy {
     /// Carries it out, beside whatever calls this.
     pub(super) fn apply(self, node: &Node, name: Key, loser: AnyPid, winner: AnyPid) {
         tracing::warn!(name = %Plain(&name), %loser, %winner, "name conflict lost");
+        let why = format_args!("{winner} had registered it too, and keeps it");
+        node.journal().note((Topic::Names, "Conflict"), &name, Some(&loser), &why);
         let reason =
             ExitReason::custom(ExitReason::NAME_CONFLICT, format!("{name} belongs to {winner}"));
         let conflict = NameConflict { name, winner };

@@ -24,6 +24,9 @@ const ROWS: u32 = 2;
 const NO_REPORT: u32 = 3;
 const NO_COLUMN: u32 = 4;
 
+/// Behind the rows, unless it is zero: what they have cost.
+const COST: u32 = 5;
+
 /// One value of a report.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Cell {
@@ -42,7 +45,7 @@ pub enum Cell {
 }
 
 /// Which report is wanted, and which of its rows. A `&str` is the query for the first 100 rows of that report.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[must_use]
 pub struct Query {
     name: String,
@@ -61,6 +64,10 @@ pub struct Report {
     pub rows: Vec<Vec<Cell>>,
     /// How many rows passed the filter, also those beyond the limit.
     pub total: u64,
+    /// About how long the node has worked for it, without waits for actors and the network. Who asks again and again
+    /// should pause for many times as long.
+    #[serde(skip)]
+    pub cost: Duration,
 }
 
 /// Why there is no report. Asking changes nothing.
@@ -156,7 +163,14 @@ impl Report {
 /// The answer to a query.
 pub(crate) fn encode(answer: &Result<Report, ReportError>) -> Bytes {
     match answer {
-        Ok(report) => Batch::of(ROWS, Need::Required, report),
+        Ok(report) => {
+            let mut answer = Batch::default();
+            answer.push(ROWS, Need::Required, &batch::encode(report));
+            if !report.cost.is_zero() {
+                answer.push(COST, Need::Optional, &batch::encode(&report.cost));
+            }
+            answer.into_bytes()
+        }
         Err(ReportError::NoReport { known }) => Batch::of(NO_REPORT, Need::Required, known),
         Err(ReportError::NoColumn { known }) => Batch::of(NO_COLUMN, Need::Required, known),
         Err(ReportError::Call(_)) => Bytes::new(),
@@ -167,8 +181,10 @@ pub(crate) fn encode(answer: &Result<Report, ReportError>) -> Bytes {
 pub(crate) fn decode(answer: &[u8]) -> Result<Report, ReportError> {
     let messages = batch::read(answer).unwrap_or_default();
     let is_whole = |it: &Report| it.rows.iter().all(|row| row.len() == it.columns.len());
+    let cost = messages.iter().find(|message| message.number == COST).and_then(|it| it.read());
+    let cost = cost.map(|(cost, _)| cost).unwrap_or_default();
     let known = messages.iter().find_map(|message| match message.number {
-        ROWS => message.read().map(|(report, _)| report).filter(is_whole).map(Ok),
+        ROWS => message.read().map(|(it, _)| Report { cost, ..it }).filter(is_whole).map(Ok),
         NO_REPORT => message.read().map(|(known, _)| Err(ReportError::NoReport { known })),
         NO_COLUMN => message.read().map(|(known, _)| Err(ReportError::NoColumn { known })),
         _ => None,
@@ -204,6 +220,11 @@ impl Rows {
                 self.cut();
             }
         }
+    }
+
+    /// Adds to the [cost](Report::cost) of the report.
+    pub const fn note_cost(&mut self, time: Duration) {
+        self.report.cost = self.report.cost.saturating_add(time);
     }
 
     /// The report.

@@ -168,6 +168,7 @@ impl<F: Fn(Down) + Send + Sync + 'static> AnyCell for Watcher<F> {
     fn fill(&self) -> Fill {
         Fill {
             len: 0,
+            bytes: 0,
             handled: 0,
             postponed: 0,
             is_waiting: true,

@@ -309,6 +309,7 @@ impl<M> Mailbox<M> {
         let oldest = since.filter(|_| len > 0).map(|since| since.elapsed().into());
         Fill {
             len,
+            bytes: len * size_of::<Item<M>>() as u64 + state.held_bytes(handled),
             handled,
             postponed: self.postponed.load(Ordering::Relaxed),
             is_waiting: state.idle.is_some(),

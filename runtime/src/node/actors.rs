@@ -287,6 +287,9 @@ impl Node {
         let Some(mut end) = cell.core().end(reason) else {
             return false;
         };
+        if cell.is_actor() {
+            self.journal().note_end(cell.core().type_name(), pid, &end.reason);
+        }
         cell.close_mailbox();
         self.0.names.forget(pid.serial());
         self.unsubscribe_nodes(pid.serial());

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
+use crate::identity::NodeId;
 use crate::life::cell::AnyCell;
 use crate::node::Node;
 use crate::pid::AnyPid;
@@ -44,6 +45,31 @@ pub struct ActorInfo {
     pub names: Vec<String>,
 }
 
+/// What is cheap to know of an actor; the fields are those of [`ActorInfo`].
+#[derive(Debug)]
+#[expect(missing_docs, reason = "as those of `ActorInfo`")]
+pub struct Seen<'a> {
+    pub serial: u64,
+    pub type_name: &'static str,
+    pub mailbox_len: u64,
+    /// What the messages in its mailbox take, without what those of this node point to.
+    pub bytes: u64,
+    pub oldest: Option<Duration>,
+    pub handled: u64,
+    pub dropped: u64,
+    /// Whether it is at work, or waits for a thread. Never of the node's own services: some run in one handler for ever.
+    pub is_busy: bool,
+    of: (&'a Node, &'a dyn AnyCell),
+}
+
+impl Seen<'_> {
+    /// All that is known of it; `None` if it has ended.
+    #[must_use]
+    pub fn info(&self) -> Option<ActorInfo> {
+        self.of.0.info_of(self.of.1)
+    }
+}
+
 impl Node {
     /// The state of a local actor; `None` if the actor does not exist.
     #[must_use]
@@ -53,12 +79,32 @@ impl Node {
         self.info_of(&*cell)
     }
 
-    /// Visits the state of each actor of this node, in no order.
+    /// Visits each actor of this node, in no order. No lock is held meanwhile.
     #[doc(hidden)]
-    pub fn each_actor(&self, visit: impl FnMut(ActorInfo)) {
+    pub fn each_actor(&self, mut visit: impl FnMut(Seen<'_>)) {
         let mut actors = Vec::new();
         self.each_cell(|cell| actors.extend(cell.is_actor().then(|| Arc::clone(cell))));
-        actors.into_iter().filter_map(|cell| self.info_of(&*cell)).for_each(visit);
+        for cell in actors {
+            let (core, fill) = (cell.core(), cell.fill());
+            visit(Seen {
+                serial: core.pid().serial(),
+                type_name: core.type_name(),
+                mailbox_len: fill.len,
+                bytes: fill.bytes,
+                oldest: fill.oldest,
+                handled: fill.handled,
+                dropped: fill.dropped,
+                is_busy: !fill.is_waiting && !self.is_service(&cell),
+                of: (self, &*cell),
+            });
+        }
+    }
+
+    /// How many receivers on a connected node have paused the senders of this one.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn paused_on(&self, peer: &NodeId) -> usize {
+        self.connected_peer(peer).map_or(0, |peer| peer.pauses.len())
     }
 
     fn info_of(&self, cell: &dyn AnyCell) -> Option<ActorInfo> {

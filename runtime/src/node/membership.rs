@@ -13,6 +13,7 @@ use crate::actor::Remote;
 use crate::actor::info::{Info, NodeEvent};
 use crate::identity::{NodeId, NodeInstance};
 use crate::node::Node;
+use crate::node::journal::Topic;
 use crate::reason::DownReason;
 use crate::remote::peer::{Peer, Session};
 
@@ -236,6 +237,16 @@ impl Node {
     /// while it shuts down, and sessions that open and close with their use, are no news to an operator.
     fn log(&self, event: &NodeEvent, is_routine: bool) {
         let (node, peer) = (self.name(), event.node());
+        // Shells come and go: they would push out the nodes.
+        match event {
+            NodeEvent::Up { hidden: false, .. } if !is_routine => {
+                self.journal().note((Topic::Sessions, "Up"), peer, None, &"");
+            }
+            NodeEvent::Down { reason, hidden: false, .. } if !is_routine => {
+                self.journal().note((Topic::Sessions, reason.kind()), peer, None, reason);
+            }
+            NodeEvent::Up { .. } | NodeEvent::Down { .. } => {}
+        }
         match event {
             _ if is_routine || self.is_closing() => {
                 tracing::debug!(%node, %peer, ?event, "node event");

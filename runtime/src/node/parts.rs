@@ -12,6 +12,7 @@ use crate::actor::{Remote, Spawnable};
 use crate::function::RemoteFunction;
 use crate::identity::{NodeId, NodeInstance};
 use crate::node::counters::Counters;
+use crate::node::journal::Journal;
 use crate::node::leaving::Progress;
 use crate::node::names::NameTable;
 use crate::node::others::PEERS_PRUNE;
@@ -101,6 +102,7 @@ impl NodeParts {
             registry: OnceLock::new(),
             extensions: Table::default(),
             counters: Counters::default(),
+            journal: Journal::new(),
             peer_limits: self.peer_limits,
             drain_time: self.drain_time,
             stage: Progress::default(),

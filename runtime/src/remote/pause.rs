@@ -66,6 +66,10 @@ pub(crate) struct Pauses {
 }
 
 impl Pauses {
+    pub(crate) fn len(&self) -> usize {
+        self.keys.lock().len()
+    }
+
     /// Whether the receiver can take no more messages of this method, or none at all.
     pub(crate) fn is_paused(&self, key: ReceiverKey, method: MethodKey) -> bool {
         self.any.load(Ordering::Acquire) && {

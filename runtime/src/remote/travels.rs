@@ -4,9 +4,12 @@ use postcard::Error;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
+use crate::actor::Actor;
 use crate::message::call::decode_reply;
+use crate::message::reply::Reply;
 use crate::remote::envelope::Envelope;
 use crate::remote::fingerprint::Shape;
+use crate::remote::invoking::Invoker;
 use crate::remote::round_trip::RoundTrip;
 use crate::remote::wire;
 
@@ -53,6 +56,14 @@ pub trait Travels: Sized + 'static {
     /// # Errors
     /// The bytes are something else.
     fn decode_reply(bytes: &[u8]) -> Result<Self, Error>;
+
+    /// Takes it from an invoker, as the argument of this name.
+    fn argument<A: Actor>(invoker: &mut impl Invoker<A>, name: &'static str) -> Option<Self>;
+
+    /// Has an invoker send a call that it answers.
+    fn call<A: Actor>(invoker: &mut impl Invoker<A>, make: impl FnOnce(Reply<Self>) -> A::Message)
+    where
+        Self: Send;
 }
 
 #[diagnostic::do_not_recommend]
@@ -81,5 +92,16 @@ impl<T: Serialize + DeserializeOwned + 'static> Travels for T {
 
     fn decode_reply(bytes: &[u8]) -> Result<Self, Error> {
         decode_reply(bytes)
+    }
+
+    fn argument<A: Actor>(invoker: &mut impl Invoker<A>, name: &'static str) -> Option<Self> {
+        invoker.argument(name)
+    }
+
+    fn call<A: Actor>(invoker: &mut impl Invoker<A>, make: impl FnOnce(Reply<Self>) -> A::Message)
+    where
+        Self: Send,
+    {
+        invoker.call(make);
     }
 }

@@ -1,5 +1,6 @@
 //! The driver of `proto::supervision`: it passes inputs on, and performs the outputs.
 
+use std::fmt;
 use std::time::Duration;
 
 use tokio::time::Instant;
@@ -10,6 +11,7 @@ use super::reports::Report;
 use super::{Asker, Supervisor, tell};
 use crate::actor::context::Cx;
 use crate::node::Node;
+use crate::node::journal::Topic;
 use crate::node::timers::moment;
 use crate::proto::supervision::{ChildKey, EndCause, Input, Output, Request, RequestId, StopInput};
 
@@ -27,6 +29,14 @@ impl Supervisor {
     /// The child's id, for logs.
     pub(super) fn id_of(&self, key: ChildKey) -> Option<&str> {
         self.specs.get(&key).map(|adopted| adopted.spec.id.as_str())
+    }
+
+    /// Adds an entry about a child to the node's journal.
+    pub(super) fn note(&self, kind: &'static str, child: &str, why: &dyn fmt::Display) {
+        let supervisor = self.reports.supervisor();
+        if let Some(node) = supervisor.home().owner() {
+            node.journal().note((Topic::Children, kind), &child, Some(supervisor), why);
+        }
     }
 
     pub(super) fn ask(&mut self, what: Request, asker: Asker, cx: &Cx<Self>) {
@@ -160,6 +170,7 @@ impl Supervisor {
                 let (node, supervisor) = (cx.node().name(), cx.pid());
                 if cause == EndCause::Intensity {
                     tracing::warn!(%node, %supervisor, "more restarts than allowed");
+                    self.note("GaveUp", "", &"more restarts than allowed");
                 }
                 if matches!(cause, EndCause::Asked | EndCause::AutoShutdown) {
                     tracing::debug!(%node, %supervisor, %reason, ?cause, "supervisor ends");

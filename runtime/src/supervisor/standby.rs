@@ -5,6 +5,7 @@ use super::Supervisor;
 use super::reports::Report;
 use crate::actor::context::Cx;
 use crate::error::SpawnError;
+use crate::node::journal::Topic;
 use crate::node::registry::{Candidacy, RegistryPort};
 use crate::pid::AnyPid;
 use crate::proto::supervision::{ChildKey, Input, Sight, Standing, Turns};
@@ -40,7 +41,11 @@ impl Supervisor {
     /// Notes the outcome of a start, before the state machine gets it.
     pub(super) fn note_start(&mut self, key: ChildKey, report: &Input, cx: &Cx<Self>) {
         let is_taken = matches!(report, Input::StartFailed { error: SpawnError::NameTaken(_), .. });
-        if let Input::Started { .. } = report {
+        if let Input::Started { pid, .. } = report {
+            if let Some(name) = self.cluster_name_of(key) {
+                let why = format_args!("its supervisor has started it on {}", pid.node());
+                cx.node().journal().note((Topic::Names, "Taken"), &name, Some(pid), &why);
+            }
             self.follow(key, cx);
             self.turns.note_started(key);
         } else if is_taken {

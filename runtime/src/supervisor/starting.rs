@@ -136,6 +136,7 @@ impl Supervisor {
         match report {
             Input::Started { pid, .. } => {
                 tracing::info!(%node, %supervisor, child, %pid, "child restarted");
+                self.note("Restarted", child.unwrap_or_default(), &"");
             }
             Input::Ignored { .. } => {
                 tracing::info!(%node, %supervisor, child, "child declined to start again");
@@ -147,6 +148,7 @@ impl Supervisor {
             }
             Input::StartFailed { error, .. } => {
                 tracing::warn!(%node, %supervisor, child, %error, "child did not start again");
+                self.note("NotStarted", child.unwrap_or_default(), error);
             }
             Input::Begin(_)
             | Input::Asked(..)

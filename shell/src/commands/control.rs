@@ -48,12 +48,18 @@ pub(crate) fn help_text(name: &str) -> Result<String, Failure> {
     Ok(text)
 }
 
-fn usage(name: &str, args: &str) -> String {
+/// The help for the commands with these names.
+pub(super) fn help_of(names: &[&str]) -> String {
+    let commands = COMMANDS.iter().filter(|command| names.contains(&command.name));
+    commands.map(|c| two_columns(&usage(c.name, c.args), c.about)).collect()
+}
+
+pub(super) fn usage(name: &str, args: &str) -> String {
     format!("{name} {args}").trim_end().to_owned()
 }
 
 /// A long usage gets a line of its own.
-fn two_columns(usage: &str, about: &str) -> String {
+pub(super) fn two_columns(usage: &str, about: &str) -> String {
     if usage.chars().count() > 34 {
         return format!("  {usage}\n  {:34} {about}\n", "");
     }
@@ -78,8 +84,9 @@ pub(super) fn quit(session: &mut Session, words: Words<'_>) -> Outcome {
 pub(super) async fn wait(session: &mut Session, mut words: Words<'_>) -> Outcome {
     let time = Duration::from_millis(words.parse("MS")?);
     let (command, wanted) = split(words.rest())?;
-    let (found, _) = super::find(command)?;
-    if ["await", "quit"].contains(&found.name) {
+    if let Ok((found, _)) = super::find(command)
+        && ["await", "quit"].contains(&found.name)
+    {
         let message = format!("{} cannot be awaited", found.name);
         return Err(Failure::bad_command(message));
     }

@@ -4,9 +4,11 @@ use std::str::FromStr;
 use std::time::Duration;
 
 use serde_json::Value;
+use starlings::commands::Typed;
 use starlings::nodes::NodeExt as _;
 use starlings::{AnyPid, CallError, InspectorMethods as _, NodeId, Pid, Remote as _};
 
+use super::attached;
 use crate::failure::Failure;
 use crate::relay::{Relay, RelayMethods as _};
 use crate::session::{Outcome, Session};
@@ -29,6 +31,9 @@ struct Request<'a> {
 
 pub(super) async fn cast(session: &mut Session, words: Words<'_>) -> Outcome {
     let request = Request::read(session, words).await?;
+    if let Some(outcome) = request.send_by_its_node(session, false, TIMEOUT).await {
+        return outcome;
+    }
     let node = session.node.clone();
     let pid = &request.pid;
     match (&*request.type_name, &*request.method) {
@@ -55,6 +60,9 @@ pub(super) async fn run(session: &mut Session, mut words: Words<'_>) -> Outcome 
 pub(super) async fn call(session: &mut Session, mut words: Words<'_>) -> Outcome {
     let timeout = words.take_timeout().unwrap_or(TIMEOUT);
     let request = Request::read(session, words).await?;
+    if let Some(outcome) = request.send_by_its_node(session, true, timeout).await {
+        return outcome;
+    }
     let node = session.node.clone();
     let pid = &request.pid;
     let value: Value = match (&*request.type_name, &*request.method) {
@@ -105,10 +113,30 @@ pub(super) async fn call(session: &mut Session, mut words: Words<'_>) -> Outcome
 
 impl<'a> Request<'a> {
     async fn read(session: &mut Session, mut words: Words<'a>) -> Result<Self, Failure> {
-        let pid = session.pid(&mut words).await?;
+        let pid = session.pid_or_name(&mut words).await?;
         let method = words.need("METHOD")?.into_owned();
         let type_name = type_of(session, &pid).await?;
         Ok(Self { pid, type_name, method, words })
+    }
+
+    /// `None` for the types that the shell knows, unless it is attached, and if the node offers no actors.
+    async fn send_by_its_node(
+        &self,
+        session: &Session,
+        is_call: bool,
+        timeout: Duration,
+    ) -> Option<Outcome> {
+        let is_known =
+            self.type_name == Tally::NAME || TYPES.iter().any(|it| it.name == self.type_name);
+        if is_known && session.there.is_none() {
+            return None;
+        }
+        let args = match self.words.clone().values() {
+            Ok(args) => args,
+            Err(failure) => return Some(Err(as_arguments(failure))),
+        };
+        let typed = Typed { pid: self.pid.clone(), method: self.method.clone(), args, is_call };
+        attached::send(session, typed, timeout).await
     }
 
     fn none(&self) -> Result<(), Failure> {
@@ -146,7 +174,9 @@ impl<'a> Request<'a> {
                 Failure::new("UnknownMethod", message)
             }
             None => {
-                let message = format!("this shell does not know the methods of a {type_name}");
+                let message = format!(
+                    "this shell does not know the methods of a {type_name}: its program can offer them with `Commands::actor`"
+                );
                 Failure::new("UnknownType", message)
             }
         }

@@ -9,7 +9,16 @@ use crate::session::{Answer, Outcome, Session};
 use crate::words::Words;
 
 pub(super) async fn report(session: &mut Session, mut words: Words<'_>) -> Outcome {
-    let mut query = Query::new(words.need("NAME")?);
+    named(session, &words.need("NAME")?, words).await
+}
+
+pub(super) async fn events(session: &mut Session, words: Words<'_>) -> Outcome {
+    named(session, "events", words).await
+}
+
+/// A report, with the node and the options in these words.
+pub(super) async fn named(session: &mut Session, name: &str, mut words: Words<'_>) -> Outcome {
+    let mut query = Query::new(name);
     let has_node = words.clone().take()?.is_some_and(|word| word.contains('@'));
     let mut none = Words::new("");
     let place = session.place(if has_node { &mut words } else { &mut none }).await?;
@@ -26,12 +35,16 @@ pub(super) async fn report(session: &mut Session, mut words: Words<'_>) -> Outco
     }
     words.end()?;
     let report = session.node.report(&place, query).await?;
+    Ok(answer(&report, &mut session.pids))
+}
+
+pub(super) fn answer(report: &Report, pids: &mut Pids) -> Answer {
     let rows = report.rows.iter().map(|row| {
-        let cells = row.iter().map(|cell| to_json(cell, &mut session.pids));
+        let cells = row.iter().map(|cell| to_json(cell, pids));
         report.columns.iter().cloned().zip(cells).collect::<Map<_, _>>()
     });
     let value = json!({"rows": rows.collect::<Vec<_>>(), "total": report.total});
-    Ok(Answer { value, text: Some(drawn(&report, &mut session.pids)) })
+    Answer { value, text: Some(drawn(report, pids)) }
 }
 
 /// Times are milliseconds, as in commands.

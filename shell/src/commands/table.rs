@@ -3,7 +3,7 @@
 use super::Run::{Later, Now};
 use super::{
     Command, actors, caches, control, groups, inspect, methods, names, nodes, placed, reports,
-    spawning, tables,
+    spawning, tables, troubles,
 };
 
 macro_rules! commands {
@@ -34,8 +34,8 @@ pub(crate) const COMMANDS: &[Command] = commands! {
     now actors::me: "self" "" "the pid of this shell";
     later spawning::spawn: "spawn" "TYPE ARGS… [on NODE] [link] [monitor] [name NAME] [timeout MS]" "starts an actor, here or on another node";
     later actors::send: "send" "PID TEXT" "sends a text to a shell or a relay";
-    later methods::cast: "cast" "PID METHOD ARGS…" "has an actor do something, without waiting";
-    later methods::call: "call" "PID METHOD ARGS… [timeout MS]" "asks an actor, and gives its reply";
+    later methods::cast: "cast" "PID|NAME METHOD ARGS…" "has an actor do something, without waiting";
+    later methods::call: "call" "PID|NAME METHOD ARGS… [timeout MS]" "asks an actor, and gives its reply";
     later methods::run: "run" "NODE MS [timeout MS]" "runs a function on a node: it waits so long, and says where it ran";
     later actors::link: "link" "PID" "links this shell with an actor: its end comes as an Exit";
     later actors::unlink: "unlink" "PID" "ends a link";
@@ -97,6 +97,9 @@ pub(crate) const COMMANDS: &[Command] = commands! {
     later inspect::stats: "stats" "[NODE]" "the counts of a node";
     later inspect::holdings: "holdings" "[NODE]" "what the services of a node hold, and which nodes lack some of it";
     later reports::report: "report" "NAME [NODE] [sort COLUMN] [filter TEXT] [limit N]" "rows about a node, such as actors or tables; a wrong NAME lists them";
+    later troubles::top: "top" "[NODE]" "the actors that are stuck, that keep messages waiting, and that handle most; takes a second";
+    later reports::events: "events" "[NODE] [filter TEXT] [limit N]" "what has happened there: sessions, failures, restarts, names";
+    later troubles::why: "why" "NODE" "why a node has left or lost sessions: what others say, and what it says itself";
     later control::sleep: "sleep" "MS" "waits";
     later control::wait: "await" "MS COMMAND == JSON" "repeats a command until it answers this, at most so long";
     now control::quit: "quit" "" "shuts this node down in order";

@@ -30,6 +30,7 @@ programs! {
     hello
     interop
     names
+    observer
     remote_spawn
     scopes
     services

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Duration;
 
 use starlings_runtime::{ConnectError, DownReason, NodeId};
 use tokio::sync::{oneshot, watch};
@@ -13,6 +14,7 @@ use crate::proto::handshake::Agreement;
 use crate::proto::peers::{self, Output, SessionKey};
 use crate::receiver::Receiver;
 use crate::session::{Delivery, Session};
+use crate::traffic::Traffic;
 
 pub(super) type Waiter = oneshot::Sender<Result<(), ConnectError>>;
 
@@ -28,6 +30,8 @@ pub(super) struct Board {
     /// Callers that wait for a session, each for at most the connect timeout.
     pub(super) waiters: BTreeMap<NodeId, Vec<Waiter>>,
     pub(super) book: Book,
+    /// What the sessions that have ended have carried.
+    pub(super) ended: [Traffic; 3],
     pub(super) listener: Option<Arc<dyn PipeListener>>,
 }
 
@@ -43,6 +47,7 @@ pub(super) struct Live {
     /// The address of the other end.
     pub(super) remote: String,
     pub(super) is_announced: bool,
+    pub(super) since: Duration,
 }
 
 /// What has to be done after a change of the board, once it is unlocked.

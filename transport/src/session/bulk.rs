@@ -116,6 +116,11 @@ impl Bulk {
         self.outgoing.lock().is_empty()
     }
 
+    /// The bytes that are not given to the writer yet.
+    pub(super) fn queued(&self) -> usize {
+        self.outgoing.lock().bytes()
+    }
+
     /// Whether every accepted message is written.
     pub(super) fn is_written(&self) -> bool {
         !self.outgoing.lock().has_work()

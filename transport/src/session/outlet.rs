@@ -43,6 +43,7 @@ impl Session {
         }
         self.bulk.push(key.0, urgency, (at, lane), envelope.take())?;
         if let Some(bulk) = self.lanes.last() {
+            bulk.meter.note_messages(1);
             bulk.nudge();
         }
         Ok(())

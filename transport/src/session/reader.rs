@@ -78,7 +78,7 @@ impl<R: Receiver> Reader<R> {
         loop {
             match inflow.frames.fill(&mut from).await {
                 Ok(0) => return self.session.handle(Input::LaneEnded { lane }),
-                Ok(_) => {}
+                Ok(bytes) => self.note_received(bytes),
                 Err(error) => return self.on_failed(&error),
             }
             if self.session.lane_kind(lane) == LaneKind::Control {
@@ -93,6 +93,11 @@ impl<R: Receiver> Reader<R> {
                 }
             }
         }
+    }
+
+    fn note_received(&self, bytes: usize) {
+        let lane = self.session.lanes.get(usize::from(self.lane));
+        lane.inspect(|lane| lane.meter.note_received(bytes));
     }
 
     fn on_failed(&self, error: &io::Error) {
@@ -118,9 +123,12 @@ impl<R: Receiver> Reader<R> {
             match next {
                 Next::Whole(whole) => self.deliver_whole(whole).await?,
                 Next::Part { message } => {
-                    if let Err(error) = inflow.read_part(from, message).await {
-                        self.on_failed(&error);
-                        return Ok(ControlFlow::Break(()));
+                    match inflow.read_part(from, message).await {
+                        Ok(bytes) => self.note_received(bytes),
+                        Err(error) => {
+                            self.on_failed(&error);
+                            return Ok(ControlFlow::Break(()));
+                        }
                     }
                     self.session.note_delivered(self.lane);
                     if let Some(whole) = inflow.incoming.finish(message) {
@@ -266,18 +274,20 @@ fn begin_part(session: &Session, inflow: &mut Inflow) -> Result<Next, String> {
 }
 
 impl Inflow {
-    /// Reads the rest of the begun part.
+    /// Reads the rest of the begun part. Gives the bytes that were read.
     async fn read_part(
         &mut self,
         from: &mut (impl AsyncRead + Unpin),
         message: u32,
-    ) -> io::Result<()> {
+    ) -> io::Result<usize> {
+        let mut read = 0;
         while let Some((bytes, missing)) = self.incoming.room(message).filter(|room| room.1 > 0) {
-            if self.frames.fill_into(from, bytes, missing, READ_AHEAD_BYTES).await? == 0 {
-                return Err(io::ErrorKind::UnexpectedEof.into());
+            match self.frames.fill_into(from, bytes, missing, READ_AHEAD_BYTES).await? {
+                0 => return Err(io::ErrorKind::UnexpectedEof.into()),
+                more => read += more,
             }
         }
-        Ok(())
+        Ok(read)
     }
 }
 

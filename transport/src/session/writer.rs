@@ -48,6 +48,7 @@ async fn write_all(
                 }
                 gathering.wrote(is_busy, batch.len());
                 to.write_all(&batch).await?;
+                out.meter.note_sent(batch.len());
             }
             Some(Work::Finish | Work::Stop) => return to.shutdown().await,
             None if lane_kind == LaneKind::Bulk => {
@@ -63,10 +64,10 @@ async fn write_all(
                     }
                     continue;
                 }
-                match above {
+                out.meter.note_sent(match above {
                     Some(above) => write_packed(&frames, above, to).await?,
                     None => write_pieces(&frames, to).await?,
-                }
+                });
                 pace.wrote(&frames).await;
             }
             None => {
@@ -210,9 +211,11 @@ fn gather(
     Ok(frames)
 }
 
-async fn write_pieces(frames: &[Frame], to: &mut (impl AsyncWrite + Unpin)) -> io::Result<()> {
+/// Gives the bytes that were written.
+async fn write_pieces(frames: &[Frame], to: &mut (impl AsyncWrite + Unpin)) -> io::Result<usize> {
     let parts = frames.iter().flat_map(Frame::parts).filter(|part| !part.is_empty());
     let mut slices: Vec<IoSlice<'_>> = parts.map(IoSlice::new).collect();
+    let bytes = slices.iter().map(|slice| slice.len()).sum();
     let mut rest = &mut slices[..];
     while !rest.is_empty() {
         match to.write_vectored(rest).await? {
@@ -220,20 +223,22 @@ async fn write_pieces(frames: &[Frame], to: &mut (impl AsyncWrite + Unpin)) -> i
             written => IoSlice::advance_slices(&mut rest, written),
         }
     }
-    Ok(())
+    Ok(bytes)
 }
 
 async fn write_packed(
     frames: &[Frame],
     above: usize,
     to: &mut (impl AsyncWrite + Unpin),
-) -> io::Result<()> {
+) -> io::Result<usize> {
+    let mut bytes = 0;
     for frame in frames {
         let mut frame = frame.parts().concat();
         pack(&mut frame, above);
         to.write_all(&frame).await?;
+        bytes += frame.len();
     }
-    Ok(())
+    Ok(bytes)
 }
 
 #[cfg(test)]

@@ -47,14 +47,17 @@ pub fn builder(name: &str) -> starlings::NodeBuilder {
 }
 
 pub async fn node(name: &str) -> child::Result<Node> {
-    Ok(builder(name)
-        .spawnable::<Sink>()
-        .spawnable::<monitors::Host>()
-        .spawnable::<registry::Observer>()
-        .spawnable::<cache::Filler>()
-        .function(keyed::declare)
-        .start()
-        .await?)
+    super::observer::if_wanted(
+        builder(name)
+            .spawnable::<Sink>()
+            .spawnable::<monitors::Host>()
+            .spawnable::<registry::Observer>()
+            .spawnable::<cache::Filler>()
+            .function(keyed::declare)
+            .start()
+            .await?,
+    )
+    .await
 }
 
 pub fn serve(name: &str) -> child::Result<()> {

@@ -27,6 +27,8 @@ pub(super) struct Part {
     first: HashTable<Entry>,
     others: Vec<HashTable<Entry>>,
     len: usize,
+    /// Of keys and values.
+    bytes: usize,
 }
 
 /// Tables that have become too large for what is in them. To free them may take an allocator long, after so many entries
@@ -35,6 +37,10 @@ pub(super) type Emptied = Mutex<Vec<Vec<HashTable<Entry>>>>;
 
 fn inner_of(entry: &Entry) -> u64 {
     inner(hash(entry.key()))
+}
+
+fn size(entry: &Entry) -> usize {
+    entry.key().len() + entry.value().len()
 }
 
 /// The place among the tables, if there are many.
@@ -64,6 +70,10 @@ impl Part {
         self.len
     }
 
+    pub(super) const fn bytes(&self) -> usize {
+        self.bytes
+    }
+
     pub(super) fn iter(&self) -> impl Iterator<Item = &Entry> {
         self.first.iter().chain(self.others.iter().flatten())
     }
@@ -75,9 +85,14 @@ impl Part {
 
     /// Sets the entry of its key, and gives the one before.
     pub(super) fn put(&mut self, hash: u64, entry: Entry) -> Option<Entry> {
+        self.bytes += size(&entry);
         let same = |other: &Entry| other.key() == entry.key();
         match self.table_mut(hash).entry(inner(hash), same, inner_of) {
-            Slot::Occupied(mut slot) => return Some(std::mem::replace(slot.get_mut(), entry)),
+            Slot::Occupied(mut slot) => {
+                let before = std::mem::replace(slot.get_mut(), entry);
+                self.bytes -= size(&before);
+                return Some(before);
+            }
             Slot::Vacant(slot) => {
                 slot.insert(entry);
             }
@@ -107,6 +122,7 @@ impl Part {
             emptied.lock().push(vec![before]);
         }
         self.len -= 1;
+        self.bytes -= size(&removed);
         if self.len < TOGETHER_MAX / 8 && !self.others.is_empty() {
             let mut others = std::mem::take(&mut self.others);
             others.iter_mut().for_each(|entries| self.take_from(entries));
@@ -149,6 +165,8 @@ mod tests {
         }
         assert_eq!((part.len(), part.iter().count()), (8 * TOGETHER_MAX, 8 * TOGETHER_MAX));
         assert!((0..many).all(|number| has(&part, number)));
+        assert!(part.put(hash_of(0), entry(0)).is_some());
+        assert_eq!(part.bytes(), 8 * part.len());
         assert!(part.others.iter().all(|table| table.len() < TOGETHER_MAX));
         for number in 0..many {
             let removed =
@@ -157,6 +175,7 @@ mod tests {
             assert!(number + 1 == many || has(&part, many - 1));
         }
         assert_eq!((part.len(), part.iter().count(), part.others.len()), (0, 0, 0));
+        assert_eq!(part.bytes(), 0);
         assert!(emptied.lock().iter().flatten().all(HashTable::is_empty));
     }
 }

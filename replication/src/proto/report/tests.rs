@@ -54,9 +54,10 @@ fn queries_and_answers_have_their_bytes() {
     let known = || vec!["k".to_owned()];
     let answers = [
         (
-            Ok(Report { columns: vec!["c".to_owned()], rows, total: 9 }),
+            Ok(Report { columns: vec!["c".to_owned()], rows, total: 9, ..Report::default() }),
             "01051d 010163 06 0100 010101 010202 01030304 01040174 0105036140680708 09",
         ),
+        (Ok(Report { cost: Duration::new(1, 2), ..Report::default() }), "010503 000000 0a02 0102"),
         (Err(ReportError::NoReport { known: known() }), "010703 01016b"),
         (Err(ReportError::NoColumn { known: known() }), "010903 01016b"),
     ];

@@ -48,7 +48,7 @@ pub(super) fn remote(actor: &Actor) -> TokenStream {
             }
         }
     });
-    let (out, payload) = (hidden("out"), hidden("payload"));
+    let (out, payload, invoke) = (hidden("out"), hidden("payload"), invoke(actor));
     quote! {
         #[automatically_derived]
         #[allow(unused_mut, unused_variables, clippy::match_same_arms, reason = "a method may have no arguments")]
@@ -63,6 +63,7 @@ pub(super) fn remote(actor: &Actor) -> TokenStream {
             }
 
             #args_trip
+            #invoke
 
             fn method(message: &#message) -> usize {
                 match *message { #indices }
@@ -84,6 +85,36 @@ pub(super) fn remote(actor: &Actor) -> TokenStream {
                     #decodes
                     _ => ::core::result::Result::Err(#rt::WireError::DeserializeBadEncoding),
                 }
+            }
+        }
+    }
+}
+
+/// Makes each message from the arguments of an invoker.
+fn invoke(actor: &Actor) -> TokenStream {
+    let (message, rt, invoker) = (message_ident(actor), &actor.options.runtime, hidden("invoker"));
+    let arms = actor.methods.iter().enumerate().map(|(index, method)| {
+        let variant = variant(&method.function);
+        let args: Vec<_> = method.function.arguments().map(|(arg, _)| arg).collect();
+        let taken = method.function.arguments().map(|(arg, ty)| {
+            let name = arg.to_string();
+            let take = travels(rt, ty, &quote!(argument::<Self>(#invoker, #name)?));
+            quote!(let #arg = #take;)
+        });
+        let send = match &method.kind {
+            Kind::Cast => quote!(#rt::Invoker::cast(#invoker, #message::#variant { #(#args),* })),
+            Kind::Call(ty) => {
+                let make = quote!(|reply| #message::#variant { #(#args,)* reply });
+                travels(rt, ty, &quote!(call::<Self>(#invoker, #make)))
+            }
+        };
+        quote!(#index => { #(#taken)* #send; ::core::option::Option::Some(()) })
+    });
+    quote! {
+        fn invoke(method: usize, #invoker: &mut impl #rt::Invoker<Self>) -> ::core::option::Option<()> {
+            match method {
+                #(#arms)*
+                _ => ::core::option::Option::None,
             }
         }
     }

@@ -80,6 +80,8 @@ pub(crate) type Dropped<M> = Option<M>;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Fill {
     pub(crate) len: u64,
+    /// What its messages take: their slots, and the encoded size of those from other nodes.
+    pub(crate) bytes: u64,
     pub(crate) handled: u64,
     pub(crate) postponed: u64,
     /// Whether the actor has nothing to do.

@@ -153,7 +153,7 @@ impl<M> State<M> {
         bytes == 0 || held == 0 || held + bytes <= REMOTE_BYTES_MAX as u64
     }
 
-    fn held_bytes(&self, handled: u64) -> u64 {
+    pub(super) fn held_bytes(&self, handled: u64) -> u64 {
         self.queue_bytes + self.in_hand_bytes_each * self.taken.saturating_sub(handled)
     }
 

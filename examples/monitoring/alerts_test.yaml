@@ -1,0 +1,49 @@
+# Ten minutes in which all is well, and ten in which each rule has its fault.
+rule_files: [alerts.yaml]
+tests:
+  - interval: 1m
+    input_series:
+      - {series: 'starlings_peers{job="shop",node="b@h"}', values: 1x21}
+      - {series: 'starlings_peers{job="shop",node="a@h"}', values: 1x10 0x10}
+      - {series: 'starlings_blocked_seconds{job="shop",node="a@h"}', values: 0x10 60+60x10}
+      - {series: 'starlings_mailbox_oldest_seconds{job="shop",node="a@h"}', values: 0.1x10 4x10}
+      - {series: 'starlings_child_events_total{job="shop",node="a@h",kind="Restarted"}', values: 0+1x10 20+10x10}
+      - {series: 'starlings_mailbox_overflows_total{job="shop",node="a@h"}', values: 7x10 8+1x10}
+      - {series: 'starlings_tables_leaders{job="shop",node="a@h"}', values: 1x10 0x10}
+    alert_rule_test:
+      - {alertname: StarlingsNodeLacksPeers, eval_time: 10m}
+      - alertname: StarlingsNodeLacksPeers
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: {severity: critical, job: shop, node: a@h}
+            exp_annotations: {summary: "a@h is not connected with all nodes that run: try `why` in the shell"}
+      - {alertname: StarlingsProgramBlocks, eval_time: 10m}
+      - alertname: StarlingsProgramBlocks
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: {severity: critical, job: shop, node: a@h}
+            exp_annotations: {summary: "Work waits for the threads of a@h: try `top` in the shell"}
+      - {alertname: StarlingsActorFallsBehind, eval_time: 10m}
+      - alertname: StarlingsActorFallsBehind
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: shop, node: a@h}
+            exp_annotations: {summary: "Messages wait in a mailbox on a@h: try `top` in the shell"}
+      - {alertname: StarlingsChildKeepsFailing, eval_time: 10m}
+      - alertname: StarlingsChildKeepsFailing
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: shop, node: a@h, kind: Restarted}
+            exp_annotations: {summary: "Children fail again and again on a@h: try `events` in the shell"}
+      - {alertname: StarlingsMessagesLost, eval_time: 10m}
+      - alertname: StarlingsMessagesLost
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: shop, node: a@h}
+            exp_annotations: {summary: "a@h refuses or drops messages: see Losses on its page"}
+      - {alertname: StarlingsTablesWithoutLeader, eval_time: 10m}
+      - alertname: StarlingsTablesWithoutLeader
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: {severity: critical, job: shop, node: a@h}
+            exp_annotations: {summary: "No write or lock goes through on a@h: try `voters` in the shell"}

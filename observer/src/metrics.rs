@@ -1,0 +1,211 @@
+//! The metrics of this node: columns of its reports under the names that Prometheus wants.
+//!
+//! No label holds a pid, a peer, a registered name or a reason's text, so the series of a node stay few.
+
+use std::borrow::Cow;
+use std::collections::BTreeMap;
+use std::fmt;
+use std::time::Duration;
+
+use prometheus_client::collector::Collector;
+use prometheus_client::encoding::{DescriptorEncoder, NoLabelSet, prometheus_text};
+use prometheus_client::metrics::MetricType;
+use prometheus_client::registry::Registry;
+use starlings::inspection::{Cell, Query, Report};
+
+use crate::answers::Answers;
+use crate::health::Health;
+
+/// Values of a label that get series of their own; the rest are added up as `other`. Count.
+const LABEL_VALUES_MAX: usize = 50;
+
+/// Rows that are read of a report. Count. Types, caches and tables are fewer.
+const ROWS_MAX: usize = 10_000;
+
+/// How long a scrape waits for the reports. 6 s: they are given up after 5 s.
+const WAIT_MAX: Duration = Duration::from_secs(6);
+
+/// A metric. One whose name ends in `_total` is a counter.
+#[derive(Debug)]
+struct Metric {
+    name: &'static str,
+    report: &'static str,
+    column: &'static str,
+    rows: Rows,
+    help: &'static str,
+}
+
+/// How the rows of a report become series.
+#[derive(Debug, Clone, Copy)]
+enum Rows {
+    Sum,
+    Greatest,
+    /// One series for each text in this column, which is the label too.
+    By(&'static str),
+    /// Of the report `totals`: the kinds of this topic, as the label `kind`.
+    Topic(&'static str),
+}
+
+use Rows::{By, Greatest, Sum, Topic};
+
+macro_rules! metrics {
+    ($($name:literal = $report:literal $column:literal $rows:expr, $help:literal;)*) => {
+        &[$(Metric { name: $name, report: $report, column: $column, rows: $rows, help: $help }),*]
+    };
+}
+
+#[rustfmt::skip]
+const METRICS: &[Metric] = metrics! {
+    "starlings_actors" = "types" "actors" By("type"), "Actors that are alive.";
+    "starlings_actors_spawned_total" = "node" "spawned" Sum, "Actors that were started.";
+    "starlings_actors_ended_total" = "node" "exited" Sum, "Actors that have ended, for any reason.";
+    "starlings_actors_failed_total" = "totals" "count" Topic("failures"), "Actors that have ended, but not in order.";
+    "starlings_actor_busy_seconds" = "types" "busy" Greatest, "The longest time for which an actor is seen at one message.";
+    "starlings_child_events_total" = "totals" "count" Topic("children"), "Failures and restarts of children, and supervisors that gave up.";
+    "starlings_messages_handled_total" = "node" "messages" Sum, "Messages that actors have handled, counted in steps of 64.";
+    "starlings_messages_refused_total" = "node" "refused" Sum, "Casts of other nodes that did not decode or met a full mailbox.";
+    "starlings_messages_undeliverable_total" = "node" "undeliverable" Sum, "Casts of other nodes to actors that had ended.";
+    "starlings_mailbox_overflows_total" = "node" "overflows" Sum, "Messages that met a full mailbox.";
+    "starlings_calls_given_up_total" = "node" "given_up" Sum, "Calls that were not begun, since their callers had given up.";
+    "starlings_mailbox_messages" = "types" "mailbox" By("type"), "Messages that wait in mailboxes.";
+    "starlings_mailbox_bytes" = "types" "bytes" Sum, "What they take, without what local messages point to.";
+    "starlings_mailbox_oldest_seconds" = "types" "oldest" Greatest, "How long the oldest message has waited.";
+    "starlings_peers" = "node" "peers" Sum, "Connected nodes that are not hidden.";
+    "starlings_session_events_total" = "totals" "count" Topic("sessions"), "Sessions that began, and that ended by their reason.";
+    "starlings_connections_refused_total" = "node" "refused_connections" Sum, "Connections that were not let in.";
+    "starlings_sent_bytes_total" = "lanes" "sent" By("lane"), "Bytes that were written to other nodes.";
+    "starlings_received_bytes_total" = "lanes" "received" By("lane"), "Bytes that were read from other nodes.";
+    "starlings_sent_messages_total" = "lanes" "messages" By("lane"), "Messages, replies and signals for other nodes.";
+    "starlings_queued_bytes" = "lanes" "queued" By("lane"), "Bytes that wait to be written to other nodes.";
+    "starlings_answers_awaited" = "node" "awaited" Sum, "Calls, spawns and runs that other nodes have yet to answer.";
+    "starlings_timers" = "node" "timers" Sum, "Timers that are set.";
+    "starlings_name_events_total" = "totals" "count" Topic("names"), "Cluster names that were taken, moved, or lost in a conflict.";
+    "starlings_service_facts" = "services" "own" By("service"), "Names, memberships and entries that this node has made.";
+    "starlings_cache_entries" = "caches" "entries" By("cache"), "Entries of a cache on this node.";
+    "starlings_cache_bytes" = "caches" "bytes" By("cache"), "Their keys and values, and 64 bytes for each.";
+    "starlings_table_rows" = "tables" "rows" By("table"), "Rows of a table on this node.";
+    "starlings_table_bytes" = "tables" "bytes" By("table"), "Their keys and values.";
+    "starlings_tables_leaders" = "voters" "leads" Sum, "1 while this node knows a leader of the tables, else 0.";
+    "starlings_tables_copies_up" = "voters" "is_up" Sum, "Copies of the tables that are connected and take part.";
+    "starlings_process_resident_memory_bytes" = "node" "resident" Sum, "Resident memory of the process.";
+    "starlings_process_cpu_seconds_total" = "node" "cpu" Sum, "Processor time of the process.";
+    "starlings_uptime_seconds" = "node" "uptime" Sum, "Time since the node started.";
+};
+
+/// Kinds that are there from the start, with 0: `increase` does not see the first step of a new series.
+const KINDS: &[(&str, &[&str])] = &[
+    ("failures", &["Panic", "Error", "Killed"]),
+    ("children", &["Failed", "Restarted", "NotStarted", "GaveUp"]),
+    ("sessions", &["Up", "Shutdown", "Closed", "HeartbeatTimeout", "Overflow", "ProtocolError"]),
+    ("names", &["Taken", "Moved", "Conflict"]),
+];
+
+/// What one scrape has read.
+#[derive(Debug)]
+struct Scrape {
+    reports: BTreeMap<&'static str, Report>,
+    blocked: Duration,
+}
+
+pub(crate) async fn text(answers: &Answers, health: &Health) -> String {
+    let me = answers.node().name();
+    let mut asked = BTreeMap::new();
+    for Metric { report, .. } in METRICS {
+        asked
+            .entry(*report)
+            .or_insert_with(|| answers.ask(me, Query::new(*report).limit(ROWS_MAX)));
+    }
+    let mut reports = BTreeMap::new();
+    for (name, asked) in asked {
+        let answer = asked.within(WAIT_MAX).await.last;
+        reports.extend(answer.and_then(|it| it.report.clone().ok()).map(|report| (name, report)));
+    }
+    let mut registry =
+        Registry::with_labels([(Cow::from("node"), me.to_string().into())].into_iter());
+    let help = "How long a task has waited for a thread of the program, tried each second";
+    registry.register("starlings_lag_seconds", help, health.lags().clone());
+    registry.register_collector(Box::new(Scrape { reports, blocked: health.blocked_for() }));
+    let mut text = String::new();
+    // Writing to a string does not fail.
+    let _ = prometheus_text::encode(&mut text, &registry);
+    text
+}
+
+impl Collector for Scrape {
+    fn encode(&self, mut encoder: DescriptorEncoder<'_>) -> fmt::Result {
+        let help = "For how long the program has blocked all its threads.";
+        let blocked = [(None, self.blocked.as_secs_f64())];
+        put(&mut encoder, ("starlings_blocked_seconds", help), &blocked)?;
+        let build = [(Some(("version", env!("CARGO_PKG_VERSION"))), 1.0)];
+        put(&mut encoder, ("starlings_build_info", "The release of Starlings."), &build)?;
+        for metric in METRICS {
+            let series = self.reports.get(metric.report).map(|report| metric.series(report));
+            if let Some(series) = series.filter(|series| !series.is_empty()) {
+                put(&mut encoder, (metric.name, metric.help), &series)?;
+            }
+        }
+        Ok(())
+    }
+}
+
+/// The label of a series, if it has one, and its value.
+type Series<'a> = (Option<(&'static str, &'a str)>, f64);
+
+fn put(
+    encoder: &mut DescriptorEncoder<'_>,
+    (name, help): (&str, &str),
+    all: &[Series<'_>],
+) -> fmt::Result {
+    let counter = name.strip_suffix("_total");
+    let kind = if counter.is_some() { MetricType::Counter } else { MetricType::Gauge };
+    let mut family = encoder.encode_descriptor(counter.unwrap_or(name), help, None, kind)?;
+    for (label, value) in all {
+        let labels = Vec::from_iter(*label);
+        let mut series = family.encode_family(&labels)?;
+        match counter {
+            Some(_) => series.encode_counter::<NoLabelSet, _, f64>(value, None)?,
+            None => series.encode_gauge(value)?,
+        }
+    }
+    Ok(())
+}
+
+impl Metric {
+    fn series<'a>(&self, report: &'a Report) -> Vec<Series<'a>> {
+        let values = report.column(self.column).map(number);
+        let texts = |column| {
+            report.column(column).map(|it| if let Cell::Text(text) = it { &**text } else { "" })
+        };
+        let (label, mut sums) = match self.rows {
+            // A sum without cells is not known, such as the memory of a process without `/proc`.
+            Sum => {
+                return Vec::from_iter(values.flatten().reduce(|a, b| a + b).map(|it| (None, it)));
+            }
+            Greatest => return vec![(None, values.flatten().fold(0.0, f64::max))],
+            By(column) => (column, texts(column).zip(values).collect::<Vec<_>>()),
+            Topic(topic) => {
+                let usual =
+                    KINDS.iter().filter(|(of, _)| *of == topic).flat_map(|(_, kinds)| *kinds);
+                let counted =
+                    texts("topic").zip(texts("kind").zip(values)).filter(|(of, _)| *of == topic);
+                ("kind", usual.map(|kind| (*kind, None)).chain(counted.map(|(_, it)| it)).collect())
+            }
+        };
+        sums.sort_by(|(_, one), (_, other)| other.unwrap_or(0.0).total_cmp(&one.unwrap_or(0.0)));
+        let mut series: BTreeMap<&str, f64> = BTreeMap::new();
+        for (at, (text, value)) in sums.into_iter().enumerate() {
+            *series.entry(if at < LABEL_VALUES_MAX { text } else { "other" }).or_default() +=
+                value.unwrap_or(0.0);
+        }
+        series.into_iter().map(|(text, value)| (Some((label, text)), value)).collect()
+    }
+}
+
+fn number(cell: &Cell) -> Option<f64> {
+    match cell {
+        Cell::Count(count) => Some(*count as f64),
+        Cell::Flag(flag) => Some(u8::from(*flag).into()),
+        Cell::Time(time) => Some(time.as_secs_f64()),
+        Cell::Empty | Cell::Text(_) | Cell::Pid(_) => None,
+    }
+}

@@ -1,0 +1,38 @@
+//! The page: its sources in `page/`, joined into one file. It holds no data, and loads nothing but reports.
+//!
+//! | Source | Holds |
+//! |---|---|
+//! | `elements.js` | elements, tables, and how values are written; all text is set as text |
+//! | `reports.js` | asking for reports, and rates from two answers |
+//! | `findings.js` | what is wrong with the cluster, in sentences |
+//! | `pictures.js` | the ring and the matrix of nodes, time lanes, sparklines |
+//! | `views.js` | what each tab shows |
+//! | `main.js` | the address, the token, polling, and the saved file |
+
+const FRAME: &str = include_str!("page/frame.html");
+const STYLE: &str = include_str!("page/style.css");
+const SCRIPT: &str = concat!(
+    "'use strict';\n",
+    include_str!("page/elements.js"),
+    include_str!("page/reports.js"),
+    include_str!("page/findings.js"),
+    include_str!("page/pictures.js"),
+    include_str!("page/views.js"),
+    include_str!("page/main.js"),
+);
+
+pub(crate) fn html(nonce: &str) -> String {
+    FRAME.replacen("<style>", &format!("<style nonce=\"{nonce}\">{STYLE}"), 1).replacen(
+        "<script></script>",
+        &format!("<script nonce=\"{nonce}\">{SCRIPT}</script>"),
+        1,
+    )
+}
+
+/// Only the page's own script runs, and it cannot turn a text into markup.
+pub(crate) fn policy(nonce: &str) -> String {
+    format!(
+        "default-src 'none'; script-src 'nonce-{nonce}'; style-src 'nonce-{nonce}'; connect-src 'self'; img-src data:; \
+         base-uri 'none'; form-action 'none'; frame-ancestors 'none'; require-trusted-types-for 'script'"
+    )
+}

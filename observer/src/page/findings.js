@@ -1,0 +1,173 @@
+// What is wrong with the cluster, in sentences. `survey` joins the reports of all nodes; each finder looks for one kind of fault.
+
+/** From these values on, something is worth a look. Milliseconds and bytes. */
+const LIMITS = { lag: 250, oldest: 1000, busy: 2000, queued: 256 << 10 };
+/** For how long what has happened counts as news, and a node that was lost as missing. */
+const NEWS_FOR = 10 * 6e4, MISSED_FOR = 60 * 6e4;
+/** Findings of one kind that are spelt out. */
+const FINDINGS_MAX = 3;
+
+const LOSSES = {
+  overflows: 'met a full mailbox',
+  refused: 'came from other nodes and did not decode, or met a full mailbox',
+  undeliverable: 'came from other nodes for actors that had ended',
+  given_up: 'were calls whose callers had given up',
+};
+
+const REASONS = {
+  Closed: 'the other end or the network closed the connection, as when a process is killed',
+  HeartbeatTimeout: 'nothing came from the other end: a cut network, or a machine that stands still',
+  Disconnected: 'its program asked to disconnect',
+  Overflow: 'the other end did not read what was sent',
+  Shutdown: 'a shutdown in order',
+};
+
+const isOfSession = event => event.topic === 'sessions';
+const pairOf = (one, other) => `${one} ${other}`;
+const withTime = events => events.map(event => ({ ...event, at: event.at - event.ago })).sort(descending('at'));
+
+function withFlow(session) {
+  const flow = column => rate(`${column} ${pairOf(session.from, session.peer)}`, session[column], session.at);
+  return { ...session, out: flow('sent'), in: flow('received'), messageRate: flow('messages') };
+}
+
+/** A node that the observer is connected with. */
+function member(head, row = {}, types = []) {
+  const name = head.node, isSilent = head.late != null || !head.isKnown;
+  const messages = types.some(type => type.rate != null) ? sum(types, 'rate') : null;
+  const lost = Object.keys(LOSSES).reduce((total, column) => total + (row[column] ?? 0), 0);
+  const load = rate(`cpu ${name}`, row.cpu, row.at);
+  return {
+    ...row, name, isSilent, lost, error: head.error, took: head.took, messages,
+    oldest: most(types, 'oldest') || null, load: load == null ? null : load / 1e3,
+    losing: rate(`lost ${name}`, row.at && lost, row.at), trend: trend(name, messages, types[0]?.at),
+  };
+}
+
+/** The state of the cluster, from the reports `node`, `types`, `sessions`, `events` and `voters`; `ends` has the events of sessions. */
+function survey({ node, types, sessions, events, ends: ofSessions, voters }) {
+  const [rowsOf, typesOf] = [node, types].map(report => groupBy(report.rows, row => row.from));
+  const nodes = new Map(node.heads.map(head => [head.node, member(head, rowsOf.get(head.node)?.[0], typesOf.get(head.node))]));
+  const isHeard = row => nodes.get(row.from)?.isSilent === false;
+  const links = new Map(sessions.rows.filter(row => !row.is_hidden && isHeard(row)).map(row => [pairOf(row.from, row.peer), withFlow(row)]));
+  const happened = withTime([...events.rows.filter(event => !isOfSession(event)), ...ofSessions.rows.filter(isOfSession)]), ends = new Map();
+  for (const event of happened.filter(isOfSession).reverse()) ends.set(pairOf(event.from, event.about), event);
+  // The last word of each node about each peer that it has no session with.
+  const downs = [...ends].filter(([pair, event]) => event.kind !== 'Up' && !links.has(pair)).map(([, event]) => event).sort(descending('at'));
+  const connected = new Set(node.nodes), addFar = (name, more) => connected.has(name) || nodes.has(name) || nodes.set(name, { name, ...more });
+  for (const { peer } of links.values()) addFar(peer, { isFar: true });
+  for (const [name, said] of groupBy(downs, event => event.about)) {
+    if (said[0].kind !== 'Shutdown' && now() - said[0].at < MISSED_FOR) addFar(name, { isGone: true });
+  }
+  const cluster = { nodes, links, downs, events: happened, types: types.rows, voters: voters.rows, observer: node.observer, unasked: node.nodes.length - node.heads.length };
+  cluster.cuts = downs.filter(event => event.kind !== 'Shutdown' && nodes.has(event.about));
+  cluster.findings = FINDERS.map(find => find(cluster));
+  for (const one of nodes.values()) {
+    const own = cluster.findings.flat().filter(finding => finding.nodes?.includes(one.name));
+    const worst = own.find(finding => finding.level === 'bad') ?? own.find(finding => finding.level === 'warn');
+    Object.assign(one, { level: worst?.level ?? 'good', state: worst?.state ?? (one.is_leaving ? 'shuts down' : 'well') });
+  }
+  return cluster;
+}
+
+/** Who gives which reason. */
+function says(events) {
+  const said = [...groupBy(events, event => event.kind)].map(([kind, all]) => {
+    const names = [...new Set(all.map(event => event.from))].sort(byName);
+    return `${some(names)} ${names.length > 1 ? 'say' : 'says'} ${all[0].why}${REASONS[kind] ? ` (${REASONS[kind]})` : ''}`;
+  });
+  return `${said.join('; ')}.`;
+}
+
+function gone({ nodes, cuts }) {
+  const missing = [...nodes.values()].filter(node => node.isGone).map(node => node.name).sort(byName);
+  // Many at once are one partition, and one finding.
+  return (missing.length > FINDINGS_MAX ? [missing] : missing.map(name => [name])).map(names => {
+    const said = cuts.filter(event => names.includes(event.about));
+    const title = `${some(names)} ${names.length > 1 ? 'are' : 'is'} gone since ${clock(said[0].at, now())}`;
+    return { level: 'bad', state: 'gone', nodes: names, title, detail: says(said), place: { view: 'events', q: names.length > 1 ? 'sessions' : names[0] } };
+  });
+}
+
+function cut({ nodes, cuts, observer }) {
+  const pairs = groupBy(cuts.filter(event => !nodes.get(event.about).isGone), event => [event.from, event.about].sort(byName).join(' and '));
+  const place = { view: 'events', q: 'sessions' }, all = [...pairs.values()].flat();
+  const far = [...nodes.values()].filter(node => node.isFar).map(node => node.name);
+  const unseen = far.length ? [{ level: 'warn', state: 'not asked', nodes: far, title: `${some(far)} cannot be asked from here`, detail: `Other nodes have a session, and ${observer} has none.`, place: { view: 'sessions' } }] : [];
+  if (pairs.size > FINDINGS_MAX) {
+    const parties = [...groupBy(all.flatMap(event => [event.from, event.about]), name => name)].sort(([, one], [, other]) => other.length - one.length);
+    const worst = parties.filter(([, cut]) => cut.length === parties[0][1].length).map(([name]) => name).sort(byName);
+    return [{ level: 'bad', state: 'cut off', nodes: worst, title: `${count(pairs.size)} pairs of nodes have lost their session, most of all ${some(worst)}`, detail: says(all), place }, ...unseen];
+  }
+  const each = ([names, said]) => ({ level: 'bad', state: 'lacks a peer', nodes: [said[0].from, said[0].about], title: `${names} have no session since ${clock(said[0].at, now())}`, detail: says(said), place });
+  return [...[...pairs].map(each), ...unseen];
+}
+
+const silent = ({ nodes }) => [...nodes.values()].filter(node => node.isSilent).map(node => ({
+  level: 'bad', state: 'silent', nodes: [node.name], title: `${node.name} does not answer`, place: { view: 'sessions', q: node.name },
+  detail: `Its session is still up: its process stands still, or the network does.${node.error ? ` Last error: ${node.error}.` : ''}`,
+}));
+
+const lagging = ({ nodes }) => [...nodes.values()].filter(node => node.lag >= LIMITS.lag).sort(descending('lag')).map(node => ({
+  level: node.lag >= 4 * LIMITS.lag ? 'bad' : 'warn', state: 'lags', nodes: [node.name], title: `${node.name} lags by ${span(node.lag)}`,
+  detail: 'Work waits for a thread: handlers block all threads of the program, or there is too much to do.', place: { view: 'actors', node: node.name, sort: 'busy' },
+}));
+
+const slow = ({ types }) => types.filter(type => type.busy >= LIMITS.busy || type.oldest >= LIMITS.oldest).sort(descending('oldest')).map(type => {
+  const isStuck = type.busy >= LIMITS.busy, waiting = type.mailbox ? `${counted(type.mailbox, 'message')} in mailboxes of this type, the oldest for ${span(type.oldest ?? 0)}.` : 'No message waits behind it.';
+  return {
+    level: 'warn', state: isStuck ? 'stuck actor' : 'backlog', nodes: [type.from], detail: waiting,
+    title: isStuck ? `${type.type} on ${type.from} is stuck at one message for ${span(type.busy)}` : `${type.type} on ${type.from} does not keep up`,
+    place: { view: 'actors', node: type.from, q: type.type, sort: isStuck ? 'busy' : 'oldest' },
+  };
+});
+
+function restarting({ events }) {
+  const recent = events.filter(event => event.topic === 'children' && event.kind !== 'Restarted' && now() - event.at < NEWS_FOR);
+  const byChild = [...groupBy(recent, event => `${event.pid} ${event.about}`).values()];
+  return byChild.filter(all => all.length >= 3 || all[0].kind === 'GaveUp').map(all => {
+    const { from, about, pid, kind, why, at } = all[0], place = { view: kind === 'GaveUp' ? 'events' : 'supervision', node: from };
+    const title = kind === 'GaveUp' ? `The supervisor ${pid} has given up` : `${about} on ${from} has failed ${all.length} times since ${clock(all.at(-1).at, now())}`;
+    return { level: 'warn', state: 'restarts', nodes: [from], title, detail: `Last at ${clock(at, now())}: ${why}`, place };
+  });
+}
+
+const isBackedUp = session => session.queued >= LIMITS.queued || session.paused > 0;
+
+const backedUp = ({ links }) => [...links.values()].filter(isBackedUp).sort(descending('queued')).map(({ from, peer, queued, paused }) => ({
+  level: 'warn', state: 'backed up', nodes: [from], title: `The session from ${from} to ${peer} is backed up`, place: { view: 'sessions', node: from },
+  detail: paused ? `Senders are held back by ${counted(paused, 'full actor')} there.` : `${bytes(queued)} wait to be written: the peer or the network is too slow.`,
+}));
+
+const losing = ({ nodes }) => [...nodes.values()].filter(node => node.lost).sort(descending('losing')).map(node => ({
+  level: node.losing ? 'warn' : 'soft', state: 'loses messages', nodes: [node.name], place: { view: 'losses', node: node.name },
+  title: node.losing ? `${node.name} loses ${counted(Math.ceil(node.losing), 'message')} a second` : `${node.name} has lost ${counted(node.lost, 'message')} since it started`,
+  detail: `${Object.entries(LOSSES).filter(([column]) => node[column]).map(([column, why]) => `${count(node[column])} ${why}`).join('; ')}.`,
+}));
+
+function leaderless({ voters, events }) {
+  return [...groupBy(voters, row => row.from)].filter(([, all]) => !all.some(row => row.leads)).map(([from]) => ({
+    level: 'bad', state: 'no leader', nodes: [from], title: `The tables of ${from} have no leader`, place: { view: 'more', report: 'voters' },
+    detail: `No write or lock goes through there. ${events.find(event => event.from === from && event.topic === 'tables')?.why ?? ''}`,
+  }));
+}
+
+const conflicts = ({ events }) => events.filter(event => event.kind === 'Conflict' && now() - event.at < NEWS_FOR).map(event => ({
+  level: 'soft', title: `The name ${event.about} had two owners until ${clock(event.at, now())}`, detail: `${event.pid} lost it: ${event.why}.`, place: { view: 'names', q: event.about },
+}));
+
+const left = ({ downs, nodes }) => [...groupBy(downs, event => event.about)].filter(([name, [last]]) => !nodes.has(name) && last.kind === 'Shutdown' && now() - last.at < NEWS_FOR).map(([name, said]) => ({
+  level: 'soft', title: `${name} has left at ${clock(said[0].at, now())}`, detail: says(said), place: { view: 'events', q: name },
+}));
+
+const FINDERS = [gone, cut, silent, lagging, leaderless, slow, restarting, backedUp, losing, conflicts, left];
+
+/** Whether the cluster is whole, as a level and a sentence. */
+function verdict({ nodes, cuts, findings, unasked }) {
+  const all = [...nodes.values()], absent = all.filter(node => node.isGone || node.isSilent).length;
+  if (!all.length) return ['bad', 'No node is connected'];
+  if (absent) return ['bad', `Not whole: ${count(absent)} of ${counted(all.length + unasked, 'node')} ${absent > 1 ? 'are' : 'is'} gone or silent`];
+  if (cuts.length) return ['bad', 'Not whole: nodes have lost their sessions'];
+  const faults = findings.flat().filter(finding => finding.level !== 'soft').length;
+  return faults ? ['warn', `Whole, with ${counted(faults, 'thing')} to look at`] : ['good', 'Whole and well'];
+}

@@ -1,0 +1,28 @@
+//! The reports `names` and `groups`. They read the tables for readers, so that no registration waits for a whole report.
+
+use starlings_replication::Reports;
+use starlings_runtime::Node;
+
+/// Adds them to a node.
+#[doc(hidden)]
+pub fn add_reports(node: &Node) {
+    let reports = Reports::of(node);
+    reports.add_blocking("names", &["name", "pid", "scope"], |node, rows| {
+        crate::names::each(node, |scope, name, pid| {
+            rows.push([name.into(), pid.clone().into(), scope.into()]);
+        });
+        node.registered().into_iter().for_each(|(name, pid)| rows.push([name.into(), pid.into()]));
+    });
+    reports.add_blocking(
+        "groups",
+        &["group", "scope", "members", "local", "nodes"],
+        |node, rows| {
+            crate::groups::each(node, |scope, group, members| {
+                let counts =
+                    [members.len(), members.on(node.instance()).len(), members.nodes().count()];
+                let [all, local, nodes] = counts.map(Into::into);
+                rows.push([group.into(), scope.into(), all, local, nodes]);
+            });
+        },
+    );
+}

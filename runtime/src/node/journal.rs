@@ -1,0 +1,195 @@
+//! What has happened on a node lately, for people who ask afterwards.
+//!
+//! Each topic has a ring of its own, so that a crash loop does not push out why a node left. Entries are counted by
+//! their kind, also those that the ring has dropped. Nothing is kept of an actor that ends in order.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::fmt::{self, Write as _};
+
+use parking_lot::Mutex;
+use tokio::time::Instant;
+
+use crate::node::Node;
+use crate::pid::AnyPid;
+use crate::reason::ExitReason;
+
+/// Entries of one topic that a node keeps; the oldest is dropped. Count. Some 100 KB.
+const ENTRIES_MAX: usize = 256;
+
+/// Each text of an entry is cut to this. Bytes. A hundred entries fit into one short message.
+const TEXT_BYTES_MAX: usize = 256;
+
+/// What an entry is about.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Topic {
+    /// Sessions that began and ended.
+    Sessions,
+    /// Actors that failed.
+    Failures,
+    /// What supervisors saw and did.
+    Children,
+    /// Cluster names that changed their owner.
+    Names,
+    /// Leaders and halts of the tables.
+    Tables,
+}
+
+/// One thing that has happened.
+#[derive(Debug, Clone)]
+pub struct Entry {
+    /// When.
+    pub at: Instant,
+    /// One of few words, by which entries are counted.
+    pub kind: &'static str,
+    /// The name of a node, a type or a child, or a cluster name.
+    pub about: String,
+    /// The serial of the local actor that it happened to.
+    pub serial: Option<u64>,
+    /// The reason; may be empty.
+    pub why: String,
+}
+
+/// The rings of one node.
+#[derive(Debug)]
+pub struct Journal {
+    began: Instant,
+    rings: Mutex<BTreeMap<Topic, Ring>>,
+}
+
+#[derive(Debug, Default)]
+struct Ring {
+    entries: VecDeque<Entry>,
+    counts: BTreeMap<&'static str, u64>,
+}
+
+impl Topic {
+    /// Its name in reports.
+    #[must_use]
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::Sessions => "sessions",
+            Self::Failures => "failures",
+            Self::Children => "children",
+            Self::Names => "names",
+            Self::Tables => "tables",
+        }
+    }
+}
+
+impl Journal {
+    pub(super) fn new() -> Self {
+        Self { began: Instant::now(), rings: Mutex::default() }
+    }
+
+    /// When the node started.
+    #[must_use]
+    pub const fn began(&self) -> Instant {
+        self.began
+    }
+
+    /// Adds an entry.
+    pub fn note(
+        &self,
+        (topic, kind): (Topic, &'static str),
+        about: &dyn fmt::Display,
+        actor: Option<&AnyPid>,
+        why: &dyn fmt::Display,
+    ) {
+        let serial = actor.filter(|pid| pid.is_local()).map(AnyPid::serial);
+        let entry = Entry { at: Instant::now(), kind, about: cut(about), serial, why: cut(why) };
+        let mut rings = self.rings.lock();
+        let ring = rings.entry(topic).or_default();
+        *ring.counts.entry(kind).or_default() += 1;
+        if ring.entries.len() == ENTRIES_MAX {
+            ring.entries.pop_front();
+        }
+        ring.entries.push_back(entry);
+    }
+
+    /// Adds the end of an actor, unless that was in order.
+    pub(crate) fn note_end(&self, type_name: &str, pid: &AnyPid, reason: &ExitReason) {
+        let kind = match reason {
+            ExitReason::Normal | ExitReason::Shutdown => return,
+            ExitReason::Killed => "Killed",
+            ExitReason::NoProc => "NoProc",
+            ExitReason::NoConnection => "NoConnection",
+            ExitReason::Panic(_) => "Panic",
+            ExitReason::Error(_) => "Error",
+            ExitReason::Custom { .. } => "Custom",
+        };
+        self.note((Topic::Failures, kind), &type_name, Some(pid), reason);
+    }
+
+    /// The entries of all topics, the latest first.
+    #[must_use]
+    pub fn entries(&self) -> Vec<(Topic, Entry)> {
+        let mut all = Vec::new();
+        for (topic, ring) in &*self.rings.lock() {
+            all.extend(ring.entries.iter().rev().map(|entry| (*topic, entry.clone())));
+        }
+        all.sort_by_key(|(_, entry)| std::cmp::Reverse(entry.at));
+        all
+    }
+
+    /// How many entries of each kind there have been.
+    #[must_use]
+    pub fn counts(&self) -> Vec<(Topic, &'static str, u64)> {
+        let mut all = Vec::new();
+        for (topic, ring) in &*self.rings.lock() {
+            all.extend(ring.counts.iter().map(|(kind, count)| (*topic, *kind, *count)));
+        }
+        all
+    }
+}
+
+impl Node {
+    /// What has happened on the node lately.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn journal(&self) -> &Journal {
+        &self.0.journal
+    }
+}
+
+/// The beginning of a text; the rest is not written.
+fn cut(text: &dyn fmt::Display) -> String {
+    struct Bounded(String);
+
+    impl fmt::Write for Bounded {
+        fn write_str(&mut self, part: &str) -> fmt::Result {
+            let end = part.floor_char_boundary(TEXT_BYTES_MAX - '…'.len_utf8() - self.0.len());
+            self.0.push_str(part.get(..end).unwrap_or_default());
+            if end < part.len() { Err(fmt::Error) } else { Ok(()) }
+        }
+    }
+
+    let mut bounded = Bounded(String::new());
+    if write!(bounded, "{text}").is_err() {
+        bounded.0.push('…');
+    }
+    bounded.0
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_crash_loop_is_counted_and_pushes_out_no_other_topic() {
+        let journal = Journal::new();
+        journal.note((Topic::Sessions, "Closed"), &"b@h", None, &"");
+        (0..1000).for_each(|at| journal.note((Topic::Failures, "Panic"), &at, None, &""));
+        let entries = journal.entries();
+        assert_eq!(entries.len(), ENTRIES_MAX + 1);
+        assert_eq!((&*entries[0].1.about, &*entries[ENTRIES_MAX].1.about), ("999", "b@h"));
+        let counts = [(Topic::Sessions, "Closed", 1), (Topic::Failures, "Panic", 1000)];
+        assert_eq!(journal.counts(), counts);
+    }
+
+    #[test]
+    fn a_long_text_is_cut_between_characters() {
+        let text = cut(&format_args!("{}{}", "é".repeat(100), "é".repeat(100)));
+        assert!(text.len() <= TEXT_BYTES_MAX && text.ends_with("é…"), "{text}");
+        assert_eq!(cut(&"short"), "short");
+    }
+}

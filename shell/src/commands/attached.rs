@@ -1,0 +1,173 @@
+//! `starlings attach`: which commands are about the other node, and the commands and actors of its program.
+
+use std::time::Duration;
+
+use serde_json::Value;
+use starlings::by_hand::Origin;
+use starlings::commands::{
+    COMMANDS, CommandServer, CommandServerMethods as _, Listed, Refusal, Typed,
+};
+use starlings::inspection::{Cell, Query};
+use starlings::{AnyPid, CallError, DEFAULT_SCOPE, NodeExt as _, NodeId, Pid, Plain};
+
+use super::control::{two_columns, usage};
+use super::find;
+use crate::failure::Failure;
+use crate::session::{Answer, Outcome, Session};
+use crate::words::Words;
+
+/// The commands that name a node or a pid, or are about the shell. All others would answer for the shell's own node.
+const SHARED: &[&str] = &[
+    "help",
+    "top",
+    "events",
+    "why",
+    "tree",
+    "info",
+    "stats",
+    "holdings",
+    "report",
+    "types",
+    "call",
+    "cast",
+    "monitor",
+    "demonitor",
+    "flush",
+    "exit",
+    "kill",
+    "whereis",
+    "sleep",
+    "await",
+    "quit",
+];
+
+/// Commands that a report of the other node stands in for.
+const REPORTS: &[(&str, &str)] = &[
+    ("node", "node"),
+    ("nodes", "sessions"),
+    ("names", "names"),
+    ("global names", "names"),
+    ("group list", "groups"),
+    ("voters", "voters"),
+];
+
+/// How long a command of the program may take, unless it ends in `timeout MS`. 30 s: they may do more than a call.
+const RUN_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// How much longer than a call the shell waits, so that it gets the other node's error.
+const MARGIN: Duration = Duration::from_secs(1);
+
+/// Rows that are searched for a name.
+const NAMES_MAX: usize = 10_000;
+
+/// Runs a line in an attached shell.
+pub(crate) async fn run(session: &mut Session, there: &NodeId, line: &str) -> Outcome {
+    let Ok((command, words)) = find(line) else { return run_own(session, there, line).await };
+    if let Some((_, report)) = REPORTS.iter().find(|(name, _)| *name == command.name) {
+        return super::reports::named(session, report, words).await;
+    }
+    match command.name {
+        "help" if words.rest().is_empty() => Ok(help(session, there).await),
+        "whereis" | "global whereis" => whereis(session, there, words).await,
+        name if SHARED.contains(&name) => command.call(session, words).await,
+        name => run_own(session, there, line).await.map_err(|failure| match &*failure.kind {
+            "BadCommand" => Failure::bad_command(format!(
+                "`{name}` would be about the shell's own node, not {there}: it is for `starlings shell`"
+            )),
+            _ => failure,
+        }),
+    }
+}
+
+async fn server(session: &Session, on: &NodeId) -> Result<Option<Pid<CommandServer>>, Failure> {
+    session.reach(on).await?;
+    match session.node.on(on).named(COMMANDS).await {
+        Err(CallError::NoProc) => Ok(None),
+        found => Ok(Some(found?)),
+    }
+}
+
+async fn run_own(session: &Session, there: &NodeId, line: &str) -> Outcome {
+    let Some(server) = server(session, there).await? else {
+        return Err(Failure::bad_command("no such command; `help` lists them"));
+    };
+    let mut line = Words::new(line);
+    let (timeout, mut words) = (line.take_timeout().unwrap_or(RUN_TIMEOUT), Vec::new());
+    while let Some(word) = line.take()? {
+        words.push(word.into_owned());
+    }
+    outcome(server.run(Origin::of(&session.node), words).timeout(timeout).await?)
+}
+
+/// Has the node of an actor send it a message. `None` if that node offers no actors.
+pub(super) async fn send(session: &Session, typed: Typed, timeout: Duration) -> Option<Outcome> {
+    let sent = async {
+        let Some(server) = server(session, typed.pid.node()).await? else { return Ok(None) };
+        let call = server.send(Origin::of(&session.node), typed, timeout);
+        outcome(call.timeout(timeout.saturating_add(MARGIN)).await?).map(Some)
+    };
+    sent.await.transpose()
+}
+
+fn outcome(answer: Result<String, Refusal>) -> Outcome {
+    let json = answer.map_err(|Refusal { kind, message }| Failure::new(&kind, message))?;
+    let value: Value =
+        serde_json::from_str(&json).map_err(|error| Failure::new("BadValue", error))?;
+    Ok(value.into())
+}
+
+async fn help(session: &Session, there: &NodeId) -> Answer {
+    let mut text = super::control::help_of(SHARED);
+    for (name, report) in REPORTS {
+        text += &two_columns(name, &format!("as `report {report}`"));
+    }
+    let listed = async { server(session, there).await.ok()??.list().await.ok() };
+    match tokio::time::timeout(MARGIN, listed).await {
+        Ok(Some(Listed { commands, types })) => {
+            text += &format!("\nOf {there}:\n");
+            for (name, args, about) in commands {
+                text += &two_columns(
+                    &Plain(usage(&name, &args)).to_string(),
+                    &Plain(about).to_string(),
+                );
+            }
+            for (name, methods) in types {
+                let about = format!("for call and cast: {}", Plain(methods.join(", ")));
+                text += &two_columns(&Plain(name).to_string(), &about);
+            }
+        }
+        Ok(None) => text += &format!("\n{there} offers no commands of its own.\n"),
+        Err(_) => {
+            text += &format!("\n{there} does not list its own commands: its program may block.\n")
+        }
+    }
+    Answer { value: text.clone().into(), text: Some(text) }
+}
+
+async fn whereis(session: &mut Session, there: &NodeId, mut words: Words<'_>) -> Outcome {
+    let name = words.need("NAME")?;
+    words.end()?;
+    let holder = holder(session, there, &name).await?;
+    Ok(holder.map(|pid| session.pids.show(&pid)).unwrap_or_default().into())
+}
+
+/// Who has a name on a node, or else in its cluster.
+pub(crate) async fn holder(
+    session: &Session,
+    on: &NodeId,
+    name: &str,
+) -> Result<Option<AnyPid>, Failure> {
+    session.reach(on).await?;
+    let names = session.node.report(on, Query::new("names").filter(name).limit(NAMES_MAX)).await?;
+    let in_scope = |scope: Cell| {
+        let is_it = |row: &usize| {
+            names.cell(*row, "name") == Some(&name.into())
+                && names.cell(*row, "scope") == Some(&scope)
+        };
+        let Cell::Pid(pid) = names.cell((0..names.rows.len()).find(is_it)?, "pid")? else {
+            return None;
+        };
+        Some(pid.clone())
+    };
+    Ok(in_scope(Cell::Empty).or_else(|| in_scope(DEFAULT_SCOPE.into())))
+}

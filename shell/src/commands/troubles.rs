@@ -1,0 +1,126 @@
+//! `top` and `why`: the answers of several reports, joined.
+
+use std::cmp::Reverse;
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use starlings::inspection::{Cell, Query, Report};
+use starlings::{Node, NodeExt as _, NodeId};
+use tokio::task::JoinSet;
+
+use super::reports::answer;
+use crate::failure::Failure;
+use crate::session::{Outcome, Session, reach};
+use crate::words::Words;
+
+/// Time between the two looks of `top`, from which rates follow.
+const LOOKS_APART: Duration = Duration::from_secs(1);
+
+/// Actors that `top` shows.
+const TOP_LEN: usize = 15;
+
+/// How long `why` waits for each node. 2 s: the one that is asked about may be gone.
+const WHY_WAIT_MAX: Duration = Duration::from_secs(2);
+
+/// Events of one node that `why` shows.
+const WHY_LEN: usize = 3;
+
+/// What makes an actor worth a look, the worst first.
+const TROUBLES: [&str; 3] = ["busy", "oldest", "rate"];
+
+pub(super) async fn top(session: &mut Session, mut words: Words<'_>) -> Outcome {
+    let place = session.place(&mut words).await?;
+    words.end()?;
+    let look =
+        |column| session.node.report(&place, Query::new("actors").sort_by(column).limit(TOP_LEN));
+    look("busy").await?;
+    tokio::time::sleep(LOOKS_APART).await;
+    let columns = ["pid", "type", "names", "mailbox", "oldest", "busy", "rate", "handled"];
+    let (mut top, mut pids) = (with_columns(&columns), BTreeSet::new());
+    for trouble in TROUBLES {
+        let actors = look(trouble).await?;
+        let cell = |row, column| actors.cell(row, column).cloned().unwrap_or(Cell::Empty);
+        let rows = (0..actors.rows.len()).filter(|row| cell(*row, trouble) != Cell::Empty);
+        let rows = rows.filter(|row| pids.insert(cell(*row, "pid")));
+        top.rows.extend(rows.map(|row| columns.map(|column| cell(row, column)).into()));
+        top.total = actors.total;
+    }
+    top.rows.truncate(TOP_LEN);
+    Ok(answer(&top, &mut session.pids))
+}
+
+pub(super) async fn why(session: &mut Session, mut words: Words<'_>) -> Outcome {
+    let about: NodeId = words.need("NODE")?.parse()?;
+    words.end()?;
+    let mut asked = JoinSet::new();
+    for witness in witnesses(session, &about).await {
+        let (node, there, about) = (session.node.clone(), session.there.clone(), about.clone());
+        asked.spawn(async move {
+            let said =
+                tokio::time::timeout(WHY_WAIT_MAX, said(&node, there.as_ref(), &witness, &about));
+            let said = said.await.unwrap_or_else(|_| Err(Failure::new("Timeout", "no answer")));
+            let name = witness.as_str();
+            said.unwrap_or_else(|it| {
+                vec![vec![
+                    Cell::Empty,
+                    name.into(),
+                    Cell::Empty,
+                    "NotAsked".into(),
+                    it.message.into(),
+                ]]
+            })
+        });
+    }
+    let mut why = with_columns(&["ago", "node", "about", "kind", "why"]);
+    why.rows = asked.join_all().await.concat();
+    why.rows.sort_by_key(|row| Reverse(row.first().cloned()));
+    why.total = why.rows.len() as u64;
+    Ok(answer(&why, &mut session.pids))
+}
+
+/// The node itself, and all that this shell or its peers are connected with.
+async fn witnesses(session: &Session, about: &NodeId) -> BTreeSet<NodeId> {
+    let node = &session.node;
+    let mut all: BTreeSet<_> =
+        [node.nodes(), vec![about.clone(), node.name().clone()]].concat().into_iter().collect();
+    if session.is_hidden {
+        all.remove(node.name());
+        all.extend(node.hidden_nodes().into_iter().chain(session.there.clone()));
+    }
+    if let Some(there) = &session.there {
+        let peers = tokio::time::timeout(WHY_WAIT_MAX, crate::session::peers_of(node, there)).await;
+        all.extend(peers.unwrap_or_default().into_iter().map(|(peer, _)| peer));
+    }
+    all
+}
+
+/// The last ends and beginnings of sessions that a node has had with another one; or with any, if it is that one.
+async fn said(
+    node: &Node,
+    there: Option<&NodeId>,
+    witness: &NodeId,
+    about: &NodeId,
+) -> Result<Vec<Vec<Cell>>, Failure> {
+    reach(node, there, witness).await?;
+    let events = node.report(witness, Query::new("events").filter("sessions").limit(1000)).await?;
+    let cell = |row, column| events.cell(row, column).cloned().unwrap_or(Cell::Empty);
+    let is_about = |row| witness == about || cell(row, "about") == about.as_str().into();
+    let rows = (0..events.rows.len())
+        .filter(|row| cell(*row, "topic") == "sessions".into() && is_about(*row));
+    let line = |row| {
+        vec![
+            cell(row, "ago"),
+            witness.as_str().into(),
+            cell(row, "about"),
+            cell(row, "kind"),
+            cell(row, "why"),
+        ]
+    };
+    Ok(rows.take(if witness == about { 4 * WHY_LEN } else { WHY_LEN }).map(line).collect())
+}
+
+fn with_columns(columns: &[&str]) -> Report {
+    let mut report = Report::default();
+    report.columns = columns.iter().map(ToString::to_string).collect();
+    report
+}

@@ -1,0 +1,141 @@
+//! From typed arguments to a message, and from its answer to JSON.
+
+use std::any::type_name;
+use std::time::Duration;
+
+use serde::de::DeserializeOwned;
+use serde::{Deserialize as _, Serialize};
+use serde_json::Value;
+use starlings_runtime::{
+    Actor, AnyPid, BoxFuture, Call, Invoker, Node, Origin, Pid, Remote, Reply,
+};
+
+use super::{Answer, Refusal, Typed};
+
+/// Makes and sends one message.
+struct Sending<'a, A: Actor> {
+    node: &'a Node,
+    from: &'a Origin,
+    pid: Pid<A>,
+    typed: &'a Typed,
+    args: std::slice::Iter<'a, String>,
+    timeout: Duration,
+    outcome: Result<BoxFuture<'static, Answer>, Refusal>,
+}
+
+pub(super) fn send<A: Remote>(
+    node: &Node,
+    from: &Origin,
+    typed: &Typed,
+    timeout: Duration,
+) -> BoxFuture<'static, Answer> {
+    let outcome = Err(Refusal::new("UnknownMethod", "the type was not written with #[actor]"));
+    let (pid, args) = (node.pid::<A>(&typed.pid), typed.args.iter());
+    let mut sending = Sending { node, from, pid, typed, args, timeout, outcome };
+    let method = A::methods().iter().position(|method| method.name == typed.method);
+    method.and_then(|method| A::invoke(method, &mut sending));
+    let outcome = sending.outcome;
+    Box::pin(async move { outcome?.await })
+}
+
+impl<A: Actor> Sending<'_, A> {
+    /// Whether the message is what was meant: of that kind, and with all that was typed.
+    fn check(&self, is_call: bool) -> Result<(), Refusal> {
+        let method = &self.typed.method;
+        if is_call != self.typed.is_call {
+            let kind = if is_call { "call" } else { "cast" };
+            return Err(Refusal::new(
+                "UnknownMethod",
+                format!("{method} is a {kind}: send it with `{kind}`"),
+            ));
+        }
+        if self.args.len() > 0 {
+            let wanted = self.typed.args.len() - self.args.len();
+            return Err(Refusal::new(
+                "BadArguments",
+                format!("too many arguments: {method} takes {wanted}"),
+            ));
+        }
+        Ok(())
+    }
+}
+
+impl<A: Actor> Invoker<A> for Sending<'_, A> {
+    fn argument<T: DeserializeOwned>(&mut self, name: &'static str) -> Option<T> {
+        let text = self.args.next().ok_or_else(|| "is missing".to_owned());
+        let value = text.and_then(|text| {
+            read(self.node, self.from, text).map_err(|why| format!("does not fit: {why}"))
+        });
+        let refusal =
+            |why| Refusal::new("BadArguments", format!("{name}, a {}, {why}", type_name::<T>()));
+        value.map_err(|why| self.outcome = Err(refusal(why))).ok()
+    }
+
+    fn cast(&mut self, message: A::Message) {
+        self.outcome = self.check(false).and_then(|()| {
+            self.pid.cast(message).map_err(|error| Refusal::new(error.kind(), error))?;
+            Ok(Box::pin(async { write(&true) }) as _)
+        });
+    }
+
+    fn call<R: Serialize + Send + 'static>(&mut self, make: impl FnOnce(Reply<R>) -> A::Message) {
+        self.outcome = self.check(true).map(|()| {
+            let call = Call::new(&self.pid, None, make).timeout(self.timeout).into_future();
+            Box::pin(async {
+                write(&call.await.map_err(|error| Refusal::new(error.kind(), error))?)
+            }) as _
+        });
+    }
+}
+
+/// A value from its JSON; or else from the text itself; or else with pids in place of the texts that are pids.
+fn read<T: DeserializeOwned>(
+    node: &Node,
+    from: &Origin,
+    text: &str,
+) -> Result<T, serde_json::Error> {
+    node.binding(from, || {
+        serde_json::from_str(text).or_else(|error| {
+            let bare = || Value::from(text);
+            let Ok(value) = serde_json::from_str(text) else {
+                return T::deserialize(bare())
+                    .or_else(|error| T::deserialize(with_pids(node, bare())).or(Err(error)));
+            };
+            T::deserialize(with_pids(node, value))
+                .or_else(|_| T::deserialize(bare()))
+                .or(Err(error))
+        })
+    })
+}
+
+fn with_pids(node: &Node, mut value: Value) -> Value {
+    replace(&mut value, &|part| serde_json::to_value(node.parse_pid(part.as_str()?).ok()?).ok());
+    value
+}
+
+/// JSON, in which pids are texts.
+pub(super) fn write(value: &impl Serialize) -> Answer {
+    let unfit = |error| {
+        Refusal::new("BadValue", format!("it was carried out, but its answer is no JSON: {error}"))
+    };
+    let mut value = serde_json::to_value(value).map_err(unfit)?;
+    replace(&mut value, &|part| {
+        part.get(0)?.get("incarnation")?;
+        let pid = AnyPid::deserialize(part).ok()?;
+        Some(format!("<{}.{}>", pid.node(), pid.serial()).into())
+    });
+    Ok(value.to_string())
+}
+
+/// Replaces the parts of a value for which there is another one.
+fn replace(value: &mut Value, by: &dyn Fn(&Value) -> Option<Value>) {
+    if let Some(other) = by(value) {
+        *value = other;
+        return;
+    }
+    match value {
+        Value::Array(parts) => parts.iter_mut().for_each(|part| replace(part, by)),
+        Value::Object(parts) => parts.values_mut().for_each(|part| replace(part, by)),
+        Value::Null | Value::Bool(_) | Value::Number(_) | Value::String(_) => {}
+    }
+}

@@ -1,0 +1,109 @@
+//! The report `node`: the counts of the node, what its process takes, and how long work waits for the program's threads.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use starlings_replication::{Cell, Reports};
+use starlings_runtime::Node;
+use tokio::sync::watch;
+use tokio::time::{Instant, timeout};
+
+use crate::inspector::{self, NodeStats};
+
+/// How long the report waits for the program's threads. 100 ms: the next report tells how much longer they took.
+const LAG_WAIT_MAX: Duration = Duration::from_millis(100);
+
+/// The unit of the times in `/proc`, on all that Linux runs on.
+const TICK: Duration = Duration::from_millis(10);
+
+pub(super) const NODE: &[&str] = &[
+    "actors",
+    "spawned",
+    "exited",
+    "refused",
+    "undeliverable",
+    "peers",
+    "address",
+    "messages",
+    "overflows",
+    "given_up",
+    "over_limit",
+    "refused_connections",
+    "is_leaving",
+    "lag",
+    "uptime",
+    "resident",
+    "cpu",
+    "timers",
+    "awaited",
+    "version",
+];
+
+/// The last task that was given to the program's threads: since when it waits, or how long it has waited.
+#[derive(Default)]
+struct Probe(Mutex<Option<(Instant, watch::Receiver<Option<Duration>>)>>);
+
+pub(super) fn add(reports: &Reports) {
+    let probe = Arc::new(Probe::default());
+    reports.add("node", NODE, move |node, rows| {
+        let probe = Arc::clone(&probe);
+        async move {
+            let lag = probe.lag(&node).await;
+            rows.aside(move |rows| rows.push(row(&node, lag))).await
+        }
+    });
+}
+
+fn row(node: &Node, lag: Duration) -> Vec<Cell> {
+    let counts = node.counters().read();
+    let mut row = stats_row(inspector::stats(node));
+    row.extend([counts.messages, counts.overflows, counts.given_up].map(Cell::from));
+    row.extend([counts.over_limit, counts.refused_connections].map(Cell::from));
+    row.extend([node.is_leaving().into(), lag.into(), node.journal().began().elapsed().into()]);
+    row.extend([resident_bytes().into(), processor_time().into()]);
+    row.extend([node.timers_count(), node.answers_awaited()].map(Cell::from));
+    row.push(env!("CARGO_PKG_VERSION").into());
+    row
+}
+
+/// The cells that a build without reports knows.
+pub(super) fn stats_row(stats: NodeStats) -> Vec<Cell> {
+    let NodeStats { actors, spawned, exited, refused, undeliverable, nodes, address } = stats;
+    let counts = [actors, spawned, exited, refused, undeliverable].map(Cell::from);
+    counts.into_iter().chain([nodes.len().into(), address.into()]).collect()
+}
+
+impl Probe {
+    /// How long a new task waits for a thread of the program. One task waits at most.
+    async fn lag(&self, node: &Node) -> Duration {
+        let (since, mut waited) = {
+            let mut last = self.0.lock();
+            last.take_if(|(_, waited)| waited.has_changed().is_err());
+            let begin = || {
+                let (since, (done, waited)) = (Instant::now(), watch::channel(None));
+                node.run(async move { done.send_replace(Some(since.elapsed())) });
+                (since, waited)
+            };
+            last.get_or_insert_with(begin).clone()
+        };
+        let waited = timeout(LAG_WAIT_MAX, waited.wait_for(Option::is_some)).await;
+        waited.ok().and_then(|it| *it.ok()?).unwrap_or_else(|| since.elapsed())
+    }
+}
+
+/// `None` where there is no `/proc`.
+fn resident_bytes() -> Option<u64> {
+    let status = std::fs::read_to_string("/proc/self/status").ok()?;
+    let line = status.lines().find_map(|line| line.strip_prefix("VmRSS:"))?;
+    Some(line.split_whitespace().next()?.parse::<u64>().ok()? << 10)
+}
+
+/// Of all threads, in user and system mode. Source: proc_pid_stat(5), fields 14 and 15.
+fn processor_time() -> Option<Duration> {
+    let stat = std::fs::read_to_string("/proc/self/stat").ok()?;
+    // The name of the program, the second field, may hold spaces and brackets.
+    let ticks = stat.rsplit_once(')')?.1.split_whitespace().skip(11).take(2);
+    let ticks = ticks.map(|ticks| ticks.parse::<u64>().ok()).sum::<Option<u64>>()?;
+    Some(TICK.mul_f64(ticks as f64))
+}

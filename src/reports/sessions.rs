@@ -1,0 +1,52 @@
+//! The reports `sessions` and `lanes`: what a node sends to others and gets from them.
+
+use starlings_replication::{Cell, Report, Reports};
+use starlings_runtime::NodeId;
+use starlings_transport::{LANE_KINDS, Traffic};
+
+use crate::system::transport;
+
+const SESSIONS: &[&str] =
+    &["peer", "sent", "received", "messages", "queued", "paused", "age", "address", "is_hidden"];
+const LANES: &[&str] = &["lane", "sent", "received", "messages", "queued"];
+
+pub(super) fn add(reports: &Reports) {
+    reports.add("sessions", SESSIONS, async |node, mut rows| {
+        let hidden = node.hidden_nodes();
+        for session in transport(&node).into_iter().flat_map(|it| it.traffic().1) {
+            let mut sum = Traffic::default();
+            session.lanes.into_iter().for_each(|lane| sum += lane);
+            let mut row = row(session.peer.as_str(), sum);
+            row.extend([node.paused_on(&session.peer).into(), session.age.into()]);
+            row.extend([session.address.into(), hidden.contains(&session.peer).into()]);
+            rows.push(row);
+        }
+        rows
+    });
+    reports.add("lanes", LANES, async |node, mut rows| {
+        let lanes = transport(&node).map(|it| it.traffic().0).unwrap_or_default();
+        LANE_KINDS.into_iter().zip(lanes).for_each(|(kind, lane)| rows.push(row(kind, lane)));
+        rows
+    });
+}
+
+fn row(name: &str, traffic: Traffic) -> Vec<Cell> {
+    let Traffic { sent_bytes, received_bytes, sent_messages, queued_bytes, .. } = traffic;
+    let counts = [sent_bytes, received_bytes, sent_messages, queued_bytes].map(Cell::from);
+    std::iter::once(name.into()).chain(counts).collect()
+}
+
+/// The visible peers in a report `sessions`, and their addresses.
+#[doc(hidden)]
+#[must_use]
+pub fn peers_in(sessions: &Report) -> Vec<(NodeId, Option<String>)> {
+    let text = |row, column| {
+        let Cell::Text(text) = sessions.cell(row, column)? else { return None };
+        Some(text.clone())
+    };
+    let visible = (0..sessions.rows.len())
+        .filter(|row| sessions.cell(*row, "is_hidden") == Some(&false.into()));
+    visible
+        .filter_map(|row| Some((text(row, "peer")?.parse().ok()?, text(row, "address"))))
+        .collect()
+}

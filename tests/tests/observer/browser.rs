@@ -1,0 +1,166 @@
+//! Chromium without a window, by the W3C's WebDriver.
+
+use std::io::{BufRead as _, BufReader};
+use std::path::PathBuf;
+use std::process::{Command, Stdio};
+
+use serde_json::{Value, json};
+use tempfile::TempDir;
+
+use crate::shop::Process;
+use crate::{has, http, until};
+
+/// The key under which WebDriver names an element.
+const ELEMENT: &str = "element-6066-11e4-a52e-4f735466cecf";
+
+pub(crate) struct Browser {
+    address: String,
+    session: String,
+    _driver: Process,
+    /// Its profile, and what it downloads.
+    pub(crate) folder: TempDir,
+}
+
+impl Browser {
+    /// A browser that shows this address; `None` if none is installed.
+    pub(crate) fn open(url: &str) -> Option<Self> {
+        has("chromedriver").then_some(())?;
+        let mut driver = Command::new("chromedriver");
+        let mut driver = Process(
+            driver.arg("--port=0").stdout(Stdio::piped()).stderr(Stdio::null()).spawn().unwrap(),
+        );
+        let mut lines =
+            BufReader::new(driver.0.stdout.as_mut().unwrap()).lines().map(Result::unwrap);
+        let port = lines
+            .find_map(|line| Some(line.split_once("successfully on port ")?.1.replace('.', "")));
+        let (address, folder) = (format!("127.0.0.1:{}", port.unwrap()), TempDir::new().unwrap());
+        let flags = "--headless --disable-gpu --disable-quic --no-first-run --disable-background-networking \
+            --disable-component-update --disable-sync --disable-dev-shm-usage --hide-scrollbars";
+        let mut args: Vec<_> = flags.split(' ').map(ToOwned::to_owned).collect();
+        args.push(format!("--user-data-dir={}", folder.path().join("profile").display()));
+        // Chromium does not start as root with its sandbox.
+        args.extend(nix::unistd::geteuid().is_root().then(|| "--no-sandbox".to_owned()));
+        let options = json!({"args": args, "prefs": {"download.default_directory": folder.path()}});
+        let wanted =
+            json!({"goog:chromeOptions": options, "goog:loggingPrefs": {"browser": "SEVERE"}});
+        let mut browser = Self { address, session: String::new(), _driver: driver, folder };
+        let session = browser.post("", &json!({"capabilities": {"alwaysMatch": wanted}}));
+        browser.session = format!("/{}", session["sessionId"].as_str().unwrap());
+        browser.resize(800);
+        browser.go(url);
+        Some(browser)
+    }
+
+    fn send(&self, method: &str, path: &str, body: &str) -> Result<Value, String> {
+        let head =
+            format!("{method} /session{}{path} HTTP/1.1\r\nHost: {}", self.session, self.address);
+        let (status, _, body) =
+            http::send(&self.address, &head, body).map_err(|it| it.to_string())?;
+        if status == 200 {
+            Ok(serde_json::from_str::<Value>(&body).unwrap()["value"].take())
+        } else {
+            Err(body)
+        }
+    }
+
+    pub(crate) fn post(&self, path: &str, body: &Value) -> Value {
+        self.send("POST", path, &body.to_string()).unwrap()
+    }
+
+    pub(crate) fn go(&self, url: &str) {
+        self.post("/url", &json!({"url": url}));
+    }
+
+    pub(crate) fn run(&self, script: &str) -> Value {
+        self.post("/execute/sync", &json!({"script": script, "args": []}))
+    }
+
+    /// Acts on an element once it is there. The page replaces its elements every two seconds.
+    #[track_caller]
+    fn act(&self, (using, value): (&str, &str), action: &str, body: &Value) {
+        let act = || {
+            let found = self.send(
+                "POST",
+                "/element",
+                &json!({"using": using, "value": value}).to_string(),
+            )?;
+            self.send(
+                "POST",
+                &format!("/element/{}/{action}", found[ELEMENT].as_str().unwrap()),
+                &body.to_string(),
+            )
+        };
+        until(act, Result::is_ok).unwrap();
+    }
+
+    /// Clicks the first link that has this in its text.
+    #[track_caller]
+    pub(crate) fn click(&self, text: &str) {
+        self.act(("partial link text", text), "click", &json!({}));
+    }
+
+    pub(crate) fn search(&self, text: &str) {
+        self.act(("css selector", "input"), "clear", &json!({}));
+        self.act(("css selector", "input"), "value", &json!({"text": format!("{text}\u{e007}")}));
+    }
+
+    /// Waits until the first element of a selector shows all these texts, and gives its text.
+    #[track_caller]
+    pub(crate) fn shows(&self, selector: &str, texts: &[&str]) -> String {
+        let script = format!(
+            "return [document.querySelector({})?.innerText, document.body.innerText]",
+            Value::from(selector)
+        );
+        let has_all = |seen: &Value| {
+            seen[0].as_str().is_some_and(|it| texts.iter().all(|text| it.contains(text)))
+        };
+        until(|| self.run(&script), has_all)[0].as_str().unwrap().to_owned()
+    }
+
+    /// What the page has logged as errors, and what its policy has refused.
+    pub(crate) fn errors(&self) -> Value {
+        self.post("/se/log", &json!({"type": "browser"}))
+    }
+
+    fn emulate(&self, what: &str, params: &Value) {
+        self.post(
+            "/goog/cdp/execute",
+            &json!({"cmd": format!("Emulation.{what}"), "params": params}),
+        );
+    }
+
+    fn resize(&self, height: u64) {
+        let metrics =
+            json!({"width": 1280, "height": height, "deviceScaleFactor": 1, "mobile": false});
+        self.emulate("setDeviceMetricsOverride", &metrics);
+    }
+
+    /// Takes `NAME-light.png` and `NAME-dark.png`, into the folder `STARLINGS_PICTURES` or else that of cargo for tests.
+    pub(crate) fn picture(&self, name: &str) {
+        let folder = std::env::var_os("STARLINGS_PICTURES")
+            .unwrap_or_else(|| env!("CARGO_TARGET_TMPDIR").into());
+        self.resize(
+            self.run("return Math.ceil(document.body.getBoundingClientRect().height)")
+                .as_u64()
+                .unwrap()
+                .min(1300),
+        );
+        for scheme in ["light", "dark"] {
+            self.emulate(
+                "setEmulatedMedia",
+                &json!({"features": [{"name": "prefers-color-scheme", "value": scheme}]}),
+            );
+            let png = self.send("GET", "/screenshot", "").unwrap();
+            let png = data_encoding::BASE64.decode(png.as_str().unwrap().as_bytes()).unwrap();
+            std::fs::write(PathBuf::from(&folder).join(format!("{name}-{scheme}.png")), png)
+                .unwrap();
+        }
+        self.resize(800);
+    }
+}
+
+impl Drop for Browser {
+    fn drop(&mut self) {
+        let _ = self.send("DELETE", "", "");
+    }
+}

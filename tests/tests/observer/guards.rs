@@ -1,0 +1,145 @@
+//! What the port refuses, and what callers can cost.
+
+use std::io::{Read as _, Write as _};
+use std::net::TcpStream;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU32, Ordering};
+use std::time::Duration;
+
+use serde_json::Value;
+use starlings::inspection::Reports;
+use starlings::prelude::*;
+use starlings_observer::{Observer, ObserverError};
+
+use crate::http::{get, send};
+use crate::shop::Shop;
+use crate::{DEADLINE, until};
+
+const TOKEN: &str = "a-token-of-the-tests";
+
+fn api(address: &str, token: &str, query: &str) -> (u16, Value) {
+    let head = format!(
+        "GET /api/report?{query} HTTP/1.1\r\nHost: {address}\r\nAuthorization: Bearer {token}"
+    );
+    let (status, _, body) = send(address, &head, "").unwrap();
+    (status, serde_json::from_str(&body).unwrap_or_else(|_| body.into()))
+}
+
+// promise: observer.token
+#[test]
+fn a_foreign_host_a_wrong_token_and_a_change_are_refused() {
+    let shop = Shop::start("shop@a", None);
+    let (address, token) = (shop.observer(), shop.token());
+    let status = |head: String| send(address, &head, "").map_or(0, |answer| answer.0);
+    for path in ["/", "/metrics", "/api/report?name=node"] {
+        let head =
+            |host| format!("GET {path} HTTP/1.1\r\nHost: {host}\r\nAuthorization: Bearer {token}");
+        assert_eq!(
+            (status(head("evil.example")), status(head("localhost:1"))),
+            (403, 200),
+            "{path}"
+        );
+        assert_eq!(status(head("localhost").replace("GET", "POST")), 405);
+    }
+    assert_eq!(status("GET /health/live HTTP/1.1\r\nHost: shop-0.shop".to_owned()), 200);
+    assert_eq!(get(address, "/api/report?name=node").0, 401);
+    assert_eq!(api(address, &token[1..], "name=node").0, 401);
+    assert_eq!(api(address, token, "name=node&limit=-1").0, 400);
+    assert_eq!(api(address, token, &format!("name=node&filter={}", "x".repeat(2000))).0, 400);
+    assert_ne!(
+        status(format!("GET / HTTP/1.1\r\nHost: localhost\r\nCookie: {}", "x".repeat(100_000))),
+        200
+    );
+    let (_, head, page) = send(address, "GET / HTTP/1.1\r\nHost: localhost", "").unwrap();
+    assert!(head.contains("frame-ancestors 'none'") && !head.contains("access-control"), "{head}");
+    assert!(!page.contains("shop@a") && !page.contains(token));
+}
+
+#[test]
+fn a_thousand_slow_readers_keep_out_no_probe_and_hold_few_files() {
+    let shop = Shop::start("shop@a", None);
+    let files = || {
+        std::fs::read_dir(format!("/proc/{}/fd", shop.process.0.id())).map_or(0, Iterator::count)
+    };
+    let before = files();
+    // This process may have 1,024 files: it lets go of the connections that the observer must have closed.
+    let mut slow = std::collections::VecDeque::new();
+    for at in 0..1000 {
+        let mut stream = TcpStream::connect(shop.observer()).unwrap();
+        stream
+            .write_all(if at % 2 == 0 {
+                b"GET / HTTP/1.1\r\nHost: localhost\r\n\r\n"
+            } else {
+                b"GET /metr"
+            })
+            .unwrap();
+        slow.push_back(stream);
+        if at % 50 == 0 {
+            assert_eq!(get(shop.observer(), "/health/live").0, 200);
+            assert!(files() <= before + 140, "{} files", files());
+        }
+        if slow.len() > 400 {
+            let mut oldest = slow.pop_front().unwrap();
+            oldest.set_read_timeout(Some(DEADLINE)).unwrap();
+            let read = oldest.read_to_end(&mut Vec::new());
+            assert!(!read.is_err_and(|error| error.kind() == std::io::ErrorKind::WouldBlock));
+        }
+    }
+    until(files, |files| *files <= before + 2);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn many_browsers_cost_what_one_does_and_a_dear_report_is_made_rarely() {
+    let node = Node::builder("a@h").start().await.unwrap();
+    let made = Arc::new(AtomicU32::new(0));
+    let count = Arc::clone(&made);
+    Reports::of(&node).add_blocking("dear", &["count"], move |_, rows| {
+        rows.note_cost(Duration::from_secs(2));
+        rows.push([(count.fetch_add(1, Ordering::Relaxed) + 1).into()]);
+    });
+    let observing = Observer::new("127.0.0.1:0").token(TOKEN).start(&node).await.unwrap();
+    let address = observing.address().to_string();
+    let ask = || api(&address, TOKEN, "name=dear").1["answers"][0].take();
+    std::thread::scope(|scope| {
+        for _ in 0..10 {
+            scope.spawn(|| until(ask, |answer| answer[0]["age"].as_f64() > Some(2500.0)));
+        }
+    });
+    assert_eq!(made.load(Ordering::Relaxed), 2);
+}
+
+/// `STARLINGS_ACTORS=1000000` for a million, with `--release`.
+#[test]
+fn of_very_many_actors_few_rows_leave_the_node() {
+    let len: u64 = std::env::var("STARLINGS_ACTORS").map_or(30_000, |len| len.parse().unwrap());
+    let shop = Shop::start("shop@a", None);
+    shop.ok(&format!("make crowd {len}"));
+    let ask = || {
+        api(shop.observer(), shop.token(), "name=actors&sort=oldest&limit=99999999").1["answers"][0]
+            [1]
+        .take()
+    };
+    let actors = until(ask, |actors| actors["total"].as_u64() > Some(len));
+    assert_eq!(actors["rows"].as_array().unwrap().len(), 500);
+    let (_, metrics) = get(shop.observer(), "/metrics");
+    assert!(
+        metrics.contains(&format!("type=\"shop.cart\"}} {}", len + 12)) && metrics.len() < 20_000,
+        "{metrics}"
+    );
+}
+
+#[tokio::test]
+async fn an_observer_that_cannot_start_says_why_and_one_that_runs_ends_with_its_node() {
+    let node = Node::builder("a@h").start().await.unwrap();
+    let short = Observer::new("127.0.0.1:0").token("secret").start(&node).await;
+    assert!(matches!(short, Err(ObserverError::BadToken)));
+    let address = Observer::new("127.0.0.1:0").start(&node).await.unwrap().address().to_string();
+    for place in [&*address, "9911"] {
+        let error = Observer::new(place).start(&node).await.unwrap_err();
+        assert!(error.to_string().contains(&format!("cannot listen on {place}")), "{error}");
+    }
+    // The only thread of the program waits here, and the node has no service thread.
+    assert!(get(&address, "/metrics").1.contains("starlings_actors_spawned_total"));
+    node.shutdown().await;
+    until(|| get(&address, "/health/live").0, |status| *status == 0);
+}

@@ -1,0 +1,54 @@
+//! The observer and the attached shell, on real processes, in a real browser, and before Prometheus' own tools.
+//!
+//! Tests that need Chromium or `promtool` say that they are skipped where those are missing; `.ci/run` has them.
+
+#![expect(
+    clippy::unwrap_used,
+    clippy::indexing_slicing,
+    reason = "helpers of tests are tests too; an answer of another form fails them"
+)]
+
+mod attach;
+#[path = "../it/binary.rs"]
+mod binary;
+mod browser;
+mod guards;
+mod http;
+mod page;
+mod pods;
+mod probes;
+mod prometheus;
+mod questions;
+mod shop;
+
+use std::fmt::Debug;
+use std::process::Command;
+use std::time::Duration;
+
+use tokio::time::Instant;
+
+/// How long anything may take before a test fails. Far above what it takes on a busy machine.
+const DEADLINE: Duration = Duration::from_secs(60);
+
+/// Looks until what is seen fits, and gives it.
+#[track_caller]
+fn until<T: Debug>(mut look: impl FnMut() -> T, fits: impl Fn(&T) -> bool) -> T {
+    let deadline = Instant::now() + DEADLINE;
+    loop {
+        let seen = look();
+        if fits(&seen) {
+            return seen;
+        }
+        assert!(Instant::now() < deadline, "it never came to fit; last: {seen:#?}");
+        std::thread::park_timeout(Duration::from_millis(100));
+    }
+}
+
+/// Whether a program of the system is there; says so if it is not.
+fn has(program: &str) -> bool {
+    let is_there = Command::new(program).arg("--version").output().is_ok();
+    if !is_there {
+        eprintln!("skipped: there is no {program}");
+    }
+    is_there
+}

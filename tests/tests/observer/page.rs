@@ -1,0 +1,185 @@
+//! The page beyond the ten questions: texts of strangers, silent nodes, many nodes, the saved file, and its pictures.
+
+use std::fs;
+use std::time::Duration;
+
+use serde_json::json;
+use starlings::pipe::MemoryNetwork;
+use starlings::prelude::*;
+use starlings_observer::Observer;
+
+use crate::browser::Browser;
+use crate::shop::{Process, Shop, shell};
+use crate::until;
+
+const MARKUP: &str = "</script><img src=x onerror=window.hit=1>$&";
+const TABS: [(&str, &str); 9] = [
+    ("Actors", "#actors"),
+    ("Supervision", "#tree"),
+    ("Names", "#names"),
+    ("Memory", "#memory"),
+    ("Losses", "#losses"),
+    ("Sessions", "#sessions"),
+    ("Events", "#events"),
+    ("Reports", "#report"),
+    ("Cluster", "#nodes"),
+];
+
+// promise: observer.text
+#[test]
+fn a_name_that_is_a_script_stays_text_also_in_the_saved_file() {
+    let shop = Shop::start("shop@a", None);
+    shop.ok(&format!("make name {}", json!(MARKUP)));
+    (0..3).for_each(|_| shop.fail_prices(MARKUP));
+    let Some(page) = Browser::open(&shop.url) else { return };
+    let look_at_all = || {
+        page.shows("#findings", &[MARKUP]);
+        for (tab, part) in TABS {
+            page.click(tab);
+            page.shows(
+                part,
+                if ["Supervision", "Names", "Events"].contains(&tab) { &[MARKUP] } else { &[] },
+            );
+            assert_eq!(page.run("return [window.hit, document.images.length]"), json!([null, 0]));
+        }
+        page.click("Reports");
+        page.click("orders");
+        page.shows("#report", &["A-1", "1,250"]);
+        assert_eq!(page.errors(), json!([]));
+    };
+    look_at_all();
+    assert!(!page.run("return location.href").as_str().unwrap().contains(shop.token()));
+
+    page.click("Save as file");
+    let files = || fs::read_dir(page.folder.path()).unwrap().map(|entry| entry.unwrap().path());
+    let file =
+        until(|| files().find(|it| it.extension().is_some_and(|it| it == "html")), Option::is_some)
+            .unwrap();
+    assert!(!fs::read_to_string(&file).unwrap().contains(shop.token()));
+    page.go(&format!("file://{}", file.display()));
+    drop(shop);
+    page.shows("footer", &["Saved from shop@a"]);
+    look_at_all();
+}
+
+#[test]
+fn a_node_that_stands_still_is_silent_and_holds_up_no_other() {
+    let [a, b, _c] = Shop::three();
+    let Some(page) = Browser::open(&a.url) else { return };
+    page.shows("#summary", &["Whole and well"]);
+    b.process.signal("-STOP");
+    page.shows("#findings", &["shop@b does not answer"]);
+    page.click("Actors");
+    page.shows("#actors", &["<shop@c.", "No answer from shop@b"]);
+    b.process.signal("-CONT");
+    page.click("Cluster");
+    page.shows("#summary", &["Whole"]);
+    drop(a);
+    page.shows("#notice", &["The observer does not answer"]);
+}
+
+#[test]
+fn a_wrong_token_is_told_and_a_hidden_tab_asks_nothing() {
+    let shop = Shop::start("shop@a", None);
+    let Some(page) = Browser::open(&format!("http://{}/#token=wrong", shop.observer())) else {
+        return;
+    };
+    page.shows("#notice", &["The token is missing or wrong"]);
+    page.go(&shop.url);
+    page.shows("#summary", &["Whole and well"]);
+    // Hidden for three of its intervals, by its own clock.
+    let script = "const done = arguments[0], asked = () => performance.getEntriesByType('resource').filter(it => it.startTime > since).length;
+        const hide = value => { Object.defineProperty(document, 'hidden', { value, configurable: true }); document.dispatchEvent(new Event('visibilitychange')); };
+        hide(true);
+        const since = performance.now();
+        setTimeout(() => { done(asked()); hide(false); }, 3 * POLL_MS);";
+    assert_eq!(page.post("/execute/async", &json!({"script": script, "args": []})), 0);
+    shop.ok("make drops");
+    page.shows("#findings", &["met a full mailbox"]);
+}
+
+#[test]
+fn observe_finds_all_nodes_by_one_and_sees_both_sides_of_a_partition() {
+    let [a, b, c] = Shop::three();
+    let seed = format!("{}={}", a.name, a.address);
+    let (_observe, words) =
+        Process::start(shell().args(["observe", "--connect", &seed, "--observer", "127.0.0.1:0"]));
+    let Some(page) = Browser::open(&words[0]) else { return };
+    page.shows("#summary", &["Whole and well", "3\nnodes"]);
+    assert_eq!(b.ok("report node")["rows"][0]["peers"], 2, "the cluster does not count it");
+    c.ok("make cut shop@a; make cut shop@b");
+    page.shows(
+        "#findings",
+        &[
+            "shop@a and shop@c have no session",
+            "shop@b and shop@c have no session",
+            "shop@c says Disconnected",
+        ],
+    );
+}
+
+/// The picture of the README: `STARLINGS_PICTURES=$PWD/docs/pictures cargo test --test observer at_work`.
+#[test]
+fn a_shop_at_work_has_its_picture_taken() {
+    let [a, b, c] = Shop::three();
+    let Some(page) = Browser::open(&a.url) else { return };
+    page.shows("#summary", &["Whole and well"]);
+    a.ok("make load shop@b 400; make load shop@c 20; make crowd 1200");
+    b.ok("make load shop@c 100; make cache 1500");
+    (0..5).for_each(|_| b.fail_prices("no rate for CHF"));
+    c.ok("make backlog 8000; make drops");
+    page.shows("#findings", &["does not keep up", "has failed 5 times", "has lost"]);
+    until(
+        || page.run("return document.querySelector('.spark polyline').points.length"),
+        |it| it.as_u64() > Some(4),
+    );
+    page.picture("cluster");
+    assert_eq!(page.errors(), json!([]));
+}
+
+/// `STARLINGS_NODES=100` for the largest cluster that the page is made for.
+#[test]
+fn many_nodes_are_a_matrix_in_which_a_partition_shows() {
+    let len = std::env::var("STARLINGS_NODES").map_or(16, |len| len.parse().unwrap());
+    let (runtime, network) = (tokio::runtime::Runtime::new().unwrap(), MemoryNetwork::default());
+    let (nodes, url) = runtime.block_on(async {
+        let mut nodes: Vec<Node> = Vec::new();
+        for at in 0..len {
+            let name = format!("n{at}");
+            let node = Node::builder(&format!("shop@{name}"))
+                .cookie("it")
+                .listen(format!("memory:{name}"));
+            let node = node
+                .pipe(network.pipe(&name))
+                .full_mesh(false)
+                .heartbeat(Duration::from_secs(20), 10);
+            let node = node.start().await.unwrap();
+            for other in &nodes {
+                node.connect(other.name(), other.address().as_deref()).await.unwrap();
+            }
+            nodes.push(node);
+        }
+        let url = Observer::new("127.0.0.1:0").start(&nodes[0]).await.unwrap().url();
+        (nodes, url)
+    });
+    let Some(page) = Browser::open(&url) else { return };
+    page.shows("#summary", &["Whole", &format!("{len}\nnodes")]);
+    // The node of the page stays connected with both sides.
+    let (few, many): (Vec<_>, Vec<_>) =
+        nodes.iter().enumerate().skip(1).partition(|(at, _)| at % 4 == 0);
+    for ((_, one), (_, other)) in
+        few.iter().flat_map(|one| many.iter().map(move |other| (one, other)))
+    {
+        assert!(one.disconnect(other.name()));
+    }
+    let pairs = (few.len() * many.len()).to_string();
+    page.shows(
+        "#findings",
+        &[
+            &format!("{} pairs of nodes", &pairs[pairs.len().saturating_sub(3)..]),
+            "most of all shop@n4, shop@n8",
+        ],
+    );
+    page.picture("many");
+    assert_eq!(page.errors(), json!([]));
+}

@@ -1,0 +1,245 @@
+//! The pods of `examples/kubernetes`, as processes under a stand-in for the kubelet and the Service.
+//!
+//! The stand-in takes paths, periods and thresholds from `shop.yaml`. It is harsher than Kubernetes in one point: a pod that
+//! is told to end gets requests until its readiness probe has failed.
+
+use std::net::{Shutdown, TcpListener, TcpStream};
+use std::process::{Command, Stdio};
+use std::sync::atomic::Ordering::SeqCst;
+use std::sync::atomic::{AtomicBool, AtomicU32};
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+use std::{io, thread};
+
+use crate::http::get;
+use crate::shop::Process;
+use crate::until;
+
+const SPEC: &str = include_str!("../../../examples/kubernetes/shop.yaml");
+
+/// The value behind a key, on the line of the spec that has a word.
+fn spec(word: &str, key: &str) -> &'static str {
+    let line = SPEC.lines().find(|line| line.contains(word)).unwrap();
+    line.split_once(&format!("{key}: "))
+        .unwrap()
+        .1
+        .split([',', '}'])
+        .next()
+        .unwrap()
+        .trim_matches('"')
+}
+
+/// Carries the connections of one pod to another, while it is not cut. Then all is lost, and nothing closed.
+struct Cable {
+    address: String,
+    target: Arc<Mutex<String>>,
+    is_cut: Arc<AtomicBool>,
+}
+
+impl Cable {
+    fn new() -> Self {
+        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        let cable = Self {
+            address: listener.local_addr().unwrap().to_string(),
+            target: Arc::default(),
+            is_cut: Arc::default(),
+        };
+        let (target, is_cut) = (Arc::clone(&cable.target), Arc::clone(&cable.is_cut));
+        thread::spawn(move || {
+            for near in listener.incoming().flatten() {
+                let Ok(far) = TcpStream::connect(target.lock().unwrap().clone()) else { continue };
+                for (from, to) in
+                    [(near.try_clone().unwrap(), far.try_clone().unwrap()), (far, near)]
+                {
+                    let is_cut = Arc::clone(&is_cut);
+                    thread::spawn(move || carry(from, to, &is_cut));
+                }
+            }
+        });
+        cable
+    }
+}
+
+fn carry(mut from: TcpStream, mut to: TcpStream, is_cut: &AtomicBool) -> io::Result<()> {
+    let mut piece = [0; 4096];
+    to.set_nodelay(true)?;
+    while let Ok(len @ 1..) = io::Read::read(&mut from, &mut piece) {
+        if !is_cut.load(SeqCst) {
+            io::Write::write_all(&mut to, &piece[..len])?;
+        }
+    }
+    if is_cut.load(SeqCst) { Ok(()) } else { to.shutdown(Shutdown::Write) }
+}
+
+/// What the probes of a pod have found.
+#[derive(Debug, Default)]
+struct Status {
+    observer: String,
+    http: String,
+    is_ready: AtomicBool,
+    /// Probes of liveness that have passed.
+    lives: AtomicU32,
+    /// Whether the kubelet would have restarted the pod, or taken it out of the Service, before it was told to end.
+    has_failed: AtomicBool,
+    is_ending: AtomicBool,
+}
+
+/// Probes a pod until it is dropped.
+fn probe(
+    kind: &'static str,
+    status: &Arc<Status>,
+    on_outcome: fn(&Status, bool) -> bool,
+) -> thread::JoinHandle<()> {
+    let (status, number) =
+        (Arc::downgrade(status), move |key| spec(kind, key).parse::<u64>().unwrap());
+    thread::spawn(move || {
+        let mut failures = 0;
+        while let Some(status) = status.upgrade() {
+            failures =
+                if get(&status.observer, spec(kind, "path")).0 == 200 { 0 } else { failures + 1 };
+            let is_decided = failures == 0 || failures >= number("failureThreshold");
+            if is_decided && !on_outcome(&status, failures == 0) {
+                return;
+            }
+            drop(status);
+            thread::park_timeout(Duration::from_secs(number("periodSeconds")));
+        }
+    })
+}
+
+struct Pods {
+    /// From each pod to each; a pod gives others its own, which leads nowhere.
+    cables: [[Cable; 3]; 3],
+    cookie: tempfile::NamedTempFile,
+    running: Vec<Process>,
+    statuses: Arc<Mutex<Vec<Arc<Status>>>>,
+}
+
+impl Pods {
+    fn new() -> Self {
+        let (cables, cookie) = (
+            [(); 3].map(|()| [(); 3].map(|()| Cable::new())),
+            tempfile::NamedTempFile::new().unwrap(),
+        );
+        std::fs::write(&cookie, "the cookie of the pods").unwrap();
+        let mut pods = Self { cables, cookie, running: Vec::new(), statuses: Arc::default() };
+        (0..3).for_each(|pod| pods.start(pod));
+        pods.until_peers([2, 2, 2]);
+        pods
+    }
+
+    /// Starts a pod, and waits until it is ready.
+    fn start(&mut self, pod: usize) {
+        let others = (0..3).filter(|other| *other != pod);
+        let places: Vec<_> =
+            others.clone().map(|other| &*self.cables[pod][other].address).collect();
+        let mut command = Command::new(env!("CARGO_BIN_EXE_pod"));
+        command.env("NODE", format!("shop@shop-{pod}.shop")).env("COOKIE_FILE", self.cookie.path());
+        command
+            .envs(["LISTEN", "OBSERVER", "HTTP"].map(|name| (name, "127.0.0.1:0")))
+            .env("STARLINGS_NAMES", "off");
+        command.envs(["WITHDRAW_SECONDS", "DRAIN_SECONDS"].map(|name| (name, spec(name, "value"))));
+        command
+            .env("ADVERTISE", &self.cables[pod][pod].address)
+            .env("STARLINGS_DISCOVER", format!("hosts:{}", places.join(",")));
+        let (process, words) = Process::start(command.stderr(Stdio::inherit()));
+        others
+            .for_each(|other| self.cables[other][pod].target.lock().unwrap().clone_from(&words[0]));
+        let status = Arc::new(Status {
+            observer: words[1].clone(),
+            http: words[2].clone(),
+            ..Status::default()
+        });
+        probe("startupProbe", &status, |status, holds| {
+            status.has_failed.store(!holds, SeqCst);
+            false
+        })
+        .join()
+        .unwrap();
+        probe("livenessProbe", &status, |status, holds| {
+            status.lives.fetch_add(holds.into(), SeqCst);
+            status.has_failed.fetch_or(!holds && !status.is_ending.load(SeqCst), SeqCst);
+            true
+        });
+        probe("readinessProbe", &status, |status, holds| {
+            let was_ready = status.is_ready.swap(holds, SeqCst);
+            status
+                .has_failed
+                .fetch_or(was_ready && !holds && !status.is_ending.load(SeqCst), SeqCst);
+            true
+        });
+        until(|| status.is_ready.load(SeqCst), |is_ready| *is_ready);
+        self.running.splice(pod..self.running.len().min(pod + 1), [process]);
+        self.statuses.lock().unwrap().push(status);
+    }
+
+    fn status(&self, life: usize) -> Arc<Status> {
+        Arc::clone(&self.statuses.lock().unwrap()[life])
+    }
+
+    fn until_peers(&self, wanted: [u8; 3]) {
+        for (pod, peers) in wanted.into_iter().enumerate() {
+            let line = format!("starlings_peers{{node=\"shop@shop-{pod}.shop\"}} {peers}");
+            until(|| get(&self.status(pod).observer, "/metrics").1.contains(&line), |has| *has);
+        }
+    }
+
+    fn assert_none_has_failed(&self) {
+        let statuses = self.statuses.lock().unwrap();
+        assert!(!statuses.iter().any(|status| status.has_failed.load(SeqCst)), "{statuses:#?}");
+    }
+}
+
+#[test]
+fn no_request_fails_while_the_pods_are_rolled() {
+    let (mut pods, is_over) = (Pods::new(), Arc::new(AtomicBool::new(false)));
+    let customers = [(); 2].map(|()| {
+        let (statuses, is_over) = (Arc::downgrade(&pods.statuses), Arc::clone(&is_over));
+        thread::spawn(move || {
+            let mut answers = Vec::new();
+            while let Some(statuses) = statuses.upgrade().filter(|_| !is_over.load(SeqCst)) {
+                let ready: Vec<_> = statuses
+                    .lock()
+                    .unwrap()
+                    .iter()
+                    .filter(|it| it.is_ready.load(SeqCst))
+                    .cloned()
+                    .collect();
+                answers.push(get(&ready[answers.len() % ready.len()].http, "/"));
+                thread::park_timeout(Duration::from_millis(10));
+            }
+            answers
+        })
+    });
+    for pod in (0..3).rev() {
+        pods.status(pod).is_ending.store(true, SeqCst);
+        pods.running[pod].signal("-TERM");
+        assert!(
+            until(|| pods.running[pod].0.try_wait().unwrap(), Option::is_some).unwrap().success()
+        );
+        pods.start(pod);
+    }
+    is_over.store(true, SeqCst);
+    let answers = customers.map(|customer| customer.join().unwrap()).concat();
+    let failed: Vec<_> = answers.iter().filter(|(status, _)| *status != 200).collect();
+    assert!(answers.len() > 300 && failed.is_empty(), "of {}: {failed:?}", answers.len());
+    pods.assert_none_has_failed();
+    println!("{} requests, none failed", answers.len());
+}
+
+// promise: observer.partition
+#[test]
+fn no_pod_is_restarted_or_taken_out_while_one_is_cut_off() {
+    let pods = Pods::new();
+    for other in 0..2 {
+        pods.cables[2][other].is_cut.store(true, SeqCst);
+        pods.cables[other][2].is_cut.store(true, SeqCst);
+    }
+    pods.until_peers([1, 1, 0]);
+    let (lone, threshold) =
+        (pods.status(2), spec("livenessProbe", "failureThreshold").parse::<u32>().unwrap());
+    let before = lone.lives.load(SeqCst);
+    until(|| lone.lives.load(SeqCst), |lives| *lives >= before + threshold);
+    pods.assert_none_has_failed();
+    assert_eq!(get(&lone.http, "/"), (200, "served by shop@shop-2.shop\n".to_owned()));
+}

@@ -1,0 +1,125 @@
+//! The metrics, the alert rules and the dashboard, before `promtool` and in a real Prometheus.
+
+use std::collections::BTreeSet;
+use std::fs;
+use std::io::Write as _;
+use std::net::TcpListener;
+use std::process::{Command, Stdio};
+
+use serde_json::Value;
+use starlings::prelude::*;
+use starlings_observer::Observer;
+
+use crate::http::{get, send};
+use crate::shop::{Process, Shop};
+use crate::{has, until};
+
+const MONITORING: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../examples/monitoring");
+
+/// The value of the series that begins like this, behind its label `node`.
+fn value(metrics: &str, name: &str, labels: &str) -> f64 {
+    let line = metrics
+        .lines()
+        .find(|line| line.starts_with(&format!("{name}{{")) && line.contains(labels));
+    line.map_or(f64::NAN, |line| line.rsplit(' ').next().unwrap().parse().unwrap())
+}
+
+#[test]
+fn counts_follow_what_happens_and_outlive_their_sessions() {
+    let [a, b, _c] = Shop::three();
+    let scrape = || get(a.observer(), "/metrics").1;
+    a.fail_prices("no rate");
+    a.ok("make cache 100; make load shop@b 100");
+    let sent = |metrics: &String| value(metrics, "starlings_sent_messages_total", "user");
+    let before = until(scrape, |metrics| sent(metrics) > 2000.0);
+    drop(b);
+    let after =
+        until(scrape, |metrics| value(metrics, "starlings_session_events_total", "Closed") == 1.0);
+    assert!(sent(&after) >= sent(&before));
+    for name in ["starlings_sent_bytes_total", "starlings_received_bytes_total"] {
+        assert!(value(&after, name, "user") >= value(&before, name, "user").max(1.0), "{name}");
+    }
+    assert_eq!(value(&after, "starlings_actors_failed_total", "Error"), 1.0);
+    assert_eq!(value(&after, "starlings_child_events_total", "Restarted"), 1.0);
+    assert_eq!(value(&after, "starlings_name_events_total", "Taken"), 1.0);
+    assert!((1e6..1.01e6).contains(&value(&after, "starlings_cache_bytes", "photos")));
+    assert!(!after.contains("no rate") && !after.contains("shop@b"), "labels are few: {after}");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn prometheus_takes_the_metrics_the_rules_and_the_queries_of_the_dashboard() {
+    let node = Node::builder("a@h").start().await.unwrap();
+    for name in
+        (0..60).map(|at| format!("cache {at}")).chain(["a \"cache\"\\\n# TYPE x".to_owned()])
+    {
+        node.open_cache(&name).await.unwrap().put("key", &name).unwrap();
+    }
+    node.open_table::<u64, u64>("orders").await.unwrap().put(&1, &1).await.unwrap();
+    let observing = Observer::new("127.0.0.1:0").start(&node).await.unwrap();
+    let metrics = observing.metrics().await;
+    assert_eq!(
+        metrics.lines().filter(|line| line.starts_with("starlings_cache_bytes{")).count(),
+        51
+    );
+    let [rules, dashboard] = ["alerts.yaml", "dashboard.json"]
+        .map(|it| fs::read_to_string(format!("{MONITORING}/{it}")).unwrap());
+    let words = [&rules, &dashboard]
+        .into_iter()
+        .flat_map(|it| it.split(|one: char| !one.is_ascii_lowercase() && one != '_'));
+    for name in words.filter(|word| word.starts_with("starlings_")).collect::<BTreeSet<_>>() {
+        assert!(!value(&metrics, name, "").is_nan(), "there is no metric {name}");
+    }
+    if !has("promtool") {
+        return;
+    }
+    let mut check =
+        Command::new("promtool").args(["check", "metrics"]).stdin(Stdio::piped()).spawn().unwrap();
+    check.stdin.take().unwrap().write_all(metrics.as_bytes()).unwrap();
+    assert!(check.wait().unwrap().success(), "{metrics}");
+    let tested = Command::new("promtool")
+        .args(["test", "rules", "alerts_test.yaml"])
+        .current_dir(MONITORING)
+        .output();
+    assert!(tested.as_ref().unwrap().status.success(), "{tested:?}");
+
+    let (folder, target) = (tempfile::tempdir().unwrap(), observing.address());
+    let scrapes = format!(
+        "[{{job_name: shop, scrape_interval: 1s, static_configs: [{{targets: ['{target}']}}]}}]"
+    );
+    let config = format!("{{rule_files: ['{MONITORING}/alerts.yaml'], scrape_configs: {scrapes}}}");
+    fs::write(folder.path().join("prometheus.yml"), config).unwrap();
+    let address = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().to_string();
+    let mut server = Command::new("prometheus");
+    server.args([
+        "--config.file=prometheus.yml",
+        "--storage.tsdb.path=data",
+        "--web.listen-address",
+        &address,
+    ]);
+    let _server = Process(server.current_dir(folder.path()).stderr(Stdio::null()).spawn().unwrap());
+    let query = |expr: &str| {
+        let body: String = expr.bytes().map(|byte| format!("%{byte:02x}")).collect();
+        let head = "POST /api/v1/query HTTP/1.0\r\nContent-Type: application/x-www-form-urlencoded";
+        send(&address, head, &format!("query={body}"))
+            .ok()
+            .and_then(|it| serde_json::from_str::<Value>(&it.2).ok())
+            .unwrap_or_default()
+    };
+    until(
+        || query("rate(starlings_lag_seconds_count[1m])"),
+        |answer| !answer["data"]["result"][0].is_null(),
+    );
+    assert_eq!(get(&address, "/api/v1/rules").1.matches("\"type\":\"alerting\"").count(), 6);
+    for panel in serde_json::from_str::<Value>(&dashboard).unwrap()["panels"].as_array().unwrap() {
+        for target in panel["targets"].as_array().unwrap() {
+            let expr =
+                target["expr"].as_str().unwrap().replace("$job", ".*").replace("$node", ".*");
+            let answer = query(&expr.replace("$__rate_interval", "1m"));
+            let has_series = !answer["data"]["result"][0].is_null();
+            assert!(
+                answer["status"] == "success" && (has_series || expr.contains(" > ")),
+                "{expr}: {answer}"
+            );
+        }
+    }
+}

@@ -1,0 +1,138 @@
+//! The ten questions that people ask at night. Each fault is made in one of three processes, and found on the page of
+//! another one within two clicks.
+
+use crate::browser::Browser;
+use crate::shop::Shop;
+
+/// Runs a test on three shops, with the page of the first open and well.
+fn asked(test: impl FnOnce(&Browser, [Shop; 3])) {
+    let shops = Shop::three();
+    let Some(browser) = Browser::open(&shops[0].url) else { return };
+    browser.shows("#summary", &["Whole and well", "3\nnodes"]);
+    test(&browser, shops);
+}
+
+#[test]
+fn which_mailbox_is_longest_and_which_message_oldest() {
+    asked(|page, [_a, b, _c]| {
+        b.ok("make backlog 5000");
+        page.click("shop.prices on shop@b does not keep up");
+        let pid = b.ok("whereis prices");
+        page.shows("#actors tbody tr", &[pid.as_str().unwrap(), "shop.prices", "4,"]);
+        page.shows("#actors td.warn[data-key=oldest]", &[" s"]);
+        page.picture("actors");
+    });
+}
+
+#[test]
+fn who_is_stuck() {
+    asked(|page, [_a, _b, c]| {
+        c.ok("cast prices work 600000");
+        page.click("shop.prices on shop@c is stuck at one message");
+        page.shows("#actors tbody tr", &[c.ok("whereis prices").as_str().unwrap()]);
+        page.shows("#actors td.warn[data-key=busy]", &[" s"]);
+    });
+}
+
+#[test]
+fn who_restarts_again_and_again_and_why() {
+    asked(|page, [_a, b, _c]| {
+        (0..4).for_each(|_| b.fail_prices("no rate for CHF"));
+        page.shows("#findings", &["Error: no rate for CHF"]);
+        page.click("prices on shop@b has failed 4 times");
+        page.shows(
+            "#tree tr:has(td.warn[data-key=restarts])",
+            &["prices", "\t4\t", "no rate for CHF"],
+        );
+        page.shows("#tree", &["12 × worst: cart-"]);
+        page.picture("supervision");
+    });
+}
+
+// promise: observer.blocked
+#[test]
+fn which_node_lags_also_if_it_is_the_one_that_serves_the_page() {
+    asked(|page, [a, b, _c]| {
+        b.ok("make block 600000");
+        assert!(!page.shows("#findings", &["shop@b lags by", " s\n"]).contains("shop@a"));
+        a.ok("make block 600000");
+        let findings = page.shows("#findings", &["shop@a lags by", "shop@b lags by"]);
+        assert!(!findings.contains("shop@c"), "{findings}");
+    });
+}
+
+#[test]
+fn what_fills_the_memory() {
+    asked(|page, [_a, b, _c]| {
+        b.ok("make cache 2000");
+        page.click("Memory");
+        page.shows("#largest tbody tr", &["photos", "Caches", "shop@b", "2,000 entries", "19 MiB"]);
+        page.shows("#memory tbody tr", &["shop@b", "19 MiB"]);
+        page.picture("memory");
+    });
+}
+
+#[test]
+fn why_did_the_node_leave() {
+    asked(|page, [a, _b, c]| {
+        drop(c);
+        // A crash loop after it does not hide the reasons.
+        a.ok(&["cast prices fail again; sleep 5"; 60]
+            .join("; ")
+            .replace("cast prices fail again", "await 9000 cast prices fail again == true"));
+        page.shows("#findings", &["shop@a, shop@b say Closed", "a process is killed"]);
+        page.shows("#summary", &["Not whole: 1 of 3 nodes"]);
+        page.click("shop@c is gone since");
+        page.shows("#events tbody tr", &["Closed", "shop@c"]);
+        page.picture("events");
+    });
+}
+
+#[test]
+fn who_holds_this_name() {
+    asked(|page, [a, _b, _c]| {
+        page.search("head");
+        let pid = a.ok("whereis head");
+        page.shows("#names tbody tr", &["head", pid.as_str().unwrap(), "all nodes"]);
+        page.click(pid.as_str().unwrap());
+        page.shows("#actors tbody", &["shop.clerk"]);
+        page.click("Names");
+        page.shows("#groups", &["clerks\tdefault\t3\t3"]);
+        page.picture("names");
+    });
+}
+
+#[test]
+fn where_are_messages_lost() {
+    asked(|page, [_a, _b, c]| {
+        c.ok("make drops");
+        page.shows("#findings", &["met a full mailbox"]);
+        page.click("shop@c has lost 9");
+        page.shows("#dropping tbody tr", &["shop.ticker", "<shop@c."]);
+        page.picture("losses");
+    });
+}
+
+#[test]
+fn which_session_is_backed_up() {
+    asked(|page, [_a, b, _c]| {
+        b.ok("make flood shop@c");
+        page.shows("#findings", &["held back by 1 full actor"]);
+        page.click("The session from shop@b to shop@c is backed up");
+        page.shows("#sessions tbody tr:has(td.warn[data-key=paused])", &["shop@b\tshop@c"]);
+        page.picture("sessions");
+    });
+}
+
+#[test]
+fn is_the_cluster_whole() {
+    asked(|page, [_a, b, _c]| {
+        b.ok("make cut shop@c");
+        page.shows("#summary", &["Not whole"]);
+        page.shows(
+            "#findings",
+            &["shop@b and shop@c have no session", "shop@b says Disconnected", "shop@c says "],
+        );
+        assert_eq!(page.run("return document.querySelectorAll('.ring line.bad').length"), 1);
+    });
+}

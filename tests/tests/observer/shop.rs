@@ -1,0 +1,120 @@
+//! Processes of `observed-node`, and shells that are attached to them.
+
+use std::io::{BufRead as _, BufReader};
+use std::process::{Child, Command, Stdio};
+
+use serde_json::Value;
+use starlings_tests::shop::COOKIE;
+
+use crate::binary::starlings;
+use crate::until;
+
+/// A process that is killed when this is dropped.
+pub(crate) struct Process(pub(crate) Child);
+
+pub(crate) struct Shop {
+    pub(crate) name: String,
+    pub(crate) address: String,
+    /// The link to its page, with the token.
+    pub(crate) url: String,
+    pub(crate) process: Process,
+}
+
+impl Process {
+    /// Starts a program, and gives the words of its first line.
+    pub(crate) fn start(command: &mut Command) -> (Self, Vec<String>) {
+        command.stdin(Stdio::piped()).stdout(Stdio::piped()).env_remove("STARLINGS_OBSERVER_TOKEN");
+        let (mut process, mut line) = (Self(command.spawn().unwrap()), String::new());
+        BufReader::new(process.0.stdout.as_mut().unwrap()).read_line(&mut line).unwrap();
+        (process, line.split_whitespace().map(ToOwned::to_owned).collect())
+    }
+
+    pub(crate) fn signal(&self, name: &str) {
+        assert!(
+            Command::new("kill").args([name, &self.0.id().to_string()]).status().unwrap().success()
+        );
+    }
+}
+
+impl Drop for Process {
+    fn drop(&mut self) {
+        let _ = self.0.kill();
+        let _ = self.0.wait();
+    }
+}
+
+/// The program `starlings`, with the cookie of the shops.
+pub(crate) fn shell() -> Command {
+    let mut command = Command::new(starlings());
+    command
+        .env("STARLINGS_COOKIE", COOKIE)
+        .env("STARLINGS_NAMES", "off")
+        .env_remove("STARLINGS_DISCOVER");
+    command
+}
+
+impl Shop {
+    pub(crate) fn start(name: &str, peer: Option<&Self>) -> Self {
+        let mut command = Command::new(env!("CARGO_BIN_EXE_observed-node"));
+        command.arg(name).args(peer.iter().flat_map(|peer| [&peer.name, &peer.address]));
+        let (process, words) =
+            Process::start(command.env_remove("STARLINGS_DISCOVER").stderr(Stdio::null()));
+        Self { name: name.to_owned(), address: words[0].clone(), url: words[1].clone(), process }
+    }
+
+    /// `shop@a`, `shop@b` and `shop@c`, each connected with each. The first has the name `head`.
+    pub(crate) fn three() -> [Self; 3] {
+        let a = Self::start("shop@a", None);
+        let (b, c) = (Self::start("shop@b", Some(&a)), Self::start("shop@c", Some(&a)));
+        for shop in [&b, &c] {
+            until(|| shop.ok("report node"), |node| node["rows"][0]["peers"] == 2);
+        }
+        [a, b, c]
+    }
+
+    /// Where its observer listens.
+    pub(crate) fn observer(&self) -> &str {
+        self.url.split('/').nth(2).unwrap()
+    }
+
+    pub(crate) fn token(&self) -> &str {
+        self.url.split_once("#token=").unwrap().1
+    }
+
+    /// The answer to a command of an attached shell with these options.
+    pub(crate) fn ask_as(&self, options: &[&str], line: &str) -> Value {
+        let place = format!("{}={}", self.name, self.address);
+        let output = shell()
+            .args(["attach", &place, "--json", "--eval", line])
+            .args(options)
+            .output()
+            .unwrap();
+        let last = String::from_utf8_lossy(&output.stdout)
+            .lines()
+            .last()
+            .map(serde_json::from_str::<Value>);
+        let answer = last.unwrap_or_else(|| panic!("{line}: {output:?}")).unwrap();
+        assert_eq!(answer["ok"], output.status.success(), "{line}: {output:?}");
+        answer
+    }
+
+    #[track_caller]
+    pub(crate) fn ok(&self, line: &str) -> Value {
+        let mut answer = self.ask_as(&[], line);
+        assert_eq!(answer["ok"], true, "{line}: {answer}");
+        answer["value"].take()
+    }
+
+    /// The kind and the message of a command that must fail.
+    pub(crate) fn refused(&self, line: &str) -> String {
+        let error = &self.ask_as(&[], line)["error"];
+        format!("{}: {}", error["kind"].as_str().unwrap(), error["message"].as_str().unwrap())
+    }
+
+    /// Has its actor `prices` fail, and waits for the next one.
+    pub(crate) fn fail_prices(&self, why: &str) {
+        let before = self.ok("whereis prices");
+        self.ok(&format!("cast prices fail {}", Value::from(why)));
+        until(|| self.ok("whereis prices"), |pid| !pid.is_null() && *pid != before);
+    }
+}

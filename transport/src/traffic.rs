@@ -1,0 +1,82 @@
+//! What sessions have carried, and what waits in them. It is counted once for each read and write of a socket.
+
+use std::ops::AddAssign;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+
+use starlings_runtime::NodeId;
+
+/// The kinds of lanes, in the order in which their [`Traffic`] is given.
+pub const LANE_KINDS: [&str; 3] = ["control", "user", "bulk"];
+
+/// What some lanes have carried.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Traffic {
+    /// Bytes of frames that were written.
+    pub sent_bytes: u64,
+    /// Bytes of frames that were read.
+    pub received_bytes: u64,
+    /// Envelopes that were given to the writer.
+    pub sent_messages: u64,
+    /// Bytes that wait to be written.
+    pub queued_bytes: u64,
+}
+
+/// One session at one moment.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct SessionTraffic {
+    /// The other node.
+    pub peer: NodeId,
+    /// Where this node would dial it.
+    pub address: Option<String>,
+    /// How long the session has been up.
+    pub age: Duration,
+    /// By the kind of lane: see [`LANE_KINDS`].
+    pub lanes: [Traffic; 3],
+}
+
+/// The counts of one lane. Its reader adds to one of them, and its writer to the others.
+#[derive(Debug, Default)]
+pub(crate) struct Meter {
+    sent_bytes: AtomicU64,
+    received_bytes: AtomicU64,
+    sent_messages: AtomicU64,
+}
+
+impl AddAssign for Traffic {
+    fn add_assign(&mut self, other: Self) {
+        self.sent_bytes += other.sent_bytes;
+        self.received_bytes += other.received_bytes;
+        self.sent_messages += other.sent_messages;
+        self.queued_bytes += other.queued_bytes;
+    }
+}
+
+impl Meter {
+    pub(crate) fn note_sent(&self, bytes: usize) {
+        self.sent_bytes.fetch_add(bytes as u64, Ordering::Relaxed);
+    }
+
+    pub(crate) fn note_messages(&self, count: u64) {
+        self.sent_messages.fetch_add(count, Ordering::Relaxed);
+    }
+
+    pub(crate) fn note_received(&self, bytes: usize) {
+        self.received_bytes.fetch_add(bytes as u64, Ordering::Relaxed);
+    }
+
+    pub(crate) fn read(&self) -> Traffic {
+        Traffic {
+            sent_bytes: self.sent_bytes.load(Ordering::Relaxed),
+            received_bytes: self.received_bytes.load(Ordering::Relaxed),
+            sent_messages: self.sent_messages.load(Ordering::Relaxed),
+            queued_bytes: 0,
+        }
+    }
+}
+
+pub(crate) fn add(sum: &mut [Traffic; 3], more: [Traffic; 3]) {
+    sum.iter_mut().zip(more).for_each(|(sum, more)| *sum += more);
+}
