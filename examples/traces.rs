@@ -103,7 +103,10 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
     };
     assert!(spans.iter().any(|child| spans.iter().any(|parent| is_below(child, parent))));
     let body = serde_json::to_string_pretty(&spans)?;
-    let Some(collector) = std::env::args().nth(1) else { return Ok(println!("{body}")) };
+    let Some(collector) = std::env::args().nth(1) else {
+        println!("{body}");
+        return Ok(());
+    };
     let (mut stream, mut answer) =
         (tokio::net::TcpStream::connect(&collector).await?, String::new());
     let head = format!(

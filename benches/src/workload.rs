@@ -249,7 +249,7 @@ const GLOBAL_DIVISOR: u64 = 10;
 const LOCAL: &[Subject] = &[Starlings, Tokio, Ractor, Kameo, Erlang];
 const REMOTE: &[Subject] = &[Starlings, Tokio, RactorCluster, KameoRemote, Erlang];
 
-pub static WORKLOADS: [Workload; 49] = [
+pub static WORKLOADS: [Workload; 53] = [
     Workload {
         bench: Bench::LocalCast,
         name: "local_cast",

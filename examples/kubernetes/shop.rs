@@ -31,6 +31,7 @@ impl Clerk {
 #[tokio::main]
 async fn main() -> Result<(), Box<dyn Error>> {
     let mut stop = signal(SignalKind::terminate())?;
+    tracing_subscriber::fmt().with_writer(std::io::stderr).log_internal_errors(false).init();
     let seconds = |name| Ok::<_, Box<dyn Error>>(Duration::from_secs(var(name)?.parse()?));
     let (withdraw, drain) = (seconds("WITHDRAW_SECONDS")?, seconds("DRAIN_SECONDS")?);
     let builder = Node::builder(&var("NODE")?).cookie(std::fs::read(var("COOKIE_FILE")?)?);
@@ -60,7 +61,11 @@ async fn main() -> Result<(), Box<dyn Error>> {
     let mut requests = JoinSet::new();
     loop {
         tokio::select! {
-            Ok((stream, _)) = listener.accept() => drop(requests.spawn(answer(node.clone(), stream))),
+            accepted = listener.accept() => match accepted {
+                Ok((stream, _)) => drop(requests.spawn(answer(node.clone(), stream))),
+                // Such as too many open files.
+                Err(_) => tokio::time::sleep(Duration::from_millis(100)).await,
+            },
             Some(_) = requests.join_next() => {}
             () = &mut withdrawn => break,
             down = &mut shop_ended => return Err(format!("the shop closed: {}", down.reason).into()),

@@ -1,5 +1,6 @@
 # Three pods of the program shop.rs, which find each other by the name of their service: `dns:shop:4040`.
 # The cookie: kubectl create secret generic shop --from-literal=cookie="$(openssl rand -hex 32)"
+# The page: kubectl port-forward shop-0 9911, and http://localhost:9911/#token=TOKEN with the key `token` of that secret.
 apiVersion: v1
 kind: Service
 metadata: {name: shop}
@@ -47,6 +48,7 @@ spec:
             - {name: STARLINGS_DISCOVER, value: "dns:shop:4040"}
             - {name: COOKIE_FILE, value: /run/secrets/shop/cookie}
             - {name: OBSERVER, value: "0.0.0.0:9911"}
+            - {name: STARLINGS_OBSERVER_TOKEN, valueFrom: {secretKeyRef: {name: shop, key: token, optional: true}}}
             - {name: HTTP, value: "0.0.0.0:8080"}
             # For `withdraw`: the pod takes requests until all that send some have heard that it ends.
             - {name: WITHDRAW_SECONDS, value: "5"}

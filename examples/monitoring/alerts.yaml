@@ -2,6 +2,12 @@
 groups:
   - name: starlings
     rules:
+      - alert: StarlingsNodeDown
+        # The port of a node that is dead or stands still does not answer.
+        expr: up == 0 and on(job) count by (job) (last_over_time(starlings_build_info[1h]))
+        for: 2m
+        labels: {severity: critical}
+        annotations: {summary: "{{ $labels.instance }} does not answer: try `why` in the shell"}
       - alert: StarlingsNodeLacksPeers
         # For a full mesh, with one job for each cluster.
         expr: starlings_peers < on(job) group_left count by (job) (starlings_peers) - 1

@@ -10,7 +10,16 @@ tests:
       - {series: 'starlings_child_events_total{job="shop",node="a@h",kind="Restarted"}', values: 0+1x10 20+10x10}
       - {series: 'starlings_mailbox_overflows_total{job="shop",node="a@h"}', values: 7x10 8+1x10}
       - {series: 'starlings_tables_leaders{job="shop",node="a@h"}', values: 1x10 0x10}
+      - {series: 'starlings_build_info{job="shop",instance="c:9911"}', values: 1x10 stale}
+      - {series: 'up{job="shop",instance="c:9911"}', values: 1x10 0x10}
+      - {series: 'up{job="another program"}', values: 0x21}
     alert_rule_test:
+      - {alertname: StarlingsNodeDown, eval_time: 10m}
+      - alertname: StarlingsNodeDown
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: {severity: critical, job: shop, instance: "c:9911"}
+            exp_annotations: {summary: "c:9911 does not answer: try `why` in the shell"}
       - {alertname: StarlingsNodeLacksPeers, eval_time: 10m}
       - alertname: StarlingsNodeLacksPeers
         eval_time: 20m

@@ -7,7 +7,8 @@ use std::time::Duration;
 use serde_json::{Value, json};
 use starlings::inspection::{Cell, Query, ReportError};
 
-use crate::answers::{Answer, Answers, Known};
+use crate::answers::{Answer, Known};
+use crate::routes::Site;
 
 /// How long a node has before it is shown as late, with its answer before. 1 s.
 const LATE_AFTER: Duration = Duration::from_secs(1);
@@ -21,10 +22,12 @@ const ROWS_MAX: usize = 500;
 /// Longest query of a request. Bytes. It is kept with the answers.
 const QUERY_BYTES_MAX: usize = 1024;
 
-pub(crate) async fn report(answers: &Answers, parameters: &str) -> Result<String, &'static str> {
+pub(crate) async fn report(site: &Site, parameters: &str) -> Result<String, &'static str> {
+    let answers = &site.answers;
     let (query, chosen) = parse(parameters)?;
     let mut nodes = answers.nodes();
     let all: Vec<_> = nodes.iter().map(ToString::to_string).collect();
+    let unreached = json!(site.outside.unreached(&nodes));
     nodes.retain(|node| chosen.as_ref().is_none_or(|chosen| node.as_str() == chosen));
     nodes.truncate(NODES_MAX);
     let asked: Vec<_> = nodes.iter().map(|node| answers.ask(node, query.clone())).collect();
@@ -40,7 +43,7 @@ pub(crate) async fn report(answers: &Answers, parameters: &str) -> Result<String
     }
     let observer = Value::from(answers.node().name().as_str());
     Ok(format!(
-        r#"{{"observer":{observer},"nodes":{},"answers":[{}]}}"#,
+        r#"{{"observer":{observer},"unreached":{unreached},"nodes":{},"answers":[{}]}}"#,
         json!(all),
         parts.join(",")
     ))

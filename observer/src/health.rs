@@ -62,7 +62,7 @@ impl Check {
         let holds = Arc::clone(&self.holds);
         let outcome = tokio::spawn(timeout(CHECK_TIME_MAX, async move {
             let holds = holds.lock_owned().await;
-            tokio::task::spawn_blocking(move || holds()).await
+            tokio::task::spawn_blocking(move || holds.as_ref()()).await
         }));
         async move {
             let why = match outcome.await {

@@ -120,6 +120,10 @@ pub(crate) async fn text(answers: &Answers, health: &Health) -> String {
         let answer = asked.within(WAIT_MAX).await.last;
         reports.extend(answer.and_then(|it| it.report.clone().ok()).map(|report| (name, report)));
     }
+    if answers.is_outside() {
+        // It is no node of the cluster, and must not count as one that lacks its peers.
+        reports.remove("node");
+    }
     let mut registry =
         Registry::with_labels([(Cow::from("node"), me.to_string().into())].into_iter());
     let help = "How long a task has waited for a thread of the program, tried each second";

@@ -12,8 +12,9 @@ use tokio::sync::{Notify, oneshot};
 use crate::access::{Access, TOKEN_BYTES_MIN, Token};
 use crate::answers::Answers;
 use crate::health::{Check, Health, LIVE_WITHIN_DEFAULT, Probes};
+use crate::outside::Outside;
 use crate::routes::Site;
-use crate::{outside, server};
+use crate::server;
 
 /// The variable that gives the token unless the program does.
 const TOKEN_VARIABLE: &str = "STARLINGS_OBSERVER_TOKEN";
@@ -129,6 +130,7 @@ impl Observer {
             access,
             answers: Answers::new(node, is_outside),
             health: Health::new(node, probes),
+            outside: Outside::default(),
             stopped: Notify::new(),
         });
         let (bound, is_bound) = oneshot::channel();
@@ -168,7 +170,7 @@ async fn drive(listener: TcpListener, site: &Arc<Site>) {
         () = server::drive(listener, site) => {}
         () = site.health.drive_beat() => {}
         () = site.answers.drive_expiry() => {}
-        () = outside::drive(&site.answers), if site.answers.is_outside() => {}
+        () = site.outside.drive(&site.answers), if site.answers.is_outside() => {}
         () = site.stopped.notified() => {}
     }
 }

@@ -13,6 +13,7 @@ use tokio::sync::Notify;
 use crate::access::{Access, random_text};
 use crate::answers::Answers;
 use crate::health::Health;
+use crate::outside::Outside;
 use crate::{api, metrics, page};
 
 type Response = hyper::Response<Full<Bytes>>;
@@ -29,6 +30,7 @@ pub(crate) struct Site {
     pub(crate) access: Access,
     pub(crate) answers: Answers,
     pub(crate) health: Health,
+    pub(crate) outside: Outside,
     pub(crate) stopped: Notify,
 }
 
@@ -65,7 +67,7 @@ impl Site {
                 with(refusal, header::WWW_AUTHENTICATE, "Bearer")
             }
             "/api/report" => {
-                match api::report(&self.answers, request.uri.query().unwrap_or_default()).await {
+                match api::report(self, request.uri.query().unwrap_or_default()).await {
                     Ok(json) => body(StatusCode::OK, "application/json", json),
                     Err(why) => text(StatusCode::BAD_REQUEST, why),
                 }

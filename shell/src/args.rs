@@ -136,8 +136,10 @@ fn shell(mode: &str, args: impl Iterator<Item = String>) -> Result<Action, Strin
     if mode == "attach" && !parsed.is_attached {
         return Err("the node is missing, as in `starlings attach shop@h1=h1:4040`".to_owned());
     }
-    if mode == "observe" && parsed.connect.is_empty() {
-        return Err("--connect is missing, as in --connect shop@h1=h1:4040".to_owned());
+    if mode == "observe" && parsed.connect.is_empty() && parsed.discover.is_empty() {
+        return Err(
+            "--connect or --discover is missing, as in --connect shop@h1=h1:4040".to_owned()
+        );
     }
     if parsed.name.is_empty() && mode != "shell" {
         // Containers have the same process ids.

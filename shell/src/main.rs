@@ -163,6 +163,8 @@ async fn run(args: Args) -> Result<ExitCode, Box<dyn Error>> {
         complain(format_args!("the observer is at {}", observer.start(&node).await?.url()));
     }
     let input = Input::start(!args.json);
+    // A terminal that is closed ends the input, and so the node in order: else others would miss it. Not under `nohup`.
+    let _hangup = input.is_terminal().then(|| signal(SignalKind::hangup())).transpose()?;
     let (n, output) = (0, Output { json: args.json });
     let hint =
         if input.is_terminal() { "Type help for the commands, Ctrl-D to leave.\n" } else { "" };

@@ -47,6 +47,10 @@ impl Pids {
         pids.into_iter().map(|pid| self.show(pid)).collect()
     }
 
+    pub(crate) fn has_shown(&self, pid: &AnyPid) -> bool {
+        self.seen.get(&pid.to_string()).is_some_and(|seen| seen.pid == *pid)
+    }
+
     fn remember(&mut self, text: &str, pid: AnyPid) {
         match self.seen.get_mut(text) {
             Some(seen) if seen.pid == pid => {}

@@ -76,7 +76,7 @@ pub(super) fn add(reports: &Reports) {
     let of_types = Arc::clone(&earlier);
     reports.add_blocking("actors", ACTORS, move |node, rows| {
         earlier.look(node, |seen, pace| {
-            actor_row(seen, pace).into_iter().for_each(|it| rows.push(it))
+            actor_row(seen, pace).into_iter().for_each(|it| rows.push(it));
         });
     });
     reports.add_blocking("types", TYPES, move |node, rows| types(&of_types, node, rows));

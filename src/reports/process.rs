@@ -10,6 +10,7 @@ use tokio::sync::watch;
 use tokio::time::{Instant, timeout};
 
 use crate::inspector::{self, NodeStats};
+use crate::system::transport;
 
 /// How long the report waits for the program's threads. 100 ms: the next report tells how much longer they took.
 const LAG_WAIT_MAX: Duration = Duration::from_millis(100);
@@ -38,6 +39,7 @@ pub(super) const NODE: &[&str] = &[
     "timers",
     "awaited",
     "version",
+    "has_gossip",
 ];
 
 /// The last task that was given to the program's threads: since when it waits, or how long it has waited.
@@ -64,6 +66,7 @@ fn row(node: &Node, lag: Duration) -> Vec<Cell> {
     row.extend([resident_bytes().into(), processor_time().into()]);
     row.extend([node.timers_count(), node.answers_awaited()].map(Cell::from));
     row.push(env!("CARGO_PKG_VERSION").into());
+    row.push(transport(node).is_some_and(|it| it.has_gossip()).into());
     row
 }
 

@@ -59,7 +59,14 @@ function survey({ node, types, sessions, events, ends: ofSessions, voters }) {
   for (const [name, said] of groupBy(downs, event => event.about)) {
     if (said[0].kind !== 'Shutdown' && now() - said[0].at < MISSED_FOR) addFar(name, { isGone: true });
   }
-  const cluster = { nodes, links, downs, events: happened, types: types.rows, voters: voters.rows, observer: node.observer, unasked: node.nodes.length - node.heads.length };
+  // What the observer itself has lost, unless a node knows that it has shut down.
+  const unreached = Object.entries(node.unreached).filter(([name]) => downs.find(event => event.about === name)?.kind !== 'Shutdown');
+  for (const [name, why] of unreached) {
+    addFar(name, { isFar: true, isMissed: true });
+    if (nodes.has(name)) nodes.get(name).trouble = why;
+  }
+  const unchecked = [...new Set([types, sessions, events].flatMap(report => report.heads).filter(head => !head.isKnown && nodes.get(head.node)?.isSilent === false).map(head => head.node))];
+  const cluster = { unchecked, nodes, links, downs, events: happened, types: types.rows, voters: voters.rows, observer: node.observer, unasked: node.nodes.length - node.heads.length };
   cluster.cuts = downs.filter(event => event.kind !== 'Shutdown' && nodes.has(event.about));
   cluster.findings = FINDERS.map(find => find(cluster));
   for (const one of nodes.values()) {
@@ -89,18 +96,47 @@ function gone({ nodes, cuts }) {
   });
 }
 
-function cut({ nodes, cuts, observer }) {
+function unseen({ nodes, observer }) {
+  const far = [...nodes.values()].filter(node => node.isFar), names = far.map(node => node.name), isMissed = far.some(node => node.isMissed);
+  if (!nodes.size) return [{ level: 'bad', title: `${observer} has reached no node`, detail: 'Its standard error says why: a wrong address, name or cookie.', place: {} }];
+  return far.length ? [{
+    level: isMissed ? 'bad' : 'warn', state: 'out of reach', nodes: names, title: `${some(names)} cannot be asked from here`, place: { view: 'sessions' },
+    detail: `${isMissed ? '' : 'Other nodes have a session. '}${observer} has none${far[0].trouble ? `: ${far[0].trouble}` : ''}.`,
+  }] : [];
+}
+
+/** No finding is no good news about a node that has not given the reports. */
+const blind = ({ unchecked }) => unchecked.length ? [{
+  level: 'warn', state: 'not checked', nodes: unchecked, title: `The actors, sessions and events of ${some(unchecked)} are not checked`, place: { view: 'more' },
+  detail: 'A node of an earlier release has no such reports, and a very large one takes a while. The peers that only it knows are not shown.',
+}] : [];
+
+/** Parts that have started apart have lost no session. With gossip, nodes have sessions only while they need them. */
+function apart({ nodes, links, cuts, unchecked }) {
+  const heard = [...nodes.values()].filter(node => node.isSilent === false);
+  if (cuts.some(event => !nodes.get(event.about).isGone) || unchecked.length || heard.some(node => node.has_gossip)) return [];
+  const partOf = new Map([...nodes.keys()].map(name => [name, [name]]));
+  for (const { from, peer } of links.values()) {
+    const [one, other] = [partOf.get(from), partOf.get(peer)];
+    if (other && one !== other) other.forEach(name => { one.push(name); partOf.set(name, one); });
+  }
+  const parts = [...new Set(heard.map(node => partOf.get(node.name)))];
+  return parts.length < 2 ? [] : [{
+    level: 'bad', state: 'apart', nodes: parts.flat(), title: `The nodes are in ${parts.length} parts, with no session between them`, place: { view: 'sessions' },
+    detail: `${parts.slice(0, 4).map(part => some(part.sort(byName))).join(' | ')}. Each part has its own owners of names.`,
+  }];
+}
+
+function cut({ nodes, cuts }) {
   const pairs = groupBy(cuts.filter(event => !nodes.get(event.about).isGone), event => [event.from, event.about].sort(byName).join(' and '));
   const place = { view: 'events', q: 'sessions' }, all = [...pairs.values()].flat();
-  const far = [...nodes.values()].filter(node => node.isFar).map(node => node.name);
-  const unseen = far.length ? [{ level: 'warn', state: 'not asked', nodes: far, title: `${some(far)} cannot be asked from here`, detail: `Other nodes have a session, and ${observer} has none.`, place: { view: 'sessions' } }] : [];
   if (pairs.size > FINDINGS_MAX) {
     const parties = [...groupBy(all.flatMap(event => [event.from, event.about]), name => name)].sort(([, one], [, other]) => other.length - one.length);
     const worst = parties.filter(([, cut]) => cut.length === parties[0][1].length).map(([name]) => name).sort(byName);
-    return [{ level: 'bad', state: 'cut off', nodes: worst, title: `${count(pairs.size)} pairs of nodes have lost their session, most of all ${some(worst)}`, detail: says(all), place }, ...unseen];
+    return [{ level: 'bad', state: 'cut off', nodes: worst, title: `${count(pairs.size)} pairs of nodes have lost their session, most of all ${some(worst)}`, detail: says(all), place }];
   }
   const each = ([names, said]) => ({ level: 'bad', state: 'lacks a peer', nodes: [said[0].from, said[0].about], title: `${names} have no session since ${clock(said[0].at, now())}`, detail: says(said), place });
-  return [...[...pairs].map(each), ...unseen];
+  return [...pairs].map(each);
 }
 
 const silent = ({ nodes }) => [...nodes.values()].filter(node => node.isSilent).map(node => ({
@@ -160,14 +196,16 @@ const left = ({ downs, nodes }) => [...groupBy(downs, event => event.about)].fil
   level: 'soft', title: `${name} has left at ${clock(said[0].at, now())}`, detail: says(said), place: { view: 'events', q: name },
 }));
 
-const FINDERS = [gone, cut, silent, lagging, leaderless, slow, restarting, backedUp, losing, conflicts, left];
+const FINDERS = [gone, cut, apart, silent, unseen, blind, lagging, leaderless, slow, restarting, backedUp, losing, conflicts, left];
 
 /** Whether the cluster is whole, as a level and a sentence. */
-function verdict({ nodes, cuts, findings, unasked }) {
-  const all = [...nodes.values()], absent = all.filter(node => node.isGone || node.isSilent).length;
+function verdict({ nodes, cuts, findings, unasked, unchecked }) {
+  const all = [...nodes.values()], absent = all.filter(node => node.isGone || node.isSilent || node.isMissed).length;
   if (!all.length) return ['bad', 'No node is connected'];
   if (absent) return ['bad', `Not whole: ${count(absent)} of ${counted(all.length + unasked, 'node')} ${absent > 1 ? 'are' : 'is'} gone or silent`];
   if (cuts.length) return ['bad', 'Not whole: nodes have lost their sessions'];
+  if (findings.flat().some(finding => finding.state === 'apart')) return ['bad', 'Not whole: the nodes are in several parts'];
+  if (unchecked.length) return ['warn', `Not known: ${counted(unchecked.length, 'node')} cannot be checked`];
   const faults = findings.flat().filter(finding => finding.level !== 'soft').length;
   return faults ? ['warn', `Whole, with ${counted(faults, 'thing')} to look at`] : ['good', 'Whole and well'];
 }

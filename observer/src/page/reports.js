@@ -33,8 +33,8 @@ function savedReport({ name, sort, node, filter }) {
  * and `at` for the time of its answer. Times are milliseconds, and pids texts.
  */
 async function ask(query, token) {
-  const { observer, nodes, answers, at: received } = saved ? savedReport(query) : await fetchReport(query, token);
-  const report = { observer, nodes, heads: [], rows: [], total: 0, columns: [], times: new Set(), known: new Set() };
+  const { observer, nodes, unreached = {}, answers, at: received } = saved ? savedReport(query) : await fetchReport(query, token);
+  const report = { observer, nodes, unreached, heads: [], rows: [], total: 0, columns: [], times: new Set(), known: new Set() };
   for (const [head, answer] of answers) {
     const { columns = [], rows = [], total = 0, known = [], error } = answer ?? {};
     report.heads.push({ ...head, error, isKnown: !!answer?.columns });
@@ -56,12 +56,12 @@ async function ask(query, token) {
   return report;
 }
 
-/** How fast a counter rises in a second; null until it was seen twice, and after its node has restarted. */
+/** How fast a counter rises in a second; null until it was seen twice, after its node has restarted, and after the clock was set back. */
 function rate(key, value, at) {
   const before = counters.get(key);
   if (value == null) return null;
-  if (before && at - before.at < 900) return before.rate;
-  const rate = before && value >= before.value ? 1e3 * (value - before.value) / (at - before.at) : null;
+  if (before && Math.abs(at - before.at) < 900) return before.rate;
+  const rate = before && at > before.at && value >= before.value ? 1e3 * (value - before.value) / (at - before.at) : null;
   counters.set(key, { value, at, rate });
   return rate;
 }
@@ -69,7 +69,7 @@ function rate(key, value, at) {
 /** The last values of a node. */
 function trend(key, value, at) {
   const points = histories.get(key) ?? [];
-  if (value != null && !(at - points.at(-1)?.at < 900)) points.push({ at, value });
+  if (value != null && !(Math.abs(at - points.at(-1)?.at) < 900)) points.push({ at, value });
   histories.set(key, points.slice(-HISTORY_MAX));
   return histories.get(key).map(point => point.value);
 }

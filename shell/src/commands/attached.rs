@@ -69,6 +69,10 @@ pub(crate) async fn run(session: &mut Session, there: &NodeId, line: &str) -> Ou
     match command.name {
         "help" if words.rest().is_empty() => Ok(help(session, there).await),
         "whereis" | "global whereis" => whereis(session, there, words).await,
+        "kill" | "exit" => {
+            let line = with_certain_pid(session, words).await?;
+            command.call(session, Words::new(&line)).await
+        }
         name if SHARED.contains(&name) => command.call(session, words).await,
         name => run_own(session, there, line).await.map_err(|failure| match &*failure.kind {
             "BadCommand" => Failure::bad_command(format!(
@@ -77,6 +81,20 @@ pub(crate) async fn run(session: &mut Session, there: &NodeId, line: &str) -> Ou
             _ => failure,
         }),
     }
+}
+
+/// The words, with a pid in front that says which life of its node is meant. One from a page or a log does not, and
+/// after a restart another actor has its number.
+async fn with_certain_pid(session: &Session, mut words: Words<'_>) -> Result<String, Failure> {
+    let typed = words.clone().need("PID")?;
+    let pid = session.pid_or_name(&mut words).await?;
+    if typed.starts_with('<') && !typed.contains('#') && !session.pids.has_shown(&pid) {
+        let why = format!(
+            "if its node has restarted, {pid} is another actor now: look at it first, with `info {pid}`"
+        );
+        return Err(Failure::new("NotSeen", why));
+    }
+    Ok(format!("{pid:?} {}", words.rest()))
 }
 
 async fn server(session: &Session, on: &NodeId) -> Result<Option<Pid<CommandServer>>, Failure> {
@@ -138,7 +156,7 @@ async fn help(session: &Session, there: &NodeId) -> Answer {
         }
         Ok(None) => text += &format!("\n{there} offers no commands of its own.\n"),
         Err(_) => {
-            text += &format!("\n{there} does not list its own commands: its program may block.\n")
+            text += &format!("\n{there} does not list its own commands: its program may block.\n");
         }
     }
     Answer { value: text.clone().into(), text: Some(text) }

@@ -72,7 +72,11 @@ pub(super) async fn why(session: &mut Session, mut words: Words<'_>) -> Outcome 
         });
     }
     let mut why = with_columns(&["ago", "node", "about", "kind", "why"]);
+    let asked_len = asked.len();
     why.rows = asked.join_all().await.concat();
+    if why.column("kind").filter(|kind| **kind == "NotAsked".into()).count() == asked_len {
+        return Err(Failure::new("NoConnection", "no node could be asked"));
+    }
     why.rows.sort_by_key(|row| Reverse(row.first().cloned()));
     why.total = why.rows.len() as u64;
     Ok(answer(&why, &mut session.pids))

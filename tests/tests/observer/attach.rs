@@ -50,6 +50,11 @@ fn the_commands_of_a_program_are_listed_guarded_and_survive_a_panic() {
     }
     assert_eq!(shop.ok("report node")["rows"][0]["overflows"], 0);
     assert_eq!(shop.ok("make drops"), true);
+    let ticker = shop.ok("whereis ticker");
+    let pid = ticker.as_str().unwrap();
+    assert!(shop.refused(&format!("kill {pid}")).starts_with("NotSeen"));
+    shop.ok(&format!("info {pid}; kill {pid}; kill prices"));
+    until(|| shop.ok("events filter Restarted")["total"].take(), |total| *total == 2);
     let nobody = shell().args(["attach", &format!("shop@b={}", shop.address)]).output().unwrap();
     assert_eq!(nobody.status.code(), Some(1), "{nobody:?}");
 }

@@ -101,10 +101,8 @@ fn a_wrong_token_is_told_and_a_hidden_tab_asks_nothing() {
 #[test]
 fn observe_finds_all_nodes_by_one_and_sees_both_sides_of_a_partition() {
     let [a, b, c] = Shop::three();
-    let seed = format!("{}={}", a.name, a.address);
-    let (_observe, words) =
-        Process::start(shell().args(["observe", "--connect", &seed, "--observer", "127.0.0.1:0"]));
-    let Some(page) = Browser::open(&words[0]) else { return };
+    let (_observe, url) = observe(&[&a]);
+    let Some(page) = Browser::open(&url) else { return };
     page.shows("#summary", &["Whole and well", "3\nnodes"]);
     assert_eq!(b.ok("report node")["rows"][0]["peers"], 2, "the cluster does not count it");
     c.ok("make cut shop@a; make cut shop@b");
@@ -116,6 +114,44 @@ fn observe_finds_all_nodes_by_one_and_sees_both_sides_of_a_partition() {
             "shop@c says Disconnected",
         ],
     );
+}
+
+#[test]
+fn parts_that_have_started_apart_are_not_whole() {
+    let (a, x) = (Shop::start("shop@a", None), Shop::start("shop@x", None));
+    let _b = Shop::start("shop@b", Some(&a));
+    let (_observe, url) = observe(&[&a, &x]);
+    let Some(page) = Browser::open(&url) else { return };
+    page.shows("#findings", &["in 2 parts", "shop@a, shop@b | shop@x"]);
+    // It has no peer that could miss it.
+    drop(x);
+    page.shows("#findings", &["shop@x cannot be asked from here"]);
+    page.shows("#summary", &["Not whole: 1 of 3"]);
+}
+
+#[test]
+fn observe_finds_the_others_again_without_the_node_that_it_was_given() {
+    let [a, b, c] = Shop::three();
+    let (_observe, url) = observe(&[&a]);
+    let Some(page) = Browser::open(&url) else { return };
+    page.shows("#summary", &["Whole and well", "3\nnodes"]);
+    drop(a);
+    for shop in [&b, &c] {
+        assert_eq!(shop.ok("make cut observe@localhost"), true);
+    }
+    for shop in [&b, &c] {
+        until(|| shop.ok("nodes filter observe@")["total"].take(), |total| *total == 1);
+    }
+    page.shows("#findings", &["shop@a is gone"]);
+}
+
+/// `starlings observe` with these nodes, and its link.
+fn observe(shops: &[&Shop]) -> (Process, String) {
+    let mut command = shell();
+    command.args(["observe", "--name", "observe@localhost", "--observer", "127.0.0.1:0"]);
+    command.args(shops.iter().map(|shop| format!("--connect={}={}", shop.name, shop.address)));
+    let (process, mut words) = Process::start(&mut command);
+    (process, words.remove(0))
 }
 
 /// The picture of the README: `STARLINGS_PICTURES=$PWD/docs/pictures cargo test --test observer at_work`.

@@ -142,7 +142,7 @@ impl Pods {
         command
             .env("ADVERTISE", &self.cables[pod][pod].address)
             .env("STARLINGS_DISCOVER", format!("hosts:{}", places.join(",")));
-        let (process, words) = Process::start(command.stderr(Stdio::inherit()));
+        let (process, words) = Process::start(command.stderr(Stdio::null()));
         others
             .for_each(|other| self.cables[other][pod].target.lock().unwrap().clone_from(&words[0]));
         let status = Arc::new(Status {

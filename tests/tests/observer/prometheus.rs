@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::fs;
 use std::io::Write as _;
-use std::net::TcpListener;
+use std::net::{SocketAddr, TcpListener};
 use std::process::{Command, Stdio};
 
 use serde_json::Value;
@@ -82,7 +82,11 @@ async fn prometheus_takes_the_metrics_the_rules_and_the_queries_of_the_dashboard
         .output();
     assert!(tested.as_ref().unwrap().status.success(), "{tested:?}");
 
-    let (folder, target) = (tempfile::tempdir().unwrap(), observing.address());
+    query_in_a_server(observing.address(), &dashboard);
+}
+
+fn query_in_a_server(target: SocketAddr, dashboard: &str) {
+    let folder = tempfile::tempdir().unwrap();
     let scrapes = format!(
         "[{{job_name: shop, scrape_interval: 1s, static_configs: [{{targets: ['{target}']}}]}}]"
     );
@@ -109,8 +113,8 @@ async fn prometheus_takes_the_metrics_the_rules_and_the_queries_of_the_dashboard
         || query("rate(starlings_lag_seconds_count[1m])"),
         |answer| !answer["data"]["result"][0].is_null(),
     );
-    assert_eq!(get(&address, "/api/v1/rules").1.matches("\"type\":\"alerting\"").count(), 6);
-    for panel in serde_json::from_str::<Value>(&dashboard).unwrap()["panels"].as_array().unwrap() {
+    assert_eq!(get(&address, "/api/v1/rules").1.matches("\"type\":\"alerting\"").count(), 7);
+    for panel in serde_json::from_str::<Value>(dashboard).unwrap()["panels"].as_array().unwrap() {
         for target in panel["targets"].as_array().unwrap() {
             let expr =
                 target["expr"].as_str().unwrap().replace("$job", ".*").replace("$node", ".*");
