@@ -25,9 +25,9 @@ groups:
         labels: {severity: warning}
         annotations: {summary: "Messages wait in a mailbox on {{ $labels.node }}: try `top` in the shell"}
       - alert: StarlingsChildKeepsFailing
-        expr: increase(starlings_child_events_total{kind=~"Restarted|NotStarted"}[5m]) > 10 or increase(starlings_child_events_total{kind="GaveUp"}[5m]) > 0
+        expr: increase(starlings_child_events_total{kind=~"Restarted|NotStarted"}[5m]) > 10 or increase(starlings_actors_failed_total{kind="Panic"}[5m]) > 10 or increase(starlings_child_events_total{kind="GaveUp"}[5m]) > 0
         labels: {severity: warning}
-        annotations: {summary: "Children fail again and again on {{ $labels.node }}: try `events` in the shell"}
+        annotations: {summary: "Actors fail again and again on {{ $labels.node }}: try `events` in the shell"}
       - alert: StarlingsMessagesLost
         expr: rate(starlings_mailbox_overflows_total[2m]) > 0 or rate(starlings_messages_refused_total[2m]) > 0
         for: 5m
@@ -38,3 +38,8 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations: {summary: "No write or lock goes through on {{ $labels.node }}: try `voters` in the shell"}
+      - alert: StarlingsVoterDown
+        expr: starlings_tables_voters_down > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations: {summary: "{{ $labels.node }} misses a voter of the tables: try `voters` in the shell"}

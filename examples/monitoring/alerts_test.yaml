@@ -13,6 +13,7 @@ tests:
       - {series: 'starlings_build_info{job="shop",instance="c:9911"}', values: 1x10 stale}
       - {series: 'up{job="shop",instance="c:9911"}', values: 1x10 0x10}
       - {series: 'up{job="another program"}', values: 0x21}
+      - {series: 'starlings_tables_voters_down{job="shop",node="a@h"}', values: 0x10 1x10}
     alert_rule_test:
       - {alertname: StarlingsNodeDown, eval_time: 10m}
       - alertname: StarlingsNodeDown
@@ -43,7 +44,7 @@ tests:
         eval_time: 20m
         exp_alerts:
           - exp_labels: {severity: warning, job: shop, node: a@h, kind: Restarted}
-            exp_annotations: {summary: "Children fail again and again on a@h: try `events` in the shell"}
+            exp_annotations: {summary: "Actors fail again and again on a@h: try `events` in the shell"}
       - {alertname: StarlingsMessagesLost, eval_time: 10m}
       - alertname: StarlingsMessagesLost
         eval_time: 20m
@@ -56,3 +57,9 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical, job: shop, node: a@h}
             exp_annotations: {summary: "No write or lock goes through on a@h: try `voters` in the shell"}
+      - {alertname: StarlingsVoterDown, eval_time: 10m}
+      - alertname: StarlingsVoterDown
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: shop, node: a@h}
+            exp_annotations: {summary: "a@h misses a voter of the tables: try `voters` in the shell"}

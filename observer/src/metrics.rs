@@ -11,7 +11,7 @@ use prometheus_client::collector::Collector;
 use prometheus_client::encoding::{DescriptorEncoder, NoLabelSet, prometheus_text};
 use prometheus_client::metrics::MetricType;
 use prometheus_client::registry::Registry;
-use starlings::inspection::{Cell, Query, Report};
+use starlings::inspection::{Cell, Query, Report, ReportError};
 
 use crate::answers::Answers;
 use crate::health::Health;
@@ -40,13 +40,15 @@ struct Metric {
 enum Rows {
     Sum,
     Greatest,
+    /// The sum over the rows in which this column is false.
+    Unless(&'static str),
     /// One series for each text in this column, which is the label too.
     By(&'static str),
     /// Of the report `totals`: the kinds of this topic, as the label `kind`.
     Topic(&'static str),
 }
 
-use Rows::{By, Greatest, Sum, Topic};
+use Rows::{By, Greatest, Sum, Topic, Unless};
 
 macro_rules! metrics {
     ($($name:literal = $report:literal $column:literal $rows:expr, $help:literal;)*) => {
@@ -86,7 +88,7 @@ const METRICS: &[Metric] = metrics! {
     "starlings_table_rows" = "tables" "rows" By("table"), "Rows of a table on this node.";
     "starlings_table_bytes" = "tables" "bytes" By("table"), "Their keys and values.";
     "starlings_tables_leaders" = "voters" "leads" Sum, "1 while this node knows a leader of the tables, else 0.";
-    "starlings_tables_copies_up" = "voters" "is_up" Sum, "Copies of the tables that are connected and take part.";
+    "starlings_tables_voters_down" = "voters" "votes" Unless("is_up"), "Voters of the tables that are not connected, or take no part.";
     "starlings_process_resident_memory_bytes" = "node" "resident" Sum, "Resident memory of the process.";
     "starlings_process_cpu_seconds_total" = "node" "cpu" Sum, "Processor time of the process.";
     "starlings_uptime_seconds" = "node" "uptime" Sum, "Time since the node started.";
@@ -104,6 +106,7 @@ const KINDS: &[(&str, &[&str])] = &[
 #[derive(Debug)]
 struct Scrape {
     reports: BTreeMap<&'static str, Report>,
+    failed: u32,
     blocked: Duration,
 }
 
@@ -115,10 +118,13 @@ pub(crate) async fn text(answers: &Answers, health: &Health) -> String {
             .entry(*report)
             .or_insert_with(|| answers.ask(me, Query::new(*report).limit(ROWS_MAX)));
     }
-    let mut reports = BTreeMap::new();
+    let (mut reports, mut failed) = (BTreeMap::new(), 0);
     for (name, asked) in asked {
-        let answer = asked.within(WAIT_MAX).await.last;
-        reports.extend(answer.and_then(|it| it.report.clone().ok()).map(|report| (name, report)));
+        match asked.within(WAIT_MAX).await.last.map(|answer| answer.report.clone()) {
+            Some(Ok(report)) => drop(reports.insert(name, report)),
+            Some(Err(ReportError::NoReport { .. })) => {}
+            Some(Err(_)) | None => failed += 1,
+        }
     }
     if answers.is_outside() {
         // It is no node of the cluster, and must not count as one that lacks its peers.
@@ -128,7 +134,11 @@ pub(crate) async fn text(answers: &Answers, health: &Health) -> String {
         Registry::with_labels([(Cow::from("node"), me.to_string().into())].into_iter());
     let help = "How long a task has waited for a thread of the program, tried each second";
     registry.register("starlings_lag_seconds", help, health.lags().clone());
-    registry.register_collector(Box::new(Scrape { reports, blocked: health.blocked_for() }));
+    registry.register_collector(Box::new(Scrape {
+        reports,
+        failed,
+        blocked: health.blocked_for(),
+    }));
     let mut text = String::new();
     // Writing to a string does not fail.
     let _ = prometheus_text::encode(&mut text, &registry);
@@ -140,6 +150,8 @@ impl Collector for Scrape {
         let help = "For how long the program has blocked all its threads.";
         let blocked = [(None, self.blocked.as_secs_f64())];
         put(&mut encoder, ("starlings_blocked_seconds", help), &blocked)?;
+        let help = "Reports that this scrape did not get: their metrics are missing.";
+        put(&mut encoder, ("starlings_reports_failed", help), &[(None, self.failed.into())])?;
         let build = [(Some(("version", env!("CARGO_PKG_VERSION"))), 1.0)];
         put(&mut encoder, ("starlings_build_info", "The release of Starlings."), &build)?;
         for metric in METRICS {
@@ -186,6 +198,11 @@ impl Metric {
                 return Vec::from_iter(values.flatten().reduce(|a, b| a + b).map(|it| (None, it)));
             }
             Greatest => return vec![(None, values.flatten().fold(0.0, f64::max))],
+            Unless(column) => {
+                let rows =
+                    values.zip(report.column(column)).filter(|(_, is)| **is == Cell::Flag(false));
+                return vec![(None, rows.filter_map(|(value, _)| value).fold(0.0, |a, b| a + b))];
+            }
             By(column) => (column, texts(column).zip(values).collect::<Vec<_>>()),
             Topic(topic) => {
                 let usual =

@@ -25,6 +25,9 @@ const REPORTS: &str = "starlings.reports";
 /// Reports that a node makes at once; further queries get `Overloaded`. Count. Each may hold all its rows.
 const REPORTS_AT_ONCE: usize = 16;
 
+/// Threads that make one report at once; further queries wait. Count. A report that hangs holds no more.
+const THREADS_MAX: usize = 2;
+
 /// The reports of one node.
 #[derive(Debug, Clone)]
 pub struct Reports(Arc<Driver<(), Sources>>);
@@ -86,17 +89,19 @@ impl Reports {
         columns: &'static [&'static str],
         fill: impl Fn(&Node, &mut Rows) + Send + Sync + 'static,
     ) -> bool {
-        let fill = Arc::new(fill);
+        let (fill, threads) = (Arc::new(fill), Arc::new(Semaphore::new(THREADS_MAX)));
         self.add(name, columns, move |node, rows| {
-            let fill = Arc::clone(&fill);
-            rows.aside(move |rows| fill(&node, rows))
+            let (fill, threads) = (Arc::clone(&fill), Arc::clone(&threads));
+            async move {
+                // The thread holds it: a question is given up after 5 s, and its thread is not.
+                let place = threads.acquire_owned().await;
+                let fill = move |rows: &mut Rows| {
+                    let _place = place;
+                    fill(&node, rows);
+                };
+                rows.aside(fill).await
+            }
         })
-    }
-
-    /// The names of the reports.
-    #[must_use]
-    pub fn list(&self) -> Vec<String> {
-        self.0.effects().by_name.read().keys().cloned().collect()
     }
 
     /// Makes a report of this node in the caller's task: also for a node without a service thread, whose program blocks.

@@ -121,7 +121,10 @@ impl CommandServer {
         work: impl Future<Output = Answer> + Send + 'static,
     ) {
         let Ok(place) = Arc::clone(&self.room).try_acquire_owned() else {
-            return reply.fail(CallError::Overloaded);
+            let why = format!(
+                "{RUNNING_MAX} commands of shells still run; the log of the node names them"
+            );
+            return reply.send(Err(Refusal::new("Overloaded", why)));
         };
         let working = node.run(work);
         node.run(async move {

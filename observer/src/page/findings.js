@@ -168,6 +168,17 @@ function restarting({ events }) {
   });
 }
 
+/** Failures that no supervisor has seen: those of keyed actors, and of actors on their own. */
+function failing({ events }) {
+  const recent = events.filter(event => now() - event.at < NEWS_FOR);
+  const supervised = new Set(recent.filter(event => event.kind === 'Failed').map(event => event.why));
+  const failures = recent.filter(event => ['Panic', 'Error'].includes(event.kind) && !supervised.has(event.why));
+  return [...groupBy(failures, event => `${event.from} ${event.about}`).values()].filter(all => all.length >= 3).map(all => ({
+    level: 'warn', state: 'failures', nodes: [all[0].from], title: `${count(all.length)} actors of the type ${all[0].about} have failed on ${all[0].from} since ${clock(all.at(-1).at, now())}`,
+    detail: `Last at ${clock(all[0].at, now())}: ${all[0].why}`, place: { view: 'events', node: all[0].from, q: 'failures' },
+  }));
+}
+
 const isBackedUp = session => session.queued >= LIMITS.queued || session.paused > 0;
 
 const backedUp = ({ links }) => [...links.values()].filter(isBackedUp).sort(descending('queued')).map(({ from, peer, queued, paused }) => ({
@@ -188,6 +199,15 @@ function leaderless({ voters, events }) {
   }));
 }
 
+/** The list of voters outlives the events, which end with their nodes. */
+function votersDown({ voters }) {
+  const down = voters.filter(row => row.votes && !row.is_up), names = [...new Set(down.map(row => row.node ?? 'a node that was replaced'))].sort(byName);
+  return down.length ? [{
+    level: 'bad', state: 'voter down', nodes: names, title: `Not all voters of the tables take part: ${some(names)}`, place: { view: 'more', report: 'voters' },
+    detail: `Seen on ${some([...new Set(down.map(row => row.from))])}. Writes and locks need a majority of the voters.`,
+  }] : [];
+}
+
 const conflicts = ({ events }) => events.filter(event => event.kind === 'Conflict' && now() - event.at < NEWS_FOR).map(event => ({
   level: 'soft', title: `The name ${event.about} had two owners until ${clock(event.at, now())}`, detail: `${event.pid} lost it: ${event.why}.`, place: { view: 'names', q: event.about },
 }));
@@ -196,7 +216,7 @@ const left = ({ downs, nodes }) => [...groupBy(downs, event => event.about)].fil
   level: 'soft', title: `${name} has left at ${clock(said[0].at, now())}`, detail: says(said), place: { view: 'events', q: name },
 }));
 
-const FINDERS = [gone, cut, apart, silent, unseen, blind, lagging, leaderless, slow, restarting, backedUp, losing, conflicts, left];
+const FINDERS = [gone, cut, apart, silent, unseen, blind, lagging, leaderless, votersDown, slow, restarting, failing, backedUp, losing, conflicts, left];
 
 /** Whether the cluster is whole, as a level and a sentence. */
 function verdict({ nodes, cuts, findings, unasked, unchecked }) {
@@ -205,6 +225,7 @@ function verdict({ nodes, cuts, findings, unasked, unchecked }) {
   if (absent) return ['bad', `Not whole: ${count(absent)} of ${counted(all.length + unasked, 'node')} ${absent > 1 ? 'are' : 'is'} gone or silent`];
   if (cuts.length) return ['bad', 'Not whole: nodes have lost their sessions'];
   if (findings.flat().some(finding => finding.state === 'apart')) return ['bad', 'Not whole: the nodes are in several parts'];
+  if (findings.flat().some(finding => finding.state === 'voter down')) return ['bad', 'Not whole: a voter of the tables is missing'];
   if (unchecked.length) return ['warn', `Not known: ${counted(unchecked.length, 'node')} cannot be checked`];
   const faults = findings.flat().filter(finding => finding.level !== 'soft').length;
   return faults ? ['warn', `Whole, with ${counted(faults, 'thing')} to look at`] : ['good', 'Whole and well'];

@@ -62,6 +62,20 @@ struct Ring {
     counts: BTreeMap<&'static str, u64>,
 }
 
+impl Ring {
+    /// Drops the oldest entry of sessions. While nodes that come and go in order fill half of the ring, it is the oldest of theirs, so
+    /// that a deployment does not push out a loss. What that entry has made up for goes with it.
+    fn make_room(&mut self) {
+        let is_routine = |entry: &Entry| matches!(entry.kind, "Up" | "Shutdown");
+        let is_crowded = 2 * self.entries.iter().filter(|it| is_routine(it)).count() > ENTRIES_MAX;
+        let at = self.entries.iter().position(|it| !is_crowded || is_routine(it)).unwrap_or(0);
+        if let Some(dropped) = self.entries.remove(at).filter(|_| at > 0) {
+            let mut places = 0..;
+            self.entries.retain(|it| places.next() >= Some(at) || it.about != dropped.about);
+        }
+    }
+}
+
 impl Topic {
     /// Its name in reports.
     #[must_use]
@@ -100,8 +114,10 @@ impl Journal {
         let mut rings = self.rings.lock();
         let ring = rings.entry(topic).or_default();
         *ring.counts.entry(kind).or_default() += 1;
-        if ring.entries.len() == ENTRIES_MAX {
-            ring.entries.pop_front();
+        match ring.entries.len() {
+            ENTRIES_MAX if topic == Topic::Sessions => ring.make_room(),
+            ENTRIES_MAX => drop(ring.entries.pop_front()),
+            _ => {}
         }
         ring.entries.push_back(entry);
     }
@@ -110,6 +126,8 @@ impl Journal {
     pub(crate) fn note_end(&self, type_name: &str, pid: &AnyPid, reason: &ExitReason) {
         let kind = match reason {
             ExitReason::Normal | ExitReason::Shutdown => return,
+            // Of a keyed actor without work, and of an actor of ractor that was stopped with a reason.
+            ExitReason::Custom { kind, .. } if kind == "Idle" || kind == "Stopped" => return,
             ExitReason::Killed => "Killed",
             ExitReason::NoProc => "NoProc",
             ExitReason::NoConnection => "NoConnection",
@@ -184,6 +202,23 @@ mod tests {
         assert_eq!((&*entries[0].1.about, &*entries[ENTRIES_MAX].1.about), ("999", "b@h"));
         let counts = [(Topic::Sessions, "Closed", 1), (Topic::Failures, "Panic", 1000)];
         assert_eq!(journal.counts(), counts);
+    }
+
+    #[test]
+    fn nodes_that_come_and_go_in_order_push_out_no_loss_that_stands() {
+        let journal = Journal::new();
+        let note = |kind, peer: &str| journal.note((Topic::Sessions, kind), &peer, None, &"");
+        for (kind, peer) in [("Up", "lost"), ("Closed", "lost"), ("Closed", "back"), ("Up", "back")]
+        {
+            note(kind, peer);
+        }
+        (0..500).flat_map(|_| ["Up", "Shutdown"]).for_each(|kind| note(kind, "visitor"));
+        let mut entries = journal.entries();
+        assert_eq!(entries.len(), ENTRIES_MAX);
+        entries.retain(|(_, entry)| entry.about != "visitor");
+        assert!(
+            matches!(&entries[..], [(_, Entry { kind: "Closed", about, .. })] if about == "lost")
+        );
     }
 
     #[test]

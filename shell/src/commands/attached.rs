@@ -51,18 +51,18 @@ const REPORTS: &[(&str, &str)] = &[
     ("voters", "voters"),
 ];
 
-/// How long a command of the program may take, unless it ends in `timeout MS`. 30 s: they may do more than a call.
+/// How long a command of the program may take, unless `timeout MS` stands before it. 30 s: they may do more than a call.
 const RUN_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// How much longer than a call the shell waits, so that it gets the other node's error.
 const MARGIN: Duration = Duration::from_secs(1);
 
 /// Rows that are searched for a name.
-const NAMES_MAX: usize = 10_000;
+const NAMES_MAX: usize = 100_000;
 
 /// Runs a line in an attached shell.
 pub(crate) async fn run(session: &mut Session, there: &NodeId, line: &str) -> Outcome {
-    let Ok((command, words)) = find(line) else { return run_own(session, there, line).await };
+    let Ok((command, mut words)) = find(line) else { return run_own(session, there, line).await };
     if let Some((_, report)) = REPORTS.iter().find(|(name, _)| *name == command.name) {
         return super::reports::named(session, report, words).await;
     }
@@ -71,6 +71,10 @@ pub(crate) async fn run(session: &mut Session, there: &NodeId, line: &str) -> Ou
         "whereis" | "global whereis" => whereis(session, there, words).await,
         "kill" | "exit" => {
             let line = with_certain_pid(session, words).await?;
+            command.call(session, Words::new(&line)).await
+        }
+        "info" => {
+            let line = format!("{:?} {}", session.pid_or_name(&mut words).await?, words.rest());
             command.call(session, Words::new(&line)).await
         }
         name if SHARED.contains(&name) => command.call(session, words).await,
@@ -110,7 +114,8 @@ async fn run_own(session: &Session, there: &NodeId, line: &str) -> Outcome {
         return Err(Failure::bad_command("no such command; `help` lists them"));
     };
     let mut line = Words::new(line);
-    let (timeout, mut words) = (line.take_timeout().unwrap_or(RUN_TIMEOUT), Vec::new());
+    let ms = line.take_if("timeout").then(|| line.parse("MS")).transpose()?;
+    let (timeout, mut words) = (ms.map_or(RUN_TIMEOUT, Duration::from_millis), Vec::new());
     while let Some(word) = line.take()? {
         words.push(word.into_owned());
     }
@@ -187,5 +192,11 @@ pub(crate) async fn holder(
         };
         Some(pid.clone())
     };
-    Ok(in_scope(Cell::Empty).or_else(|| in_scope(DEFAULT_SCOPE.into())))
+    match in_scope(Cell::Empty).or_else(|| in_scope(DEFAULT_SCOPE.into())) {
+        None if names.total > names.rows.len() as u64 => Err(Failure::new(
+            "TooMany",
+            format!("{} names contain {name:?}: use the pid", names.total),
+        )),
+        found => Ok(found),
+    }
 }

@@ -108,6 +108,32 @@ async fn many_browsers_cost_what_one_does_and_a_dear_report_is_made_rarely() {
     assert_eq!(made.load(Ordering::Relaxed), 2);
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_report_that_hangs_holds_two_threads() {
+    let node = Node::builder("a@h").start().await.unwrap();
+    let (begun, lock) = (Arc::new(AtomicU32::new(0)), Arc::new(std::sync::Mutex::new(())));
+    let (count, waited) = (Arc::clone(&begun), Arc::clone(&lock));
+    Reports::of(&node).add_blocking("hangs", &[], move |_, _| {
+        count.fetch_add(1, Ordering::Relaxed);
+        drop(waited.lock());
+    });
+    let address =
+        Observer::new("127.0.0.1:0").token(TOKEN).start(&node).await.unwrap().address().to_string();
+    let _held = lock.lock().unwrap();
+    std::thread::scope(|scope| {
+        for filter in 0..8 {
+            let address = &address;
+            let ask = move || {
+                api(address, TOKEN, &format!("name=hangs&filter={filter}")).1["answers"][0][1]
+                    .take()
+            };
+            scope.spawn(move || until(ask, |answer| answer["error"].is_string()));
+        }
+    });
+    assert_eq!(begun.load(Ordering::Relaxed), 2);
+    assert!(get(&address, "/metrics").1.contains("starlings_reports_failed{node=\"a@h\"} 0"));
+}
+
 /// `STARLINGS_ACTORS=1000000` for a million, with `--release`.
 #[test]
 fn of_very_many_actors_few_rows_leave_the_node() {

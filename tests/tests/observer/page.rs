@@ -10,7 +10,7 @@ use starlings_observer::Observer;
 
 use crate::browser::Browser;
 use crate::shop::{Process, Shop, shell};
-use crate::until;
+use crate::{DEADLINE, until};
 
 const MARKUP: &str = "</script><img src=x onerror=window.hit=1>$&";
 const TABS: [(&str, &str); 9] = [
@@ -218,4 +218,61 @@ fn many_nodes_are_a_matrix_in_which_a_partition_shows() {
     );
     page.picture("many");
     assert_eq!(page.errors(), json!([]));
+}
+
+struct Cart;
+
+#[actor(name = "page.cart")]
+impl Cart {
+    fn init(_key: String) -> Self {
+        Self
+    }
+
+    #[call]
+    fn add(&self, is_fit: bool) {
+        assert!(is_fit, "no such article");
+    }
+}
+
+#[test]
+fn keyed_actors_that_panic_and_a_voter_that_has_left_are_findings_and_idle_ones_are_not() {
+    let (runtime, network) = (tokio::runtime::Runtime::new().unwrap(), MemoryNetwork::default());
+    let (node, observing) = runtime.block_on(async {
+        let mut nodes = Vec::new();
+        for name in ["a", "b", "c"] {
+            let node =
+                Node::builder(&format!("{name}@h")).cookie("it").listen(format!("memory:{name}"));
+            let node =
+                node.pipe(network.pipe(name)).tables(["a@h", "b@h", "c@h"]).start().await.unwrap();
+            node.connect_to("a@h").at("memory:a").await.ok();
+            nodes.push(node);
+        }
+        let (node, voter) = (nodes.remove(0), nodes.remove(1));
+        let is_whole =
+            async || voter.tables().voters().leader.is_some() && voter.nodes().len() == 2;
+        starlings::until(DEADLINE, is_whole).await.unwrap();
+        voter.shutdown().await;
+        let carts = Keyed::<Cart>::by(|key| key).idle(Duration::from_secs(1)).into_child("carts");
+        Supervisor::one_for_one().child(carts).start(&node).await.unwrap();
+        for key in 0..8 {
+            let added = node
+                .keyed::<Cart>("carts")
+                .via(key.to_string())
+                .call(|cart| cart.add(key >= 3))
+                .await;
+            assert_eq!(added.is_ok(), key >= 3);
+        }
+        (node.clone(), Observer::new("127.0.0.1:0").start(&node).await.unwrap())
+    });
+    let metrics =
+        until(|| runtime.block_on(observing.metrics()), |metrics| !metrics.contains("page.cart"));
+    assert!(metrics.contains("kind=\"Panic\"} 3") && !metrics.contains("Custom"), "{metrics}");
+    assert!(metrics.contains("starlings_tables_voters_down{node=\"a@h\"} 1"), "{metrics}");
+    let Some(page) = Browser::open(&observing.url()) else { return };
+    page.shows(
+        "#findings",
+        &["3 actors of the type page.cart have failed", "no such article", "take part: c@h"],
+    );
+    page.shows("#summary", &["Not whole"]);
+    drop(node);
 }
