@@ -71,7 +71,7 @@ impl Outside {
         match event {
             NodeEvent::Up { peer, .. } => self.hear(peer.node, None),
             NodeEvent::Down { peer, reason: DownReason::Shutdown, .. } => {
-                drop(self.0.lock().remove(&peer.node))
+                self.0.lock().remove(&peer.node);
             }
             NodeEvent::Down { peer, reason, .. } => self.note_trouble(&peer.node, &reason),
         }
