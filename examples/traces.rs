@@ -70,10 +70,7 @@ impl Layer<Registry> for Spans {
     }
 }
 
-#[expect(
-    clippy::disallowed_methods,
-    reason = "a collector compares the spans of machines by their wall clocks"
-)]
+#[expect(clippy::disallowed_methods, reason = "spans have the time of day")]
 fn micros() -> u64 {
     SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |time| time.as_micros() as u64)
 }

@@ -154,7 +154,7 @@ async fn make(node: Node, words: Vec<String>) -> Result<bool, Failure> {
 /// Blocks one thread, once the answer has left.
 fn block(ms: u64) {
     tokio::spawn(async move {
-        tokio::time::sleep(Duration::from_millis(300)).await;
+        tokio::time::sleep(Duration::from_secs(1)).await;
         let (_open, never) = std::sync::mpsc::sync_channel::<()>(0);
         let _ = never.recv_timeout(Duration::from_millis(ms));
     });

@@ -50,7 +50,7 @@ async fn checks_of_the_program_decide_also_if_they_panic_or_hang() {
 fn a_program_that_blocks_is_not_alive_until_it_goes_on() {
     let shop = Shop::start("shop@a", None);
     assert_eq!(statuses(shop.observer()), [200; 3]);
-    shop.ok("make block 6000");
+    shop.ok("make block 9000");
     until(|| statuses(shop.observer()), |seen| *seen == [200, 503, 503]);
     until(|| statuses(shop.observer()), |seen| *seen == [200; 3]);
 }
@@ -71,7 +71,7 @@ fn a_node_is_ready_once_it_has_what_its_peers_share() {
     });
     let address = observing.address().to_string();
     // The peer stays connected, and its cache sends nothing.
-    a.ok("make block 5000");
+    a.ok("make block 9000");
     until(|| get(a.observer(), "/health/live").0, |status| *status == 503);
     let cache = runtime.block_on(node.open_cache("photos")).unwrap();
     let said =

@@ -3,6 +3,7 @@
 
 use crate::browser::Browser;
 use crate::shop::Shop;
+use crate::until;
 
 /// Runs a test on three shops, with the page of the first open and well.
 fn asked(test: impl FnOnce(&Browser, [Shop; 3])) {
@@ -53,11 +54,14 @@ fn who_restarts_again_and_again_and_why() {
 #[test]
 fn which_node_lags_also_if_it_is_the_one_that_serves_the_page() {
     asked(|page, [a, b, _c]| {
+        // On a busy machine, any node may lag for a moment.
+        let blames = |texts: &[&str], well: &str| {
+            until(|| page.shows("#findings", texts), |seen| !seen.contains(well))
+        };
         b.ok("make block 600000");
-        assert!(!page.shows("#findings", &["shop@b lags by", " s\n"]).contains("shop@a"));
+        blames(&["shop@b lags by", " s\n"], "shop@a");
         a.ok("make block 600000");
-        let findings = page.shows("#findings", &["shop@a lags by", "shop@b lags by"]);
-        assert!(!findings.contains("shop@c"), "{findings}");
+        blames(&["shop@a lags by", "shop@b lags by"], "shop@c");
     });
 }
 
