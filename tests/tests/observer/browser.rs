@@ -21,19 +21,24 @@ pub(crate) struct Browser {
     pub(crate) folder: TempDir,
 }
 
+/// The driver and its address, or what it has said. It chooses a port that is free for IPv6, and ends if it is taken for IPv4.
+fn start_driver() -> Result<(Process, String), Vec<String>> {
+    let mut command = Command::new("chromedriver");
+    command.arg("--port=0").stdout(Stdio::piped()).stderr(Stdio::null());
+    let (mut driver, mut said) = (Process(command.spawn().unwrap()), Vec::new());
+    let lines = BufReader::new(driver.0.stdout.as_mut().unwrap()).lines().map(Result::unwrap);
+    let mut lines = lines.inspect(|line| said.push(line.clone()));
+    let port =
+        lines.find_map(|line| Some(line.split_once("successfully on port ")?.1.replace('.', "")));
+    port.map(|port| (driver, format!("127.0.0.1:{port}"))).ok_or(said)
+}
+
 impl Browser {
     /// A browser that shows this address; `None` if none is installed.
     pub(crate) fn open(url: &str) -> Option<Self> {
         has("chromedriver").then_some(())?;
-        let mut driver = Command::new("chromedriver");
-        let mut driver = Process(
-            driver.arg("--port=0").stdout(Stdio::piped()).stderr(Stdio::null()).spawn().unwrap(),
-        );
-        let mut lines =
-            BufReader::new(driver.0.stdout.as_mut().unwrap()).lines().map(Result::unwrap);
-        let port = lines
-            .find_map(|line| Some(line.split_once("successfully on port ")?.1.replace('.', "")));
-        let (address, folder) = (format!("127.0.0.1:{}", port.unwrap()), TempDir::new().unwrap());
+        let ((driver, address), folder) =
+            (until(start_driver, Result::is_ok).unwrap(), TempDir::new().unwrap());
         let flags = "--headless --disable-gpu --disable-quic --no-first-run --disable-background-networking \
             --disable-component-update --disable-sync --disable-dev-shm-usage --hide-scrollbars";
         let mut args: Vec<_> = flags.split(' ').map(ToOwned::to_owned).collect();

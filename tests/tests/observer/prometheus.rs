@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 use std::fs;
-use std::io::Write as _;
-use std::net::{SocketAddr, TcpListener};
+use std::io::{BufRead as _, BufReader, Write as _};
+use std::net::SocketAddr;
 use std::process::{Command, Stdio};
 
 use serde_json::Value;
@@ -92,15 +92,21 @@ fn query_in_a_server(target: SocketAddr, dashboard: &str) {
     );
     let config = format!("{{rule_files: ['{MONITORING}/alerts.yaml'], scrape_configs: {scrapes}}}");
     fs::write(folder.path().join("prometheus.yml"), config).unwrap();
-    let address = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().to_string();
     let mut server = Command::new("prometheus");
     server.args([
         "--config.file=prometheus.yml",
         "--storage.tsdb.path=data",
         "--web.listen-address",
-        &address,
+        "127.0.0.1:0",
     ]);
-    let _server = Process(server.current_dir(folder.path()).stderr(Stdio::null()).spawn().unwrap());
+    let mut server =
+        Process(server.current_dir(folder.path()).stderr(Stdio::piped()).spawn().unwrap());
+    let mut log = BufReader::new(server.0.stderr.as_mut().unwrap()).lines().map(Result::unwrap);
+    let address = log
+        .find_map(|line| {
+            Some(line.split_once("Listening on\"")?.1.rsplit_once("address=")?.1.to_owned())
+        })
+        .unwrap();
     let query = |expr: &str| {
         let body: String = expr.bytes().map(|byte| format!("%{byte:02x}")).collect();
         let head = "POST /api/v1/query HTTP/1.0\r\nContent-Type: application/x-www-form-urlencoded";

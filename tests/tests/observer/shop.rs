@@ -10,6 +10,7 @@ use crate::binary::starlings;
 use crate::until;
 
 /// A process that is killed when this is dropped.
+#[derive(Debug)]
 pub(crate) struct Process(pub(crate) Child);
 
 pub(crate) struct Shop {
