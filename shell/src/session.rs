@@ -163,26 +163,30 @@ impl Session {
 
     /// Connects to a node, unless it is this one or is connected already.
     pub(crate) async fn reach(&self, place: &NodeId) -> Result<(), SpawnError> {
-        reach(&self.node, self.there.as_ref(), place).await
+        let mut address = None;
+        // An attached shell asks its node where the other one is.
+        if let Some(there) = self.there.as_ref().filter(|_| !is_reached(&self.node, place)) {
+            let mut peers = peers_of(&self.node, there).await.into_iter();
+            address = peers.find(|(peer, _)| peer == place).and_then(|(_, address)| address);
+        }
+        reach(&self.node, place, address).await
     }
 }
 
-/// The same; an attached shell asks its node for the address.
+fn is_reached(node: &Node, place: &NodeId) -> bool {
+    place == node.name() || node.connected_instance(place).is_some()
+}
+
+/// Connects to a node, at this address if there is one, unless it is this node or is connected already.
 pub(crate) async fn reach(
     node: &Node,
-    there: Option<&NodeId>,
     place: &NodeId,
+    address: Option<String>,
 ) -> Result<(), SpawnError> {
-    if place == node.name() || node.connected_instance(place).is_some() {
+    if is_reached(node, place) {
         return Ok(());
     }
-    let mut dial = node.connect_to(place);
-    if let Some(there) = there
-        && let Some((_, Some(address))) =
-            peers_of(node, there).await.into_iter().find(|(peer, _)| peer == place)
-    {
-        dial = dial.at(address);
-    }
+    let dial = address.into_iter().fold(node.connect_to(place), |dial, address| dial.at(address));
     dial.await.map_err(|_| SpawnError::NoConnection(place.clone()))
 }
 

@@ -5,7 +5,7 @@ use std::time::Duration;
 use serde_json::Value;
 use tokio::time::Instant;
 
-use super::{COMMANDS, family, named};
+use super::{COMMANDS, Command, family, named};
 use crate::failure::Failure;
 use crate::session::{Answer, Outcome, Session};
 use crate::types::TYPES;
@@ -24,8 +24,7 @@ pub(super) fn help(_: &mut Session, words: Words<'_>) -> Outcome {
 pub(crate) fn help_text(name: &str) -> Result<String, Failure> {
     let name = name.split_whitespace().collect::<Vec<_>>().join(" ");
     if name.is_empty() {
-        let usages = COMMANDS.iter().map(|c| (usage(c.name, c.args), c.about));
-        return Ok(usages.map(|(usage, about)| two_columns(&usage, about)).collect());
+        return Ok(listing(COMMANDS));
     }
     let Some(command) = named(&name) else {
         let family: Vec<_> = family(&name).collect();
@@ -33,8 +32,7 @@ pub(crate) fn help_text(name: &str) -> Result<String, Failure> {
             let message = format!("{name:?} is no command; `help` lists them");
             return Err(Failure::bad_command(message));
         }
-        let usages = family.iter().map(|c| (usage(c.name, c.args), c.about));
-        return Ok(usages.map(|(usage, about)| two_columns(&usage, about)).collect());
+        return Ok(listing(family));
     };
     let mut text = format!("{}\n    {}\n", usage(command.name, command.args), command.about);
     if ["spawn", "call", "cast", "types"].contains(&command.name) {
@@ -50,8 +48,11 @@ pub(crate) fn help_text(name: &str) -> Result<String, Failure> {
 
 /// The help for the commands with these names.
 pub(super) fn help_of(names: &[&str]) -> String {
-    let commands = COMMANDS.iter().filter(|command| names.contains(&command.name));
-    commands.map(|c| two_columns(&usage(c.name, c.args), c.about)).collect()
+    listing(COMMANDS.iter().filter(|command| names.contains(&command.name)))
+}
+
+fn listing<'a>(commands: impl IntoIterator<Item = &'a Command>) -> String {
+    commands.into_iter().map(|c| two_columns(&usage(c.name, c.args), c.about)).collect()
 }
 
 pub(super) fn usage(name: &str, args: &str) -> String {

@@ -1,7 +1,7 @@
 //! `top` and `why`: the answers of several reports, joined.
 
 use std::cmp::Reverse;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use starlings::inspection::{Cell, Query, Report};
@@ -53,11 +53,10 @@ pub(super) async fn why(session: &mut Session, mut words: Words<'_>) -> Outcome 
     let about: NodeId = words.need("NODE")?.parse()?;
     words.end()?;
     let mut asked = JoinSet::new();
-    for witness in witnesses(session, &about).await {
-        let (node, there, about) = (session.node.clone(), session.there.clone(), about.clone());
+    for (witness, address) in witnesses(session, &about).await {
+        let (node, about) = (session.node.clone(), about.clone());
         asked.spawn(async move {
-            let said =
-                tokio::time::timeout(WHY_WAIT_MAX, said(&node, there.as_ref(), &witness, &about));
+            let said = tokio::time::timeout(WHY_WAIT_MAX, said(&node, &witness, address, &about));
             let said = said.await.unwrap_or_else(|_| Err(Failure::new("Timeout", "no answer")));
             let name = witness.as_str();
             said.unwrap_or_else(|it| {
@@ -82,8 +81,8 @@ pub(super) async fn why(session: &mut Session, mut words: Words<'_>) -> Outcome 
     Ok(answer(&why, &mut session.pids))
 }
 
-/// The node itself, and all that this shell or its peers are connected with.
-async fn witnesses(session: &Session, about: &NodeId) -> BTreeSet<NodeId> {
+/// The node itself, and all that this shell or its peers are connected with; with the addresses that the attached node has.
+async fn witnesses(session: &Session, about: &NodeId) -> BTreeMap<NodeId, Option<String>> {
     let node = &session.node;
     let mut all: BTreeSet<_> =
         [node.nodes(), vec![about.clone(), node.name().clone()]].concat().into_iter().collect();
@@ -91,9 +90,10 @@ async fn witnesses(session: &Session, about: &NodeId) -> BTreeSet<NodeId> {
         all.remove(node.name());
         all.extend(node.hidden_nodes().into_iter().chain(session.there.clone()));
     }
+    let mut all: BTreeMap<_, _> = all.into_iter().map(|witness| (witness, None)).collect();
     if let Some(there) = &session.there {
         let peers = tokio::time::timeout(WHY_WAIT_MAX, crate::session::peers_of(node, there)).await;
-        all.extend(peers.unwrap_or_default().into_iter().map(|(peer, _)| peer));
+        all.extend(peers.unwrap_or_default());
     }
     all
 }
@@ -101,11 +101,11 @@ async fn witnesses(session: &Session, about: &NodeId) -> BTreeSet<NodeId> {
 /// The last ends and beginnings of sessions that a node has had with another one; or with any, if it is that one.
 async fn said(
     node: &Node,
-    there: Option<&NodeId>,
     witness: &NodeId,
+    address: Option<String>,
     about: &NodeId,
 ) -> Result<Vec<Vec<Cell>>, Failure> {
-    reach(node, there, witness).await?;
+    reach(node, witness, address).await?;
     let events = node.report(witness, Query::new("events").filter("sessions").limit(1000)).await?;
     let cell = |row, column| events.cell(row, column).cloned().unwrap_or(Cell::Empty);
     let is_about = |row| witness == about || cell(row, "about") == about.as_str().into();
