@@ -111,7 +111,7 @@ impl Content {
     pub(super) fn replace(&mut self, hash: u64, current: Option<Entry>, new: Entry) -> Changed {
         self.on_added(hash, &new);
         current.iter().for_each(|current| self.on_removed(current));
-        self.table.put(hash, new.clone());
+        self.table.put(hash, &new);
         Changed { before: current, after: Some(new) }
     }
 
@@ -143,7 +143,7 @@ impl Content {
                 self.others.insert((hash, current.dot()), current.clone());
             }
         }
-        self.table.put(hash, new.clone());
+        self.table.put(hash, &new);
         Some(Changed { before: current, after: Some(new) })
     }
 
@@ -176,7 +176,7 @@ impl Content {
             Some(after) if before.as_ref().is_some_and(|it| it.dot() == after.dot()) => {
                 return None;
             }
-            Some(after) => drop(self.table.put(hash, after.clone())),
+            Some(after) => drop(self.table.put(hash, after)),
             None => drop(self.table.remove(hash, |entry| entry.key() == key)),
         }
         (before.is_some() || after.is_some()).then_some(Changed { before, after })
@@ -277,10 +277,16 @@ impl Content {
         (hashes, last)
     }
 
-    /// The writes of the keys with a hash.
-    pub(super) fn writes_at(&self, hash: u64) -> Vec<Entry> {
-        let read = self.table.entries_at(hash).into_iter().filter(|entry| !entry.is_sum());
-        read.chain(self.others_in(hash, hash).map(|(_, entry)| entry.clone())).collect()
+    /// Looks at the writes of the keys with a hash.
+    pub(super) fn each_at(&self, hash: u64, mut look: impl FnMut(&Entry)) {
+        self.table.each_at(hash, |entry| {
+            if !entry.is_sum() {
+                look(entry);
+            }
+        });
+        if !self.others.is_empty() {
+            self.others_in(hash, hash).for_each(|(_, entry)| look(entry));
+        }
     }
 
     /// When the next write expires.

@@ -55,7 +55,9 @@ impl Loads {
 
     /// A key with this hash was written or removed.
     pub(super) fn on_written(&mut self, hash: u64) {
-        self.outdate(hash, hash);
+        if !self.loading.is_empty() {
+            self.outdate(hash, hash);
+        }
     }
 
     /// A copy has told what there is of a part of the hashes, and of what was replaced or dropped it tells little.

@@ -120,13 +120,13 @@ impl Table {
     }
 
     /// Sets the entry of its key, and gives the one before.
-    pub(super) fn put(&self, hash: u64, entry: Entry) -> Option<Entry> {
+    pub(super) fn put(&self, hash: u64, entry: &Entry) -> Option<Entry> {
         let mut part = self.part(hash).write();
         let before = part.put(hash, entry.clone());
         match &before {
-            Some(before) => usage::note(&entry, before, self.step()),
+            Some(before) => usage::note(entry, before, self.step()),
             None => {
-                usage::begin(&entry, self.step());
+                usage::begin(entry, self.step());
                 self.len.fetch_add(1, Relaxed);
             }
         }
@@ -135,7 +135,7 @@ impl Table {
             order.note(Change::Put(entry.clone()));
         }
         if let Some(bound) = self.bound.get() {
-            bound.add(hash, &entry, |hash| self.take_read(hash));
+            bound.add(hash, entry, |hash| self.take_read(hash));
         }
         before
     }
@@ -195,21 +195,30 @@ impl Table {
     pub(super) fn some_from(&self, first: u64, mut look: impl FnMut(u64, &Entry)) -> u64 {
         let part = self.part(first).read();
         let (entries, last) = part.beside(first);
+        // Entries lie all over the memory. In a loop that does nothing else, the processor fetches many at once.
+        let ends = part.beside(first).0.filter_map(|entry| entry.value().last());
+        std::hint::black_box(ends.fold(0, |all, end| all ^ end));
         let hashed = entries.map(|entry| (hash(entry.key()), entry));
         hashed.filter(|(hash, _)| *hash >= first).for_each(|(hash, entry)| look(hash, entry));
         last
     }
 
-    /// The entries whose keys have a hash.
-    pub(super) fn entries_at(&self, hash: u64) -> Vec<Entry> {
-        let mut entries = Vec::new();
+    /// Looks at the entries whose keys have a hash.
+    pub(super) fn each_at(&self, hash: u64, mut look: impl FnMut(&Entry)) {
         self.part(hash).read().find(hash, |entry| {
             if self::hash(entry.key()) == hash {
-                entries.push(entry.clone());
+                look(entry);
             }
             false
         });
-        entries
+    }
+
+    /// Makes room in an empty part for as many entries as the part before it has: hashes are spread evenly.
+    pub(super) fn make_room(&self, part: usize) {
+        let len = part.checked_sub(1).map_or(0, |before| self.part_len(before));
+        if let Some(part) = self.parts.get(part) {
+            part.write().make_room(len);
+        }
     }
 
     /// Has entries go that nobody uses for so long from now on, unless a time is set already.

@@ -9,6 +9,7 @@ use std::collections::BTreeMap;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use starlings_replication::proto::batch::{Message, encode, put_bytes, take_bytes};
+use starlings_replication::proto::readers::BATCH_BYTES;
 use starlings_runtime::Form;
 
 use super::entry::{Dot, Share};
@@ -374,6 +375,12 @@ impl Items {
 /// A head, the fields behind it, and the items.
 type Body<H, M, I> = (H, M, Vec<(I, MoreItem)>);
 
+/// A guess at the size of an item, so that the list of them hardly ever grows. Bytes.
+const ITEM_BYTES: usize = 64;
+
+/// Most items for which there is room before they are read. Count: those of a full batch.
+const ITEMS_AT_FIRST: usize = BATCH_BYTES / ITEM_BYTES;
+
 /// Reads a body.
 pub(super) fn read_body<'a, H, M, I>(message: &Message<'a>) -> Option<Body<H, M, I>>
 where
@@ -384,7 +391,7 @@ where
     let mut rest = message.body;
     let (head, more) = postcard::take_from_bytes(take_bytes(&mut rest)?).ok()?;
     let more = read_more(more)?;
-    let mut items = Vec::new();
+    let mut items = Vec::with_capacity((rest.len() / ITEM_BYTES).min(ITEMS_AT_FIRST));
     while !rest.is_empty() {
         let (item, more) = postcard::take_from_bytes(take_bytes(&mut rest)?).ok()?;
         items.push((item, read_more(more)?));

@@ -515,6 +515,9 @@ impl State {
             }
             copying.part += 1;
             copying.is_fresh = copying.part < PARTS && self.is_empty(copying.part);
+            if copying.is_fresh && !self.known.is_bounded {
+                self.table().make_room(copying.part);
+            }
         }
         true
     }

@@ -309,19 +309,19 @@ impl Sender<'_> {
         hash: u64,
         (names, items): (&mut Names, &mut Items),
     ) {
-        for entry in self.content.writes_at(hash) {
+        self.content.each_at(hash, |entry| {
             let Dot { replica, number } = entry.dot();
             if number <= serving.has.get(replica) && !entry.is_share() {
                 items.push(&Listed::Known(names.name(replica), number), &MoreItem::default());
             } else if !entry.is_over(now) {
-                written(names, &entry, now, |written, share| {
+                written(names, entry, now, |written, share| {
                     items.push(
                         &Listed::Written(written),
                         &MoreItem { share, ..MoreItem::default() },
                     );
                 });
             }
-        }
+        });
     }
 
     fn list(&self, first: u64) -> List {

@@ -83,6 +83,16 @@ impl Part {
         self.table(hash).find(inner(hash), is_it)
     }
 
+    /// Has an empty part take so many entries without growing.
+    pub(super) fn make_room(&mut self, len: usize) {
+        if self.len > 0 {
+            return;
+        }
+        let tables = if len > TOGETHER_MAX { 1 << TABLE_BITS } else { 1 };
+        let table = || HashTable::with_capacity(len / tables);
+        (self.first, self.others) = (table(), (1..tables).map(|_| table()).collect());
+    }
+
     /// Sets the entry of its key, and gives the one before.
     pub(super) fn put(&mut self, hash: u64, entry: Entry) -> Option<Entry> {
         self.bytes += size(&entry);
@@ -150,6 +160,23 @@ mod tests {
         let (key, dot) = (number.to_be_bytes(), Dot { replica: 0, number });
         let parts = Parts { dot, stamp: Stamp(0), form: 0, end: None, key: &key, value: &[] };
         Entry::new(&parts, &mut Vec::new())
+    }
+
+    #[test]
+    fn room_that_is_made_loses_no_entry_and_hides_none() {
+        let hash_of = |number: u64| hash(&number.to_be_bytes());
+        for expected in [0, 10, TOGETHER_MAX, 8 * TOGETHER_MAX] {
+            let mut part = Part::default();
+            for number in 0..2 * TOGETHER_MAX as u64 {
+                part.make_room(expected);
+                part.put(hash_of(number), entry(number));
+            }
+            for number in 0..2 * TOGETHER_MAX as u64 {
+                let is_it = |entry: &Entry| entry.dot().number == number;
+                assert!(part.find(hash_of(number), is_it).is_some(), "{expected}: {number}");
+                assert!(part.beside(hash_of(number)).0.any(is_it), "{expected}: {number}");
+            }
+        }
     }
 
     #[test]
