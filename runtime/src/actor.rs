@@ -157,6 +157,13 @@ pub trait Remote: Actor {
         None
     }
 
+    /// Where the key of the arguments of `init` is kept; it is computed for each spawn otherwise.
+    #[doc(hidden)]
+    #[must_use]
+    fn args_key() -> Option<&'static std::sync::OnceLock<MethodKey>> {
+        None
+    }
+
     /// Has the invoker make and send a message of a method; `None` if nothing was sent.
     #[doc(hidden)]
     fn invoke(method: usize, invoker: &mut impl Invoker<Self>) -> Option<()> {

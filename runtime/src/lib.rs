@@ -58,6 +58,8 @@ pub use identity::{Incarnation, NODE_NAME_BYTES_MAX, NodeId, NodeIdError, NodeIn
 #[doc(hidden)]
 pub use life::handoff::{Encoded, Handoff};
 pub use life::handoff::{HAND_ON_BYTES_MAX, HandOnError, HandedOn};
+#[doc(hidden)]
+pub use life::hosting::spawn_boxed;
 pub use life::requeue::Requeue;
 pub use life::slice::Last;
 pub use life::spawn::{MonitoredSpawn, SPAWN_TIMEOUT_DEFAULT, Spawn, Spawning};

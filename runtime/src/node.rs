@@ -17,6 +17,7 @@ pub(crate) mod timers;
 pub(crate) mod types;
 
 use std::any::{Any, TypeId};
+use std::borrow::Cow;
 use std::fmt;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
@@ -32,6 +33,7 @@ use crate::bond::signal::Signal;
 use crate::error::CallError;
 use crate::identity::{NodeId, NodeInstance};
 use crate::life::cell::AnyCell;
+use crate::life::hosting::spawn_boxed;
 use crate::life::spawn::Spawn;
 use crate::node::counters::Counters;
 use crate::node::followers::Follower;
@@ -135,8 +137,15 @@ impl Node {
     /// bound already.
     #[must_use]
     pub fn bind(&self, pid: &AnyPid) -> AnyPid {
-        let bound = pid.home().owner().is_some_and(|owner| owner.is(self));
-        if bound { pid.clone() } else { AnyPid::new(self.peer(pid.instance()), pid.serial()) }
+        self.bound(pid).into_owned()
+    }
+
+    /// As [`Node::bind`], without a copy of a pid that is bound already.
+    fn bound<'a>(&self, pid: &'a AnyPid) -> Cow<'a, AnyPid> {
+        if pid.home().is_owned_by(self) {
+            return Cow::Borrowed(pid);
+        }
+        Cow::Owned(AnyPid::new(self.peer(pid.instance()), pid.serial()))
     }
 
     /// Parses a pid as people write it: `<0.7>` and `<this-node.7>` are local; `<node.7>` belongs to the
@@ -163,7 +172,7 @@ impl Node {
     /// Whether the actor is alive. For a remote pid: whether that life of its node is connected.
     #[must_use]
     pub fn is_alive(&self, pid: &AnyPid) -> bool {
-        let pid = self.bind(pid);
+        let pid = self.bound(pid);
         if pid.is_local() {
             return self.cell(pid.serial()).is_some_and(|cell| cell.core().ended().is_none());
         }
@@ -175,13 +184,16 @@ impl Node {
     /// # Errors
     /// Any [`RegisterError`]; the names are unchanged.
     pub fn register(&self, name: &str, pid: &impl AsRef<AnyPid>) -> Result<(), RegisterError> {
-        let pid = self.bind(pid.as_ref());
+        self.register_bound(name, self.bind(pid.as_ref()))
+    }
+
+    fn register_bound(&self, name: &str, pid: AnyPid) -> Result<(), RegisterError> {
         if !pid.is_local() {
             return Err(RegisterError::NotLocal(pid));
         }
         let cell = self.cell(pid.serial()).ok_or(RegisterError::NoProc)?;
         let register = || self.0.names.register(name, &pid);
-        cell.core().unless_ended(register).unwrap_or(Err(RegisterError::NoProc))
+        cell.core().list(register).unwrap_or(Err(RegisterError::NoProc))
     }
 
     /// Frees a name; `false` if no actor held it.
@@ -216,7 +228,7 @@ impl Node {
     where
         F: Future<Output: Send> + Send + 'static,
     {
-        self.0.runtime.spawn(task)
+        spawn_boxed(&self.0.runtime, Box::pin(task))
     }
 
     /// The runtime of the services that go on while the program blocks its threads. It is the program's in a node without

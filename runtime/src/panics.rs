@@ -1,5 +1,6 @@
 //! Runs the program's own code. A panic in it ends only what the code was called for.
 
+use std::any::Any;
 use std::future::Future;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::pin::Pin;
@@ -16,7 +17,13 @@ use crate::remote::sender;
 /// Runs the program's code; a panic in it becomes an exit reason.
 #[inline]
 pub(crate) fn catch_panic<T>(act: impl FnOnce() -> T) -> Result<T> {
-    catch_unwind(AssertUnwindSafe(act)).map_err(|panic| ExitReason::panicked(&*panic))
+    catch_unwind(AssertUnwindSafe(act)).map_err(reason_of)
+}
+
+#[cold]
+#[inline(never)]
+fn reason_of(panic: Box<dyn Any + Send>) -> ExitReason {
+    ExitReason::panicked(&*panic)
 }
 
 /// Drops a value of the program's. A panic in its `Drop` is logged.
@@ -39,10 +46,14 @@ pub(crate) fn hand_over<T>(asker: oneshot::Sender<T>, answer: T) {
 /// this thread is all that is known of its origin.
 fn log_panic<T>(act: impl FnOnce()) {
     if let Err(reason) = catch_panic(act) {
-        let pid = sender::acting().map(|serial| display(format!("<0.{serial}>")));
-        let kind = std::any::type_name::<T>();
-        tracing::warn!(pid, kind, %reason, "what was dropped or woken panicked");
+        warn_of_panic(std::any::type_name::<T>(), reason);
     }
+}
+
+#[cold]
+fn warn_of_panic(kind: &str, reason: ExitReason) {
+    let pid = sender::acting().map(|serial| display(format!("<0.{serial}>")));
+    tracing::warn!(pid, kind, %reason, "what was dropped or woken panicked");
 }
 
 /// Awaits a future of the program's; a panic in it becomes an exit reason.

@@ -153,6 +153,8 @@ impl<A: Actor> Cx<A> {
     /// Subscribes this actor to [`NodeEvent`]s. First comes an `Up` for each node that is connected at this
     /// moment, then each change, without gap or duplicate. Source: `net_kernel:monitor_nodes/1`.
     pub fn monitor_nodes(&self) {
+        // Not within `list`: events are pushed, and the actor cannot end while it runs this.
+        self.cell.core().list(|| ());
         self.node.subscribe_nodes(self.me().serial(), |event: NodeEvent| {
             self.cell.mailbox.push_info(Info::new(event));
         });

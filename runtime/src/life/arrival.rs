@@ -8,6 +8,7 @@ use crate::life::cell::ActorCell;
 use crate::message::mailbox::{Arrival, Item, Overflow, Verdict};
 use crate::message::queue::Queue;
 use crate::message::reply::{CallBack, RemoteReply, ReplyTo};
+use crate::pid::AnyPid;
 use crate::remote::decoding::{self, Source};
 use crate::remote::pause::ReceiverKey;
 use crate::remote::wire::MethodKey;
@@ -94,9 +95,7 @@ impl<A: Actor> ActorCell<A> {
     }
 
     fn note_refused(&self, source: Source<'_>, error: &CallError) {
-        source.node.counters().note_refused();
-        let (node, pid) = (source.node.name(), self.core().pid());
-        tracing::debug!(%node, %pid, %error, "cast from another node dropped");
+        note_refused(source, self.core().pid(), error);
     }
 
     /// Decodes a message, and passes it on from where it lies: each further move of it costs measurable time.
@@ -118,6 +117,12 @@ impl<A: Actor> ActorCell<A> {
         decoding::decode_value(|| Ok(take((wire.decode)(method, payload, ReplyTo(back))?)))
             .map_err(|error| CallError::BadMessage(format!("the arguments: {error}")))
     }
+}
+
+#[cold]
+fn note_refused(source: Source<'_>, pid: &AnyPid, error: &CallError) {
+    source.node.counters().note_refused();
+    tracing::debug!(node = %source.node.name(), %pid, %error, "cast from another node dropped");
 }
 
 fn methods<A: Actor>() -> &'static [Method] {

@@ -19,6 +19,7 @@ use crate::message::mailbox::{Dropped, Fill, Item, Mailbox, Overflow, Refused, V
 use crate::message::reply::CallBack;
 use crate::message::trace::{self, TraceContext};
 use crate::node::Node;
+use crate::node::counters::Counters;
 use crate::panics::{catch_panic, discard};
 use crate::pid::AnyPid;
 use crate::proto::bonds::{Bonds, Effect};
@@ -77,6 +78,9 @@ pub(crate) trait AnyCell: Send + Sync + fmt::Debug {
     }
 
     fn close_mailbox(&self);
+
+    /// Closes the mailbox, and answers the calls in it, so that their callers can turn to a successor.
+    fn turn_away_queued(&self) {}
 
     /// How full its mailbox is.
     fn fill(&self) -> Fill;
@@ -227,7 +231,7 @@ impl<A: Actor> ActorCell<A> {
 
     /// Answers the calls among items that will not be begun, so that their callers can turn to a successor.
     #[cold]
-    pub(super) fn turn_away(&self, next: impl FnMut() -> Option<Item<A::Message>>) {
+    pub(super) fn turn_away(&self, next: &mut dyn FnMut() -> Option<Item<A::Message>>) {
         for item in std::iter::from_fn(next) {
             if !item.is_message() {
                 discard(item);
@@ -237,16 +241,9 @@ impl<A: Actor> ActorCell<A> {
         }
     }
 
-    /// The same for all that is in the mailbox, which is closed.
-    pub(super) fn turn_away_queued(&self) {
-        self.mailbox.close_with(|mut queue| self.turn_away(|| queue.pop_front()));
-    }
-
     pub(super) fn refuse(&self, message: A::Message, error: CallError) {
         if let Err(reason) = catch_panic(|| A::refuse(message, error)) {
-            let (pid, kind) = (self.core.pid(), self.core.type_name());
-            let node = pid.node();
-            tracing::warn!(%node, %pid, kind, %reason, "a message that was dropped panicked");
+            warn_of_panic(&self.core, reason);
         }
     }
 
@@ -288,15 +285,19 @@ impl<A: Actor> ActorCell<A> {
         if !trace::is_wanted() {
             return None;
         }
-        self.core.pid().home().owner().map(|node| trace::outgoing(&node))
+        trace::outgoing_to(self.core.pid())
     }
 
-    #[cold]
     fn note_overflow(&self) {
-        if let Some(node) = self.core.pid().home().owner() {
-            node.counters().note_overflow();
-        }
+        self.core.count(Counters::note_overflow);
     }
+}
+
+#[cold]
+fn warn_of_panic(core: &Core, reason: ExitReason) {
+    let (pid, kind) = (core.pid(), core.type_name());
+    let node = pid.node();
+    tracing::warn!(%node, %pid, kind, %reason, "a message that was dropped panicked");
 }
 
 impl<A: Actor> AnyCell for ActorCell<A> {
@@ -352,6 +353,10 @@ impl<A: Actor> AnyCell for ActorCell<A> {
 
     fn close_mailbox(&self) {
         self.mailbox.close();
+    }
+
+    fn turn_away_queued(&self) {
+        self.mailbox.close_with(|mut queue| self.turn_away(&mut || queue.pop_front()));
     }
 
     fn fill(&self) -> Fill {

@@ -12,6 +12,7 @@ use tokio::sync::oneshot;
 use crate::actor::tasks::Gone;
 use crate::life::hosting::KillSwitch;
 use crate::life::spawn::Options;
+use crate::node::counters::Counters;
 use crate::panics::hand_over;
 use crate::pid::AnyPid;
 use crate::proto::bonds::{Bonds, Farewell};
@@ -49,6 +50,8 @@ struct Life {
     /// Whether the actor has given up everything that it held, so that those who wait for its end can be
     /// informed.
     is_torn_down: bool,
+    /// See [`End::is_listed`].
+    is_listed: bool,
 }
 
 /// Whether an actor goes on.
@@ -88,6 +91,7 @@ impl Core {
             kill: None,
             lingering: None,
             is_torn_down: false,
+            is_listed: false,
         };
         Self {
             pid,
@@ -126,6 +130,14 @@ impl Core {
     /// Where the actor leaves state for its next life, if its supervisor keeps some.
     pub(crate) fn slot(&self) -> Option<&LentSlot> {
         self.slot.as_ref()
+    }
+
+    /// Changes a count of the actor's node.
+    #[cold]
+    pub(crate) fn count(&self, note: fn(&Counters)) {
+        if let Some(node) = self.pid.home().owner() {
+            note(node.counters());
+        }
     }
 
     pub(crate) fn set_kill_switch(&self, switch: KillSwitch) {
@@ -171,10 +183,12 @@ impl Core {
         life.ended().is_none().then(|| look(life.bonds.as_deref().unwrap_or(&none)))
     }
 
-    /// Runs `act` before the actor ends, or not at all. So the end takes back what `act` gives to the actor.
-    pub(crate) fn unless_ended<T>(&self, act: impl FnOnce() -> T) -> Option<T> {
-        let life = self.life.lock();
-        life.ended().is_none().then(act)
+    /// Runs `enter`, which enters the actor into a table of its node, before the actor ends or not at all. So the end takes
+    /// the actor out again.
+    pub(crate) fn list<T>(&self, enter: impl FnOnce() -> T) -> Option<T> {
+        let mut life = self.life.lock();
+        life.is_listed = true;
+        life.ended().is_none().then(enter)
     }
 
     pub(crate) fn ended(&self) -> Option<ExitReason> {
@@ -267,7 +281,8 @@ impl Core {
         Some(End {
             reason,
             first,
-            farewell: life.bonds.take().map(|mut bonds| bonds.take_all()).unwrap_or_default(),
+            farewell: life.bonds.take().map(|mut bonds| bonds.take_all()),
+            is_listed: life.is_listed,
         })
     }
 
@@ -301,6 +316,9 @@ impl Core {
 
 impl Life {
     fn take_waiters(&mut self, stage: Stage) -> Vec<EndWaiter> {
+        if self.end_waiters.is_empty() {
+            return Vec::new();
+        }
         self.end_waiters.extract_if(.., |waiter| waiter.stage == stage).collect()
     }
 
@@ -315,7 +333,10 @@ impl Life {
 /// What follows from the end of an actor.
 pub(crate) struct End {
     pub(crate) reason: ExitReason,
-    pub(crate) farewell: Farewell,
+    /// `None` if the actor never had a bond.
+    pub(crate) farewell: Option<Farewell>,
+    /// Whether the actor may have a name or get the events of nodes. All actors share the locks of these tables.
+    pub(crate) is_listed: bool,
     first: Vec<EndWaiter>,
 }
 

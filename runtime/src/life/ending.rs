@@ -1,18 +1,17 @@
 //! Reports the birth of an actor, or that there is none, and its end.
 
-use std::future::{Future, poll_fn};
+use std::future::{Future, Pending, pending, poll_fn};
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};
 
-use crate::actor::Actor;
 use crate::error::SpawnError;
-use crate::life::cell::{ActorCell, AnyCell};
+use crate::life::cell::AnyCell;
 use crate::life::spawn::SPAWN_TIMEOUT_DEFAULT;
 use crate::life::spawn_reply::{Answer, SpawnReply};
 use crate::node::Node;
 use crate::node::registry::SpawnName;
-use crate::node::timers::timeout;
+use crate::node::timers::Timed;
 use crate::reason::ExitReason;
 use crate::remote::limits::{ACTOR, Permit};
 
@@ -21,17 +20,17 @@ pub(super) type FailedStart = (SpawnError, ExitReason);
 
 /// Reports the actor's birth or failure, and its end. If it is dropped before it has reported an end, the
 /// task was killed.
-pub(crate) struct Ending<A: Actor> {
+pub(crate) struct Ending {
     pub(super) node: Node,
-    pub(super) cell: Arc<ActorCell<A>>,
+    pub(super) cell: Arc<dyn AnyCell>,
     spawn_reply: Option<SpawnReply>,
     /// Of the peer that has spawned the actor.
     permit: Permit<ACTOR>,
     is_told: bool,
 }
 
-impl<A: Actor> Ending<A> {
-    pub(crate) fn new(node: Node, cell: Arc<ActorCell<A>>, mut spawn_reply: SpawnReply) -> Self {
+impl Ending {
+    pub(crate) fn new(node: Node, cell: Arc<dyn AnyCell>, mut spawn_reply: SpawnReply) -> Self {
         let permit = match &mut spawn_reply.answer {
             Answer::Local(_) => Permit::default(),
             Answer::Remote { permit, .. } => std::mem::take(permit),
@@ -40,14 +39,29 @@ impl<A: Actor> Ending<A> {
     }
 
     /// Waits for `init`. `None` if its timeout expires, or if the spawner gives up.
-    pub(super) async fn wait_for<T>(&mut self, init: impl Future<Output = T> + Unpin) -> Option<T> {
-        let within = self.spawn_reply.as_ref().map_or(SPAWN_TIMEOUT_DEFAULT, |b| b.options.timeout);
-        let mut init = timeout(Arc::clone(self.node.timers()), within, init);
+    pub(super) async fn wait_for<T>(
+        &mut self,
+        mut init: impl Future<Output = T> + Unpin,
+    ) -> Option<T> {
+        let mut timeout = self.timeout();
         poll_fn(|task| match Pin::new(&mut init).poll(task) {
-            Poll::Ready(outcome) => Poll::Ready(outcome),
-            Poll::Pending => self.poll_given_up(task).map(|()| None),
+            Poll::Ready(outcome) => Poll::Ready(Some(outcome)),
+            Poll::Pending => self.poll_too_late(&mut timeout, task).map(|()| None),
         })
         .await
+    }
+
+    fn timeout(&self) -> Timed<Pending<()>> {
+        let within = self.spawn_reply.as_ref().map_or(SPAWN_TIMEOUT_DEFAULT, |b| b.options.timeout);
+        self.node.timeout(within, pending())
+    }
+
+    fn poll_too_late(
+        &mut self,
+        timeout: &mut Timed<Pending<()>>,
+        cx: &mut Context<'_>,
+    ) -> Poll<()> {
+        if Pin::new(timeout).poll(cx).is_ready() { Poll::Ready(()) } else { self.poll_given_up(cx) }
     }
 
     /// Ready when a spawner on this node has given up.
@@ -91,25 +105,20 @@ impl<A: Actor> Ending<A> {
         }
         // First: a peer that has seen the end finds room.
         drop(std::mem::take(&mut self.permit));
-        let lingering = self.cell.core().take_lingering(&reason);
-        let cell = Arc::clone(&self.cell) as Arc<dyn AnyCell>;
-        let grave = ExitNotifier {
-            node: self.node.clone(),
-            cell,
-            reason,
-            spawn_reply: self.spawn_reply.take(),
-            error,
+        let spawner = self.spawn_reply.take().map(|spawn_reply| (spawn_reply, error));
+        let Some(mut gone) = self.cell.core().take_lingering(&reason) else {
+            return report(&self.node, &*self.cell, reason, spawner);
         };
-        if let Some(mut gone) = lingering {
-            self.node.run(async move {
-                gone.recv().await;
-                drop(grave);
-            });
-        }
+        let (node, cell) = (self.node.clone(), Arc::clone(&self.cell));
+        let grave = ExitNotifier { node, cell, reason, spawner };
+        self.node.run(async move {
+            gone.recv().await;
+            drop(grave);
+        });
     }
 }
 
-impl<A: Actor> Drop for Ending<A> {
+impl Drop for Ending {
     fn drop(&mut self) {
         self.tell(ExitReason::Killed, None);
     }
@@ -120,20 +129,25 @@ struct ExitNotifier {
     node: Node,
     cell: Arc<dyn AnyCell>,
     reason: ExitReason,
-    /// The spawner that still waits if there is no child, and the error for it.
-    spawn_reply: Option<SpawnReply>,
-    error: Option<SpawnError>,
+    spawner: Option<Spawner>,
 }
 
 impl Drop for ExitNotifier {
     fn drop(&mut self) {
         let reason = std::mem::replace(&mut self.reason, ExitReason::Normal);
-        if self.node.tear_down(&*self.cell, self.cell.core().lane(), reason) {
-            self.node.counters().note_exited();
-        }
-        if let Some(spawn_reply) = self.spawn_reply.take() {
-            let ended = || self.cell.core().ended().unwrap_or(ExitReason::Killed);
-            spawn_reply.fail(self.error.take().unwrap_or_else(|| SpawnError::InitFailed(ended())));
-        }
+        report(&self.node, &*self.cell, reason, self.spawner.take());
+    }
+}
+
+/// The spawner that still waits if there is no child, and the error for it.
+type Spawner = (SpawnReply, Option<SpawnError>);
+
+fn report(node: &Node, cell: &dyn AnyCell, reason: ExitReason, spawner: Option<Spawner>) {
+    if node.tear_down(cell, cell.core().lane(), reason) {
+        node.counters().note_exited();
+    }
+    if let Some((spawn_reply, error)) = spawner {
+        let ended = || cell.core().ended().unwrap_or(ExitReason::Killed);
+        spawn_reply.fail(error.unwrap_or_else(|| SpawnError::InitFailed(ended())));
     }
 }

@@ -9,7 +9,9 @@ use std::task::Poll;
 
 use tokio::runtime::Handle;
 use tokio::sync::Notify;
-use tokio::task::AbortHandle;
+use tokio::task::{AbortHandle, JoinHandle};
+
+use crate::remote::carrier::BoxFuture;
 
 /// Ends a hosted future at its next await point, by dropping it.
 #[derive(Debug)]
@@ -27,12 +29,19 @@ impl KillSwitch {
     }
 }
 
-/// Runs `resident` as a task.
-pub(crate) fn host(
+/// Runs a future as a task. tokio's code for a task is compiled once for each type of output, and not for each future: see
+/// D77 in `docs/decisions.md`.
+#[inline(never)]
+pub fn spawn_boxed<T: Send + 'static>(
     runtime: &Handle,
-    resident: impl Future<Output = ()> + Send + 'static,
-) -> KillSwitch {
-    KillSwitch::Task(runtime.spawn(Box::pin(resident)).abort_handle())
+    task: BoxFuture<'static, T>,
+) -> JoinHandle<T> {
+    runtime.spawn(task)
+}
+
+/// Runs `resident` as a task.
+pub(crate) fn host(runtime: &Handle, resident: BoxFuture<'static, ()>) -> KillSwitch {
+    KillSwitch::Task(spawn_boxed(runtime, resident).abort_handle())
 }
 
 /// Runs `resident` on a thread of its own, where it may block.
@@ -42,14 +51,14 @@ pub(crate) fn host(
 pub(crate) fn host_on_thread(
     runtime: &Handle,
     name: &str,
-    resident: impl Future<Output = ()> + Send + 'static,
+    resident: BoxFuture<'static, ()>,
 ) -> io::Result<KillSwitch> {
     let killed = Arc::new(Notify::new());
     let (runtime, kill) = (runtime.clone(), Arc::clone(&killed));
     let life = move || {
         // Left last: the state of a killed actor is dropped here, and may start tasks.
         let _entered = runtime.enter();
-        let (mut kill, mut resident) = (pin!(kill.notified()), pin!(resident));
+        let (mut kill, mut resident) = (pin!(kill.notified()), resident);
         runtime.block_on(poll_fn(|cx| match kill.as_mut().poll(cx) {
             Poll::Ready(()) => Poll::Ready(()),
             Poll::Pending => resident.as_mut().poll(cx),

@@ -1,7 +1,5 @@
 //! Messages that wait, in their order, until their guard holds.
 
-use std::collections::BTreeMap;
-
 use crate::actor::Actor;
 use crate::message::mailbox::{Item, Mailbox, Overflow, REMOTE_BYTES_MAX};
 use crate::message::queue::Queue;
@@ -17,7 +15,8 @@ use crate::message::queue::Queue;
 /// message calls each guard once, however many messages wait.
 #[derive(Debug)]
 pub(crate) struct Postponed<M> {
-    by_method: BTreeMap<usize, Queue<PutOff<M>>>,
+    /// The methods for which messages wait, in no order.
+    by_method: Vec<(usize, Queue<PutOff<M>>)>,
     /// Messages ever put off: gives them their order.
     count: u64,
     len: u64,
@@ -35,7 +34,7 @@ struct PutOff<M> {
 
 impl<M> Default for Postponed<M> {
     fn default() -> Self {
-        Self { by_method: BTreeMap::new(), count: 0, len: 0, bytes: 0, is_told: false }
+        Self { by_method: Vec::new(), count: 0, len: 0, bytes: 0, is_told: false }
     }
 }
 
@@ -74,7 +73,10 @@ impl<M> Postponed<M> {
         self.len += 1;
         self.bytes += bytes;
         let message = PutOff { number: self.count, bytes, message };
-        self.by_method.entry(method).or_default().push_back(message);
+        match self.by_method.iter_mut().find(|(known, _)| *known == method) {
+            Some((_, waiting)) => waiting.push_back(message),
+            None => self.by_method.push((method, Queue::from_iter([message]))),
+        }
         mailbox.note_postponed(self.len);
         if matches!(A::OVERFLOW, Overflow::Refuse | Overflow::Wait) && is_full(self) {
             self.is_told = true;
@@ -89,12 +91,12 @@ impl<M> Postponed<M> {
         actor: &A,
         mailbox: &Mailbox<M>,
     ) -> Option<Item<M>> {
-        let (method, message) = self.take_first(|method| actor.admits(method))?;
+        let (method, message) = self.take_first(&|method| actor.admits(method))?;
         mailbox.note_postponed(self.len);
         if self.is_told && self.has_room(mailbox.capacity() / 2 + 1, REMOTE_BYTES_MAX as u64 / 2) {
             self.is_told = false;
             mailbox.open_methods();
-        } else if self.is_told && !self.by_method.contains_key(&method) {
+        } else if self.is_told && self.by_method.iter().all(|(known, _)| *known != method) {
             // Messages of the other methods may wait for one of this method.
             mailbox.open_method(method);
         }
@@ -103,17 +105,18 @@ impl<M> Postponed<M> {
 
     /// The oldest message, whatever its guard says.
     pub(super) fn take_oldest(&mut self) -> Option<Item<M>> {
-        self.take_first(|_| true).map(|(_, message)| message)
+        self.take_first(&|_| true).map(|(_, message)| message)
     }
 
-    fn take_first(&mut self, is_wanted: impl Fn(usize) -> bool) -> Option<(usize, Item<M>)> {
+    fn take_first(&mut self, is_wanted: &dyn Fn(usize) -> bool) -> Option<(usize, Item<M>)> {
         let since = |waiting: &Queue<PutOff<M>>| waiting.front().map(|first| first.number);
-        let wanted = self.by_method.iter().filter(|(method, _)| is_wanted(**method));
-        let method = *wanted.min_by_key(|(_, waiting)| since(waiting))?.0;
-        let waiting = self.by_method.get_mut(&method)?;
+        let wanted =
+            self.by_method.iter_mut().enumerate().filter(|(_, (method, _))| is_wanted(*method));
+        let (at, &mut (method, ref mut waiting)) =
+            wanted.min_by_key(|(_, (_, waiting))| since(waiting))?;
         let first = waiting.pop_front()?;
         if waiting.is_empty() {
-            self.by_method.remove(&method);
+            self.by_method.swap_remove(at);
         }
         self.len -= 1;
         self.bytes -= first.bytes;

@@ -18,6 +18,8 @@ use crate::life::slice::Last;
 use crate::message::mailbox::Item;
 use crate::message::queue::Queue;
 use crate::message::trace;
+use crate::node::Node;
+use crate::node::counters::Counters;
 use crate::panics::{catch_panic, caught};
 use crate::reason::ExitReason;
 
@@ -26,7 +28,8 @@ use crate::reason::ExitReason;
 pub(crate) struct Resident<A: Actor> {
     // Before `ending`, so that the actor's state is dropped before its end is reported.
     stage: Stage<A>,
-    ending: Ending<A>,
+    cell: Arc<ActorCell<A>>,
+    ending: Ending,
 }
 
 /// How far an actor has come.
@@ -43,8 +46,13 @@ type Initialising<A> = Pin<Box<dyn Future<Output = Initialised<A>> + Send>>;
 struct Initialised<A: Actor>(Result<Result<A>>, Cx<A>);
 
 impl<A: Actor> Resident<A> {
-    pub(crate) fn new(ending: Ending<A>, args: A::Args, handoff: Option<Arc<Handoff>>) -> Self {
-        let mut cx = Cx::new(ending.node.clone(), Arc::clone(&ending.cell), handoff);
+    pub(crate) fn new(
+        ending: Ending,
+        cell: Arc<ActorCell<A>>,
+        args: A::Args,
+        handoff: Option<Arc<Handoff>>,
+    ) -> Self {
+        let mut cx = Cx::new(ending.node.clone(), Arc::clone(&cell), handoff);
         let init = async move {
             if let Some(arrival) = cx.handoff().and_then(Handoff::take_arrival) {
                 arrival.await;
@@ -62,7 +70,7 @@ impl<A: Actor> Resident<A> {
         } else {
             Box::pin(init)
         };
-        Self { stage: Stage::Starting(init), ending }
+        Self { stage: Stage::Starting(init), cell, ending }
     }
 
     /// Polls `init` in the task of the waiting spawner. Most are ready after that, so that no task has to be
@@ -100,7 +108,7 @@ impl<A: Actor> Resident<A> {
                 }
             }
             let Stage::Alive(actor, cx) = &mut this.stage else { return };
-            let mut reason = match caught(serve(actor, cx, &this.ending)).await {
+            let mut reason = match caught(serve(actor, cx, &this.cell, &this.ending.node)).await {
                 Ok(Err(reason)) | Err(reason) => reason,
                 Ok(Ok(never)) => match never {},
             };
@@ -127,7 +135,7 @@ impl<A: Actor> Resident<A> {
             }
         };
         if let Some(handoff) = cx.handoff() {
-            handoff.note_born(&(Arc::clone(&self.ending.cell) as Arc<dyn AnyCell>));
+            handoff.note_born(&self.ending.cell);
         }
         self.stage = Stage::Alive(actor, cx);
         self.ending
@@ -166,12 +174,12 @@ const MESSAGES_PER_BUDGET_UNIT: u32 = 8;
 fn serve<'a, A: Actor>(
     actor: &'a mut A,
     cx: &'a mut Cx<A>,
-    ending: &'a Ending<A>,
+    cell: &'a ActorCell<A>,
+    node: &'a Node,
 ) -> impl Future<Output = Result<Infallible>> + Send + 'a {
     async move {
-        let cell = &*ending.cell;
         let (mut batch, mut postponed, mut unpaid) = (Queue::default(), Postponed::default(), 0);
-        let (mut counted, mut waited) = (Counted { ending, told: 0 }, false);
+        let (mut counted, mut waited) = (Counted { cell, node, told: 0 }, false);
         loop {
             match next(actor, cx, cell, &mut batch, &mut postponed) {
                 Next::First => {
@@ -184,7 +192,7 @@ fn serve<'a, A: Actor>(
                     trace::within(traced.0, cell.core(), actor.handle(traced.1, cx)).await?;
                 }
                 Next::Item(Item::Info(info)) if trace::is_wanted() => {
-                    let trace = trace::of_event(&ending.node, info.follows());
+                    let trace = trace::of_event(node, info.follows());
                     trace::within(trace, cell.core(), actor.info(info, cx)).await?;
                 }
                 Next::Item(Item::Info(info)) => actor.info(info, cx).await?,
@@ -196,8 +204,10 @@ fn serve<'a, A: Actor>(
                     let gives_up =
                         || std::mem::replace(&mut waited, true) || cell.mailbox.handled() == 0;
                     let taken = Last::new(cell.mailbox.take(&mut batch), gives_up).await;
-                    if taken.is_err() && ending.node.is_draining() {
-                        cell.turn_away(|| postponed.take_oldest().or_else(|| batch.pop_front()));
+                    if taken.is_err() && node.is_draining() {
+                        cell.turn_away(&mut || {
+                            postponed.take_oldest().or_else(|| batch.pop_front())
+                        });
                         cell.turn_away_queued();
                     }
                     taken?;
@@ -343,9 +353,7 @@ fn unless_given_up<A: Actor>(cell: &ActorCell<A>, item: Item<A::Message>) -> Nex
     if !item.message().is_some_and(A::is_given_up) {
         return Next::Item(item);
     }
-    if let Some(node) = cell.core().pid().home().owner() {
-        node.counters().note_given_up();
-    }
+    cell.core().count(Counters::note_given_up);
     if let Some(call) = item.into_message() {
         cell.refuse(call, CallError::Timeout);
     }
@@ -358,15 +366,16 @@ const COUNTED_AT_ONCE: u64 = 64;
 
 /// Adds the messages of one actor to the node's count, and the rest when it ends.
 struct Counted<'a, A: Actor> {
-    ending: &'a Ending<A>,
+    cell: &'a ActorCell<A>,
+    node: &'a Node,
     told: u64,
 }
 
 impl<A: Actor> Counted<'_, A> {
     fn tell(&mut self, at_least: u64) {
-        let handled = self.ending.cell.mailbox.handled();
+        let handled = self.cell.mailbox.handled();
         if handled - self.told >= at_least {
-            self.ending.node.counters().note_messages(handled - self.told);
+            self.node.counters().note_messages(handled - self.told);
             self.told = handled;
         }
     }

@@ -20,10 +20,12 @@ use crate::actor::tasks::{Request, TaskRef};
 use crate::actor::{Actor, Spawnable};
 use crate::error::SpawnError;
 use crate::identity::NodeId;
+use crate::life::cell::ActorCell;
 use crate::life::handoff::Handoff;
 use crate::life::spawn_reply::{Answer, PendingChild, SpawnReply};
 use crate::node::Node;
 use crate::node::registry::{GroupName, OnConflict, SpawnName};
+use crate::node::timers::Timed;
 use crate::pid::{AnyPid, Pid};
 use crate::remote::carrier::BoxFuture;
 use crate::supervisor::handover::LentSlot;
@@ -83,6 +85,19 @@ impl Options {
     fn patience(&self) -> Duration {
         self.timeout.saturating_add(ANSWER_TIME)
     }
+
+    /// Refuses a parent of another node. Without a parent there are no bonds.
+    fn check_parent(&mut self, node: &Node) -> Result<(), SpawnError> {
+        match &self.parent {
+            Some(parent) if parent.instance() != node.instance() => {
+                let why = format!("{parent} is no actor of {}, which spawns", node.name());
+                return Err(SpawnError::BadArguments(why));
+            }
+            Some(_) => {}
+            None => (self.link, self.monitor) = (false, None),
+        }
+        Ok(())
+    }
 }
 
 /// A spawn that has not started yet. Set its options, then await it.
@@ -99,14 +114,15 @@ pub struct Spawn<A: Actor> {
     on: Option<NodeId>,
     args: A::Args,
     encode: Option<EncodeArgs<A>>,
-    options: Options,
+    /// Boxed: it is moved several times before the actor is born.
+    options: Box<Options>,
 }
 
 type EncodeArgs<A> = fn(<A as Actor>::Args) -> Result<EncodedArgs, SpawnError>;
 
 impl<A: Actor> Spawn<A> {
     pub(crate) fn local(node: Node, args: A::Args) -> Self {
-        Self { node, on: None, args, encode: None, options: Options::default() }
+        Self { node, on: None, args, encode: None, options: Box::default() }
     }
 
     pub(crate) fn on(node: Node, peer: NodeId, args: A::Args) -> Self
@@ -114,7 +130,7 @@ impl<A: Actor> Spawn<A> {
         A: Spawnable,
     {
         let encode = Some(EncodedArgs::of::<A> as EncodeArgs<A>);
-        Self { node, on: Some(peer), args, encode, options: Options::default() }
+        Self { node, on: Some(peer), args, encode, options: Box::default() }
     }
 
     pub(crate) fn child_of(mut self, parent: &AnyPid) -> Self {
@@ -122,7 +138,7 @@ impl<A: Actor> Spawn<A> {
         self
     }
 
-    pub(crate) fn coming_with(mut self, options: Options) -> Self {
+    pub(crate) fn coming_with(mut self, options: Box<Options>) -> Self {
         self.options = options;
         self
     }
@@ -212,43 +228,22 @@ impl<A: Actor> Spawn<A> {
         self
     }
 
-    fn start(self) -> SpawnState {
+    /// Starts at once, for a spawner that does not know the type.
+    pub(crate) fn start_untyped(self) -> BoxFuture<'static, Result<AnyPid, SpawnError>> {
+        self.start().0.boxed()
+    }
+
+    /// Gives the record of the child too, if that is on this node.
+    fn start(self) -> (SpawnState, Option<Arc<ActorCell<A>>>) {
         let Self { node, on, args, encode, mut options } = self;
-        match &options.parent {
-            Some(parent) if !node.bind(parent).is_local() => {
-                let why = format!("{parent} is no actor of {}, which spawns", node.name());
-                let refused = std::future::ready(Err(SpawnError::BadArguments(why)));
-                return SpawnState::Remote(Box::pin(refused));
-            }
-            Some(_) => {}
-            None => (options.link, options.monitor) = (false, None),
+        if let Err(error) = options.check_parent(&node) {
+            return (SpawnState::refused(error), None);
         }
-        let on = on.filter(|peer| peer != node.name());
-        match (on, encode) {
-            (Some(peer), Some(encode)) => SpawnState::Remote(Box::pin(async move {
-                let args = encode(args)?;
-                spawn_encoded_on(&node, &peer, (&args, node.own_peer()), options).await
-            })),
-            _ => {
-                let (sender, answer) = oneshot::channel();
-                let within = options.patience();
-                let is_apart = A::ON_THREAD || options.apart;
-                let spawn_reply =
-                    SpawnReply { options: Box::new(options), answer: Answer::Local(sender) };
-                node.start_actor::<A>(args, spawn_reply);
-                if !is_apart {
-                    return SpawnState::Local(answer);
-                }
-                // If `init` blocks its thread, only the spawner can enforce the timeout.
-                SpawnState::Remote(Box::pin(async move {
-                    match node.timeout(within, answer).await {
-                        Some(Ok(born)) => born.map(PendingChild::claim),
-                        Some(Err(_)) => Err(SpawnError::ShuttingDown),
-                        None => Err(SpawnError::Timeout),
-                    }
-                }))
-            }
+        if let Some((peer, encode)) = on.filter(|peer| peer != node.name()).zip(encode) {
+            return (SpawnState::remote(node, peer, encode(args), options), None);
         }
+        let (state, spawn_reply) = SpawnState::local(&node, options, A::ON_THREAD);
+        (state, node.start_actor::<A>(args, spawn_reply))
     }
 }
 
@@ -257,12 +252,62 @@ impl<A: Actor> Spawn<A> {
 pub struct Spawning<A: Actor> {
     asked: Option<Spawn<A>>,
     state: SpawnState,
+    cell: Option<Arc<ActorCell<A>>>,
 }
 
+type Born = oneshot::Receiver<Result<PendingChild, SpawnError>>;
+
 enum SpawnState {
-    NotStarted,
-    Local(oneshot::Receiver<Result<PendingChild, SpawnError>>),
+    /// Before the first poll, and after the answer.
+    Idle,
+    Local(Born),
+    /// If `init` blocks its thread, only the spawner can enforce the timeout.
+    Apart(Timed<Born>),
     Remote(BoxFuture<'static, Result<AnyPid, SpawnError>>),
+}
+
+impl SpawnState {
+    fn refused(error: SpawnError) -> Self {
+        Self::Remote(Box::pin(std::future::ready(Err(error))))
+    }
+
+    fn local(node: &Node, options: Box<Options>, on_thread: bool) -> (Self, SpawnReply) {
+        let (sender, born) = oneshot::channel();
+        let state = match on_thread || options.apart {
+            true => Self::Apart(node.timeout(options.patience(), born)),
+            false => Self::Local(born),
+        };
+        (state, SpawnReply { options, answer: Answer::Local(sender) })
+    }
+
+    fn remote(
+        node: Node,
+        on: NodeId,
+        args: Result<EncodedArgs, SpawnError>,
+        options: Box<Options>,
+    ) -> Self {
+        Self::Remote(Box::pin(async move {
+            spawn_encoded_on(&node, &on, (&args?, node.own_peer()), options).await
+        }))
+    }
+
+    fn boxed(mut self) -> BoxFuture<'static, Result<AnyPid, SpawnError>> {
+        Box::pin(std::future::poll_fn(move |cx| self.poll(cx)))
+    }
+
+    fn poll(&mut self, cx: &mut Context<'_>) -> Poll<Result<AnyPid, SpawnError>> {
+        let born = match self {
+            Self::Idle => return Poll::Pending,
+            Self::Local(born) => ready!(Pin::new(born).poll(cx)),
+            Self::Apart(born) => {
+                ready!(Pin::new(born).poll(cx)).unwrap_or(Ok(Err(SpawnError::Timeout)))
+            }
+            Self::Remote(spawned) => return spawned.as_mut().poll(cx),
+        };
+        // Now, and not when the spawner drops this: a child that is late learns by it that nobody waits.
+        *self = Self::Idle;
+        Poll::Ready(born.unwrap_or(Err(SpawnError::ShuttingDown)).map(PendingChild::claim))
+    }
 }
 
 impl<A: Actor> Future for Spawning<A> {
@@ -271,16 +316,10 @@ impl<A: Actor> Future for Spawning<A> {
     fn poll(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
         let this = self.get_mut();
         if let Some(asked) = this.asked.take() {
-            this.state = asked.start();
+            (this.state, this.cell) = asked.start();
         }
-        let spawned = match &mut this.state {
-            SpawnState::Local(answer) => ready!(Pin::new(answer).poll(cx))
-                .unwrap_or(Err(SpawnError::ShuttingDown))
-                .map(PendingChild::claim),
-            SpawnState::Remote(spawned) => ready!(spawned.as_mut().poll(cx)),
-            SpawnState::NotStarted => return Poll::Pending,
-        };
-        Poll::Ready(spawned.map(Pid::typed))
+        let child = ready!(this.state.poll(cx))?;
+        Poll::Ready(Ok(this.cell.take().map_or_else(|| Pid::typed(child), Pid::here)))
     }
 }
 
@@ -297,7 +336,7 @@ impl<A: Actor> IntoFuture for Spawn<A> {
     type IntoFuture = Spawning<A>;
 
     fn into_future(self) -> Spawning<A> {
-        Spawning { asked: Some(self), state: SpawnState::NotStarted }
+        Spawning { asked: Some(self), state: SpawnState::Idle, cell: None }
     }
 }
 

@@ -23,18 +23,11 @@ use crate::remote::wire::{CallRef, Header};
 /// A child on its way to its spawner. If this is dropped before it is claimed, the spawner has given up: the
 /// child is killed, and the parent is not bound to it.
 #[derive(Debug)]
-pub(crate) struct PendingChild {
-    node: Node,
-    child: Option<(AnyPid, Options)>,
-}
+pub(crate) struct PendingChild(Option<(AnyPid, Box<Options>)>);
 
 impl PendingChild {
-    pub(crate) fn new(node: &Node, pid: AnyPid, options: Options) -> Self {
-        Self { node: node.clone(), child: Some((pid, options)) }
-    }
-
     pub(crate) fn claim(mut self) -> AnyPid {
-        match self.child.take() {
+        match self.0.take() {
             Some((pid, _)) => pid,
             None => unreachable!("it is claimed once"),
         }
@@ -43,16 +36,18 @@ impl PendingChild {
 
 impl Drop for PendingChild {
     fn drop(&mut self) {
-        if let Some((pid, options)) = self.child.take() {
+        if let Some((pid, options)) = self.0.take()
+            && let Some(node) = pid.home().owner()
+        {
             // The parent's bonds end first, so that the child's end does not reach it.
-            unbind_parent(&self.node, &options, &pid);
-            self.node.signal(&pid, Signal::Kill);
+            unbind_parent(&node, &options, &pid);
+            node.signal(&pid, Signal::Kill);
         }
     }
 }
 
 /// The spawner that waits for the reply.
-pub(crate) type Asker = oneshot::Sender<Result<PendingChild, SpawnError>>;
+type Asker = oneshot::Sender<Result<PendingChild, SpawnError>>;
 
 /// Where the outcome of a spawn goes, and the bonds to install if there is a child.
 pub(crate) struct SpawnReply {
@@ -114,7 +109,10 @@ impl SpawnReply {
                 // Before the parent learns of the child: what it does with the link afterwards is its own
                 // decision.
                 mend();
-                hand_over(node, *options, pid.clone(), (sender, parent));
+                if let Some(newborn) = hand_over(options, pid.clone(), parent) {
+                    // If the spawner has given up, the newborn is dropped here, and killed.
+                    panics::hand_over(sender, Ok(newborn));
+                }
             }
             Answer::Remote { peer, call, session: _session, .. } => {
                 let header = Header::Spawned { call, serial: pid.serial() };
@@ -170,28 +168,30 @@ fn unbind_parent(node: &Node, options: &Options, child: &AnyPid) {
     }
 }
 
-/// Installs the parent's half of the bonds, then answers the spawner. Later signals of the child can come
+/// Installs the parent's half of the bonds, then does as [`hand_over`]. Later signals of the child can come
 /// only after this has returned.
-pub(crate) fn tell_parent(node: &Node, options: Options, child: AnyPid, asker: Asker) {
+pub(crate) fn tell_parent(
+    node: &Node,
+    options: Box<Options>,
+    child: AnyPid,
+) -> Option<PendingChild> {
     let parent = bind_parent(node, &options, &child);
-    hand_over(node, options, child, (asker, parent));
+    hand_over(options, child, parent)
 }
 
-/// Answers the spawner, after the parent's half of the bonds was installed.
+/// Answers a parent that gets the reply as an event. Gives the child for any other spawner.
 fn hand_over(
-    node: &Node,
-    mut options: Options,
+    mut options: Box<Options>,
     child: AnyPid,
-    (asker, parent): (Asker, Option<Arc<dyn AnyCell>>),
-) {
-    let request = options.request.take();
-    let newborn = PendingChild::new(node, child.clone(), options);
-    // If the spawner has given up, the newborn is dropped here, and killed.
-    match (request, parent) {
-        (Some(request), Some(parent)) => request.born(&*parent, &child, newborn),
-        (Some(_), None) => drop(newborn),
-        (None, _) => panics::hand_over(asker, Ok(newborn)),
-    }
+    parent: Option<Arc<dyn AnyCell>>,
+) -> Option<PendingChild> {
+    let Some(request) = options.request.take() else {
+        return Some(PendingChild(Some((child, options))));
+    };
+    // Without a parent, the newborn is dropped here, and killed.
+    let newborn = PendingChild(Some((child.clone(), options)));
+    request.born(&*parent?, &child, newborn);
+    None
 }
 
 /// Installs the parent's half of the bonds that the spawn asked for. Gives the parent, if it is on this node.

@@ -154,7 +154,9 @@ impl<T> FromIterator<T> for Queue<T> {
 
 impl<T> Drop for Queue<T> {
     fn drop(&mut self) {
-        while let Some(item) = self.pop_front() {
+        while !self.is_empty()
+            && let Some(item) = self.pop_front()
+        {
             discard(item);
         }
     }

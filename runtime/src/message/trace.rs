@@ -20,6 +20,8 @@ use tracing::instrument::{Instrument as _, Instrumented};
 
 use crate::life::core::Core;
 use crate::node::Node;
+use crate::pid::AnyPid;
+use crate::remote::carrier::BoxFuture;
 
 mod context;
 
@@ -82,6 +84,11 @@ pub(crate) fn outgoing(node: &Node) -> TraceContext {
     }
 }
 
+/// The same, on the node to which a pid is bound.
+pub(crate) fn outgoing_to(pid: &AnyPid) -> Option<TraceContext> {
+    pid.home().owner().map(|node| outgoing(&node))
+}
+
 /// Restores, when dropped, what this thread worked on before.
 pub(crate) struct Entered(Option<Current>);
 
@@ -139,29 +146,37 @@ pub(crate) fn of_event(node: &Node, follows: Option<TraceContext>) -> TraceConte
 }
 
 /// Runs a handler within the span of its message.
-pub(crate) fn within<F: Future>(context: TraceContext, core: &Core, handler: F) -> Within<F> {
+pub(crate) fn within<'a, F: Future + Send + 'a>(
+    context: TraceContext,
+    core: &Core,
+    handler: F,
+) -> Within<'a, F::Output> {
+    let handler: BoxFuture<'a, _> = Box::pin(handler);
+    Within { context, handler: Box::pin(handler.instrument(span_of(context, core))) }
+}
+
+fn span_of(context: TraceContext, core: &Core) -> Span {
     let (pid, kind) = (core.pid(), core.type_name());
     let Trace { trace, span, parent } = context.place;
     let node = pid.node();
-    let entered: Span = tracing::trace_span!(
+    tracing::trace_span!(
         target: TRACE_TARGET, "handle", %node, %pid, kind,
         trace = format_args!("{trace:016x}"),
         span = format_args!("{span:016x}"),
         parent = format_args!("{parent:016x}"),
         trace_id = format_args!("{:032x}", context.trace_id()),
-    );
-    Within { context, handler: Box::pin(handler.instrument(entered)) }
+    )
 }
 
-pub(crate) struct Within<F> {
+pub(crate) struct Within<'a, T> {
     context: TraceContext,
-    handler: Pin<Box<Instrumented<F>>>,
+    handler: Pin<Box<Instrumented<BoxFuture<'a, T>>>>,
 }
 
-impl<F: Future> Future for Within<F> {
-    type Output = F::Output;
+impl<T> Future for Within<'_, T> {
+    type Output = T;
 
-    fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<F::Output> {
+    fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<T> {
         let _entered = Entered(CURRENT.replace(Some(Current::Handles(self.context))));
         self.handler.as_mut().poll(cx)
     }

@@ -25,8 +25,9 @@ use crate::message::trace::Chain;
 use crate::node::timers::{Ring, TimerKey, moment};
 use crate::panics::discard;
 use crate::pid::{AnyPid, Pid};
+use crate::proto::bonds::Farewell;
 use crate::reason::ExitReason;
-use crate::remote::carrier::LaneKey;
+use crate::remote::carrier::{BoxFuture, LaneKey};
 use crate::remote::sender::{self, Acting};
 use crate::supervisor::is_supervisor;
 
@@ -34,7 +35,7 @@ use crate::supervisor::is_supervisor;
 impl Node {
     /// Asks a local or remote actor to stop after its current message; `terminate` runs.
     pub fn stop(&self, pid: &impl AsRef<AnyPid>, reason: ExitReason) {
-        self.signal(&self.bind(pid.as_ref()), Signal::Stop { reason: reason.bounded() });
+        self.signal(&self.bound(pid.as_ref()), Signal::Stop { reason: reason.bounded() });
     }
 
     /// Stops an actor and waits for its end. An actor that takes longer than `within` is killed, and
@@ -108,7 +109,7 @@ impl Node {
 
     /// Kills a local or remote actor at its next await point.
     pub fn kill(&self, pid: &impl AsRef<AnyPid>) {
-        self.signal(&self.bind(pid.as_ref()), Signal::Kill);
+        self.signal(&self.bound(pid.as_ref()), Signal::Kill);
     }
 
     /// Kills a local actor at its next await point, with this reason.
@@ -122,7 +123,7 @@ impl Node {
     pub fn exit(&self, pid: &impl AsRef<AnyPid>, reason: ExitReason) {
         let from = self.0.system.get().cloned().unwrap_or_else(|| self.own_pid(0));
         let reason = reason.bounded();
-        self.signal(&self.bind(pid.as_ref()), Signal::Exit { from, reason, linked: false });
+        self.signal(&self.bound(pid.as_ref()), Signal::Exit { from, reason, linked: false });
     }
 
     /// Like [`Node::exit`] for a local actor, but where that would kill it, the actor has `within` to stop in order.
@@ -215,11 +216,19 @@ impl DelayedCast {
 impl Node {
     /// Starts an actor on this node. `spawn_reply` gets the outcome of `init`. If a caller on this node is
     /// about to await that outcome, the first part of `init` runs at once, on the caller's stack.
-    pub(crate) fn start_actor<A: Actor>(&self, args: A::Args, spawn_reply: SpawnReply) {
+    ///
+    /// Gives the actor's record, unless its start has failed already.
+    #[inline(never)]
+    pub(crate) fn start_actor<A: Actor>(
+        &self,
+        args: A::Args,
+        spawn_reply: SpawnReply,
+    ) -> Option<Arc<ActorCell<A>>> {
         // The host of a key ends its actor, and serves the children that stop before it does.
         if self.is_closing() && spawn_reply.options.handoff.is_none() {
             discard(args);
-            return spawn_reply.fail(SpawnError::ShuttingDown);
+            spawn_reply.fail(SpawnError::ShuttingDown);
+            return None;
         }
         let cell = self.add_endpoint(|pid| ActorCell::<A>::new(pid, &spawn_reply.options));
         self.0.counters.note_spawned();
@@ -227,30 +236,42 @@ impl Node {
         let by_asker = spawn_reply.is_awaited() && !A::ON_THREAD && self.is_entered();
         // Nobody waits for the service thread: the timeout of a program whose clock is paused would be over at once.
         let by_asker = by_asker || A::ON_SERVICE_THREAD;
-        let mut ending = Ending::new(self.clone(), Arc::clone(&cell), spawn_reply);
+        let mut ending = Ending::new(self.clone(), Arc::clone(&cell) as _, spawn_reply);
         let mut resident = match prepared {
-            Ok(handoff) => Resident::new(ending, args, handoff),
+            Ok(handoff) => Resident::new(ending, Arc::clone(&cell), args, handoff),
             Err(error) => {
                 discard(args);
-                return ending.fail((error, ExitReason::Normal));
+                ending.fail((error, ExitReason::Normal));
+                return None;
             }
         };
         let serial = cell.core().pid().serial();
         if by_asker && sender::begin(serial, || resident.begin()) == Some(false) {
-            return;
+            return None;
         }
-        let life = Acting::new(serial, resident.live());
-        let switch = if A::ON_THREAD {
-            hosting::host_on_thread(&self.0.runtime, cell.core().type_name(), life)
-        } else if A::ON_SERVICE_THREAD {
+        let life = Box::pin(Acting::new(serial, resident.live()));
+        self.host(cell.core(), life, (A::ON_THREAD, A::ON_SERVICE_THREAD));
+        Some(cell)
+    }
+
+    /// Runs the life of an actor on the threads that its type asks for.
+    fn host(
+        &self,
+        core: &Core,
+        life: BoxFuture<'static, ()>,
+        (on_thread, on_service_thread): (bool, bool),
+    ) {
+        let switch = if on_thread {
+            hosting::host_on_thread(&self.0.runtime, core.type_name(), life)
+        } else if on_service_thread {
             Ok(hosting::host(&self.service_thread(), life))
         } else {
             Ok(hosting::host(&self.0.runtime, life))
         };
         match switch {
-            Ok(switch) => cell.core().set_kill_switch(switch),
+            Ok(switch) => core.set_kill_switch(switch),
             Err(error) => {
-                let (node, pid) = (self.name(), cell.core().pid());
+                let (node, pid) = (self.name(), core.pid());
                 tracing::error!(%node, %pid, %error, "no thread could be started for an actor");
             }
         }
@@ -291,20 +312,39 @@ impl Node {
             self.journal().note_end(cell.core().type_name(), pid, &end.reason);
         }
         cell.close_mailbox();
-        self.0.names.forget(pid.serial());
-        self.unsubscribe_nodes(pid.serial());
+        if end.is_listed {
+            self.0.names.forget(pid.serial());
+            self.unsubscribe_nodes(pid.serial());
+        }
         end.tell_first();
         // Not before: whoever monitors an actor that is not found gets the `Down` at once.
         self.0.cells.remove(&pid.serial());
-        let End { reason, mut farewell, .. } = end;
+        let End { reason, farewell, .. } = end;
+        let (node, kind) = (self.name(), cell.core().type_name());
+        tracing::debug!(%node, %pid, kind, %reason, "actor ended");
+        if let Some(farewell) = farewell {
+            self.end_bonds(cell, lane, farewell, &reason);
+        }
+        // Last: observers of the end find the name free, the mailbox closed and the signals sent.
+        cell.core().tell_end(&reason);
+        true
+    }
+
+    /// Tells the other sides of an actor's links and monitors of its end.
+    fn end_bonds(
+        &self,
+        cell: &dyn AnyCell,
+        lane: LaneKey,
+        mut farewell: Farewell,
+        reason: &ExitReason,
+    ) {
+        let pid = cell.core().pid();
         // Other nodes first: a local actor that is notified may be the one that the shutdown of the node
         // waits for before it ends the sessions.
         farewell.links.sort_by_key(AnyPid::is_local);
         farewell.watchers.sort_by_key(|(watcher, _)| watcher.is_local());
-        let (node, kind) = (self.name(), cell.core().type_name());
-        tracing::debug!(%node, %pid, kind, %reason, "actor ended");
         let exits = farewell.links.into_iter().map(|other| {
-            let reason = self.reason_for(&other, cell.core(), &reason);
+            let reason = self.reason_for(&other, cell.core(), reason);
             (other, Signal::Exit { from: pid.clone(), reason, linked: true })
         });
         let exits = exits.collect();
@@ -319,9 +359,6 @@ impl Node {
         for other in &farewell.bonded {
             other.home().unbond(pid.serial());
         }
-        // Last: observers of the end find the name free, the mailbox closed and the signals sent.
-        cell.core().tell_end(&reason);
-        true
     }
 }
 

@@ -5,6 +5,7 @@ use tokio::runtime::Handle;
 use tokio::task::AbortHandle;
 use tokio::time::Instant;
 
+use crate::life::hosting::spawn_boxed;
 use crate::node::Node;
 
 /// Runs an action once at a given time, unless it is set anew before. Drivers use it for the deadline of
@@ -35,13 +36,16 @@ impl Alarm {
         if let Some((_, task)) = set.take() {
             task.abort();
         }
-        let Some(at) = at else { return };
-        let task = runtime.spawn(async move {
-            tokio::time::sleep_until(at).await;
-            ring();
-        });
-        *set = Some((at, task.abort_handle()));
+        *set = at.map(|at| (at, ring_at(runtime, at, Box::new(ring))));
     }
+}
+
+fn ring_at(runtime: &Handle, at: Instant, ring: Box<dyn FnOnce() + Send>) -> AbortHandle {
+    let task = async move {
+        tokio::time::sleep_until(at).await;
+        ring();
+    };
+    spawn_boxed(runtime, Box::pin(task)).abort_handle()
 }
 
 impl Drop for Alarm {

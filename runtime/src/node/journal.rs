@@ -3,7 +3,7 @@
 //! Each topic has a ring of its own, so that a crash loop does not push out why a node left. Entries are counted by
 //! their kind, also those that the ring has dropped. Nothing is kept of an actor that ends in order.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 use std::fmt::{self, Write as _};
 
 use parking_lot::Mutex;
@@ -34,6 +34,9 @@ pub enum Topic {
     Tables,
 }
 
+const TOPICS: [Topic; 5] =
+    [Topic::Sessions, Topic::Failures, Topic::Children, Topic::Names, Topic::Tables];
+
 /// One thing that has happened.
 #[derive(Debug, Clone)]
 pub struct Entry {
@@ -53,16 +56,26 @@ pub struct Entry {
 #[derive(Debug)]
 pub struct Journal {
     began: Instant,
-    rings: Mutex<BTreeMap<Topic, Ring>>,
+    rings: Mutex<[Ring; TOPICS.len()]>,
 }
 
 #[derive(Debug, Default)]
 struct Ring {
     entries: VecDeque<Entry>,
-    counts: BTreeMap<&'static str, u64>,
+    /// In the order of the kinds.
+    counts: Vec<(&'static str, u64)>,
 }
 
 impl Ring {
+    fn count(&mut self, kind: &'static str) {
+        match self.counts.iter_mut().find(|(known, _)| *known == kind) {
+            Some((_, count)) => *count += 1,
+            None => self
+                .counts
+                .insert(self.counts.partition_point(|(known, _)| *known < kind), (kind, 1)),
+        }
+    }
+
     /// Drops the oldest entry of sessions. While nodes that come and go in order fill half of the ring, it is the oldest of theirs, so
     /// that a deployment does not push out a loss. What that entry has made up for goes with it.
     fn make_room(&mut self) {
@@ -101,7 +114,7 @@ impl Journal {
         self.began
     }
 
-    /// Adds an entry.
+    /// Adds an entry. The texts are written under the lock of the journal.
     pub fn note(
         &self,
         (topic, kind): (Topic, &'static str),
@@ -110,16 +123,21 @@ impl Journal {
         why: &dyn fmt::Display,
     ) {
         let serial = actor.filter(|pid| pid.is_local()).map(AnyPid::serial);
-        let entry = Entry { at: Instant::now(), kind, about: cut(about), serial, why: cut(why) };
         let mut rings = self.rings.lock();
-        let ring = rings.entry(topic).or_default();
-        *ring.counts.entry(kind).or_default() += 1;
-        match ring.entries.len() {
-            ENTRIES_MAX if topic == Topic::Sessions => ring.make_room(),
-            ENTRIES_MAX => drop(ring.entries.pop_front()),
-            _ => {}
-        }
-        ring.entries.push_back(entry);
+        let Some(ring) = rings.get_mut(topic as usize) else { return };
+        ring.count(kind);
+        let dropped = match ring.entries.len() {
+            ENTRIES_MAX if topic == Topic::Sessions => {
+                ring.make_room();
+                None
+            }
+            ENTRIES_MAX => ring.entries.pop_front(),
+            _ => None,
+        };
+        // A crash loop allocates nothing.
+        let texts = dropped.map(|entry| (entry.about, entry.why)).unwrap_or_default();
+        let (about, why) = (cut_into(texts.0, about), cut_into(texts.1, why));
+        ring.entries.push_back(Entry { at: Instant::now(), kind, about, serial, why });
     }
 
     /// Adds the end of an actor, unless that was in order.
@@ -142,7 +160,7 @@ impl Journal {
     #[must_use]
     pub fn entries(&self) -> Vec<(Topic, Entry)> {
         let mut all = Vec::new();
-        for (topic, ring) in &*self.rings.lock() {
+        for (topic, ring) in TOPICS.iter().zip(&*self.rings.lock()) {
             all.extend(ring.entries.iter().rev().map(|entry| (*topic, entry.clone())));
         }
         all.sort_by_key(|(_, entry)| std::cmp::Reverse(entry.at));
@@ -153,7 +171,7 @@ impl Journal {
     #[must_use]
     pub fn counts(&self) -> Vec<(Topic, &'static str, u64)> {
         let mut all = Vec::new();
-        for (topic, ring) in &*self.rings.lock() {
+        for (topic, ring) in TOPICS.iter().zip(&*self.rings.lock()) {
             all.extend(ring.counts.iter().map(|(kind, count)| (*topic, *kind, *count)));
         }
         all
@@ -169,8 +187,8 @@ impl Node {
     }
 }
 
-/// The beginning of a text; the rest is not written.
-fn cut(text: &dyn fmt::Display) -> String {
+/// Writes the beginning of a text into the memory of another one; the rest is not written.
+fn cut_into(mut memory: String, text: &dyn fmt::Display) -> String {
     struct Bounded(String);
 
     impl fmt::Write for Bounded {
@@ -181,7 +199,8 @@ fn cut(text: &dyn fmt::Display) -> String {
         }
     }
 
-    let mut bounded = Bounded(String::new());
+    memory.clear();
+    let mut bounded = Bounded(memory);
     if write!(bounded, "{text}").is_err() {
         bounded.0.push('…');
     }
@@ -223,8 +242,8 @@ mod tests {
 
     #[test]
     fn a_long_text_is_cut_between_characters() {
-        let text = cut(&format_args!("{}{}", "é".repeat(100), "é".repeat(100)));
+        let text = cut_into(String::new(), &format_args!("{}{}", "é".repeat(100), "é".repeat(100)));
         assert!(text.len() <= TEXT_BYTES_MAX && text.ends_with("é…"), "{text}");
-        assert_eq!(cut(&"short"), "short");
+        assert_eq!(cut_into(text, &"short"), "short");
     }
 }

@@ -258,3 +258,30 @@ impl Node {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use crate::{Cx, ExitReason, Incarnation, NodeInstance, NodeParts};
+
+    struct Subscriber;
+
+    #[crate::actor(crate = crate)]
+    impl Subscriber {
+        fn init(cx: &mut Cx<Self>) -> Self {
+            cx.monitor_nodes();
+            Self
+        }
+    }
+
+    #[tokio::test]
+    async fn nothing_is_kept_of_a_subscriber_that_has_ended() {
+        let instance = NodeInstance { node: "a@h".parse().unwrap(), incarnation: Incarnation(1) };
+        let node = NodeParts::new(instance).start();
+        let subscriber = node.spawn::<Subscriber>(()).await.unwrap();
+        assert_eq!(node.membership().lock().subscribers.len(), 1);
+        let ended = node.monitor(&subscriber);
+        node.stop(&subscriber, ExitReason::Normal);
+        ended.await;
+        assert!(node.membership().lock().subscribers.is_empty());
+    }
+}

@@ -16,7 +16,7 @@ use std::sync::{Arc, OnceLock};
 use std::task::Waker;
 use std::time::Duration;
 
-pub(crate) use deadline::{Deadline, timeout};
+pub(crate) use deadline::{Deadline, Timed};
 use parking_lot::Mutex;
 use together::Together;
 use tokio::runtime::Handle;
@@ -29,6 +29,7 @@ use wheel::Wheel;
 
 use crate::actor::timing::{self, TimerRef};
 use crate::life::cell::AnyCell;
+use crate::life::hosting::spawn_boxed;
 use crate::node::Node;
 use crate::panics::{discard, wake};
 
@@ -122,7 +123,8 @@ impl Timers {
 
     /// Has the task compute anew when it has to wake.
     fn rouse(&self) {
-        let ticker = || self.runtime.spawn(drive(Arc::clone(&self.shared))).abort_handle();
+        let ticker =
+            || spawn_boxed(&self.runtime, Box::pin(drive(Arc::clone(&self.shared)))).abort_handle();
         self.ticker.get_or_init(ticker);
         self.shared.earlier.notify_one();
     }

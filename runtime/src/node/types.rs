@@ -101,6 +101,10 @@ impl TypeTable {
         self.types.get(name).map(Arc::clone)
     }
 
+    pub(crate) fn has(&self, name: &str) -> bool {
+        self.types.contains_key(name)
+    }
+
     pub(crate) fn names(&self) -> Vec<String> {
         self.names_of(|spawnable| spawnable.function().is_none())
     }
@@ -209,7 +213,8 @@ impl PeerSchemas {
 
 /// The key of a type's arguments.
 pub(crate) fn args_key<A: Spawnable>() -> MethodKey {
-    fingerprint::method_key::<A::Args, ()>(A::NAME, "init")
+    let key = || fingerprint::method_key::<A::Args, ()>(A::NAME, "init");
+    A::args_key().map_or_else(key, |kept| *kept.get_or_init(key))
 }
 
 /// A type that can be spawned from its encoded arguments.

@@ -98,7 +98,10 @@ impl Batch<'_> {
 
     fn deliver_one(&mut self, envelope: &[u8]) -> Result<(), ProtocolViolation> {
         let (header, tail) = split(envelope)?;
-        if !matches!(header, Header::Reply { .. } | Header::ReplyError { .. }) {
+        if !matches!(
+            header,
+            Header::Reply { .. } | Header::ReplyError { .. } | Header::Spawned { .. }
+        ) {
             self.askers.part();
         }
         let Some(context) = header.context() else {

@@ -177,8 +177,12 @@ impl SessionIngress {
             Header::Reply { call } => askers.add(self.answer(call, Ok(tail))),
             Header::ReplyError { call, error } => askers.add(self.answer(call, Err(error))),
             Header::Spawn(request) => self.on_spawn(*request, tail),
-            Header::Spawned { call, serial } => self.on_spawned(call, Ok(serial)),
-            Header::SpawnFailed { call, error } => self.on_spawned(call, Err(error)),
+            Header::Spawned { call, serial } => match self.on_spawned(call, Ok(serial)) {
+                // An actor may have been woken for it.
+                None => askers.part(),
+                spawner => askers.add(spawner),
+            },
+            Header::SpawnFailed { call, error } => askers.add(self.on_spawned(call, Err(error))),
             Header::WhereIs { call, name } => self.on_where_is(call, &name),
             Header::Run(request) => registered::on_run(self.source(), request, tail),
             Header::RunFailed { call, error } => self.on_run_failed(call, error),
@@ -301,15 +305,16 @@ impl SessionIngress {
         Source { node: &self.node, from: &self.peer }
     }
 
-    fn on_spawned(&self, call: CallRef, outcome: Result<u64, SpawnError>) {
-        match (self.peer.take_slot(call), outcome) {
-            (Some(slot), outcome) => slot.spawned(self.source(), outcome),
-            // The requester gave up and does not know the child, so the child is killed.
-            (None, Ok(serial)) => {
-                self.node.signal(&AnyPid::new(Arc::clone(&self.peer), serial), Signal::Kill);
-            }
-            (None, Err(_)) => {}
+    /// Returns the spawner's waker if it is still to be woken.
+    fn on_spawned(&self, call: CallRef, outcome: Result<u64, SpawnError>) -> Option<Waker> {
+        if let Some(slot) = self.peer.take_slot(call) {
+            return slot.spawned(self.source(), outcome);
         }
+        if let Ok(serial) = outcome {
+            // The requester gave up and does not know the child, so the child is killed.
+            self.node.signal(&AnyPid::new(Arc::clone(&self.peer), serial), Signal::Kill);
+        }
+        None
     }
 
     fn on_spawn(&self, request: SpawnRequest, args: &[u8]) {
@@ -330,7 +335,7 @@ impl SessionIngress {
         let answer = Answer::Remote { peer: asker, call: request.call, session, permit };
         let spawn_reply = SpawnReply { options: Box::new(options), answer };
         // Any peer may learn that a type does not exist, even one that may not spawn.
-        if self.node.spawnable(&request.type_name).is_some()
+        if self.node.types().has(&request.type_name)
             && !self.node.allows_spawn(peer, &request.type_name)
         {
             return spawn_reply.fail(SpawnError::NotAllowed(self.node.name().clone()));

@@ -121,6 +121,10 @@ impl Peer {
         self.node.upgrade().map(Node)
     }
 
+    pub(crate) fn is_owned_by(&self, node: &Node) -> bool {
+        std::ptr::eq(self.node.as_ptr(), Arc::as_ptr(&node.0))
+    }
+
     /// The live actor with this serial, if this is the local node.
     pub(crate) fn local_cell(&self, serial: u64) -> Option<Arc<dyn AnyCell>> {
         if !self.own {

@@ -31,10 +31,13 @@ pub(crate) trait ReplySlot: Send {
     -> Option<Waker>;
 
     /// Takes the outcome of a spawn. A slot of another request treats it as an answer that does not decode.
-    fn spawned(self: Box<Self>, source: Source<'_>, outcome: Result<u64, SpawnError>) {
+    fn spawned(
+        self: Box<Self>,
+        source: Source<'_>,
+        outcome: Result<u64, SpawnError>,
+    ) -> Option<Waker> {
         let _ = outcome;
-        let error = CallError::BadMessage("a spawn was answered".to_owned());
-        self.fill(source, Err(error)).into_iter().for_each(wake);
+        self.fill(source, Err(CallError::BadMessage("a spawn was answered".to_owned())))
     }
 
     /// Takes the error of a run, in the same way.

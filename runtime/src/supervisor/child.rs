@@ -27,7 +27,7 @@ pub(super) struct ChildStart {
     pub(super) node: Node,
     /// The chosen node, for children with a placement.
     pub(super) place: Option<NodeId>,
-    pub(super) options: Options,
+    pub(super) options: Box<Options>,
 }
 
 /// Encodes the arguments of a child, for a supervisor on another node.
@@ -91,9 +91,8 @@ impl ChildSpec {
         placement: Option<Placement>,
         spawn: impl Fn(&ChildStart) -> Spawn<A> + Send + Sync + 'static,
     ) -> Self {
-        let start = move |child_start: ChildStart| -> BoxFuture<'static, _> {
-            let spawn = spawn(&child_start).coming_with(child_start.options);
-            Box::pin(async move { Ok(spawn.await?.into()) })
+        let start = move |child_start: ChildStart| {
+            spawn(&child_start).coming_with(child_start.options).start_untyped()
         };
         Self::new(crate::life::cell::type_name::<A>().into(), placement, Arc::new(start))
     }
@@ -271,7 +270,7 @@ impl ChildSpec {
     }
 
     /// The spawn options of one start.
-    pub(super) fn options(&self, supervisor: AnyPid, slot: Option<LentSlot>) -> Options {
+    pub(super) fn options(&self, supervisor: AnyPid, slot: Option<LentSlot>) -> Box<Options> {
         let (name, timeout) = match self.name.clone() {
             Some(SpawnName::Cluster(name, _)) => {
                 (Some(SpawnName::Cluster(name, self.on_conflict)), self.start_timeout)
@@ -281,7 +280,7 @@ impl ChildSpec {
             }
             name @ (Some(SpawnName::Local(_)) | None) => (name, self.start_timeout),
         };
-        Options {
+        Box::new(Options {
             parent: Some(supervisor),
             link: true,
             supervised: true,
@@ -291,7 +290,7 @@ impl ChildSpec {
             apart: true,
             slot,
             ..Options::default()
-        }
+        })
     }
 
     pub(super) fn rules(&self, strategy: Strategy) -> ChildRules {

@@ -283,3 +283,22 @@ async fn spawns_that_are_abandoned_at_any_moment_leave_nothing() {
         end(&places.a, &parent, End::Normal).await;
     }
 }
+
+struct Slow;
+
+#[starlings_runtime::actor(crate = starlings_runtime)]
+impl Slow {
+    async fn init() -> Self {
+        // As work does, this moves the clock before the first wait.
+        tokio::time::advance(Duration::from_millis(400)).await;
+        let _ =
+            tokio::time::timeout(Duration::from_millis(250), std::future::pending::<()>()).await;
+        Self
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_work_of_an_init_before_its_first_wait_counts_towards_its_timeout() {
+    let spawn = there().a.spawn::<Slow>(()).timeout(Duration::from_millis(500));
+    assert_eq!(spawn.await, Err(SpawnError::Timeout));
+}

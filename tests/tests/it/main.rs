@@ -56,6 +56,7 @@ mod services;
 mod shell;
 mod sizes;
 mod standby;
+mod starts;
 mod terminal;
 mod texts;
 mod versions;

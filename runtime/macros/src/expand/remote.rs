@@ -36,18 +36,7 @@ pub(super) fn remote(actor: &Actor) -> TokenStream {
         }
     });
     let (indices, encodes, decodes) = (indices(actor), encodes(actor), decodes(actor));
-    let args_trip = actor.options.spawnable.then(|| {
-        let trip = trip(rt);
-        let shapes = actor.init.arguments().map(|(_, ty)| travels(rt, ty, &quote!(shape())));
-        quote! {
-            fn args_trip() -> ::core::option::Option<&'static #rt::RoundTrip> {
-                #trip
-                // Asked of each, so that an error points there.
-                let _ = || (#(#shapes),*);
-                ::core::option::Option::Some(&TRIP)
-            }
-        }
-    });
+    let args = actor.options.spawnable.then(|| args(actor));
     let (out, payload, invoke) = (hidden("out"), hidden("payload"), invoke(actor));
     quote! {
         #[automatically_derived]
@@ -62,7 +51,7 @@ pub(super) fn remote(actor: &Actor) -> TokenStream {
                 METHODS.get_or_init(|| ::std::vec![#(#entries),*])
             }
 
-            #args_trip
+            #args
             #invoke
 
             fn method(message: &#message) -> usize {
@@ -86,6 +75,27 @@ pub(super) fn remote(actor: &Actor) -> TokenStream {
                     _ => ::core::result::Result::Err(#rt::WireError::DeserializeBadEncoding),
                 }
             }
+        }
+    }
+}
+
+/// What is kept of the arguments of `init`.
+fn args(actor: &Actor) -> TokenStream {
+    let rt = &actor.options.runtime;
+    let trip = trip(rt);
+    let shapes = actor.init.arguments().map(|(_, ty)| travels(rt, ty, &quote!(shape())));
+    quote! {
+        fn args_trip() -> ::core::option::Option<&'static #rt::RoundTrip> {
+            #trip
+            // Asked of each, so that an error points there.
+            let _ = || (#(#shapes),*);
+            ::core::option::Option::Some(&TRIP)
+        }
+
+        fn args_key() -> ::core::option::Option<&'static ::std::sync::OnceLock<#rt::MethodKey>> {
+            // A pure function of the types, computed once.
+            static KEY: ::std::sync::OnceLock<#rt::MethodKey> = ::std::sync::OnceLock::new();
+            ::core::option::Option::Some(&KEY)
         }
     }
 }

@@ -25,7 +25,7 @@ pub(crate) struct Request {
 enum Reply {
     Awaited,
     /// The reply waits in the parent's mailbox. If the parent never takes it, the child is killed.
-    Born(Box<PendingChild>),
+    Born(PendingChild),
     /// The parent has seen the reply, there is no child, or the parent has given up.
     Over,
 }
@@ -45,7 +45,7 @@ impl Request {
         if !matches!(*reply, Reply::Awaited) {
             return;
         }
-        *reply = Reply::Born(Box::new(newborn));
+        *reply = Reply::Born(newborn);
         drop(reply);
         let done = (self.done)(self.task, child);
         parent.push_info(Info::new(Finished { task: self.task, done }));
@@ -64,7 +64,7 @@ impl Request {
     /// Ends the request: a child that is born from now on is killed. Gives the child that was born before.
     pub(super) fn close(&self) -> Option<PendingChild> {
         match std::mem::replace(&mut *self.reply.lock(), Reply::Over) {
-            Reply::Born(newborn) => Some(*newborn),
+            Reply::Born(newborn) => Some(newborn),
             Reply::Awaited | Reply::Over => None,
         }
     }

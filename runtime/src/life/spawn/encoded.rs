@@ -1,6 +1,7 @@
 //! Spawns with encoded arguments: those on another node, and those that another node has asked for.
 
 use std::borrow::Cow;
+use std::future::poll_fn;
 use std::sync::Arc;
 use std::task::Waker;
 
@@ -11,12 +12,13 @@ use super::Options;
 use crate::actor::Spawnable;
 use crate::error::{CallError, SpawnError};
 use crate::identity::NodeId;
-use crate::life::spawn_reply::{Answer, Asker, PendingChild, SpawnReply, tell_parent};
+use crate::life::spawn_reply::{Answer, PendingChild, SpawnReply, tell_parent};
 use crate::node::registry::{OnConflict, SpawnName};
 use crate::node::{Node, types};
-use crate::panics::hand_over;
+use crate::panics::wake;
 use crate::pid::AnyPid;
 use crate::reason::ExitReason;
+use crate::remote::answer::Awaited;
 use crate::remote::decoding::Source;
 use crate::remote::peer::Peer;
 use crate::remote::round_trip;
@@ -44,7 +46,7 @@ async fn spawn_encoded(
     node: &Node,
     on: &NodeId,
     args: &EncodedArgs,
-    options: &Options,
+    options: Box<Options>,
 ) -> Result<AnyPid, SpawnError> {
     let stays = || {
         SpawnError::BadArguments(
@@ -60,10 +62,6 @@ async fn spawn_encoded(
         return Err(SpawnError::BadArguments(why));
     }
     let call = node.next_call();
-    let (sender, answer) = oneshot::channel();
-    let slot = SpawnSlot { peer: Arc::clone(&peer), options: options.clone(), sender };
-    peer.wait_for(call, Box::new(slot));
-    let _forget = peer.forget_later(call);
     let request = SpawnRequest {
         call,
         type_name: args.type_name.clone().into_owned(),
@@ -75,9 +73,12 @@ async fn spawn_encoded(
         group: options.group.clone(),
         timeout_ms: u32::try_from(options.timeout.as_millis()).unwrap_or(u32::MAX),
     };
+    let answer = Arc::new(Awaited::new());
+    let slot = SpawnSlot { peer: Arc::clone(&peer), options, answer: Arc::clone(&answer) };
+    peer.wait_for(call, Box::new(slot));
+    let _forget = peer.forget_later(call);
     peer.request(&Header::Spawn(Box::new(request)), &mut copied(&args.bytes))?;
-    let no_connection = |_closed| SpawnError::NoConnection(on.clone());
-    Ok(answer.await.map_err(no_connection)??.claim())
+    poll_fn(|cx| answer.poll(cx)).await.map(PendingChild::claim)
 }
 
 /// Starts an actor on this node with arguments that another node has sent. `spawn_reply` gets the outcome.
@@ -108,16 +109,15 @@ pub(crate) async fn spawn_encoded_on(
     node: &Node,
     on: &NodeId,
     (args, from): (&EncodedArgs, &Arc<Peer>),
-    options: Options,
+    options: Box<Options>,
 ) -> Result<AnyPid, SpawnError> {
     let within = options.patience();
     let spawned = async {
         if on != node.name() {
-            return spawn_encoded(node, on, args, &options).await;
+            return spawn_encoded(node, on, args, options).await;
         }
         let (sender, answer) = oneshot::channel();
-        let spawn_reply =
-            SpawnReply { options: Box::new(options.clone()), answer: Answer::Local(sender) };
+        let spawn_reply = SpawnReply { options, answer: Answer::Local(sender) };
         start_encoded(Source { node, from }, &args.type_name, args.key, &args.bytes, spawn_reply);
         answer.await.unwrap_or(Err(SpawnError::ShuttingDown)).map(PendingChild::claim)
     };
@@ -128,8 +128,8 @@ pub(crate) async fn spawn_encoded_on(
 /// any later signal of the child can be read.
 pub(crate) struct SpawnSlot {
     peer: Arc<Peer>,
-    options: Options,
-    sender: Asker,
+    options: Box<Options>,
+    answer: Arc<Awaited<Result<PendingChild, SpawnError>>>,
 }
 
 impl ReplySlot for SpawnSlot {
@@ -144,15 +144,23 @@ impl ReplySlot for SpawnSlot {
             Err(error) => SpawnError::InitFailed(ExitReason::error(error)),
             Ok(_) => SpawnError::InitFailed(ExitReason::error("a call was answered")),
         };
-        self.spawned(source, Err(error));
-        None
+        self.spawned(source, Err(error))
     }
 
-    fn spawned(self: Box<Self>, source: Source<'_>, outcome: Result<u64, SpawnError>) {
-        let Self { peer, options, sender } = *self;
-        match outcome {
-            Ok(serial) => tell_parent(source.node, options, AnyPid::new(peer, serial), sender),
-            Err(error) => hand_over(sender, Err(error)),
-        }
+    fn spawned(
+        self: Box<Self>,
+        source: Source<'_>,
+        outcome: Result<u64, SpawnError>,
+    ) -> Option<Waker> {
+        let Self { peer, options, answer } = *self;
+        let born =
+            outcome.map(|serial| tell_parent(source.node, options, AnyPid::new(peer, serial)));
+        let Some(born) = born.transpose() else {
+            // The parent has its child, and does not get this.
+            answer.put(Err(SpawnError::ShuttingDown)).into_iter().for_each(wake);
+            return None;
+        };
+        // If the spawner has given up, the child is dropped with `answer`, and killed.
+        answer.put(born)
     }
 }

@@ -61,7 +61,7 @@ impl<M> Mailbox<M> {
         let mut state = self.state.lock();
         let told = state.guards.as_mut().map(|guards| {
             guards.full.retain(|full| *full != method);
-            guards.waiting.take_all_but(|paused| paused.cause != Cause::Method(method))
+            guards.waiting.take_all_but(&|paused| paused.cause != Cause::Method(method))
         });
         drop(state);
         if let Some(told) = told {

@@ -1,7 +1,6 @@
 //! Messages from other nodes. A full mailbox still takes them, and tells the sending node to pause. See
 //! `remote::pause`.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use super::state::{State, wake};
@@ -107,7 +106,7 @@ impl<M> Mailbox<M> {
         }
         // Only one full method is reported at a time. Another one is when more messages for it come.
         while verdict == Verdict::Go
-            && let Some(method) = full.pop_first()
+            && let Some(method) = full.pop()
         {
             let cause = Cause::Method(method);
             verdict = state.line(Line::Method).note_full(arrival, cause, taken);
@@ -116,19 +115,19 @@ impl<M> Mailbox<M> {
         Ok(verdict)
     }
 
-    /// Appends messages. Gives those of their methods that are full.
+    /// Appends messages. Gives those of their methods that are full, the first one last.
     fn append_all(
         &self,
         state: &mut State<M>,
         messages: impl Iterator<Item = Item<M>>,
-    ) -> BTreeSet<usize> {
-        let mut met = BTreeSet::new();
+    ) -> Vec<usize> {
+        let mut met = Vec::new();
         let State { queue, guards, .. } = state;
         match guards.as_ref().map(|guards| &guards.full).filter(|full| !full.is_empty()) {
             None => queue.extend(messages),
             Some(full) => queue.extend(messages.inspect(|item| {
                 let method = item.message().and_then(self.guarded);
-                met.extend(method.filter(|method| full.contains(method)));
+                note_met(&mut met, method.filter(|method| full.contains(method)));
             })),
         }
         met
@@ -158,6 +157,14 @@ impl<M> Mailbox<M> {
         let mut paused =
             std::iter::once(&state.waiting).chain(guards).flat_map(|line| &line.paused);
         paused.any(|paused| paused.is(peer, key))
+    }
+}
+
+fn note_met(met: &mut Vec<usize>, method: Option<usize>) {
+    if let Some(method) = method
+        && let Err(at) = met.binary_search_by(|other| method.cmp(other))
+    {
+        met.insert(at, method);
     }
 }
 

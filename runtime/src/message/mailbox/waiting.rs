@@ -43,18 +43,21 @@ impl Waiting {
 
     /// Takes out all of them, to be woken.
     pub(super) fn take_all(&mut self) -> Told {
-        self.take_all_but(|_| false)
+        if self.is_empty() {
+            return Told { senders: Vec::new(), paused: Vec::new() };
+        }
+        self.take_all_but(&|_| false)
     }
 
     /// The same, except for the sessions for which `stays` holds. Senders on this node check for themselves.
-    pub(super) fn take_all_but(&mut self, stays: impl Fn(&Paused) -> bool) -> Told {
+    pub(super) fn take_all_but(&mut self, stays: &dyn Fn(&Paused) -> bool) -> Told {
         Told {
             senders: self.take_first(u64::MAX),
-            paused: self.take_paused(|paused| !stays(paused)),
+            paused: self.take_paused(&|paused| !stays(paused)),
         }
     }
 
-    fn take_paused(&mut self, goes_on: impl Fn(&Paused) -> bool) -> Vec<Paused> {
+    fn take_paused(&mut self, goes_on: &dyn Fn(&Paused) -> bool) -> Vec<Paused> {
         self.paused.extract_if(.., |paused| goes_on(paused)).collect()
     }
 
@@ -64,6 +67,31 @@ impl Waiting {
         let first: Vec<_> = first.take(at_most).map(|(_, waker)| waker).collect();
         self.told += first.len() as u64;
         first
+    }
+
+    /// Whether a sender is still in the line. If not, it was woken, and has come for the room.
+    fn is_left(&mut self, number: u64) -> bool {
+        let is_left = self.wakers.contains_key(&number);
+        self.told -= u64::from(!is_left);
+        is_left
+    }
+
+    /// Puts a sender into the line, at the end if it has no number yet. Gives its earlier waker.
+    fn put(&mut self, number: &mut Option<u64>, waker: &Waker) -> Option<Waker> {
+        let number = *number.get_or_insert_with(|| {
+            self.count += 1;
+            self.count
+        });
+        self.wakers.insert(number, waker.clone())
+    }
+
+    /// Takes out a sender that gives up. Gives its waker; or, if it was woken, the one that gets its room.
+    fn give_up(&mut self, number: u64) -> (Option<Waker>, Option<Waker>) {
+        if let Some(own) = self.wakers.remove(&number) {
+            return (Some(own), None);
+        }
+        self.told -= 1;
+        (None, self.take_first(1).pop())
     }
 }
 
@@ -85,8 +113,14 @@ impl Told {
 
     /// Wakes and resumes them. `mailbox` is the one at which they waited; its lock must not be held.
     pub(super) fn go_on<M>(self, mailbox: &Mailbox<M>) {
+        if !self.senders.is_empty() || !self.paused.is_empty() {
+            self.go_on_by(&|paused| paused.resume(mailbox));
+        }
+    }
+
+    fn go_on_by(self, resume: &dyn Fn(Paused)) {
         self.senders.into_iter().for_each(wake);
-        self.paused.into_iter().for_each(|paused| paused.resume(mailbox));
+        self.paused.into_iter().for_each(resume);
     }
 }
 
@@ -116,9 +150,7 @@ impl<'a, M> Place<'a, M> {
     /// Whether the sender may take room: it has just come, or was woken.
     pub(super) fn is_its_turn(&mut self, state: &mut State<M>) -> bool {
         if let Some(number) = self.number.filter(|_| self.is_noted) {
-            let waiting = state.line(self.line);
-            self.is_noted = waiting.wakers.contains_key(&number);
-            waiting.told -= u64::from(!self.is_noted);
+            self.is_noted = state.line(self.line).is_left(number);
         }
         !self.is_noted
     }
@@ -127,13 +159,8 @@ impl<'a, M> Place<'a, M> {
     /// must be dropped without the lock.
     #[must_use]
     pub(super) fn wait(&mut self, state: &mut State<M>, waker: &Waker) -> Option<Waker> {
-        let waiting = state.line(self.line);
-        let number = *self.number.get_or_insert_with(|| {
-            waiting.count += 1;
-            waiting.count
-        });
         self.is_noted = true;
-        waiting.wakers.insert(number, waker.clone())
+        state.line(self.line).put(&mut self.number, waker)
     }
 }
 
@@ -141,15 +168,7 @@ impl<M> Drop for Place<'_, M> {
     /// A sender that gives up after it was woken passes the room on to the next one.
     fn drop(&mut self) {
         let Some(number) = self.number.filter(|_| self.is_noted) else { return };
-        let mut state = self.mailbox.state.lock();
-        let waiting = state.line(self.line);
-        let own = waiting.wakers.remove(&number);
-        let mut next = Vec::new();
-        if own.is_none() {
-            waiting.told -= 1;
-            next = waiting.take_first(1);
-        }
-        drop(state);
+        let (_own, next) = self.mailbox.state.lock().line(self.line).give_up(number);
         next.into_iter().for_each(wake);
     }
 }
@@ -243,7 +262,7 @@ impl<M> Mailbox<M> {
         let (handled, capacity) = (self.handled(), self.capacity);
         let is_half_empty = state.is_half_empty(handled, capacity);
         let goes_on = |paused: &Paused| is_half_empty || paused.has_waited(handled, capacity);
-        let paused = state.waiting.take_paused(goes_on);
+        let paused = state.waiting.take_paused(&goes_on);
         self.call(state);
         Told { senders, paused }
     }

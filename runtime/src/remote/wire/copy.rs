@@ -61,8 +61,8 @@ fn append_long(bytes: &[u8], out: &mut Vec<u8>) {
 /// would do more, but panics within a `LocalSet`, which cannot be asked for.
 fn hand_over() {
     if let Ok(runtime) = tokio::runtime::Handle::try_current() {
-        runtime.spawn(async {});
-        runtime.spawn(async {});
+        crate::spawn_boxed(&runtime, Box::pin(async {}));
+        crate::spawn_boxed(&runtime, Box::pin(async {}));
     }
 }
 
