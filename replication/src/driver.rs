@@ -13,7 +13,9 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use parking_lot::Mutex;
-use starlings_runtime::{Alarm, AnyPid, CallError, ChildSpec, Node, NodeId, NodeInstance, Reply};
+use starlings_runtime::{
+    Alarm, AnyPid, CallError, ChildSpec, Node, NodeId, NodeInstance, Reply, spawn_boxed,
+};
 use tokio::runtime::Handle;
 use tokio::time::Instant;
 
@@ -103,8 +105,38 @@ pub struct Driver<M: Machine, S: Effects<M>> {
     /// Whether the server knows that there is something to do.
     is_poked: AtomicBool,
     /// Serials of the local actors whose ends the machine gets.
-    followed: Mutex<BTreeSet<u64>>,
-    reported: Mutex<BTreeSet<(NodeId, u32)>>,
+    followed: Followed,
+    reported: Reported,
+}
+
+#[derive(Debug, Default)]
+struct Followed(Mutex<BTreeSet<u64>>);
+
+impl Followed {
+    fn insert(&self, serial: u64) -> bool {
+        self.0.lock().insert(serial)
+    }
+
+    fn remove(&self, serial: u64) {
+        self.0.lock().remove(&serial);
+    }
+}
+
+/// The refusals that were logged: the peer, and the number of the message. In order.
+#[derive(Debug, Default)]
+struct Reported(Mutex<Vec<(NodeId, u32)>>);
+
+impl Reported {
+    fn warn_once(&self, service: &str, peer: &NodeId, number: u32, why: &str) {
+        let (mut reported, refusal) = (self.0.lock(), (peer.clone(), number));
+        if reported.len() < REPORTED_MAX
+            && let Err(at) = reported.binary_search(&refusal)
+        {
+            reported.insert(at, refusal);
+            drop(reported);
+            tracing::warn!(service, %peer, number, why, "a message is not understood");
+        }
+    }
 }
 
 /// A service, whatever its machine is.
@@ -198,8 +230,8 @@ impl<M: Machine, S: Effects<M>> Driver<M, S> {
             shares: AtomicBool::new(false),
             held: Mutex::default(),
             is_poked: AtomicBool::new(false),
-            followed: Mutex::default(),
-            reported: Mutex::default(),
+            followed: Followed::default(),
+            reported: Reported::default(),
         })
     }
 
@@ -209,7 +241,7 @@ impl<M: Machine, S: Effects<M>> Driver<M, S> {
         id: impl Into<String>,
         open: impl Fn(&Node) -> Arc<Self> + Send + Sync + 'static,
     ) -> ChildSpec {
-        server::child_on(S::ON_SERVICE_THREAD, id.into(), move |node| open(node))
+        server::child_on(S::ON_SERVICE_THREAD, id.into(), Arc::new(move |node| open(node)))
     }
 
     /// Asks this service on another node, or on this one, and gives its answer; both are [`batch`]es.
@@ -222,7 +254,7 @@ impl<M: Machine, S: Effects<M>> Driver<M, S> {
 
     /// Runs a task on the threads of the server: for what takes time.
     pub fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
-        self.threads.spawn(task);
+        spawn_boxed(&self.threads, Box::pin(task));
     }
 
     /// Its node.
@@ -313,13 +345,13 @@ impl<M: Machine, S: Effects<M>> Driver<M, S> {
 
     /// Hands the end of a local actor to the machine, before the end is reported to any actor.
     pub fn follow(self: &Arc<Self>, pid: &AnyPid) {
-        if !self.followed.lock().insert(pid.serial()) {
+        if !self.followed.insert(pid.serial()) {
             return;
         }
         let (driver, ended) = (Arc::downgrade(self), pid.clone());
         self.node.at_end(pid, move || {
             if let Some(driver) = driver.upgrade() {
-                driver.followed.lock().remove(&ended.serial());
+                driver.followed.remove(ended.serial());
                 driver.handle(Input::Ended(&ended));
             }
         });
@@ -379,11 +411,7 @@ impl<M: Machine, S: Effects<M>> Driver<M, S> {
 
     /// Logs once what a peer sent that this node cannot use, or the other way round.
     fn report(&self, peer: &NodeId, number: u32, why: &str) {
-        let mut reported = self.reported.lock();
-        if reported.len() < REPORTED_MAX && reported.insert((peer.clone(), number)) {
-            drop(reported);
-            tracing::warn!(service = self.name, %peer, number, why, "a message is not understood");
-        }
+        self.reported.warn_once(&self.name, peer, number, why);
     }
 
     fn on_message(&self, from: &NodeInstance, message: Message<'_>) {

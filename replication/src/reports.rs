@@ -50,6 +50,8 @@ impl fmt::Debug for Source {
     }
 }
 
+type FillBlocking = dyn Fn(&Node, &mut Rows) + Send + Sync;
+
 impl Reports {
     /// The reports of a node.
     #[must_use]
@@ -76,8 +78,13 @@ impl Reports {
         columns: &'static [&'static str],
         fill: impl Fn(Node, Rows) -> F + Send + Sync + 'static,
     ) -> bool {
-        let source =
-            Source { columns, fill: Arc::new(move |node, rows| Box::pin(fill(node, rows))) };
+        self.add_source(
+            name,
+            Source { columns, fill: Arc::new(move |node, rows| Box::pin(fill(node, rows))) },
+        )
+    }
+
+    fn add_source(&self, name: &str, source: Source) -> bool {
         let mut by_name = self.0.effects().by_name.write();
         !by_name.contains_key(name) && by_name.insert(name.to_owned(), source).is_none()
     }
@@ -89,7 +96,16 @@ impl Reports {
         columns: &'static [&'static str],
         fill: impl Fn(&Node, &mut Rows) + Send + Sync + 'static,
     ) -> bool {
-        let (fill, threads) = (Arc::new(fill), Arc::new(Semaphore::new(THREADS_MAX)));
+        self.add_shared(name, columns, Arc::new(fill))
+    }
+
+    fn add_shared(
+        &self,
+        name: &str,
+        columns: &'static [&'static str],
+        fill: Arc<FillBlocking>,
+    ) -> bool {
+        let threads = Arc::new(Semaphore::new(THREADS_MAX));
         self.add(name, columns, move |node, rows| {
             let (fill, threads) = (Arc::clone(&fill), Arc::clone(&threads));
             async move {

@@ -11,10 +11,11 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use starlings_runtime::{
-    Actor, AnyPid, CALL_TIMEOUT_DEFAULT, Call, CallError, CastError, ChildError, ChildSpec, Cx,
-    ExitReason, Node, NodeId, Origin, Pid, RegisterError, Reply, Shutdown, SpawnError,
-    StartChildError, Supervisor, actor, spec,
+    Actor, AnyPid, BoxFuture, CALL_TIMEOUT_DEFAULT, Call, CallError, CastError, ChildError,
+    ChildSpec, Cx, ExitReason, Node, NodeId, Origin, Pid, RegisterError, Reply, Shutdown,
+    SpawnError, StartChildError, Supervisor, actor, spec,
 };
+use tokio::time::Instant;
 
 use crate::driver::Service;
 use crate::services::{LEAVE_MAX, Services, leave};
@@ -23,7 +24,7 @@ use crate::services::{LEAVE_MAX, Services, leave};
 #[derive(Clone)]
 pub struct Opening(Arc<Open>);
 
-type Open = dyn Fn(&Node) -> Arc<dyn Service> + Send + Sync;
+pub(crate) type Open = dyn Fn(&Node) -> Arc<dyn Service> + Send + Sync;
 
 impl fmt::Debug for Opening {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -39,16 +40,12 @@ pub fn child(
     id: impl Into<String>,
     service: impl Fn(&Node) -> Arc<dyn Service> + Send + Sync + 'static,
 ) -> ChildSpec {
-    child_on(false, id.into(), service)
+    child_on(false, id.into(), Arc::new(service))
 }
 
-pub(crate) fn child_on(
-    is_on_service_thread: bool,
-    id: String,
-    service: impl Fn(&Node) -> Arc<dyn Service> + Send + Sync + 'static,
-) -> ChildSpec {
+pub(crate) fn child_on(is_on_service_thread: bool, id: String, service: Arc<Open>) -> ChildSpec {
     let spec = if is_on_service_thread { spec::<ServerApart> } else { spec::<Server> };
-    spec(Opening(Arc::new(service))).id(id).shutdown(leaving())
+    spec(Opening(service)).id(id).shutdown(leaving())
 }
 
 /// Starts a child among the own services of a node that runs, with `added/` before its id; does nothing if that one runs.
@@ -118,20 +115,22 @@ pub(crate) fn send(
     }
 }
 
-pub(crate) async fn ask_on(
-    node: &Node,
-    to: &NodeId,
-    (name, is_apart): Address<'_>,
+pub(crate) fn ask_on<'a>(
+    node: &'a Node,
+    to: &'a NodeId,
+    (name, is_apart): Address<'a>,
     question: Bytes,
-) -> Result<Bytes, CallError> {
-    if !is_apart {
-        let call = |server: Pid<Server>| server.ask(Origin::of(node), question.clone());
-        return call_named(node, to, name, call).await;
-    }
-    let call = |server: Pid<ServerApart>| server.ask(Origin::of(node), question.clone());
-    // The timers of the node run on the program's threads.
-    let answer = tokio::time::timeout(CALL_TIMEOUT_DEFAULT, call_named(node, to, name, call));
-    answer.await.unwrap_or(Err(CallError::Timeout))
+) -> BoxFuture<'a, Result<Bytes, CallError>> {
+    Box::pin(async move {
+        if !is_apart {
+            let call = |server: Pid<Server>| server.ask(Origin::of(node), question.clone());
+            return call_named(node, to, name, call).await;
+        }
+        let call = |server: Pid<ServerApart>| server.ask(Origin::of(node), question.clone());
+        // The timers of the node run on the program's threads.
+        let answer = tokio::time::timeout(CALL_TIMEOUT_DEFAULT, call_named(node, to, name, call));
+        answer.await.unwrap_or(Err(CallError::Timeout))
+    })
 }
 
 /// Calls a server by the pid that it had last, or else by its name: one round trip in place of two.
@@ -157,12 +156,41 @@ async fn call_named<A: Actor>(
 #[derive(Debug)]
 pub(crate) struct Poked;
 
+/// A step after which the server lets other tasks run. It takes as long as some hundred small messages.
+const STEP_LONG: Duration = Duration::from_micros(30);
+
+/// Lets other tasks run after a long step of a service.
+///
+/// What the step has sent is written by a task that waits for this thread. If the server went on at once, the other node would
+/// wait meanwhile: the sender and the receiver of a cache's copy would work in turn, and take twice as long.
+///
+/// On a busy thread a yield takes long. The server then works for as long before the next one, so it keeps half of the thread.
+#[derive(Debug, Default)]
+struct Pace {
+    /// What the last yield took, less the work since.
+    owed: Duration,
+}
+
+impl Pace {
+    async fn step(&mut self, act: impl FnOnce()) {
+        let began = Instant::now();
+        act();
+        let worked = began.elapsed();
+        self.owed = self.owed.saturating_sub(worked);
+        if worked >= STEP_LONG && self.owed.is_zero() {
+            tokio::task::yield_now().await;
+            self.owed = began.elapsed().saturating_sub(worked);
+        }
+    }
+}
+
 macro_rules! server {
     ($(#[$doc:meta])* $name:ident, service_thread = $is_apart:tt) => {
         $(#[$doc])*
         #[derive(Debug)]
         pub struct $name {
             service: Arc<dyn Service>,
+            pace: Pace,
         }
 
         #[actor(name = "starlings.service", spawnable = false, service_thread = $is_apart, crate = starlings_runtime)]
@@ -173,14 +201,14 @@ macro_rules! server {
                 Services::of(cx.node()).open(&service);
                 leave_before_stop(cx.node(), cx.pid().any(), Arc::clone(&service));
                 Arc::clone(&service).run();
-                Ok(Self { service })
+                Ok(Self { service, pace: Pace::default() })
             }
 
             /// Takes what the server of another node sends.
             #[cast]
-            fn receive(&mut self, from: Origin, batch: Bytes) {
+            async fn receive(&mut self, from: Origin, batch: Bytes) {
                 if let Some(from) = from.instance() {
-                    self.service.receive(from, &batch);
+                    self.pace.step(|| self.service.receive(from, &batch)).await;
                 }
             }
 
@@ -194,8 +222,8 @@ macro_rules! server {
             }
 
             #[info]
-            fn poked(&mut self, _poked: Poked) {
-                Arc::clone(&self.service).run();
+            async fn poked(&mut self, _poked: Poked) {
+                self.pace.step(|| Arc::clone(&self.service).run()).await;
             }
 
             fn terminate(&mut self, reason: &ExitReason, cx: &mut Cx<Self>) {
@@ -234,4 +262,38 @@ fn leave_before_stop(node: &Node, server: &AnyPid, service: Arc<dyn Service>) {
             node.stop(&stopped, reason);
         });
     });
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::atomic::{AtomicU32, Ordering};
+
+    use super::*;
+
+    fn work(time: Duration) {
+        let began = Instant::now();
+        while began.elapsed() < time {}
+    }
+
+    /// Method: one thread, on which the other task runs only if a step lets it.
+    #[tokio::test]
+    async fn a_long_step_lets_a_busy_task_run_but_the_server_keeps_half_of_the_thread() {
+        let turns = Arc::new(AtomicU32::new(0));
+        let counted = Arc::clone(&turns);
+        tokio::spawn(async move {
+            loop {
+                work(100 * STEP_LONG);
+                counted.fetch_add(1, Ordering::Relaxed);
+                tokio::task::yield_now().await;
+            }
+        });
+        let mut pace = Pace::default();
+        pace.step(|| work(STEP_LONG)).await;
+        assert!(turns.load(Ordering::Relaxed) > 0);
+        for _ in 0..200 {
+            pace.step(|| work(STEP_LONG)).await;
+        }
+        // Some four. Each step that the system holds up may add two.
+        assert!(turns.load(Ordering::Relaxed) < 100);
+    }
 }
