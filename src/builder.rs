@@ -8,7 +8,7 @@ use std::time::{Duration, UNIX_EPOCH};
 use starlings_discovery::{Strategy, UrlError};
 use starlings_runtime::{
     BoxFuture, ConnectError, DuplicateType, Incarnation, Node, NodeId, NodeIdError, NodeInstance,
-    NodeParts, PeerLimits, RemoteFunction, SpawnError, Spawnable,
+    NodeParts, PeerLimits, RemoteFunction, SpawnError, Spawnable, spawn_boxed,
 };
 use starlings_tables::{TableError, TablesConfig};
 use starlings_transport::{
@@ -477,7 +477,7 @@ struct Begun(Option<(Node, Handle)>);
 impl Drop for Begun {
     fn drop(&mut self) {
         if let Some((node, runtime)) = self.0.take() {
-            runtime.spawn(async move { node.shutdown().await });
+            spawn_boxed(&runtime, Box::pin(async move { node.shutdown().await }));
         }
     }
 }

@@ -18,11 +18,10 @@ use starlings_registry::{DEFAULT_SCOPE, Groups, Names, STANDBYS_SCOPE, fanout};
 use starlings_replication::{Reports, Services, leaving, until_ready};
 use starlings_runtime::{
     BoxFuture, Carrier, Cx, ExitReason, Monitor, Node, NodeId, Supervisor, SupervisorSpec, actor,
-    spec,
+    spawn_boxed, spec,
 };
 use starlings_tables::TablesConfig;
 use starlings_transport::{Pipe, Spawner, StartError, Transport, TransportConfig, reconnect};
-use tokio::runtime::Handle;
 
 use self::registry::NodeRegistry;
 use crate::builder::StartNodeError;
@@ -121,7 +120,7 @@ pub(crate) async fn start(
             transport.keep(node, address, reconnect())?;
         }
     }
-    tokio::spawn(end_with(node.clone(), node.monitor(&system)));
+    node.run(end_with(node.clone(), node.monitor(&system)));
     Ok(())
 }
 
@@ -193,15 +192,15 @@ pub(crate) fn transport(node: &Node) -> Option<Arc<Transport>> {
 fn supervised_on(node: &Node) -> Spawner {
     let (node, sessions) = (node.clone(), AtomicU64::new(1));
     // The spawner is called from the transport's threads too.
-    let runtime = Handle::current();
+    let runtime = node.program_threads();
     Arc::new(move |what, future| match what {
         "listener" | "membership" => drop(future),
         "session" => {
             let id = format!("session-{}", sessions.fetch_add(1, Ordering::Relaxed));
             let hosted = Hosted(Arc::new(Mutex::new(Some(future))));
-            runtime.spawn(supervise(node.clone(), id, hosted));
+            node.run(supervise(node.clone(), id, hosted));
         }
-        _ => drop(runtime.spawn(future)),
+        _ => drop(spawn_boxed(&runtime, future)),
     })
 }
 

@@ -99,6 +99,23 @@ impl Transport {
         ingress: Ingress,
         pipe: Arc<dyn Pipe>,
     ) -> Result<Arc<Self>, StartError> {
+        Self::start_boxed(config, ingress, pipe).await
+    }
+
+    /// Boxed, so that listener and sessions are compiled with this crate alone.
+    fn start_boxed(
+        config: TransportConfig,
+        ingress: Ingress,
+        pipe: Arc<dyn Pipe>,
+    ) -> BoxFuture<'static, Result<Arc<Self>, StartError>> {
+        Box::pin(Self::open(config, ingress, pipe))
+    }
+
+    async fn open(
+        config: TransportConfig,
+        ingress: Ingress,
+        pipe: Arc<dyn Pipe>,
+    ) -> Result<Arc<Self>, StartError> {
         let (gossip, cookie) = (config.membership.clone(), config.cookie.clone());
         let hub = open(config, ingress, pipe).await?;
         let local_address = hub.listener().map(|listener| listener.local_address());
@@ -488,6 +505,6 @@ pub(crate) async fn shut_down<R: Receiver>(hub: Arc<Hub<R>>) {
 fn tokio_spawner() -> Spawner {
     let runtime = Handle::current();
     Arc::new(move |_, future| {
-        runtime.spawn(future);
+        starlings_runtime::spawn_boxed(&runtime, future);
     })
 }
