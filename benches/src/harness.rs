@@ -2,6 +2,7 @@
 //! machine does falls on all of them alike, and in another order each round.
 
 use std::io::Read;
+use std::num::NonZeroUsize;
 use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
 use std::thread;
@@ -58,8 +59,30 @@ fn median(runs: &[f64]) -> f64 {
     runs.get(runs.len() / 2).copied().unwrap_or(f64::NAN)
 }
 
+/// What the command line says about the measurements.
+#[derive(Clone, Default)]
+pub struct Plan {
+    pub quick: bool,
+    pub rounds: Option<NonZeroUsize>,
+    /// The subjects beside Starlings, if not all.
+    pub subjects: Option<Vec<Subject>>,
+    /// Another build of this program, whose Starlings takes its turn too.
+    pub before: Option<PathBuf>,
+}
+
+impl Plan {
+    fn subjects_of(&self, workload: &Workload) -> Vec<Subject> {
+        let mut subjects = workload.subjects.to_vec();
+        if let Some(wanted) = &self.subjects {
+            subjects.retain(|subject| *subject == Subject::Starlings || wanted.contains(subject));
+        }
+        subjects.extend(self.before.as_ref().map(|_| Subject::Before));
+        subjects
+    }
+}
+
 pub struct Harness {
-    quick: bool,
+    plan: Plan,
     left_out: Vec<Subject>,
     /// Of the subjects that have one of their own.
     programs: Vec<(Subject, PathBuf)>,
@@ -68,16 +91,20 @@ pub struct Harness {
 
 impl Harness {
     /// Finds out which subjects this machine can run, and says which it cannot.
-    pub fn prepare(quick: bool, selected: &[&Workload]) -> Result<Self> {
+    pub fn prepare(plan: Plan, selected: &[&Workload]) -> Result<Self> {
         let wanted = |subject: &Subject| {
             selected
                 .iter()
-                .any(|workload| workload.subjects.contains(subject))
+                .any(|workload| plan.subjects_of(workload).contains(subject))
         };
         let mut harness = Self {
-            quick,
+            plan: plan.clone(),
             left_out: Vec::new(),
-            programs: Vec::new(),
+            programs: plan
+                .before
+                .iter()
+                .map(|it| (Subject::Before, it.clone()))
+                .collect(),
             failures: 0,
         };
         if wanted(&Subject::Erlang) && !erlang::is_installed() {
@@ -104,8 +131,8 @@ impl Harness {
 
     /// All rounds of one workload. A subject that fails is not asked again.
     pub fn run(&mut self, workload: &Workload) -> Vec<Row> {
-        let subjects = workload
-            .subjects
+        let subjects = self.plan.subjects_of(workload);
+        let subjects = subjects
             .iter()
             .filter(|subject| !self.left_out.contains(subject));
         let mut rows: Vec<Row> = subjects
@@ -116,10 +143,11 @@ impl Harness {
                 has_failed: false,
             })
             .collect();
-        let rounds = match workload.bench {
+        let rounds = match (workload.bench, self.plan.rounds) {
             // It takes a minute and a half, and does not vary.
-            Bench::CacheIdle => 1,
-            _ if self.quick => ROUNDS_QUICK,
+            (Bench::CacheIdle, _) => 1,
+            (_, Some(rounds)) => rounds.get(),
+            _ if self.plan.quick => ROUNDS_QUICK,
             _ => ROUNDS,
         };
         for stride in strides(rows.len()).take(rounds) {
@@ -149,7 +177,12 @@ impl Harness {
             Some((_, program)) => program.clone(),
             None => std::env::current_exe()?,
         };
-        let count = workload.count(subject, self.quick).to_string();
+        let subject = if subject == Subject::Before {
+            Subject::Starlings
+        } else {
+            subject
+        };
+        let count = workload.count(subject, self.plan.quick).to_string();
         let mut command = Command::new(program);
         command.args(["measure", workload.name, subject.name(), &count]);
         let mut child = command

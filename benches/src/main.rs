@@ -13,11 +13,11 @@ mod workload;
 
 use std::process::ExitCode;
 
-use harness::Harness;
+use harness::{Harness, Plan};
 use subjects::Subject;
 use workload::{WORKLOADS, Workload};
 
-const USAGE: &str = "usage: starlings-benches [--only NAME] [--json] [--quick]";
+const USAGE: &str = "usage: starlings-benches [--only NAME] [--subjects NAME,..] [--before PROGRAM] [--rounds COUNT] [--json] [--quick]";
 
 fn main() -> ExitCode {
     let args: Vec<String> = std::env::args().skip(1).collect();
@@ -38,25 +38,31 @@ fn main() -> ExitCode {
     }
 }
 
+#[derive(Default)]
 struct Options {
     only: Option<String>,
     json: bool,
-    quick: bool,
+    plan: Plan,
 }
 
 impl Options {
     fn parse(args: &[&str]) -> child::Result<Self> {
-        let mut options = Self {
-            only: None,
-            json: false,
-            quick: false,
-        };
+        let mut options = Self::default();
         let mut args = args.iter();
         while let Some(arg) = args.next() {
             match *arg {
                 "--only" => options.only = Some(args.next().ok_or(USAGE)?.to_string()),
                 "--json" => options.json = true,
-                "--quick" => options.quick = true,
+                "--quick" => options.plan.quick = true,
+                "--before" => options.plan.before = Some(args.next().ok_or(USAGE)?.into()),
+                "--rounds" => options.plan.rounds = Some(args.next().ok_or(USAGE)?.parse()?),
+                "--subjects" => {
+                    let names = args.next().ok_or(USAGE)?.split(',');
+                    let known = |name: &str| {
+                        Subject::parse(name.trim()).ok_or(format!("there is no subject {name:?}"))
+                    };
+                    options.plan.subjects = Some(names.map(known).collect::<Result<_, _>>()?);
+                }
                 _ => return Err(USAGE.into()),
             }
         }
@@ -79,7 +85,7 @@ fn run(options: &Options) -> child::Result<bool> {
         let names: Vec<_> = WORKLOADS.iter().map(|workload| workload.name).collect();
         return Err(format!("no such workload; there are: {}", names.join(", ")).into());
     }
-    let mut harness = Harness::prepare(options.quick, &selected)?;
+    let mut harness = Harness::prepare(options.plan.clone(), &selected)?;
     for workload in selected {
         let rows = harness.run(workload);
         if options.json {

@@ -38,6 +38,8 @@ const RESTARTS_SECONDS: u64 = 1;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Subject {
     Starlings,
+    /// Starlings in another build of these benchmarks.
+    Before,
     /// The bare limit.
     Tokio,
     /// The bare limit of many callers at once: a task for each, on one socket.
@@ -50,8 +52,9 @@ pub enum Subject {
 }
 
 impl Subject {
-    const ALL: [Self; 8] = [
+    const ALL: [Self; 9] = [
         Self::Starlings,
+        Self::Before,
         Self::Tokio,
         Self::TokioTasks,
         Self::Ractor,
@@ -64,6 +67,7 @@ impl Subject {
     pub fn name(self) -> &'static str {
         match self {
             Self::Starlings => "starlings",
+            Self::Before => "before",
             Self::Tokio => "tokio",
             Self::TokioTasks => "tokio_tasks",
             Self::Ractor => "ractor",
@@ -99,7 +103,7 @@ impl Subject {
             Self::Ractor => ractor::measure(bench, count).map(Figure::from),
             Self::Kameo => kameo::measure(bench, count).map(Figure::from),
             Self::Erlang => erlang::measure(bench, count),
-            Self::RactorCluster | Self::KameoRemote => {
+            Self::Before | Self::RactorCluster | Self::KameoRemote => {
                 Err(format!("{} is measured by its own program", self.name()).into())
             }
         }
@@ -110,7 +114,8 @@ impl Subject {
         match self {
             Self::Starlings => starlings::remote::serve(name),
             Self::Tokio => tokio::tcp::serve(),
-            Self::TokioTasks
+            Self::Before
+            | Self::TokioTasks
             | Self::Ractor
             | Self::Kameo
             | Self::RactorCluster

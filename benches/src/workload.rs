@@ -376,7 +376,7 @@ pub static WORKLOADS: [Workload; 53] = [
         row: "remote_spawn",
         unit: Unit::PerSecond,
         count: 64_000,
-        subjects: &[Starlings, Tokio, Erlang],
+        subjects: &[Starlings, TokioTasks, Tokio, Erlang],
         targets: &[Target::Times(Erlang, 3.0)],
     },
     Workload {

@@ -171,6 +171,9 @@ async fn answer_all(socket: TcpStream) -> child::Result<()> {
 pub fn measure_tasks(bench: Bench, count: u64) -> child::Result<Figure> {
     match bench {
         Bench::RemoteCall64 => child::run(async move { callers::call(pair().await?, count).await }),
+        Bench::RemoteSpawn64 => {
+            child::run(async move { callers::spawn(pair().await?, count).await })
+        }
         _ => not_measured(Subject::TokioTasks, bench),
     }
 }

@@ -1,5 +1,5 @@
-//! Tasks that share a socket, each with one request on its way: what `remote_call_64` is without an actor
-//! system, since a task that writes all requests itself wakes nobody.
+//! Tasks that share a socket, each with one request on its way: what `remote_call_64` and `remote_spawn_64` are
+//! without an actor system, since a task that writes all requests itself wakes nobody.
 
 use std::time::Instant;
 
@@ -14,29 +14,60 @@ use crate::figure::Figure;
 
 type Answer = oneshot::Sender<u64>;
 
+/// A frame, and who waits for its answer if it has one.
+type Request = (Frame, Option<Answer>);
+
+type Requests = mpsc::UnboundedSender<Request>;
+
 pub async fn call(mut pair: Pair, count: u64) -> Result<Figure> {
     let payload = Bytes::from(payload(SMALL_BYTES));
     pair.writer.put(&Frame::Put(payload.clone())).await?;
     pair.writer.flush().await?;
+    let (figure, sum) = by_callers(pair, count, total).await?;
+    check("the sum", sum, count * weight(&payload))?;
+    Ok(figure)
+}
+
+pub async fn spawn(pair: Pair, count: u64) -> Result<Figure> {
+    let (figure, sum) = by_callers(pair, count, come_and_go).await?;
+    check("the answers", sum, count)?;
+    Ok(figure)
+}
+
+async fn by_callers<F>(pair: Pair, count: u64, one: fn(Requests, u64) -> F) -> Result<(Figure, u64)>
+where
+    F: Future<Output = Result<u64>> + Send + 'static,
+{
     let meter = Meter::start(pair.server.id())?;
     let start = Instant::now();
     let (requests, gathered) = mpsc::unbounded_channel();
     let (sent, waiting) = mpsc::unbounded_channel();
     tokio::spawn(write(pair.writer, gathered, sent));
     tokio::spawn(read(pair.reader, waiting));
-    let sum = by_all(CALLERS, count, |each| total(requests.clone(), each)).await?;
-    let rate = rate(count, start);
-    let figure = meter.stop(rate.into(), count)?;
-    check("the sum", sum, count * weight(&payload))?;
-    Ok(figure)
+    let sum = by_all(CALLERS, count, |each| one(requests.clone(), each)).await?;
+    Ok((meter.stop(rate(count, start).into(), count)?, sum))
 }
 
-async fn total(requests: mpsc::UnboundedSender<Answer>, count: u64) -> Result<u64> {
+async fn ask(requests: &Requests, frame: Frame) -> Result<u64> {
+    let (answer, answered) = oneshot::channel();
+    requests.send((frame, Some(answer)))?;
+    Ok(answered.await?)
+}
+
+async fn total(requests: Requests, count: u64) -> Result<u64> {
     let mut sum = 0;
     for _ in 0..count {
-        let (answer, answered) = oneshot::channel();
-        requests.send(answer)?;
-        sum += answered.await?;
+        sum += ask(&requests, Frame::Get).await?;
+    }
+    Ok(sum)
+}
+
+async fn come_and_go(requests: Requests, count: u64) -> Result<u64> {
+    let mut sum = 0;
+    for _ in 0..count {
+        let task = ask(&requests, Frame::Start).await?;
+        sum += ask(&requests, Frame::Ask(task)).await? + 1;
+        requests.send((Frame::Stop(task), None))?;
     }
     Ok(sum)
 }
@@ -44,16 +75,16 @@ async fn total(requests: mpsc::UnboundedSender<Answer>, count: u64) -> Result<u6
 /// Writes the requests that have gathered.
 async fn write(
     mut writer: Writer,
-    mut requests: mpsc::UnboundedReceiver<Answer>,
+    mut requests: mpsc::UnboundedReceiver<Request>,
     sent: mpsc::UnboundedSender<Answer>,
 ) -> Result<()> {
     while let Some(first) = requests.recv().await {
         // The first request woke this task, and the others are about to come: twice as fast with it.
         yield_now().await;
         let mut next = Some(first);
-        while let Some(answer) = next {
-            writer.put(&Frame::Get).await?;
-            sent.send(answer)?;
+        while let Some((frame, answer)) = next {
+            writer.put(&frame).await?;
+            answer.map(|answer| sent.send(answer)).transpose()?;
             next = requests.try_recv().ok();
         }
         writer.flush().await?;
@@ -63,7 +94,9 @@ async fn write(
 
 /// Answers come in the order of their requests.
 async fn read(mut reader: Reader, mut waiting: mpsc::UnboundedReceiver<Answer>) -> Result<()> {
-    while let Some(Frame::Sum(sum)) = reader.next().await? {
+    while let Some(Frame::Sum(sum) | Frame::Started(sum) | Frame::Answer(_, sum)) =
+        reader.next().await?
+    {
         let answer = waiting.recv().await.ok_or("an answer to nobody")?;
         answer.send(sum).map_err(|_| "a caller that is gone")?;
     }
