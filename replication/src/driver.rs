@@ -104,6 +104,8 @@ pub struct Driver<M: Machine, S: Effects<M>> {
     held: Mutex<Holding>,
     /// Whether the server knows that there is something to do.
     is_poked: AtomicBool,
+    /// See [`Service::sent`].
+    sent: AtomicU64,
     /// Serials of the local actors whose ends the machine gets.
     followed: Followed,
     reported: Reported,
@@ -163,6 +165,12 @@ pub trait Service: Send + Sync + fmt::Debug + 'static {
 
     /// Changes while other nodes take what only this one has.
     fn taken(&self) -> u64 {
+        0
+    }
+
+    /// Changes when the service sends something to another node.
+    #[doc(hidden)]
+    fn sent(&self) -> u64 {
         0
     }
 
@@ -230,6 +238,7 @@ impl<M: Machine, S: Effects<M>> Driver<M, S> {
             shares: AtomicBool::new(false),
             held: Mutex::default(),
             is_poked: AtomicBool::new(false),
+            sent: AtomicU64::new(0),
             followed: Followed::default(),
             reported: Reported::default(),
         })
@@ -383,6 +392,7 @@ impl<M: Machine, S: Effects<M>> Driver<M, S> {
 
     fn send(&self, sends: Vec<(Vec<NodeInstance>, Bytes)>) {
         for (to, batch) in sends {
+            self.sent.fetch_add(1, Ordering::Relaxed);
             for peer in to {
                 let server = (self.name.as_str(), S::ON_SERVICE_THREAD);
                 if let Err(error) = server::send(&self.node, &peer.node, server, batch.clone()) {
@@ -514,6 +524,10 @@ impl<M: Machine, S: Effects<M>> Service for Driver<M, S> {
                 }
             },
         );
+    }
+
+    fn sent(&self) -> u64 {
+        self.sent.load(Ordering::Relaxed)
     }
 
     fn follows_remote(&self) -> bool {

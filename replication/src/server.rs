@@ -159,7 +159,7 @@ pub(crate) struct Poked;
 /// A step after which the server lets other tasks run. It takes as long as some hundred small messages.
 const STEP_LONG: Duration = Duration::from_micros(30);
 
-/// Lets other tasks run after a long step of a service.
+/// Lets other tasks run after a long step of a service that has sent something.
 ///
 /// What the step has sent is written by a task that waits for this thread. If the server went on at once, the other node would
 /// wait meanwhile: the sender and the receiver of a cache's copy would work in turn, and take twice as long.
@@ -172,12 +172,12 @@ struct Pace {
 }
 
 impl Pace {
-    async fn step(&mut self, act: impl FnOnce()) {
-        let began = Instant::now();
+    async fn step(&mut self, sent: impl Fn() -> u64, act: impl FnOnce()) {
+        let (began, sent_before) = (Instant::now(), sent());
         act();
         let worked = began.elapsed();
         self.owed = self.owed.saturating_sub(worked);
-        if worked >= STEP_LONG && self.owed.is_zero() {
+        if worked >= STEP_LONG && self.owed.is_zero() && sent() != sent_before {
             tokio::task::yield_now().await;
             self.owed = began.elapsed().saturating_sub(worked);
         }
@@ -208,7 +208,7 @@ macro_rules! server {
             #[cast]
             async fn receive(&mut self, from: Origin, batch: Bytes) {
                 if let Some(from) = from.instance() {
-                    self.pace.step(|| self.service.receive(from, &batch)).await;
+                    self.pace.step(|| self.service.sent(), || self.service.receive(from, &batch)).await;
                 }
             }
 
@@ -223,7 +223,7 @@ macro_rules! server {
 
             #[info]
             async fn poked(&mut self, _poked: Poked) {
-                self.pace.step(|| Arc::clone(&self.service).run()).await;
+                self.pace.step(|| self.service.sent(), || Arc::clone(&self.service).run()).await;
             }
 
             fn terminate(&mut self, reason: &ExitReason, cx: &mut Cx<Self>) {
@@ -266,7 +266,7 @@ fn leave_before_stop(node: &Node, server: &AnyPid, service: Arc<dyn Service>) {
 
 #[cfg(test)]
 mod tests {
-    use std::sync::atomic::{AtomicU32, Ordering};
+    use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
 
     use super::*;
 
@@ -288,10 +288,14 @@ mod tests {
             }
         });
         let mut pace = Pace::default();
-        pace.step(|| work(STEP_LONG)).await;
+        pace.step(|| 0, || work(STEP_LONG)).await;
+        assert_eq!(turns.load(Ordering::Relaxed), 0, "nothing was sent");
+        let sent = AtomicU64::new(0);
+        let sent = || sent.fetch_add(1, Ordering::Relaxed);
+        pace.step(sent, || work(STEP_LONG)).await;
         assert!(turns.load(Ordering::Relaxed) > 0);
         for _ in 0..200 {
-            pace.step(|| work(STEP_LONG)).await;
+            pace.step(sent, || work(STEP_LONG)).await;
         }
         // Some four. Each step that the system holds up may add two.
         assert!(turns.load(Ordering::Relaxed) < 100);
