@@ -57,6 +57,10 @@ impl<A: Actor> Cx<A> {
         Self { node, cell, next, lost: None, timers, tasks, rare }
     }
 
+    pub(crate) fn cell(&self) -> Arc<ActorCell<A>> {
+        Arc::clone(&self.cell)
+    }
+
     /// The actor's own pid.
     #[must_use]
     pub fn pid(&self) -> Pid<A> {

@@ -28,7 +28,6 @@ use crate::reason::ExitReason;
 pub(crate) struct Resident<A: Actor> {
     // Before `ending`, so that the actor's state is dropped before its end is reported.
     stage: Stage<A>,
-    cell: Arc<ActorCell<A>>,
     ending: Ending,
 }
 
@@ -52,7 +51,7 @@ impl<A: Actor> Resident<A> {
         args: A::Args,
         handoff: Option<Arc<Handoff>>,
     ) -> Self {
-        let mut cx = Cx::new(ending.node.clone(), Arc::clone(&cell), handoff);
+        let mut cx = Cx::new(ending.node.clone(), cell, handoff);
         let init = async move {
             if let Some(arrival) = cx.handoff().and_then(Handoff::take_arrival) {
                 arrival.await;
@@ -70,7 +69,7 @@ impl<A: Actor> Resident<A> {
         } else {
             Box::pin(init)
         };
-        Self { stage: Stage::Starting(init), cell, ending }
+        Self { stage: Stage::Starting(init), ending }
     }
 
     /// Polls `init` in the task of the waiting spawner. Most are ready after that, so that no task has to be
@@ -108,7 +107,7 @@ impl<A: Actor> Resident<A> {
                 }
             }
             let Stage::Alive(actor, cx) = &mut this.stage else { return };
-            let mut reason = match caught(serve(actor, cx, &this.cell, &this.ending.node)).await {
+            let mut reason = match caught(serve(actor, cx, &this.ending.node)).await {
                 Ok(Err(reason)) | Err(reason) => reason,
                 Ok(Ok(never)) => match never {},
             };
@@ -174,14 +173,15 @@ const MESSAGES_PER_BUDGET_UNIT: u32 = 8;
 fn serve<'a, A: Actor>(
     actor: &'a mut A,
     cx: &'a mut Cx<A>,
-    cell: &'a ActorCell<A>,
     node: &'a Node,
 ) -> impl Future<Output = Result<Infallible>> + Send + 'a {
+    // No further references to its parts: each would be stored in every actor's task.
+    let mut own = Counted { cell: cx.cell(), node, told: 0 };
     async move {
         let (mut batch, mut postponed, mut unpaid) = (Queue::default(), Postponed::default(), 0);
-        let (mut counted, mut waited) = (Counted { cell, node, told: 0 }, false);
+        let mut waited = false;
         loop {
-            match next(actor, cx, cell, &mut batch, &mut postponed) {
+            match next(actor, cx, &own.cell, &mut batch, &mut postponed) {
                 Next::First => {
                     if let Some(Item::Message(message)) = batch.pop_front() {
                         actor.handle(message, cx).await?;
@@ -189,26 +189,26 @@ fn serve<'a, A: Actor>(
                 }
                 Next::Item(Item::Message(message)) => actor.handle(message, cx).await?,
                 Next::Item(Item::Traced(traced)) => {
-                    trace::within(traced.0, cell.core(), actor.handle(traced.1, cx)).await?;
+                    trace::within(traced.0, own.cell.core(), actor.handle(traced.1, cx)).await?;
                 }
                 Next::Item(Item::Info(info)) if trace::is_wanted() => {
-                    let trace = trace::of_event(node, info.follows());
-                    trace::within(trace, cell.core(), actor.info(info, cx)).await?;
+                    let trace = trace::of_event(own.node, info.follows());
+                    trace::within(trace, own.cell.core(), actor.info(info, cx)).await?;
                 }
                 Next::Item(Item::Info(info)) => actor.info(info, cx).await?,
                 Next::Nothing => {}
                 Next::Wait => {
-                    counted.tell(COUNTED_AT_ONCE);
+                    own.tell(COUNTED_AT_ONCE);
                     // Not after the first messages: a spawner with one question often goes on at once, and
                     // another thread handles the actor's end meanwhile.
                     let gives_up =
-                        || std::mem::replace(&mut waited, true) || cell.mailbox.handled() == 0;
-                    let taken = Last::new(cell.mailbox.take(&mut batch), gives_up).await;
-                    if taken.is_err() && node.is_draining() {
-                        cell.turn_away(&mut || {
+                        || std::mem::replace(&mut waited, true) || own.cell.mailbox.handled() == 0;
+                    let taken = Last::new(own.cell.mailbox.take(&mut batch), gives_up).await;
+                    if taken.is_err() && own.node.is_draining() {
+                        own.cell.turn_away(&mut || {
                             postponed.take_oldest().or_else(|| batch.pop_front())
                         });
-                        cell.turn_away_queued();
+                        own.cell.turn_away_queued();
                     }
                     taken?;
                     continue;
@@ -366,7 +366,7 @@ const COUNTED_AT_ONCE: u64 = 64;
 
 /// Adds the messages of one actor to the node's count, and the rest when it ends.
 struct Counted<'a, A: Actor> {
-    cell: &'a ActorCell<A>,
+    cell: Arc<ActorCell<A>>,
     node: &'a Node,
     told: u64,
 }
