@@ -168,8 +168,7 @@ impl<A: Actor> Drop for Resident<A> {
 /// message costs 7 to 9 % of a small cast.
 const MESSAGES_PER_BUDGET_UNIT: u32 = 8;
 
-/// Handles messages until the actor ends; gives the reason.
-#[expect(clippy::manual_async_fn, reason = "arguments of an async fn are stored twice")]
+/// Handles messages until the actor ends; gives the reason. No `async fn`, whose arguments would be stored twice.
 fn serve<'a, A: Actor>(
     actor: &'a mut A,
     cx: &'a mut Cx<A>,
