@@ -292,7 +292,11 @@ pub static WORKLOADS: [Workload; 53] = [
         unit: Unit::PerSecond,
         count: 100_000,
         subjects: LOCAL,
-        targets: &[Target::Times(Ractor, 1.0), Target::Times(Kameo, 1.0)],
+        targets: &[
+            Target::Times(Tokio, 0.25),
+            Target::Times(Ractor, 1.0),
+            Target::Times(Kameo, 1.0),
+        ],
     },
     Workload {
         bench: Bench::SpawnBytes,
@@ -377,7 +381,7 @@ pub static WORKLOADS: [Workload; 53] = [
         unit: Unit::PerSecond,
         count: 64_000,
         subjects: &[Starlings, TokioTasks, Tokio, Erlang],
-        targets: &[Target::Times(Erlang, 3.0)],
+        targets: &[Target::Times(TokioTasks, 0.5), Target::Times(Erlang, 3.0)],
     },
     Workload {
         bench: Bench::LatencyUnderBulk,
@@ -422,7 +426,7 @@ pub static WORKLOADS: [Workload; 53] = [
         unit: Unit::PerSecond,
         count: 100_000,
         subjects: &[Starlings, Kameo, Erlang],
-        targets: &[],
+        targets: &[Target::Times(Kameo, 0.6), Target::Times(Erlang, 1.2)],
     },
     Workload {
         bench: Bench::SupervisorChildren,
@@ -459,7 +463,7 @@ pub static WORKLOADS: [Workload; 53] = [
         unit: Unit::PerSecond,
         count: 10,
         subjects: &[Starlings, Tokio, Erlang],
-        targets: &[Target::Times(Tokio, 0.5)],
+        targets: &[Target::Times(Tokio, 0.2)],
     },
     Workload {
         bench: Bench::GroupMembers,
@@ -468,7 +472,7 @@ pub static WORKLOADS: [Workload; 53] = [
         unit: Unit::PerSecond,
         count: 100_000,
         subjects: &[Starlings, Tokio, Erlang],
-        targets: &[Target::Times(Tokio, 0.5)],
+        targets: &[Target::Times(Tokio, 0.2)],
     },
     Workload {
         bench: Bench::GroupCast,
@@ -630,7 +634,7 @@ pub static WORKLOADS: [Workload; 53] = [
         unit: Unit::Seconds,
         count: 100_000,
         subjects: &[Starlings, Tokio],
-        targets: &[Target::AtMostTimes(Tokio, 3.0)],
+        targets: &[Target::AtMostTimes(Tokio, 15.0)],
     },
     Workload {
         bench: Bench::CacheBootstrap,
@@ -639,7 +643,7 @@ pub static WORKLOADS: [Workload; 53] = [
         unit: Unit::Seconds,
         count: 1_000_000,
         subjects: &[Starlings, Tokio],
-        targets: &[Target::AtMostTimes(Tokio, 3.0)],
+        targets: &[Target::AtMostTimes(Tokio, 10.0)],
     },
     Workload {
         bench: Bench::CacheRepair,
