@@ -162,7 +162,7 @@ const STEP_LONG: Duration = Duration::from_micros(30);
 /// Lets other tasks run after a long step of a service that has sent something.
 ///
 /// What the step has sent is written by a task that waits for this thread. If the server went on at once, the other node would
-/// wait meanwhile: the sender and the receiver of a cache's copy would work in turn, and take twice as long.
+/// wait meanwhile: the sender and the receiver of a cache's copy would work in turn.
 ///
 /// On a busy thread a yield takes long. The server then works for as long before the next one, so it keeps half of the thread.
 #[derive(Debug, Default)]
