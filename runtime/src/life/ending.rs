@@ -8,7 +8,7 @@ use std::task::{Context, Poll};
 use crate::error::SpawnError;
 use crate::life::cell::AnyCell;
 use crate::life::spawn::SPAWN_TIMEOUT_DEFAULT;
-use crate::life::spawn_reply::{Answer, SpawnReply};
+use crate::life::spawn_reply::{Answer, Born, SpawnReply};
 use crate::node::Node;
 use crate::node::registry::SpawnName;
 use crate::node::timers::Timed;
@@ -16,7 +16,7 @@ use crate::reason::ExitReason;
 use crate::remote::limits::{ACTOR, Permit};
 
 /// Why there is no actor after all, and its exit reason.
-pub(super) type FailedStart = (SpawnError, ExitReason);
+pub(crate) type FailedStart = (SpawnError, ExitReason);
 
 /// Reports the actor's birth or failure, and its end. If it is dropped before it has reported an end, the
 /// task was killed.
@@ -32,10 +32,15 @@ pub(crate) struct Ending {
 impl Ending {
     pub(crate) fn new(node: Node, cell: Arc<dyn AnyCell>, mut spawn_reply: SpawnReply) -> Self {
         let permit = match &mut spawn_reply.answer {
-            Answer::Local(_) => Permit::default(),
+            Answer::Returned | Answer::Local(_) => Permit::default(),
             Answer::Remote { permit, .. } => std::mem::take(permit),
         };
         Self { node, cell, spawn_reply: Some(spawn_reply), permit, is_told: false }
+    }
+
+    /// See [`SpawnReply::defer`]. `None` too if the actor is born.
+    pub(crate) fn defer(&mut self) -> Option<Born> {
+        self.spawn_reply.as_mut()?.defer()
     }
 
     /// Waits for `init`. `None` if its timeout expires, or if the spawner gives up.
@@ -85,13 +90,16 @@ impl Ending {
         Ok(())
     }
 
-    /// There is no child. The spawner is answered when everything of the actor is gone.
-    pub(crate) fn fail(&mut self, (error, reason): FailedStart) {
+    /// There is no child. The spawner is answered when everything of the actor is gone. Gives the channel for that answer,
+    /// if the spawner had none.
+    pub(crate) fn fail(&mut self, (error, reason): FailedStart) -> Option<Born> {
+        let later = self.defer();
         let name = self.spawn_reply.as_ref().and_then(|it| it.options.name.as_ref());
         if name.and_then(SpawnName::in_cluster).is_some() {
             self.cell.turn_away_queued();
         }
         self.tell(reason, Some(error));
+        later
     }
 
     pub(super) fn end(&mut self, reason: ExitReason) {

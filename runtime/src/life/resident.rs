@@ -28,7 +28,7 @@ use crate::reason::ExitReason;
 pub(crate) struct Resident<A: Actor> {
     // Before `ending`, so that the actor's state is dropped before its end is reported.
     stage: Stage<A>,
-    ending: Ending,
+    pub(crate) ending: Ending,
 }
 
 /// How far an actor has come.
@@ -73,17 +73,15 @@ impl<A: Actor> Resident<A> {
     }
 
     /// Polls `init` in the task of the waiting spawner. Most are ready after that, so that no task has to be
-    /// woken for the answer. `false` if the start failed, which is then reported.
+    /// woken for the answer. A failure is the caller's to report.
     ///
     /// The poll has no waker, since the actor's own task polls `init` again.
-    pub(crate) fn begin(&mut self) -> bool {
-        let Stage::Starting(init) = &mut self.stage else { return true };
-        let Poll::Ready(initialised) = init.as_mut().poll(&mut Context::from_waker(Waker::noop()))
-        else {
-            return true;
-        };
-        let outcome = self.settle(initialised);
-        outcome.map_err(|failed| self.ending.fail(failed)).is_ok()
+    pub(crate) fn begin(&mut self) -> Result<(), FailedStart> {
+        let Stage::Starting(init) = &mut self.stage else { return Ok(()) };
+        match init.as_mut().poll(&mut Context::from_waker(Waker::noop())) {
+            Poll::Ready(initialised) => self.settle(initialised),
+            Poll::Pending => Ok(()),
+        }
     }
 
     /// Runs the actor, from its current stage, to its end.
@@ -103,7 +101,8 @@ impl<A: Actor> Resident<A> {
                     }
                 };
                 if let Err(failed) = settled {
-                    return this.ending.fail(failed);
+                    this.ending.fail(failed);
+                    return;
                 }
             }
             let Stage::Alive(actor, cx) = &mut this.stage else { return };

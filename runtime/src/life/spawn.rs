@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use encoded::{EncodedArgs, spawn_encoded_on};
 pub use monitored::MonitoredSpawn;
-use tokio::sync::oneshot;
+use tokio::task::coop;
 
 use crate::actor::context::Cx;
 use crate::actor::info::MonitorRef;
@@ -22,8 +22,9 @@ use crate::error::SpawnError;
 use crate::identity::NodeId;
 use crate::life::cell::ActorCell;
 use crate::life::handoff::Handoff;
-use crate::life::spawn_reply::{Answer, PendingChild, SpawnReply};
+use crate::life::spawn_reply::{Answer, Born, PendingChild, SpawnReply};
 use crate::node::Node;
+use crate::node::actors::Started;
 use crate::node::registry::{GroupName, OnConflict, SpawnName};
 use crate::node::timers::Timed;
 use crate::pid::{AnyPid, Pid};
@@ -230,21 +231,36 @@ impl<A: Actor> Spawn<A> {
 
     /// Starts at once, for a spawner that does not know the type.
     pub(crate) fn start_untyped(self) -> BoxFuture<'static, Result<AnyPid, SpawnError>> {
-        self.start().0.boxed()
+        match self.start() {
+            Begun::Born(cell) => SpawnState::done(Ok(cell.core().pid().clone())).boxed(),
+            Begun::UnderWay(state, _) => state.boxed(),
+        }
     }
 
-    /// Gives the record of the child too, if that is on this node.
-    fn start(self) -> (SpawnState, Option<Arc<ActorCell<A>>>) {
+    fn start(self) -> Begun<A> {
         let Self { node, on, args, encode, mut options } = self;
         if let Err(error) = options.check_parent(&node) {
-            return (SpawnState::refused(error), None);
+            return Begun::UnderWay(SpawnState::done(Err(error)), None);
         }
         if let Some((peer, encode)) = on.filter(|peer| peer != node.name()).zip(encode) {
-            return (SpawnState::remote(node, peer, encode(args), options), None);
+            return Begun::UnderWay(SpawnState::remote(node, peer, encode(args), options), None);
         }
-        let (state, spawn_reply) = SpawnState::local(&node, options, A::ON_THREAD);
-        (state, node.start_actor::<A>(args, spawn_reply))
+        let mut spawn_reply = SpawnReply { options, answer: Answer::Returned };
+        let waiting = SpawnState::waiting(&node, &mut spawn_reply, A::ON_THREAD);
+        let Started { cell, later } = node.start_actor::<A>(args, spawn_reply);
+        match (waiting.or(later.map(SpawnState::Local)), cell) {
+            (Some(state), cell) => Begun::UnderWay(state, cell),
+            (None, Some(cell)) => Begun::Born(cell),
+            (None, None) => unreachable!("a failure comes by the channel"),
+        }
     }
+}
+
+/// How far a spawn has come when it has been started.
+enum Begun<A: Actor> {
+    Born(Arc<ActorCell<A>>),
+    /// With the record of the child, if that is on this node.
+    UnderWay(SpawnState, Option<Arc<ActorCell<A>>>),
 }
 
 /// A spawn under way: see [`Spawn`]. If it is dropped early, the child is killed or never born.
@@ -254,8 +270,6 @@ pub struct Spawning<A: Actor> {
     state: SpawnState,
     cell: Option<Arc<ActorCell<A>>>,
 }
-
-type Born = oneshot::Receiver<Result<PendingChild, SpawnError>>;
 
 enum SpawnState {
     /// Before the first poll, and after the answer.
@@ -267,17 +281,21 @@ enum SpawnState {
 }
 
 impl SpawnState {
-    fn refused(error: SpawnError) -> Self {
-        Self::Remote(Box::pin(std::future::ready(Err(error))))
+    fn done(outcome: Result<AnyPid, SpawnError>) -> Self {
+        Self::Remote(Box::pin(std::future::ready(outcome)))
     }
 
-    fn local(node: &Node, options: Box<Options>, on_thread: bool) -> (Self, SpawnReply) {
-        let (sender, born) = oneshot::channel();
-        let state = match on_thread || options.apart {
-            true => Self::Apart(node.timeout(options.patience(), born)),
-            false => Self::Local(born),
-        };
-        (state, SpawnReply { options, answer: Answer::Local(sender) })
+    /// The wait for a local child, if the spawner has to wait however soon the child is born.
+    fn waiting(node: &Node, spawn_reply: &mut SpawnReply, on_thread: bool) -> Option<Self> {
+        if on_thread || spawn_reply.options.apart {
+            let born = spawn_reply.defer()?;
+            Some(Self::Apart(node.timeout(spawn_reply.options.patience(), born)))
+        } else if coop::has_budget_remaining() {
+            None
+        } else {
+            // The channel has the task yield.
+            spawn_reply.defer().map(Self::Local)
+        }
     }
 
     fn remote(
@@ -316,7 +334,14 @@ impl<A: Actor> Future for Spawning<A> {
     fn poll(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
         let this = self.get_mut();
         if let Some(asked) = this.asked.take() {
-            (this.state, this.cell) = asked.start();
+            match asked.start() {
+                Begun::Born(cell) => {
+                    // Else a loop of spawns would keep its thread from all other tasks.
+                    let _ = coop::poll_proceed(cx).map(|unit| unit.made_progress());
+                    return Poll::Ready(Ok(Pid::here(cell)));
+                }
+                Begun::UnderWay(state, cell) => (this.state, this.cell) = (state, cell),
+            }
         }
         let child = ready!(this.state.poll(cx))?;
         Poll::Ready(Ok(this.cell.take().map_or_else(|| Pid::typed(child), Pid::here)))

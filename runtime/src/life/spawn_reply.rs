@@ -49,6 +49,9 @@ impl Drop for PendingChild {
 /// The spawner that waits for the reply.
 type Asker = oneshot::Sender<Result<PendingChild, SpawnError>>;
 
+/// The spawner's end of that channel.
+pub(crate) type Born = oneshot::Receiver<Result<PendingChild, SpawnError>>;
+
 /// Where the outcome of a spawn goes, and the bonds to install if there is a child.
 pub(crate) struct SpawnReply {
     /// Boxed: it is in the actor's task until the birth, and that task is kept small.
@@ -57,6 +60,9 @@ pub(crate) struct SpawnReply {
 }
 
 pub(crate) enum Answer {
+    /// The spawner has called `start_actor`, and takes the child from it. Most children are born by then, and need no
+    /// channel. For any other outcome, `start_actor` calls [`SpawnReply::defer`].
+    Returned,
     Local(Asker),
     Remote {
         peer: Arc<Peer>,
@@ -71,14 +77,23 @@ pub(crate) enum Answer {
 impl SpawnReply {
     /// Whether the spawner waits on this node, so that `init` may begin in its task.
     pub(crate) fn is_awaited(&self) -> bool {
-        matches!(self.answer, Answer::Local(_)) && !self.options.apart
+        matches!(self.answer, Answer::Returned | Answer::Local(_)) && !self.options.apart
+    }
+
+    /// Opens a channel for the outcome, if the spawner has none yet.
+    pub(crate) fn defer(&mut self) -> Option<Born> {
+        matches!(self.answer, Answer::Returned).then(|| {
+            let (sender, born) = oneshot::channel();
+            self.answer = Answer::Local(sender);
+            born
+        })
     }
 
     /// Ready when a spawner on this node has given up.
     pub(crate) fn poll_given_up(&mut self, cx: &mut Context<'_>) -> Poll<()> {
         match &mut self.answer {
             Answer::Local(sender) => sender.poll_closed(cx),
-            Answer::Remote { .. } => Poll::Pending,
+            Answer::Returned | Answer::Remote { .. } => Poll::Pending,
         }
     }
 
@@ -104,6 +119,10 @@ impl SpawnReply {
             }
         };
         match answer {
+            Answer::Returned => {
+                bind_parent(node, &options, pid);
+                mend();
+            }
             Answer::Local(sender) => {
                 let parent = bind_parent(node, &options, pid);
                 // Before the parent learns of the child: what it does with the link afterwards is its own
@@ -129,6 +148,8 @@ impl SpawnReply {
     /// There is no child.
     pub(crate) fn fail(self, error: SpawnError) {
         match self.answer {
+            // Only while a panic unwinds through the spawner.
+            Answer::Returned => {}
             Answer::Local(sender) => panics::hand_over(sender, Err(error)),
             Answer::Remote { peer, call, .. } => {
                 let header = Header::SpawnFailed { call, error };

@@ -20,7 +20,7 @@ use crate::life::handoff::Handoff;
 use crate::life::hosting;
 use crate::life::resident::Resident;
 use crate::life::spawn::Options;
-use crate::life::spawn_reply::SpawnReply;
+use crate::life::spawn_reply::{Born, SpawnReply};
 use crate::message::trace::Chain;
 use crate::node::timers::{Ring, TimerKey, moment};
 use crate::panics::discard;
@@ -212,23 +212,30 @@ impl DelayedCast {
     }
 }
 
+/// What there is of an actor when [`Node::start_actor`] returns.
+pub(crate) struct Started<A: Actor> {
+    /// Its record, unless its start has failed already.
+    pub(crate) cell: Option<Arc<ActorCell<A>>>,
+    /// Where the outcome comes for a spawner that had no channel, unless the actor is born already.
+    pub(crate) later: Option<Born>,
+}
+
 /// Actors.
 impl Node {
     /// Starts an actor on this node. `spawn_reply` gets the outcome of `init`. If a caller on this node is
     /// about to await that outcome, the first part of `init` runs at once, on the caller's stack.
-    ///
-    /// Gives the actor's record, unless its start has failed already.
     #[inline(never)]
     pub(crate) fn start_actor<A: Actor>(
         &self,
         args: A::Args,
-        spawn_reply: SpawnReply,
-    ) -> Option<Arc<ActorCell<A>>> {
+        mut spawn_reply: SpawnReply,
+    ) -> Started<A> {
         // The host of a key ends its actor, and serves the children that stop before it does.
         if self.is_closing() && spawn_reply.options.handoff.is_none() {
             discard(args);
+            let later = spawn_reply.defer();
             spawn_reply.fail(SpawnError::ShuttingDown);
-            return None;
+            return Started { cell: None, later };
         }
         let cell = self.add_endpoint(|pid| ActorCell::<A>::new(pid, &spawn_reply.options));
         self.0.counters.note_spawned();
@@ -241,17 +248,18 @@ impl Node {
             Ok(handoff) => Resident::new(ending, Arc::clone(&cell), args, handoff),
             Err(error) => {
                 discard(args);
-                ending.fail((error, ExitReason::Normal));
-                return None;
+                return Started { cell: None, later: ending.fail((error, ExitReason::Normal)) };
             }
         };
         let serial = cell.core().pid().serial();
-        if by_asker && sender::begin(serial, || resident.begin()) == Some(false) {
-            return None;
+        let begin = || resident.begin().map_err(|failed| resident.ending.fail(failed));
+        if by_asker && let Some(Err(later)) = sender::begin(serial, begin) {
+            return Started { cell: None, later };
         }
+        let later = resident.ending.defer();
         let life = Box::pin(Acting::new(serial, resident.live()));
         self.host(cell.core(), life, (A::ON_THREAD, A::ON_SERVICE_THREAD));
-        Some(cell)
+        Started { cell: Some(cell), later }
     }
 
     /// Runs the life of an actor on the threads that its type asks for.
