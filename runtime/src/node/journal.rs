@@ -34,9 +34,6 @@ pub enum Topic {
     Tables,
 }
 
-const TOPICS: [Topic; 5] =
-    [Topic::Sessions, Topic::Failures, Topic::Children, Topic::Names, Topic::Tables];
-
 /// One thing that has happened.
 #[derive(Debug, Clone)]
 pub struct Entry {
@@ -56,7 +53,8 @@ pub struct Entry {
 #[derive(Debug)]
 pub struct Journal {
     began: Instant,
-    rings: Mutex<[Ring; TOPICS.len()]>,
+    /// In the order of the topics.
+    rings: Mutex<Vec<(Topic, Ring)>>,
 }
 
 #[derive(Debug, Default)]
@@ -67,15 +65,6 @@ struct Ring {
 }
 
 impl Ring {
-    fn count(&mut self, kind: &'static str) {
-        match self.counts.iter_mut().find(|(known, _)| *known == kind) {
-            Some((_, count)) => *count += 1,
-            None => self
-                .counts
-                .insert(self.counts.partition_point(|(known, _)| *known < kind), (kind, 1)),
-        }
-    }
-
     /// Drops the oldest entry of sessions. While nodes that come and go in order fill half of the ring, it is the oldest of theirs, so
     /// that a deployment does not push out a loss. What that entry has made up for goes with it.
     fn make_room(&mut self) {
@@ -124,8 +113,8 @@ impl Journal {
     ) {
         let serial = actor.filter(|pid| pid.is_local()).map(AnyPid::serial);
         let mut rings = self.rings.lock();
-        let Some(ring) = rings.get_mut(topic as usize) else { return };
-        ring.count(kind);
+        let ring = entry_of(&mut rings, topic);
+        *entry_of(&mut ring.counts, kind) += 1;
         let dropped = match ring.entries.len() {
             ENTRIES_MAX if topic == Topic::Sessions => {
                 ring.make_room();
@@ -160,7 +149,7 @@ impl Journal {
     #[must_use]
     pub fn entries(&self) -> Vec<(Topic, Entry)> {
         let mut all = Vec::new();
-        for (topic, ring) in TOPICS.iter().zip(&*self.rings.lock()) {
+        for (topic, ring) in &*self.rings.lock() {
             all.extend(ring.entries.iter().rev().map(|entry| (*topic, entry.clone())));
         }
         all.sort_by_key(|(_, entry)| std::cmp::Reverse(entry.at));
@@ -171,7 +160,7 @@ impl Journal {
     #[must_use]
     pub fn counts(&self) -> Vec<(Topic, &'static str, u64)> {
         let mut all = Vec::new();
-        for (topic, ring) in TOPICS.iter().zip(&*self.rings.lock()) {
+        for (topic, ring) in &*self.rings.lock() {
             all.extend(ring.counts.iter().map(|(kind, count)| (*topic, *kind, *count)));
         }
         all
@@ -185,6 +174,17 @@ impl Node {
     pub fn journal(&self) -> &Journal {
         &self.0.journal
     }
+}
+
+/// The value of a key in a short list that is in the order of its keys. A new key gets the default.
+#[expect(clippy::indexing_slicing, reason = "the place was found or made")]
+fn entry_of<K: Ord, V: Default>(list: &mut Vec<(K, V)>, key: K) -> &mut V {
+    let at = list.iter().position(|(known, _)| *known == key).unwrap_or_else(|| {
+        let at = list.partition_point(|(known, _)| *known < key);
+        list.insert(at, (key, V::default()));
+        at
+    });
+    &mut list[at].1
 }
 
 /// Writes the beginning of a text into the memory of another one; the rest is not written.
