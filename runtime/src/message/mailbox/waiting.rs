@@ -69,11 +69,11 @@ impl Waiting {
         first
     }
 
-    /// Whether a sender is still in the line. If not, it was woken, and has come for the room.
-    fn is_left(&mut self, number: u64) -> bool {
-        let is_left = self.wakers.contains_key(&number);
-        self.told -= u64::from(!is_left);
-        is_left
+    /// Gives a sender that was woken the room that is kept for it; `false` if the sender is still in the line.
+    fn claim_room(&mut self, number: u64) -> bool {
+        let was_woken = !self.wakers.contains_key(&number);
+        self.told -= u64::from(was_woken);
+        was_woken
     }
 
     /// Puts a sender into the line, at the end if it has no number yet. Gives its earlier waker.
@@ -150,7 +150,7 @@ impl<'a, M> Place<'a, M> {
     /// Whether the sender may take room: it has just come, or was woken.
     pub(super) fn is_its_turn(&mut self, state: &mut State<M>) -> bool {
         if let Some(number) = self.number.filter(|_| self.is_noted) {
-            self.is_noted = state.line(self.line).is_left(number);
+            self.is_noted = !state.line(self.line).claim_room(number);
         }
         !self.is_noted
     }
