@@ -176,7 +176,7 @@ fn serve<'a, A: Actor>(
     // No further references to its parts: each would be stored in every actor's task.
     let mut own = Counted { cell: cx.cell(), node, told: 0 };
     async move {
-        let (mut batch, mut postponed, mut unpaid) = (Queue::default(), Postponed::default(), 0);
+        let (mut batch, mut postponed, mut unpaid) = (Queue::default(), None, 0);
         let mut waited = false;
         loop {
             match next(actor, cx, &own.cell, &mut batch, &mut postponed) {
@@ -204,7 +204,10 @@ fn serve<'a, A: Actor>(
                     let taken = Last::new(own.cell.mailbox.take(&mut batch), gives_up).await;
                     if taken.is_err() && own.node.is_draining() {
                         own.cell.turn_away(&mut || {
-                            postponed.take_oldest().or_else(|| batch.pop_front())
+                            postponed
+                                .as_mut()
+                                .and_then(|it| it.take_oldest())
+                                .or_else(|| batch.pop_front())
                         });
                         own.cell.turn_away_queued();
                     }
@@ -222,6 +225,9 @@ fn serve<'a, A: Actor>(
         }
     }
 }
+
+/// `None` until a message is postponed: most actors have no guards, and this is a part of each one's task.
+type AnyPostponed<A> = Option<Box<Postponed<<A as Actor>::Message>>>;
 
 /// What an actor's loop does next.
 enum Next<M> {
@@ -242,12 +248,12 @@ fn next<A: Actor>(
     cx: &mut Cx<A>,
     cell: &ActorCell<A>,
     batch: &mut Queue<Item<A::Message>>,
-    postponed: &mut Postponed<A::Message>,
+    postponed: &mut AnyPostponed<A>,
 ) -> Next<A::Message> {
     if cell.mailbox.needs_attention() {
         return called(actor, cx, cell, batch, postponed);
     }
-    if (cx.has_next() || !postponed.is_empty())
+    if (cx.has_next() || postponed.as_ref().is_some_and(|it| !it.is_empty()))
         && let Some(item) = ahead(actor, cx, cell, postponed)
     {
         return unless_given_up(cell, item);
@@ -270,7 +276,7 @@ fn called<A: Actor>(
     cx: &mut Cx<A>,
     cell: &ActorCell<A>,
     batch: &mut Queue<Item<A::Message>>,
-    postponed: &mut Postponed<A::Message>,
+    postponed: &mut AnyPostponed<A>,
 ) -> Next<A::Message> {
     if cell.mailbox.is_stopping() {
         return Next::Wait;
@@ -289,7 +295,7 @@ fn in_turn<A: Actor>(
     cx: &mut Cx<A>,
     cell: &ActorCell<A>,
     batch: &mut Queue<Item<A::Message>>,
-    postponed: &mut Postponed<A::Message>,
+    postponed: &mut AnyPostponed<A>,
 ) -> Next<A::Message> {
     match batch.pop_front() {
         Some(Item::Info(info)) => wanted(cx, cell, info),
@@ -304,12 +310,12 @@ fn ahead<A: Actor>(
     actor: &A,
     cx: &mut Cx<A>,
     cell: &ActorCell<A>,
-    postponed: &mut Postponed<A::Message>,
+    postponed: &mut AnyPostponed<A>,
 ) -> Option<Item<A::Message>> {
     if let Some(info) = cx.take_next() {
         return Some(Item::Info(info));
     }
-    postponed.take_ready(actor, &cell.mailbox)
+    postponed.as_mut()?.take_ready(actor, &cell.mailbox)
 }
 
 /// An event from the mailbox, if the actor still wants it.
@@ -332,13 +338,13 @@ fn put_off<A: Actor>(
     actor: &A,
     cell: &ActorCell<A>,
     item: Item<A::Message>,
-    postponed: &mut Postponed<A::Message>,
+    postponed: &mut AnyPostponed<A>,
 ) -> Next<A::Message> {
     cell.mailbox.note_handled();
     let Some(method) = item.message().and_then(|message| waits_for(actor, message)) else {
         return unless_given_up(cell, item);
     };
-    let dropped = postponed.put_off::<A>(&cell.mailbox, method, item);
+    let dropped = postponed.get_or_insert_default().put_off::<A>(&cell.mailbox, method, item);
     for message in dropped.into_iter().filter_map(Item::into_message) {
         cell.mailbox.note_dropped();
         cell.drop_message(message);
@@ -390,4 +396,29 @@ impl<A: Actor> Drop for Counted<'_, A> {
 fn parents_exit<A: Actor>(cell: &ActorCell<A>, info: &Info) -> Option<ExitReason> {
     let exit = info.get::<Exit>().filter(|exit| cell.core().parent() == Some(&exit.pid))?;
     Some(exit.reason.clone())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    struct Empty;
+
+    #[crate::actor(crate = crate)]
+    impl Empty {
+        fn init() -> Self {
+            Self
+        }
+    }
+
+    /// Goal: a task does not grow unnoticed. A message to an idle actor waits for the cache lines of its task: with
+    /// 520 bytes, `group_cast` was a tenth slower than with 432.
+    #[test]
+    fn the_task_of_an_actor_without_state_fits_into_seven_cache_lines() {
+        fn size_of_output<T, F>(_: fn(T) -> F) -> usize {
+            size_of::<crate::remote::sender::Acting<F>>()
+        }
+        let bytes = size_of_output(Resident::<Empty>::live);
+        assert!(bytes <= 7 * 64, "{bytes}");
+    }
 }

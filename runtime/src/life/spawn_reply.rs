@@ -64,14 +64,18 @@ pub(crate) enum Answer {
     /// channel. For any other outcome, `start_actor` calls [`SpawnReply::defer`].
     Returned,
     Local(Asker),
-    Remote {
-        peer: Arc<Peer>,
-        call: CallRef,
-        /// A spawner that has given up still gets the child, in order to kill it: that needs the session.
-        session: Hold,
-        /// The actor takes it.
-        permit: Permit<ACTOR>,
-    },
+    /// Boxed, as the options are.
+    Remote(Box<RemoteAsker>),
+}
+
+/// A spawner on another node.
+pub(crate) struct RemoteAsker {
+    pub(crate) peer: Arc<Peer>,
+    pub(crate) call: CallRef,
+    /// A spawner that has given up still gets the child, in order to kill it: that needs the session.
+    pub(crate) _session: Hold,
+    /// The actor takes it.
+    pub(crate) permit: Permit<ACTOR>,
 }
 
 impl SpawnReply {
@@ -93,7 +97,7 @@ impl SpawnReply {
     pub(crate) fn poll_given_up(&mut self, cx: &mut Context<'_>) -> Poll<()> {
         match &mut self.answer {
             Answer::Local(sender) => sender.poll_closed(cx),
-            Answer::Returned | Answer::Remote { .. } => Poll::Pending,
+            Answer::Returned | Answer::Remote(_) => Poll::Pending,
         }
     }
 
@@ -133,9 +137,9 @@ impl SpawnReply {
                     panics::hand_over(sender, Ok(newborn));
                 }
             }
-            Answer::Remote { peer, call, session: _session, .. } => {
-                let header = Header::Spawned { call, serial: pid.serial() };
-                let told = peer.answer(core.lane(), &header, &mut |_| Ok(()));
+            Answer::Remote(asker) => {
+                let header = Header::Spawned { call: asker.call, serial: pid.serial() };
+                let told = asker.peer.answer(core.lane(), &header, &mut |_| Ok(()));
                 if told.is_err() {
                     // The parent's node was lost before this child was noted as bonded to it.
                     forget_parent(core, &options);
@@ -151,10 +155,10 @@ impl SpawnReply {
             // Only while a panic unwinds through the spawner.
             Answer::Returned => {}
             Answer::Local(sender) => panics::hand_over(sender, Err(error)),
-            Answer::Remote { peer, call, .. } => {
-                let header = Header::SpawnFailed { call, error };
+            Answer::Remote(asker) => {
+                let header = Header::SpawnFailed { call: asker.call, error };
                 let lane = LaneKey::of_sender();
-                let _ = peer.answer(lane, &header, &mut |_| Ok(()));
+                let _ = asker.peer.answer(lane, &header, &mut |_| Ok(()));
             }
         }
     }

@@ -15,7 +15,7 @@ use crate::life::arrival::Cast;
 use crate::life::cell::AnyCell;
 use crate::life::spawn::Options;
 use crate::life::spawn::encoded::start_encoded;
-use crate::life::spawn_reply::{Answer, SpawnReply};
+use crate::life::spawn_reply::{Answer, RemoteAsker, SpawnReply};
 use crate::message::mailbox::Verdict;
 use crate::message::reply::CallBack;
 use crate::node::Node;
@@ -332,7 +332,8 @@ impl SessionIngress {
         let (asker, session) = (Arc::clone(&self.peer), self.node.hold(peer));
         let permit = self.peer.permit();
         let (has_room, permit) = (permit.is_some(), permit.unwrap_or_default());
-        let answer = Answer::Remote { peer: asker, call: request.call, session, permit };
+        let asker = RemoteAsker { peer: asker, call: request.call, _session: session, permit };
+        let answer = Answer::Remote(Box::new(asker));
         let spawn_reply = SpawnReply { options: Box::new(options), answer };
         // Any peer may learn that a type does not exist, even one that may not spawn.
         if self.node.types().has(&request.type_name)
