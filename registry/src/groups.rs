@@ -332,7 +332,7 @@ impl Groups {
     }
 
     /// Calls all members at once, and gives one answer or error for each, in the order of pids. Each call has its own
-    /// timeout.
+    /// timeout. The calls to one node share a lane, and those that do not fit into it fail with `Overloaded`.
     ///
     /// # Cancel safety
     /// When the future is dropped, calls that were sent may still be carried out.
