@@ -58,7 +58,7 @@ impl Ending {
 
     fn timeout(&self) -> Timed<Pending<()>> {
         let within = self.spawn_reply.as_ref().map_or(SPAWN_TIMEOUT_DEFAULT, |b| b.options.timeout);
-        self.node.timeout(within, pending())
+        self.node.timeout_from_now(within, pending())
     }
 
     fn poll_too_late(

@@ -288,17 +288,20 @@ struct Slow;
 
 #[starlings_runtime::actor(crate = starlings_runtime)]
 impl Slow {
-    async fn init() -> Self {
+    async fn init(part: Duration) -> Self {
         // As work does, this moves the clock before the first wait.
-        tokio::time::advance(Duration::from_millis(400)).await;
-        let _ =
-            tokio::time::timeout(Duration::from_millis(250), std::future::pending::<()>()).await;
+        tokio::time::advance(part).await;
+        let _ = tokio::time::timeout(part, std::future::pending::<()>()).await;
         Self
     }
 }
 
+/// Method: a short timeout and a long one, which the node times in different ways.
 #[tokio::test(start_paused = true)]
 async fn the_work_of_an_init_before_its_first_wait_counts_towards_its_timeout() {
-    let spawn = there().a.spawn::<Slow>(()).timeout(Duration::from_millis(500));
-    assert_eq!(spawn.await, Err(SpawnError::Timeout));
+    for timeout in [500, 2500].map(Duration::from_millis) {
+        let node = there().a;
+        let spawn = node.spawn::<Slow>(timeout / 2 + Duration::from_millis(75)).timeout(timeout);
+        assert_eq!(spawn.await, Err(SpawnError::Timeout), "{timeout:?}");
+    }
 }

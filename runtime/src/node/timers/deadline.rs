@@ -157,4 +157,10 @@ impl Node {
     pub(crate) fn timeout<F: Future>(&self, within: Duration, future: F) -> Timed<F> {
         timeout(Arc::clone(self.timers()), within, future)
     }
+
+    /// As [`Node::timeout`], but a long timeout too begins now, and not when the future first waits.
+    pub(crate) fn timeout_from_now<F: Future>(&self, within: Duration, future: F) -> Timed<F> {
+        let (deadline, timers) = (Deadline::after(within), Arc::clone(self.timers()));
+        Timed { future, until: Until { deadline, timers } }
+    }
 }
