@@ -245,3 +245,56 @@ fn bind_parent(node: &Node, options: &Options, child: &AnyPid) -> Option<Arc<dyn
     }
     cell
 }
+
+#[cfg(test)]
+mod tests {
+    use std::future::IntoFuture as _;
+    use std::time::{Duration, Instant};
+
+    use super::*;
+    use crate::{Incarnation, NodeInstance, NodeParts};
+
+    struct Empty;
+
+    #[crate::actor(crate = crate)]
+    impl Empty {
+        fn init() -> Self {
+            Self
+        }
+    }
+
+    /// Goal: an unlink that reaches the child just before the parent gets its half leaves no half behind.
+    #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+    async fn a_link_that_ends_during_the_birth_is_none_on_both_sides() {
+        for is_apart in [false, true] {
+            let instance =
+                NodeInstance { node: "a@h".parse().unwrap(), incarnation: Incarnation(1) };
+            let node = NodeParts::new(instance).start();
+            let parent: AnyPid = node.spawn::<Empty>(()).await.unwrap().into();
+            let cell = |pid: &AnyPid| node.cell(pid.serial()).unwrap();
+            let spawn = node.spawn::<Empty>(()).child_of(&parent).name("child").linked();
+            let spawn = if is_apart { spawn.timeout(Duration::from_secs(10)) } else { spawn };
+            // The birth waits for this lock, after the child's half of the monitor is installed.
+            let spawned = cell(&parent).core().with_bonds(|_| {
+                let spawned = tokio::spawn(spawn.monitored().into_future());
+                let is_watched = |child: &AnyPid| {
+                    cell(child).core().with_bonds(|it| it.watchers_count() == 1).unwrap()
+                };
+                let began = Instant::now();
+                let child = loop {
+                    if let Some(child) = node.whereis("child").filter(is_watched) {
+                        break child;
+                    }
+                    assert!(began.elapsed() < Duration::from_secs(5));
+                    std::thread::yield_now();
+                };
+                let unlink = Signal::Unlink { from: parent.clone(), unlink: node.next_ref() };
+                let _ = cell(&child).core().with_bonds(|it| it.handle(&child, unlink));
+                spawned
+            });
+            let (child, _) = spawned.unwrap().await.unwrap().unwrap();
+            let is_linked = cell(&parent).core().with_bonds(|it| it.is_linked(child.any()));
+            assert!(!is_linked.unwrap(), "apart: {is_apart}");
+        }
+    }
+}

@@ -241,6 +241,15 @@ mod tests {
     }
 
     #[test]
+    fn counts_are_in_the_order_of_topics_and_kinds() {
+        let journal = Journal::new();
+        for key in [(Topic::Names, "B"), (Topic::Names, "A"), (Topic::Sessions, "C")] {
+            journal.note(key, &"", None, &"");
+        }
+        assert!(journal.counts().is_sorted());
+    }
+
+    #[test]
     fn a_long_text_is_cut_between_characters() {
         let text = cut_into(String::new(), &format_args!("{}{}", "é".repeat(100), "é".repeat(100)));
         assert!(text.len() <= TEXT_BYTES_MAX && text.ends_with("é…"), "{text}");

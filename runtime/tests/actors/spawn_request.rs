@@ -1,10 +1,11 @@
 //! What a successful spawn promises to the spawner.
 
 use starlings_runtime::{CallError, Cx, Down, Exit, ExitReason, NodeId, Pid, actor};
+use tokio::sync::oneshot;
 
 use crate::fixture::{CounterMethods as _, eventually};
 use crate::puppet::{
-    End, PuppetMethods as _, Seen, end, links, on, puppet, script, trapper, watchers,
+    End, Puppet, PuppetMethods as _, Seen, end, links, on, puppet, script, trapper, watchers,
 };
 use crate::young::{Plan, Young, YoungMethods as _, bear, bearing, both, gate, reached, there};
 
@@ -286,7 +287,7 @@ async fn the_end_of_a_child_that_overtakes_nothing_comes_after_the_reply() {
 async fn a_spawn_that_asks_for_no_bonds_makes_none() {
     for places in both() {
         let parent = trapper(&places.a).await;
-        let (sender, child) = tokio::sync::oneshot::channel();
+        let (sender, child) = oneshot::channel();
         let place = places.b.name().clone();
         let bear = script(move |cx| {
             let spawn = cx.node().on(&place).spawn::<Young>(Plan::Be(3)).from(cx);
@@ -303,4 +304,29 @@ async fn a_spawn_that_asks_for_no_bonds_makes_none() {
         assert_eq!(child.number().await, Err(CallError::NoProc));
         assert_eq!(parent.seen().await, Ok(vec![]));
     }
+}
+
+/// Without a timeout, `init` runs in the parent's task, and the child is returned without a channel.
+async fn bear_at_once(parent: &Pid<Puppet>, plan: Plan) -> Pid<Young> {
+    let (sender, born) = oneshot::channel();
+    let bear = script(move |cx| {
+        let spawn = cx.spawn::<Young>(plan).linked();
+        Box::pin(async move {
+            let _ = sender.send(spawn.await);
+            Ok(())
+        })
+    });
+    parent.play(bear).unwrap();
+    born.await.unwrap().unwrap()
+}
+
+#[tokio::test]
+async fn a_child_that_is_born_at_once_is_linked_on_both_sides_unless_it_leaves_in_init() {
+    let node = crate::fixture::node("a@h");
+    let parent = puppet(&node).await;
+    let left = bear_at_once(&parent, Plan::Leave(parent.any().clone())).await;
+    assert_eq!((links(&node, &parent), links(&node, &left)), (vec![], vec![]));
+    let child = bear_at_once(&parent, Plan::Be(1)).await;
+    assert_eq!(links(&node, &parent), [child.any().clone()]);
+    assert_eq!(links(&node, &child), [parent.any().clone()]);
 }

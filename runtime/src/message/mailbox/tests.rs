@@ -255,3 +255,18 @@ fn a_small_message_takes_two_words() {
     }
     assert_eq!(size_of::<Item<Small>>(), 2 * size_of::<usize>());
 }
+
+#[test]
+fn room_that_a_woken_sender_has_taken_is_kept_for_it_no_longer() {
+    let (mailbox, actor, mut batch) = mailbox(Overflow::Wait);
+    for round in 0..3 {
+        while mailbox.push(0, None).is_ok() {}
+        let (mut sending, woken) = sender(&mailbox, 1);
+        assert!(poll(mailbox.take(&mut batch), &actor).is_ready());
+        // The actor misses the sender, and sees it when it comes for its next batch.
+        messages(&mut batch).iter().for_each(|_| mailbox.note_handled());
+        assert!(poll(mailbox.take(&mut batch), &actor).is_pending());
+        assert_eq!(woken.count(), 1, "round {round}");
+        assert!(poll(sending.as_mut(), &woken).is_ready());
+    }
+}
