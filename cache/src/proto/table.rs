@@ -195,9 +195,6 @@ impl Table {
     pub(super) fn some_from(&self, first: u64, mut look: impl FnMut(u64, &Entry)) -> u64 {
         let part = self.part(first).read();
         let (entries, last) = part.beside(first);
-        // Entries lie all over the memory. In a loop that does nothing else, the processor fetches many at once.
-        let ends = part.beside(first).0.filter_map(|entry| entry.value().last());
-        std::hint::black_box(ends.fold(0, |all, end| all ^ end));
         let hashed = entries.map(|entry| (hash(entry.key()), entry));
         hashed.filter(|(hash, _)| *hash >= first).for_each(|(hash, entry)| look(hash, entry));
         last
