@@ -20,7 +20,7 @@ use crate::proto::batch::{self, Batch, MESSAGES_MAX, Need};
 use crate::proto::directory::{Directory, Event};
 use crate::proto::holding::{HOLDINGS, Holding};
 use crate::server::{Server, ask};
-use crate::until_ready::until_ready;
+use crate::until_ready::{until_answered, until_ready};
 
 /// The local name of the server of the directory.
 const DIRECTORY: &str = "starlings.services";
@@ -41,8 +41,7 @@ pub(crate) async fn leave(services: &[Arc<dyn Service>]) {
     let have_left = async {
         loop {
             let before = taken();
-            let is_answered = until_ready(|| has_left() || taken() != before);
-            if timeout(SILENCE_MAX, is_answered).await.is_err() {
+            if !until_answered(SILENCE_MAX, || has_left() || taken() != before).await {
                 return false;
             }
             if has_left() {
