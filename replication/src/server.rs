@@ -13,8 +13,9 @@ use bytes::Bytes;
 use starlings_runtime::{
     Actor, AnyPid, BoxFuture, CALL_TIMEOUT_DEFAULT, Call, CallError, CastError, ChildError,
     ChildSpec, Cx, ExitReason, Node, NodeId, Origin, Pid, RegisterError, Reply, Shutdown,
-    SpawnError, StartChildError, Supervisor, actor, spec,
+    SpawnError, StartChildError, Supervisor, actor, spawn_boxed, spec,
 };
+use tokio::runtime::Handle;
 use tokio::time::Instant;
 
 use crate::driver::Service;
@@ -156,31 +157,21 @@ async fn call_named<A: Actor>(
 #[derive(Debug)]
 pub(crate) struct Poked;
 
-/// A step after which the server lets other tasks run. It takes as long as some hundred small messages.
+/// A step after which another thread writes what was sent. It takes as long as some hundred small messages.
 const STEP_LONG: Duration = Duration::from_micros(30);
 
-/// Lets other tasks run after a long step of a service that has sent something.
+/// Runs a step of a service. `sent` counts what the service has sent.
 ///
-/// What the step has sent is written by a task that waits for this thread. If the server went on at once, the other node would
-/// wait meanwhile: the sender and the receiver of a cache's copy would work in turn.
+/// The task that writes what was sent is woken into the LIFO slot of this thread, which tokio lets no other thread take. It
+/// would wait for the server's next steps, and the sender and the receiver of a cache's copy would work in turn. An empty task
+/// moves it from that slot into the queue, where an idle thread finds it.
 ///
-/// On a busy thread a yield takes long. The server then works for as long before the next one, so it keeps half of the thread.
-#[derive(Debug, Default)]
-struct Pace {
-    /// What the last yield took, less the work since.
-    owed: Duration,
-}
-
-impl Pace {
-    async fn step(&mut self, sent: impl Fn() -> u64, act: impl FnOnce()) {
-        let (began, sent_before) = (Instant::now(), sent());
-        act();
-        let worked = began.elapsed();
-        self.owed = self.owed.saturating_sub(worked);
-        if worked >= STEP_LONG && self.owed.is_zero() && sent() != sent_before {
-            tokio::task::yield_now().await;
-            self.owed = began.elapsed().saturating_sub(worked);
-        }
+/// The server does not yield for this: on a busy thread a yield takes seconds, which a node that leaves does not have.
+fn step(sent: impl Fn() -> u64, act: impl FnOnce()) {
+    let (began, sent_before) = (Instant::now(), sent());
+    act();
+    if sent() != sent_before && began.elapsed() >= STEP_LONG {
+        spawn_boxed(&Handle::current(), Box::pin(async {}));
     }
 }
 
@@ -190,7 +181,6 @@ macro_rules! server {
         #[derive(Debug)]
         pub struct $name {
             service: Arc<dyn Service>,
-            pace: Pace,
         }
 
         #[actor(name = "starlings.service", spawnable = false, service_thread = $is_apart, crate = starlings_runtime)]
@@ -201,14 +191,14 @@ macro_rules! server {
                 Services::of(cx.node()).open(&service);
                 leave_before_stop(cx.node(), cx.pid().any(), Arc::clone(&service));
                 Arc::clone(&service).run();
-                Ok(Self { service, pace: Pace::default() })
+                Ok(Self { service })
             }
 
             /// Takes what the server of another node sends.
             #[cast]
-            async fn receive(&mut self, from: Origin, batch: Bytes) {
+            fn receive(&mut self, from: Origin, batch: Bytes) {
                 if let Some(from) = from.instance() {
-                    self.pace.step(|| self.service.sent(), || self.service.receive(from, &batch)).await;
+                    step(|| self.service.sent(), || self.service.receive(from, &batch));
                 }
             }
 
@@ -222,8 +212,8 @@ macro_rules! server {
             }
 
             #[info]
-            async fn poked(&mut self, _poked: Poked) {
-                self.pace.step(|| self.service.sent(), || Arc::clone(&self.service).run()).await;
+            fn poked(&mut self, _poked: Poked) {
+                step(|| self.service.sent(), || Arc::clone(&self.service).run());
             }
 
             fn terminate(&mut self, reason: &ExitReason, cx: &mut Cx<Self>) {
@@ -266,38 +256,25 @@ fn leave_before_stop(node: &Node, server: &AnyPid, service: Arc<dyn Service>) {
 
 #[cfg(test)]
 mod tests {
-    use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
+    use std::cell::Cell;
+    use std::sync::mpsc;
 
     use super::*;
 
-    fn work(time: Duration) {
-        let began = Instant::now();
-        while began.elapsed() < time {}
-    }
-
-    /// Method: one thread, on which the other task runs only if a step lets it.
-    #[tokio::test]
-    async fn a_long_step_lets_a_busy_task_run_but_the_server_keeps_half_of_the_thread() {
-        let turns = Arc::new(AtomicU32::new(0));
-        let counted = Arc::clone(&turns);
-        tokio::spawn(async move {
-            loop {
-                work(100 * STEP_LONG);
-                counted.fetch_add(1, Ordering::Relaxed);
-                tokio::task::yield_now().await;
-            }
+    /// Method: the server keeps its thread after the step, as it does for the next one.
+    #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+    async fn what_a_long_step_has_sent_is_written_while_the_server_works_on() {
+        let server = tokio::spawn(async {
+            let ((write, written), sent) = (mpsc::channel(), Cell::new(0));
+            let send = || {
+                let began = Instant::now();
+                while began.elapsed() < 1000 * STEP_LONG {}
+                tokio::spawn(async move { write.send(()) });
+                sent.set(1);
+            };
+            step(|| sent.get(), send);
+            written.recv_timeout(Duration::from_secs(10))
         });
-        let mut pace = Pace::default();
-        pace.step(|| 0, || work(STEP_LONG)).await;
-        assert_eq!(turns.load(Ordering::Relaxed), 0, "nothing was sent");
-        let sent = AtomicU64::new(0);
-        let sent = || sent.fetch_add(1, Ordering::Relaxed);
-        pace.step(sent, || work(STEP_LONG)).await;
-        assert!(turns.load(Ordering::Relaxed) > 0);
-        for _ in 0..200 {
-            pace.step(sent, || work(STEP_LONG)).await;
-        }
-        // Some four. Each step that the system holds up may add two.
-        assert!(turns.load(Ordering::Relaxed) < 100);
+        assert_eq!(server.await.unwrap(), Ok(()));
     }
 }
