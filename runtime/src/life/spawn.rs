@@ -248,7 +248,7 @@ impl<A: Actor> Spawn<A> {
         let mut spawn_reply = SpawnReply { options, answer: Answer::Returned };
         let waiting = SpawnState::waiting(&node, &mut spawn_reply, A::ON_THREAD);
         let Started { cell, later } = node.start_actor::<A>(args, spawn_reply);
-        match (waiting.or(later.map(SpawnState::Local)), cell) {
+        match (waiting.or_else(|| later.map(SpawnState::Local)), cell) {
             (Some(state), cell) => Begun::UnderWay(state, cell),
             (None, Some(cell)) => Begun::Born(cell),
             (None, None) => unreachable!("a failure comes by the channel"),

@@ -249,7 +249,9 @@ fn bind_parent(node: &Node, options: &Options, child: &AnyPid) -> Option<Arc<dyn
 #[cfg(test)]
 mod tests {
     use std::future::IntoFuture as _;
-    use std::time::{Duration, Instant};
+    use std::time::Duration;
+
+    use tokio::time::Instant;
 
     use super::*;
     use crate::{Incarnation, NodeInstance, NodeParts};
