@@ -16,8 +16,7 @@ use crate::error::CastError;
 use crate::function::RemoteFunction;
 use crate::function::error::RunError;
 use crate::life::cell::AnyCell as _;
-use crate::life::spawn::Options;
-use crate::life::spawn_reply::{Answer, SpawnReply};
+use crate::life::spawn_reply::SpawnReply;
 use crate::message::reply::ReplyTo;
 use crate::message::trace::Chain;
 use crate::node::Node;
@@ -140,9 +139,7 @@ impl<'de, F: RemoteFunction> Deserialize<'de> for FunctionArgs<F> {
 pub(crate) fn start<F: RemoteFunction>(node: &Node, args: F::Args, back: RunBack<F::Output>) {
     let (here, back) = (node.clone(), Arc::new(back));
     node.run(Chain::carry(async move {
-        let (sender, born) = oneshot::channel();
-        let options = Options::default();
-        let spawn_reply = SpawnReply { options: Box::new(options), answer: Answer::Local(sender) };
+        let (spawn_reply, born) = SpawnReply::with_channel(Box::default());
         let start = FunctionArgs { args, back: Some(Arc::clone(&back)) };
         here.start_actor::<Running<F>>(start, spawn_reply);
         match born.await {

@@ -397,28 +397,3 @@ fn parents_exit<A: Actor>(cell: &ActorCell<A>, info: &Info) -> Option<ExitReason
     let exit = info.get::<Exit>().filter(|exit| cell.core().parent() == Some(&exit.pid))?;
     Some(exit.reason.clone())
 }
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    struct Empty;
-
-    #[crate::actor(crate = crate)]
-    impl Empty {
-        fn init() -> Self {
-            Self
-        }
-    }
-
-    /// Goal: a task does not grow unnoticed. A message to an idle actor waits for the cache lines of its task: with
-    /// 520 bytes, `group_cast` was a tenth slower than with 432.
-    #[test]
-    fn the_task_of_an_actor_without_state_fits_into_seven_cache_lines() {
-        fn size_of_output<T, F>(_: fn(T) -> F) -> usize {
-            size_of::<crate::remote::sender::Acting<F>>()
-        }
-        let bytes = size_of_output(Resident::<Empty>::live);
-        assert!(bytes <= 7 * 64, "{bytes}");
-    }
-}

@@ -79,6 +79,12 @@ pub(crate) struct RemoteAsker {
 }
 
 impl SpawnReply {
+    /// For a spawner on this node that waits at a channel for any outcome.
+    pub(crate) fn with_channel(options: Box<Options>) -> (Self, Born) {
+        let (sender, born) = oneshot::channel();
+        (Self { options, answer: Answer::Local(sender) }, born)
+    }
+
     /// Whether the spawner waits on this node, so that `init` may begin in its task.
     pub(crate) fn is_awaited(&self) -> bool {
         matches!(self.answer, Answer::Returned | Answer::Local(_)) && !self.options.apart
@@ -254,6 +260,7 @@ mod tests {
     use tokio::time::Instant;
 
     use super::*;
+    use crate::life::resident::Resident;
     use crate::{Incarnation, NodeInstance, NodeParts};
 
     struct Empty;
@@ -298,5 +305,16 @@ mod tests {
             let is_linked = cell(&parent).core().with_bonds(|it| it.is_linked(child.any()));
             assert!(!is_linked.unwrap(), "apart: {is_apart}");
         }
+    }
+
+    /// Goal: a task does not grow unnoticed. A message to an idle actor waits for the cache lines of its task: with
+    /// 520 bytes, `group_cast` was a tenth slower than with 432.
+    #[test]
+    fn the_task_of_an_actor_without_state_fits_into_seven_cache_lines() {
+        fn size_of_output<T, F>(_: fn(T) -> F) -> usize {
+            size_of::<crate::remote::sender::Acting<F>>()
+        }
+        let bytes = size_of_output(Resident::<Empty>::live);
+        assert!(bytes <= 7 * 64, "{bytes}");
     }
 }

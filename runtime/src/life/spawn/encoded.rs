@@ -6,13 +6,12 @@ use std::sync::Arc;
 use std::task::Waker;
 
 use serde::{Deserialize, Serialize};
-use tokio::sync::oneshot;
 
 use super::Options;
 use crate::actor::Spawnable;
 use crate::error::{CallError, SpawnError};
 use crate::identity::NodeId;
-use crate::life::spawn_reply::{Answer, PendingChild, SpawnReply, tell_parent};
+use crate::life::spawn_reply::{PendingChild, SpawnReply, tell_parent};
 use crate::node::registry::{OnConflict, SpawnName};
 use crate::node::{Node, types};
 use crate::panics::wake;
@@ -116,8 +115,7 @@ pub(crate) async fn spawn_encoded_on(
         if on != node.name() {
             return spawn_encoded(node, on, args, options).await;
         }
-        let (sender, answer) = oneshot::channel();
-        let spawn_reply = SpawnReply { options, answer: Answer::Local(sender) };
+        let (spawn_reply, answer) = SpawnReply::with_channel(options);
         start_encoded(Source { node, from }, &args.type_name, args.key, &args.bytes, spawn_reply);
         answer.await.unwrap_or(Err(SpawnError::ShuttingDown)).map(PendingChild::claim)
     };
