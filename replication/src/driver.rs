@@ -163,6 +163,11 @@ pub trait Service: Send + Sync + fmt::Debug + 'static {
         true
     }
 
+    /// Whether data would be lost that a connected node can still take, if it ended now.
+    fn would_lose(&self) -> bool {
+        false
+    }
+
     /// Changes while other nodes take what only this one has.
     fn taken(&self) -> u64 {
         0
@@ -467,6 +472,10 @@ impl<M: Machine, S: Effects<M>> Service for Driver<M, S> {
 
     fn has_left(&self) -> bool {
         self.read(Machine::has_left)
+    }
+
+    fn would_lose(&self) -> bool {
+        self.read(Machine::would_lose)
     }
 
     fn taken(&self) -> u64 {

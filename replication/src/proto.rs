@@ -57,6 +57,12 @@ pub trait Machine: Send + fmt::Debug + 'static {
         true
     }
 
+    /// Whether data would be lost that a connected node can still take, if it ended now, after [`Input::Leaving`]. Silence does
+    /// not end its goodbye then.
+    fn would_lose(&self) -> bool {
+        false
+    }
+
     /// Changes while nodes take what only one of them has, after [`Input::Leaving`].
     fn taken(&self) -> u64 {
         0

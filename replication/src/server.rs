@@ -247,7 +247,7 @@ fn leave_before_stop(node: &Node, server: &AnyPid, service: Arc<dyn Service>) {
                 // The first that the node stops has all say goodbye: they share one deadline.
                 Services::of(&node).leave().await;
             } else if reason == ExitReason::Shutdown {
-                leave(&[service]).await;
+                leave(&node, &[service]).await;
             }
             node.stop(&stopped, reason);
         });

@@ -25,32 +25,48 @@ use crate::until_ready::{until_answered, until_ready};
 /// The local name of the server of the directory.
 const DIRECTORY: &str = "starlings.services";
 
-/// How long services may say goodbye while nobody answers. 3 s: a message that was lost is repeated within it, and a peer that
-/// is silent does not hold up a shutdown for long.
+/// How long services may say goodbye while nobody answers, if they would lose nothing. 3 s: a message that was lost is
+/// repeated within it.
 const SILENCE_MAX: Duration = Duration::from_secs(3);
 
 /// How long services may say goodbye. 20 s, in which other nodes take some 10 million entries that only this one has; and
 /// less than the 30 s after which Kubernetes kills.
 pub(crate) const LEAVE_MAX: Duration = Duration::from_secs(20);
 
+/// What a goodbye that waits through silence leaves of the time until a shutdown kills. 2 s: one in which sessions end, and
+/// one in which services stop and save.
+const ENDING_TIME: Duration = Duration::from_secs(2);
+
 /// Has services say goodbye, all at once, for [`LEAVE_MAX`] at most.
-pub(crate) async fn leave(services: &[Arc<dyn Service>]) {
+///
+/// Silence does not show that a peer is gone: one blocked thread of either node causes it. While data would be lost, the
+/// heartbeats of the session decide that.
+pub(crate) async fn leave(node: &Node, services: &[Arc<dyn Service>]) {
     let leaving: Vec<_> = services.iter().filter(|service| service.leave()).collect();
     let has_left = || leaving.iter().all(|service| service.has_left());
     let taken = || leaving.iter().fold(0_u64, |sum, it| sum.wrapping_add(it.taken()));
+    let waits_on = || {
+        node.time_to_kill().is_none_or(|time| time > ENDING_TIME)
+            && leaving.iter().any(|service| service.would_lose())
+    };
     let have_left = async {
-        loop {
+        while !has_left() {
             let before = taken();
-            if !until_answered(SILENCE_MAX, || has_left() || taken() != before).await {
-                return false;
-            }
-            if has_left() {
-                return true;
+            let is_answered = || has_left() || taken() != before;
+            if !until_answered(SILENCE_MAX, is_answered).await {
+                until_ready(|| is_answered() || !waits_on()).await;
+                if !is_answered() {
+                    return false;
+                }
             }
         }
+        true
     };
     if timeout(LEAVE_MAX, have_left).await != Ok(true) {
-        tracing::warn!("services end before other nodes have taken all that only this one has");
+        let waiting = leaving.iter().filter(|service| !service.has_left());
+        let services: Vec<_> = waiting.map(|service| service.name()).collect();
+        tracing::warn!(node = %node.name(), ?services,
+            "services end before other nodes have taken all that only this one has");
     }
 }
 
@@ -221,7 +237,7 @@ impl Services {
     /// Has all services say goodbye while the sessions still stand: see [`Input::Leaving`]. They refuse commands from
     /// then on, and other nodes see them run until the sessions end.
     pub async fn leave(&self) {
-        leave(&self.directory.effects().each()).await;
+        leave(&self.node, &self.directory.effects().each()).await;
     }
 
     /// The connected nodes that run a service, by the local name of its server.

@@ -691,6 +691,10 @@ impl Machine for State {
         self.are_others_whole()
     }
 
+    fn would_lose(&self) -> bool {
+        self.is_needed()
+    }
+
     fn taken(&self) -> u64 {
         let acked = self.connected().map(|(_, peer)| peer.seen.get(self.me));
         acked.chain(self.servings.served()).fold(self.waited_for(), u64::wrapping_add)

@@ -53,3 +53,63 @@ fn the_end_of_a_remote_actor_reaches_only_services_that_want_it() {
     following.on_end(&AnyPid::unbound(instance("b@h"), 8));
     assert_eq!(wants.read(|ends| ends.0), 1, "it does not run any more");
 }
+
+/// Nobody answers its goodbye.
+#[derive(Debug)]
+struct Unheard {
+    would_lose: bool,
+}
+
+impl Machine for Unheard {
+    type Event = ();
+
+    fn handle(&mut self, _: Duration, _: Input<'_>, _: &mut Vec<Output<()>>) {}
+
+    fn deadline(&self) -> Option<Duration> {
+        None
+    }
+
+    fn has_left(&self) -> bool {
+        false
+    }
+
+    fn would_lose(&self) -> bool {
+        self.would_lose
+    }
+}
+
+/// How many seconds two services say goodbye, of which one would lose data until its peer is lost.
+async fn goodbye(node: &Node, lost_after: Duration) -> u64 {
+    let drivers = [false, true].map(|would_lose| {
+        Driver::new(node, format!("{would_lose}"), 1, Unheard { would_lose }, Quiet)
+    });
+    let services = drivers.clone().map(|driver| driver as Arc<dyn Service>);
+    services.iter().for_each(|service| service.set_open(true));
+    tokio::spawn(async move {
+        tokio::time::sleep(lost_after).await;
+        drivers[1].apply(|machine, _, _| machine.would_lose = false);
+    });
+    let began = tokio::time::Instant::now();
+    leave(node, &services).await;
+    began.elapsed().as_secs()
+}
+
+fn node() -> Node {
+    NodeParts::new(NodeInstance { node: "a@h".parse().unwrap(), incarnation: Incarnation(1) })
+        .start()
+}
+
+#[tokio::test(start_paused = true)]
+async fn silence_ends_a_goodbye_only_if_nothing_would_be_lost() {
+    for (lost_after, takes) in [(0, SILENCE_MAX.as_secs()), (5, 5), (3600, LEAVE_MAX.as_secs())] {
+        assert_eq!(goodbye(&node(), Duration::from_secs(lost_after)).await, takes);
+    }
+}
+
+/// Goal: sessions and services end in order, before the shutdown kills what is left.
+#[tokio::test(start_paused = true)]
+async fn a_goodbye_waits_through_silence_only_while_the_shutdown_has_time() {
+    let (node, within) = (node(), Duration::from_secs(8));
+    let (takes, ()) = tokio::join!(goodbye(&node, 2 * LEAVE_MAX), node.shutdown_within(within));
+    assert_eq!(takes, within.as_secs() - ENDING_TIME.as_secs());
+}

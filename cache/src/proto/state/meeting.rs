@@ -188,6 +188,18 @@ impl State {
         self.have_all(&with_file)
     }
 
+    /// Whether writes would be lost if this replica ended now, though a connected replica, or a file, can still take them.
+    pub(super) fn is_needed(&self) -> bool {
+        let staying: Vec<_> = self.staying().filter(|peer| peer.is_up).collect();
+        if staying.is_empty() {
+            return self.are_all_leaving() && !self.are_others_whole();
+        }
+        // The operation that tells of its leaving writes nothing.
+        let written = self.number() - u64::from(self.leaving == Some(self.number()));
+        // Nobody comes for what a copy that broke off has brought to a replica with a bound.
+        !self.is_one_whole(&staying, written, |peer| self.known.is_bounded || self.has_copied(peer))
+    }
+
     /// Whether the operations have come that others had made when they heard that this replica leaves; and if all leave, the
     /// copies of what they had. Otherwise a copy need not be waited for: those who stay have it.
     fn has_what_was_made(&self, are_all_leaving: bool) -> bool {
@@ -204,6 +216,18 @@ impl State {
 
     /// Whether all of these have the operations of this replica, and one has everything that it holds.
     fn have_all(&self, others: &[&Peer]) -> bool {
+        others.iter().all(|peer| peer.seen.get(self.me) >= self.number())
+            && (others.is_empty()
+                || self.is_one_whole(others, self.number(), |it| self.has_copied(it)))
+    }
+
+    /// Whether one of these has everything that this replica holds, with its operations up to a number.
+    fn is_one_whole(
+        &self,
+        others: &[&Peer],
+        number: u64,
+        has_copied: impl Fn(&Peer) -> bool,
+    ) -> bool {
         let is_bounded = others.iter().all(|peer| peer.has_bound);
         // What a replica has told this one only, nobody else passes on if that one is lost or leaves.
         let lost = self.known.replicas.iter().filter(|(place, replica)| {
@@ -212,14 +236,13 @@ impl State {
             *place != self.me && is_left && !self.connected().any(|(_, peer)| stays(peer))
         });
         let lost: Vec<_> = lost.map(|(place, replica)| (place, replica.seen)).collect();
-        let is_whole = |peer: &&Peer| {
-            (is_bounded || !peer.has_bound)
-                && (is_bounded || peer.is_equal || self.has_copied(peer))
+        others.iter().any(|peer| {
+            peer.seen.get(self.me) >= number
+                && (is_bounded || !peer.has_bound)
+                && (is_bounded || peer.is_equal || has_copied(peer))
                 && peer.meeting.has_met != Some(false)
                 && lost.iter().all(|(place, seen)| peer.seen.get(*place) >= *seen)
-        };
-        others.iter().all(|peer| peer.seen.get(self.me) >= self.number())
-            && (others.is_empty() || others.iter().any(is_whole))
+        })
     }
 
     /// Whether another replica has what copies have brought here. Of one that broke off, or is under way, no operation of

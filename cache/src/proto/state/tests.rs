@@ -825,6 +825,80 @@ fn only_what_is_waited_for_keeps_a_replica_from_leaving() {
     assert!(taken.len() < 5, "{taken:?}");
 }
 
+/// Sequence: a writes and leaves. b is silent from before or from after the write, and c is not there, or has a bound, or none.
+// promise: cache.kept
+#[test]
+fn a_replica_that_leaves_would_lose_what_no_other_has_while_one_can_take_it() {
+    for has_b_heard in [false, true] {
+        for c in [None, Some(Some(1)), Some(None)] {
+            let mut net = Net::new(&["a", "b", "c"]);
+            net.connect("a", "b");
+            if let Some(bound) = c {
+                if let Some(most) = bound {
+                    net.act("c", |state, _, outbox| state.limit(Limit::Entries(most), outbox));
+                }
+                net.connect("a", "c");
+            }
+            net.run(SECOND);
+            net.put("a", "key", "value");
+            if has_b_heard {
+                net.run(SECOND);
+            }
+            net.links.retain(|(from, to)| ![from, to].contains(&&instance("b")));
+            net.act("a", |state, now, outbox| state.handle(now.at, Input::Leaving, outbox));
+            net.run(4 * SECOND);
+            let a = &net.replicas[&instance("a")];
+            assert!(!a.has_left());
+            assert_eq!(a.would_lose(), !has_b_heard && c != Some(None), "{has_b_heard} {c:?}");
+            net.part("a", "b");
+            assert!(!net.replicas[&instance("a")].would_lose(), "{has_b_heard} {c:?}");
+        }
+    }
+}
+
+/// Sequence: b has a bound, and its copy from a breaks off. Then it meets c, which asks no bounded replica for a copy.
+#[test]
+fn a_replica_would_not_wait_with_what_no_other_comes_to_take() {
+    let mut net = Net::new(&["a", "b", "c"]);
+    (0..20_000).for_each(|number| net.put("a", &number.to_string(), "value"));
+    net.act("b", |state, _, outbox| state.limit(Limit::Entries(100_000), outbox));
+    net.connect("a", "b");
+    while net.replicas[&instance("b")].table().len() < 2000 {
+        net.step();
+    }
+    net.part("a", "b");
+    net.connect("b", "c");
+    net.run(12 * SECOND);
+    net.put("b", "own", "value");
+    net.act("b", |state, now, outbox| state.handle(now.at, Input::Leaving, outbox));
+    assert!(net.replicas[&instance("b")].would_lose());
+    net.run(SECOND);
+    assert!(!net.replicas[&instance("b")].would_lose());
+    assert_eq!(net.get("c", "own").as_deref(), Some("value"));
+}
+
+/// Sequence: a writes much, and both leave. Only b has a file.
+// promise: cache.kept
+#[test]
+fn replicas_that_all_leave_would_lose_what_no_file_has() {
+    let mut net = Net::new(&["a", "b"]);
+    net.act("b", |state, _, _| state.note_changes());
+    net.connect("a", "b");
+    net.run(SECOND);
+    (0..20_000).for_each(|number| net.put("a", &number.to_string(), "value"));
+    for name in ["a", "b"] {
+        net.act(name, |state, now, outbox| state.handle(now.at, Input::Leaving, outbox));
+    }
+    net.deliver();
+    assert!(net.replicas[&instance("b")].table().len() < 20_000);
+    while net.replicas[&instance("b")].table().len() < 20_000 {
+        assert!(net.replicas.values().all(State::would_lose));
+        net.step();
+    }
+    net.run(SECOND);
+    assert!(!net.replicas.values().any(State::would_lose));
+}
+
 /// Sequence: b gets a copy from a, and leaves before it has all of it. a stays, or is lost at once.
 // promise: cache.kept
 #[test]

@@ -2,7 +2,8 @@
 //!
 //! □ (whole(r) ∧ w ∈ held(p) since before they met ∧ ¬∃ removal of w → w ∈ held(r)), if r has no bound
 //! □ (p has confirmed r → seen(p, r) = seen(r, r) ∧ ∀ earlier l on the node of r: seen(p, l) ≥ what r began with of l)
-//! □ (left(r) ∧ r has met a replica without a bound → ∀ w ∈ held(r): ∃ p ≠ r: w ∈ held(p))
+//! □ (may_end(r) ∧ r has met a replica without a bound → ∀ w ∈ held(r): ∃ p ≠ r: w ∈ held(p))
+//! At rest, no replica would lose anything: none waits for what no other one comes to take.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -29,7 +30,7 @@ pub struct CacheAnswers {
     held: BTreeMap<ReplicaId, BTreeMap<Name, Duration>>,
     /// What another replica held when a replica met it.
     met: BTreeMap<(ReplicaId, NodeInstance), Met>,
-    left: BTreeSet<ReplicaId>,
+    left: BTreeSet<(ReplicaId, bool)>,
 }
 
 #[derive(Debug)]
@@ -143,7 +144,10 @@ impl CacheAnswers {
         node: &Node,
         me: &ReplicaId,
     ) -> Result<(), String> {
-        if !node.is_leaving || !node.cache.has_left() || !self.left.insert(me.clone()) {
+        // It ends when it has left, or after some silence if it would lose nothing.
+        let has_left = node.cache.has_left();
+        let may_end = node.is_leaving && (has_left || !node.cache.would_lose());
+        if !may_end || !self.left.insert((me.clone(), has_left)) {
             return Ok(());
         }
         let others = || node.connected().iter().filter_map(|peer| find(world, peer));
@@ -158,7 +162,7 @@ impl CacheAnswers {
             !self.removed.contains(*name) && !others().any(has)
         };
         match held.keys().find(is_only) {
-            Some(name) => Err(format!("{me:?} has left, and only it has {name:?}")),
+            Some(name) => Err(format!("{me:?} may end, and only it has {name:?}")),
             None => Ok(()),
         }
     }
@@ -188,5 +192,13 @@ impl Invariant<Node> for CacheAnswers {
         self.check_whole(world, node, &me)?;
         self.check_confirmed(world, node)?;
         self.check_left(world, node, &me)
+    }
+
+    fn at_rest(&mut self, world: &World<Node>) -> Result<(), String> {
+        let would_lose = |at: &usize| world.machine(*at).is_some_and(|it| it.cache.would_lose());
+        match world.alive().into_iter().find(would_lose) {
+            Some(at) => Err(format!("node {at} would wait for others to take what it has")),
+            None => Ok(()),
+        }
     }
 }
