@@ -244,6 +244,12 @@ impl Cache {
     /// Closes the cache on this node. Its entries go here, and stay on the other nodes. Handles that are left read what
     /// there was, and change nothing; streams of changes end.
     ///
+    /// Waits until another node has the writes that only this one has, for 20 s at most. Calls of `open_cache` on this node
+    /// wait meanwhile; `cache` does not.
+    ///
+    /// # Cancel safety
+    /// Once polled, the closing goes on even if the caller is gone.
+    ///
     /// # Errors
     /// `NotStarted` if the node is shutting down. `Storage` if its file does not take the latest changes: it stays open.
     pub async fn close(self) -> Result<(), CacheError> {

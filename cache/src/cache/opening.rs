@@ -271,8 +271,15 @@ pub(super) fn file_of(node: &Node, name: &str) -> Option<CacheFile> {
     node.extension(Caches::default).files.lock().get(name).cloned()
 }
 
-/// Closes a cache. If its file does not take the latest changes, it stays open.
+/// Closes a cache in a task of its own: a caller that gives up would leave one that is listed, and has no server.
 pub(super) async fn close(node: &Node, name: &str) -> Result<(), CacheError> {
+    let (own, name) = (node.clone(), name.to_owned());
+    let closed = node.run(async move { save_and_stop(&own, &name).await });
+    closed.await.unwrap_or_else(|error| Err(CacheError::NotStarted(ExitReason::error(error))))
+}
+
+/// If the file of the cache does not take the latest changes, the cache stays open.
+async fn save_and_stop(node: &Node, name: &str) -> Result<(), CacheError> {
     let caches = node.extension(Caches::default);
     let _turn = caches.turn.lock().await;
     #[cfg(feature = "durable")]

@@ -317,6 +317,25 @@ async fn nodes_that_come_and_go_leave_nobody_waiting() {
     cache.confirm(Confirm::All, DEADLINE).await.unwrap();
 }
 
+/// Method: on one thread, the caller gives up when the cache has begun its goodbye.
+#[tokio::test]
+async fn a_close_that_is_given_up_goes_on_and_the_cache_can_be_opened_again() {
+    let [a, b] = cluster(&MemoryNetwork::default(), ["a", "b"]).await;
+    let (here, there) = (a.open_cache("c").await.unwrap(), b.open_cache("c").await.unwrap());
+    let is_refused = async {
+        while here.put("key", &1).is_ok() {
+            tokio::task::yield_now().await;
+        }
+    };
+    tokio::select! {
+        biased;
+        () = is_refused => {}
+        closed = here.clone().close() => panic!("not given up: {closed:?}"),
+    }
+    a.open_cache("c").await.unwrap().put("key", &2).unwrap();
+    until(DEADLINE, async || there.get("key") == Ok(Some(2))).await.unwrap();
+}
+
 /// Goal: what a counter had replaced does not come back when the counter ends.
 // promise: cache.expiry
 #[tokio::test(flavor = "multi_thread")]
