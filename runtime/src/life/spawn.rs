@@ -210,7 +210,7 @@ impl<A: Actor> Spawn<A> {
     /// Limits the time that `init` may take, even if it blocks its thread: `init` does not run in the
     /// awaiting task then. Without this, an `init` that blocks delays the task that awaits the spawn on the
     /// same node. The spawn fails with `Timeout` when the name of the child is free again, up to 250 ms
-    /// later.
+    /// later. If the child's thread is held up for longer than that, its name is taken until the thread goes on.
     pub fn timeout(mut self, timeout: Duration) -> Self {
         (self.options.timeout, self.options.apart) = (timeout, true);
         self
