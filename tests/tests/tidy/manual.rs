@@ -97,7 +97,9 @@ fn the_first_service_is_the_example() {
 #[test]
 fn links_lead_somewhere() {
     let mut complaints = Vec::new();
-    for folder in ["", "docs", "docs/protocol", "benches", "examples"] {
+    for folder in
+        ["", "docs", "docs/contributing", "docs/contributing/protocol", "benches", "examples"]
+    {
         for entry in fs::read_dir(root().join(folder)).unwrap() {
             let path = entry.unwrap().path();
             if path.extension().is_none_or(|extension| extension != "md") {
