@@ -139,13 +139,14 @@ async fn s_server_is_refused_where_it_must_be() {
     }
 }
 
-/// Goal: the commands of `docs/pipes.md` make certificates that work, with each kind of key.
+/// Goal: the commands of `docs/security.md` make certificates that work, with each kind of key.
 #[tokio::test]
 async fn certificates_made_by_openssl_work() {
     let Some(_) = openssl() else { return };
-    let manual = include_str!("../../../../../docs/pipes.md");
-    let commands = manual.split("```sh\n").nth(1).and_then(|rest| rest.split("```").next());
-    let commands = commands.expect("the first block of commands makes certificates");
+    let manual = include_str!("../../../../../docs/security.md");
+    let mut blocks = manual.split("```sh\n").skip(1).filter_map(|rest| rest.split("```").next());
+    let commands = blocks.find(|block| block.contains("genpkey"));
+    let commands = commands.expect("a block of commands creates certificates");
     let keys =
         ["ec -pkeyopt ec_paramgen_curve:P-256", "ed25519", "rsa -pkeyopt rsa_keygen_bits:2048"];
     assert!(commands.contains(keys[0]));
