@@ -1,5 +1,15 @@
-//! **Starlings**: a lightweight actor system. Pids work from every node. Actors are spawned on any node,
-//! supervised like OTP services, and found by name or by group; a CRDT cache is shared by all nodes.
+//! A distributed actor system on tokio, modelled on Erlang/OTP.
+//!
+//! Starlings is for services that keep state in memory and run on several machines. You spawn an actor on any node,
+//! call it as if it were local, and let a supervisor restart it when it or its machine fails. Cluster singletons,
+//! sharded actors, replicated caches, transactional tables and distributed locks are built in.
+//!
+//! This page is a tour of the API. The manual is in the package's `docs` folder, and starts with `docs/tutorial.md`.
+//!
+//! # Actors
+//!
+//! An actor owns some state and handles one message at a time. [`#[actor]`](macro@actor) turns an `impl` block into
+//! one. A [`Node`] runs it, and its address is a [`Pid`], which has a method for each handler:
 //!
 //! ```
 //! use starlings::prelude::*;
@@ -12,60 +22,131 @@
 //!         Self(start)
 //!     }
 //!
-//!     #[cast]
-//!     fn add(&mut self, k: i64) {
-//!         self.0 += k;
-//!     }
-//!
 //!     #[call]
-//!     fn get(&self) -> i64 {
+//!     fn add(&mut self, amount: i64) -> i64 {
+//!         self.0 += amount;
 //!         self.0
 //!     }
 //! }
 //!
-//! # async fn doc() -> Result<(), Box<dyn std::error::Error>> {
-//! let node = Node::builder("a@localhost").spawnable::<Counter>().start().await?;
+//! # #[tokio::main]
+//! # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+//! let node = Node::builder("shop@localhost").start().await?;
 //! let counter = node.spawn::<Counter>(40).await?;
-//! counter.add(2)?;
-//! assert_eq!(counter.get().await?, 42);
+//! assert_eq!(counter.add(2).await?, 42);
 //! # Ok(()) }
-//! # tokio::runtime::Runtime::new().unwrap().block_on(doc()).unwrap();
 //! ```
 //!
-//! [`prelude`] is what programs import; the modules below hold everything by topic. Their items can also be
-//! imported from the root of the crate, but for those of [`pipe`], [`discovery`], [`interop`] and [`by_hand`].
+//! A `#[call]` method replies to its caller, and a `#[cast]` method handles a one-way message.
 //!
-//! | to | see |
+//! # Other nodes
+//!
+//! Nodes that share a secret cookie form a cluster. A pid works the same way wherever its actor runs:
+//!
+//! ```
+//! # use starlings::prelude::*;
+//! # struct Counter(i64);
+//! # #[actor(name = "shop.counter")]
+//! # impl Counter {
+//! #     fn init(start: i64) -> Self {
+//! #         Self(start)
+//! #     }
+//! #     #[call]
+//! #     fn add(&mut self, amount: i64) -> i64 {
+//! #         self.0 += amount;
+//! #         self.0
+//! #     }
+//! # }
+//! # #[tokio::main]
+//! # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+//! let builder = |name| Node::builder(name).listen("127.0.0.1:0").cookie("an example secret");
+//! let a = builder("a@localhost").start().await?;
+//! let b = builder("b@localhost").spawnable::<Counter>().start().await?;
+//! a.connect(b.name(), b.address().as_deref()).await?;
+//!
+//! let counter = a.on(b.name()).spawn::<Counter>(40).await?;
+//! assert_eq!(counter.add(2).await?, 42);
+//! # Ok(()) }
+//! ```
+//!
+//! Messages from one sender arrive in order, and at most once. If the connection is lost, pending calls fail and
+//! monitors fire.
+//!
+//! # Surviving failures
+//!
+//! A [`Supervisor`] restarts actors that crash. Start the same supervisor on several nodes, and its children also
+//! survive the loss of a node. A child with a cluster name is a singleton, which runs on one node at a time. [`Keyed`]
+//! spreads one actor for each key over all the nodes:
+//!
+//! ```
+//! # use starlings::prelude::*;
+//! # struct Counter(i64);
+//! # #[actor(name = "shop.counter")]
+//! # impl Counter {
+//! #     fn init(start: i64) -> Self {
+//! #         Self(start)
+//! #     }
+//! #     #[call]
+//! #     fn add(&mut self, amount: i64) -> i64 {
+//! #         self.0 += amount;
+//! #         self.0
+//! #     }
+//! # }
+//! # #[tokio::main]
+//! # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+//! let node = Node::builder("shop@localhost").start().await?;
+//! let total = spec::<Counter>(0).cluster_name("total");
+//! let pages = Keyed::<Counter>::by(|_page| 0).into_child("pages");
+//! Supervisor::one_for_one().child(total).child(pages).start(&node).await?;
+//!
+//! node.names().via::<Counter>("total").call(|counter| counter.add(1)).await?;
+//! node.keyed::<Counter>("pages").via("home").call(|counter| counter.add(1)).await?;
+//! # Ok(()) }
+//! ```
+//!
+//! A restarted actor begins with fresh state, unless it [saves its state](tables::SaveState).
+//!
+//! # Sharing data
+//!
+//! A [`Cache`] is eventually consistent: every node writes locally, even during a network partition. [`tables`] are
+//! strongly consistent: they replicate through Raft, and a write needs a quorum. Use a cache for data that can be
+//! reloaded or merged, and a table when one of two conflicting writes must be refused.
+//!
+//! # Finding your way
+//!
+//! Most programs start with `use starlings::prelude::*;`, and import anything else from the module for its topic:
+//!
+//! | To | See |
 //! |---|---|
-//! | write actors and send to them | [`actors`], [`timers`] |
-//! | start them on another node, or run a function there | [`spawning`] |
-//! | restart them | [`supervision`] |
-//! | start a node and connect it | [`nodes`], [`pipe`], [`discovery`] |
-//! | find actors | [`names`], [`groups`] |
+//! | write actors, send messages, link and monitor | [`actors`] |
+//! | set timers and run background tasks | [`timers`] |
+//! | spawn an actor or call a function on another node | [`spawning`] |
+//! | restart actors, or run a singleton | [`supervision`] |
+//! | start nodes and connect them | [`nodes`], [`discovery`] |
+//! | use TLS or another transport | [`pipe`] |
+//! | find actors by name, or broadcast to a group | [`names`], [`groups`] |
 //! | run one actor for each key | [`keyed`] |
-//! | share data | [`caches`] |
-//! | agree on data, take locks, save state | [`tables`] |
-//! | look into a node | [`inspection`] |
-//! | use actors written for ractor | [`interop`] |
+//! | cache and replicate data | [`caches`] |
+//! | use transactions, locks and persistent state | [`tables`] |
+//! | inspect a running node | [`inspection`] |
+//! | host actors written for ractor | [`interop`] |
 //! | write an actor without the macro | [`by_hand`] |
-//!
-//! The manual is in the folder `docs` of the package; it begins at `getting-started.md`.
 //!
 //! # Features
 //!
-//! None is on by default, and a cluster over TCP needs none.
+//! No feature is enabled by default, and a cluster over TCP needs none.
 //!
-//! | feature | adds |
+//! | Feature | Adds |
 //! |---|---|
-//! | `tls` | `TlsPipe` and `Credentials` in [`pipe`]: TLS 1.3 between nodes |
-//! | `quic` | `QuicPipe`, and all of `tls` |
-//! | `websocket` | `WebSocketPipe`; with `tls` also `wss://` |
-//! | `lz4` | `NodeBuilder::compress`: compression of long frames |
-//! | `durable` | `stored_in`: [`caches`] and [`tables`] on disc |
-//! | `dns` | `DnsQuery` in [`discovery`]: SRV records, and DNS servers of one's choice |
+//! | `tls` | mutual TLS 1.3 between nodes: `TlsPipe` and `Credentials` in [`pipe`] |
+//! | `quic` | `QuicPipe`, and everything in `tls` |
+//! | `websocket` | `WebSocketPipe`; together with `tls`, also `wss://` |
+//! | `lz4` | compression of large frames: `NodeBuilder::compress` |
+//! | `durable` | [`caches`] and [`tables`] on disk: `stored_in` |
+//! | `dns` | discovery through SRV records and custom DNS servers: `DnsQuery` in [`discovery`] |
 //! | `kubernetes` | `Kubernetes` and `Rancher` in [`discovery`] |
-//! | `commands` | the module `commands`: the actors and commands of a program in the shell |
-//! | `async-trait` | ractor's feature of this name, for programs that use it: see [`interop`] |
+//! | `commands` | the module `commands`, which makes your actors and commands available in the shell |
+//! | `async-trait` | ractor's feature of the same name, for programs that use it; see [`interop`] |
 
 #[cfg(feature = "commands")]
 pub mod commands;
@@ -114,7 +195,7 @@ pub use {
     timers::*,
 };
 
-/// What programs import: `use starlings::prelude::*;`
+/// The types and extension traits that most programs need: `use starlings::prelude::*;`
 pub mod prelude {
     pub use crate::actors::{
         AnyPid, CallError, CastError, Cx, Down, Exit, ExitReason, Pid, Reply, Result,
