@@ -1,7 +1,7 @@
 //! Nodes over TLS: who is let in, and a certificate that changes while its node runs.
 //!
 //! A program would get its files from its operators; here the `openssl` program makes them, as in
-//! `docs/pipes.md`.
+//! `docs/security.md`.
 
 use std::path::Path;
 use std::process::Command;

@@ -1,4 +1,4 @@
-//! The service of the page "getting started", run as the page says: two processes, of which one is killed.
+//! The service of `examples/service.rs`, run as `examples/README.md` says: two processes, of which one is killed.
 
 use std::io::{BufRead as _, BufReader};
 use std::net::TcpListener;
@@ -66,7 +66,7 @@ fn free_port() -> u16 {
     TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().port()
 }
 
-/// Goal: what the manual's first service promises.
+/// Goal: what the example promises.
 #[test]
 fn a_till_takes_over_from_one_that_is_killed() {
     let (port_a, port_b) = (free_port(), free_port());
