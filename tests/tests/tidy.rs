@@ -8,6 +8,8 @@ use std::path::{Path, PathBuf};
 
 #[path = "tidy/manual.rs"]
 mod manual;
+#[path = "tidy/pages.rs"]
+mod pages;
 
 /// Lines of an example.
 const EXAMPLE_LINES_MAX: usize = 120;
@@ -83,7 +85,7 @@ const IMPURE: &[(&str, &str)] = &[
 /// has no hasher and no seed; it is given the hash of the key, which is the same in every run and on every node.
 const HASH_TABLES: &[&str] = &["cache/src/proto/table/part.rs", "cache/src/proto/bound/policy.rs"];
 
-/// Words that the glossary has another one for.
+/// Words that code must not use, each with its replacement. The manual may use any term that readers search for.
 const GLOSSARY: &[(&str, &str)] = &[
     ("inbox", "mailbox"),
     ("neighbor", "neighbour"),
@@ -239,7 +241,6 @@ fn one_word_for_one_idea() {
         "observer",
         "shell",
         "examples",
-        "docs",
     ];
     for (path, text) in sources(&folders) {
         // The system's own word for what it does about idle connections.

@@ -86,38 +86,6 @@ fn amount_in_code(text: &str) -> Option<u64> {
     Some((factors.product::<Option<u64>>()? * unit) << shift.parse::<u32>().ok()?)
 }
 
-/// Goal: who types the first service off its page has the one that is tested.
-#[test]
-fn the_first_service_is_the_example() {
-    let page = fs::read_to_string(root().join("docs/getting-started.md")).unwrap();
-    let example = fs::read_to_string(root().join("examples/service.rs")).unwrap();
-    assert!(page.contains(&format!("```rust\n{example}```")), "the page shows other code");
-}
-
-#[test]
-fn links_lead_somewhere() {
-    let mut complaints = Vec::new();
-    for folder in
-        ["", "docs", "docs/contributing", "docs/contributing/protocol", "benches", "examples"]
-    {
-        for entry in fs::read_dir(root().join(folder)).unwrap() {
-            let path = entry.unwrap().path();
-            if path.extension().is_none_or(|extension| extension != "md") {
-                continue;
-            }
-            let text = fs::read_to_string(&path).unwrap();
-            for target in text.split("](").skip(1).filter_map(|rest| rest.split([')', '#']).next())
-            {
-                let is_local = !target.is_empty() && !target.contains("://");
-                if is_local && !path.parent().unwrap().join(target).exists() {
-                    complaints.push(format!("{}: {target} is not there", path.display()));
-                }
-            }
-        }
-    }
-    report(&complaints);
-}
-
 #[test]
 fn each_feature_is_listed_on_the_first_page_of_the_crate() {
     let manifest = fs::read_to_string(root().join("Cargo.toml")).unwrap();

@@ -1,0 +1,3 @@
+//! Step 3 of the tutorial.
+
+include!(concat!(env!("OUT_DIR"), "/step3/main.rs"));

@@ -1,0 +1,3 @@
+//! Step 5 of the tutorial.
+
+include!(concat!(env!("OUT_DIR"), "/step5/main.rs"));

@@ -1,0 +1,180 @@
+//! Runs the steps of the tutorial as its page says, on ports of the test's own choice.
+//!
+//! Step 3 is only compiled, because its port is fixed; step 4 serves the same route.
+
+use std::cell::{Cell, RefCell};
+use std::io::{self, Read as _, Write as _};
+use std::net::{TcpListener, TcpStream};
+use std::process::{Child, Command, Stdio};
+use std::time::Duration;
+
+use starlings::until;
+use tempfile::TempDir;
+
+/// Only a failing test waits this long.
+const DEADLINE: Duration = Duration::from_secs(90);
+
+/// The reader's project folder, and the port at which its nodes find each other.
+struct Project {
+    program: &'static str,
+    folder: TempDir,
+    names_port: u16,
+}
+
+/// A running node. Dropping it kills the process.
+struct Shop {
+    name: &'static str,
+    port: u16,
+    process: Child,
+}
+
+impl Project {
+    fn new(program: &'static str) -> Self {
+        Self { program, folder: TempDir::new().unwrap(), names_port: free_port() }
+    }
+
+    async fn start(&self, name: &'static str) -> Shop {
+        let port = free_port();
+        let process = Command::new(self.program)
+            .args([name, &port.to_string()])
+            .env("STARLINGS_NAMES", format!("127.0.0.1:{}", self.names_port))
+            .current_dir(&self.folder)
+            .stdout(Stdio::null())
+            .spawn()
+            .unwrap();
+        let shop = Shop { name, port, process };
+        until(DEADLINE, async || shop.post("/").is_ok()).await.unwrap();
+        shop
+    }
+
+    /// Starts the three voters, and waits until they can save a cart.
+    async fn start_voters(&self) -> Vec<Shop> {
+        let shops = vec![self.start("a").await, self.start("b").await, self.start("c").await];
+        shops[0].eventually("/cart/first/tea", "[\"tea\"").await;
+        shops
+    }
+}
+
+impl Shop {
+    /// Returns the body of the response.
+    fn post(&self, path: &str) -> io::Result<String> {
+        let mut stream = TcpStream::connect(("127.0.0.1", self.port))?;
+        stream.set_read_timeout(Some(DEADLINE))?;
+        write!(stream, "POST {path} HTTP/1.0\r\n\r\n")?;
+        let mut response = String::new();
+        stream.read_to_string(&mut response)?;
+        Ok(response.split_once("\r\n\r\n").ok_or(io::ErrorKind::InvalidData)?.1.to_owned())
+    }
+
+    #[track_caller]
+    fn answers(&self, path: &str, start: &str) -> String {
+        let body = self.post(path).unwrap();
+        assert!(body.starts_with(start), "{path}: expected {start:?}, got {body:?}");
+        body
+    }
+
+    /// Repeats a request while the cluster forms or fails over.
+    async fn eventually(&self, path: &str, start: &str) {
+        until(DEADLINE, async || self.post(path).unwrap().starts_with(start)).await.unwrap();
+    }
+}
+
+impl Drop for Shop {
+    fn drop(&mut self) {
+        let _ = self.process.kill();
+        let _ = self.process.wait();
+    }
+}
+
+fn free_port() -> u16 {
+    TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().port()
+}
+
+/// Checks that a program prints these lines, apart from its log, and that the page shows them.
+fn prints(program: &str, expected: &str) {
+    let output = Command::new(program).output().unwrap();
+    assert!(output.status.success(), "{output:?}");
+    let stdout = String::from_utf8(output.stdout).unwrap();
+    for line in expected.lines() {
+        assert!(stdout.lines().any(|printed| printed == line), "{line:?} is missing from {stdout}");
+        assert!(include_str!("../../../docs/tutorial.md").lines().any(|shown| shown == line));
+    }
+}
+
+#[test]
+fn the_stock_refuses_to_sell_more_than_it_has() {
+    prints(env!("CARGO_BIN_EXE_step1"), "Some(115)\nNone");
+}
+
+#[test]
+fn the_stock_starts_afresh_after_a_crash() {
+    prints(env!("CARGO_BIN_EXE_step2"), "before the crash: Some(95)\nafter the crash: Some(99)");
+}
+
+#[tokio::test]
+async fn two_nodes_share_one_stock_and_the_second_takes_over() {
+    let project = Project::new(env!("CARGO_BIN_EXE_step4"));
+    let a = project.start("a").await;
+    let b = project.start("b").await;
+    a.answers("/buy/5", "95 left");
+    b.answers("/buy/5", "90 left");
+    b.answers("/buy/500", "not enough tea");
+    drop(a);
+    b.eventually("/buy/0", "100 left").await;
+    b.answers("/buy/1", "99 left");
+}
+
+#[tokio::test]
+async fn both_nodes_reach_the_same_cart() {
+    let project = Project::new(env!("CARGO_BIN_EXE_step5"));
+    let a = project.start("a").await;
+    let b = project.start("b").await;
+    // A rebalance between the two requests would empty the cart, so each attempt has a new customer.
+    let customers = Cell::new(0);
+    let is_shared = async || {
+        let customer = customers.replace(customers.get() + 1);
+        a.post(&format!("/cart/{customer}/tea")).unwrap();
+        b.post(&format!("/cart/{customer}/jam")).unwrap().starts_with(r#"["tea", "jam"] on "#)
+    };
+    until(DEADLINE, is_shared).await.unwrap();
+}
+
+#[tokio::test]
+async fn a_saved_cart_survives_the_loss_of_its_node_and_of_all_nodes() {
+    let project = Project::new(env!("CARGO_BIN_EXE_step6"));
+    let mut shops = project.start_voters().await;
+    let reply = shops[0].answers("/cart/alice/tea", r#"["tea"] on "#);
+    shops.retain(|shop| !reply.contains(&format!(" on {}@", shop.name)));
+    assert_eq!(shops.len(), 2);
+    shops[0].eventually("/cart/alice/jam", r#"["tea", "jam""#).await;
+
+    drop(shops);
+    let shops = project.start_voters().await;
+    shops[2].eventually("/cart/alice/milk", r#"["tea", "jam", "#).await;
+}
+
+#[cfg(unix)]
+#[tokio::test]
+async fn no_request_fails_during_a_rolling_restart() {
+    let project = Project::new(env!("CARGO_BIN_EXE_step7"));
+    let mut shops = project.start_voters().await;
+    let items = Cell::new(0);
+    let add_item = |shop: &Shop| {
+        items.set(items.get() + 1);
+        assert_eq!(shop.answers("/cart/bob/tea", "[").matches("tea").count(), items.get());
+    };
+    for _ in 0..shops.len() {
+        let mut stopping = shops.remove(0);
+        add_item(&stopping);
+        let pid = stopping.process.id().to_string();
+        assert!(Command::new("kill").args(["-INT", &pid]).status().unwrap().success());
+        let process = RefCell::new(&mut stopping.process);
+        let has_exited = async || {
+            add_item(&shops[0]);
+            process.borrow_mut().try_wait().unwrap().is_some()
+        };
+        until(DEADLINE, has_exited).await.unwrap();
+        assert!(stopping.process.wait().unwrap().success());
+        shops.push(project.start(stopping.name).await);
+    }
+}
