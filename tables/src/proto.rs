@@ -1,15 +1,20 @@
-//! The decisions of tables: pure, so that the whole of them is simulated. `docs/protocol/tables.md` has the protocol.
+//! The protocol of the tables: Raft, client sessions and membership. It is pure, so that all of it can be simulated.
+//! `docs/contributing/protocol/tables.md` describes it.
 //!
 //! ```text
-//!   state ─┬─ members                       who founds, joins and votes
-//!          ├─ news                          what the log says about the leader
-//!          ├─ saving                        what waits for the file
-//!          ├─ client ── requests, reads     this node's writes, fresh reads and lease
-//!          └─ voter ─┬─ election            a follower's part
-//!                    ├─ leading ── gathering, followers ── copying
-//!                    └─ replica ─┬─ log     Raft
-//!                                └─ store ── rows ── tree, row
+//!   state ─┬─ membership                      who bootstraps, joins and votes
+//!          ├─ leader_changes                  which changes of the leader are logged
+//!          ├─ persistence                     what waits for the file
+//!          ├─ client ── requests, reads       this node's writes, linearizable reads and lease
+//!          └─ raft_node ─┬─ election          followers and candidates
+//!                        ├─ leader ── proposals, progress ── snapshot_transfer
+//!                        └─ replica ─┬─ log   the Raft log
+//!                                    └─ store ── rows ── tree, row
 //! ```
+//!
+//! Names follow Ongaro's dissertation, *Consensus: Bridging Theory and Practice*. The public types in [`wire`] differ:
+//! `Append` is AppendEntries, `Vote` is RequestVote, `Piece` is a chunk of InstallSnapshot, and `Read` asks for a read
+//! index.
 
 pub mod keys;
 pub mod row;
@@ -19,26 +24,28 @@ pub mod tree;
 pub mod wire;
 
 mod client;
-mod copying;
+
 mod election;
-mod followers;
-mod gathering;
-mod leading;
+
+mod leader;
+mod leader_changes;
 mod log;
-mod members;
-mod news;
+mod membership;
+mod persistence;
+mod progress;
+mod proposals;
+mod raft_node;
 mod reads;
 mod replica;
 mod requests;
-mod saving;
+mod snapshot_transfer;
 mod state;
-mod voter;
 
 use std::time::Duration;
 
-pub use members::{COPIES_MAX, VOTERS_MAX, is_of};
+pub use membership::{COPIES_MAX, VOTERS_MAX, is_of};
+pub use persistence::{Identity, Save, Saved};
 pub use requests::Answer;
-pub use saving::{Identity, Save, Saved};
 use starlings_runtime::NodeId;
 pub use state::{Setup, State, Status};
 

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use rand::TryRng as _;
 use rand::rngs::SysRng;
 use starlings_replication::Driver;
-use starlings_runtime::{ChildSpec, Node};
+use starlings_runtime::{ChildSpec, Node, NodeId};
 use tokio::sync::{OnceCell, oneshot};
 use tokio::time::timeout;
 
@@ -16,7 +16,7 @@ use crate::effects::{Reply, Shared};
 use crate::error::{TableError, Unsettled};
 use crate::lock::Holder;
 use crate::proto::wire::{Group, Outcome};
-use crate::proto::{Answer, Saved, Setup, Sizes, State, View, WAIT_MAX};
+use crate::proto::{Answer, Setup, Sizes, State, View, WAIT_MAX};
 
 /// The local name of the server, the same on all nodes.
 const TABLES: &str = "starlings.tables";
@@ -35,7 +35,18 @@ struct Inner {
     is_started: OnceCell<()>,
 }
 
-/// What a write has come to.
+/// Where a node keeps its replica.
+enum Storage {
+    Memory,
+    /// `saved` is what the file contained at the start; `None` if the file is new.
+    #[cfg(feature = "durable")]
+    File {
+        file: Arc<crate::file::File>,
+        saved: Option<Box<crate::proto::Saved>>,
+    },
+}
+
+/// The outcome of a write.
 pub(crate) enum Written {
     /// By the entry with this index. The holder has the rows that it owns.
     Committed(u64, Option<Holder>),
@@ -52,11 +63,11 @@ pub async fn children(node: &Node, config: TablesConfig) -> Result<Vec<ChildSpec
     #[cfg(feature = "durable")]
     if let Some(path) = config.path {
         let (file, saved) = crate::file::File::load(path, node.name(), list.is_empty()).await?;
-        let shared = Shared { file: Some(Arc::clone(&file)), ..Shared::default() };
-        let tables = node.extension(|| Tables::new(node, list, Some(saved), shared, Some(())));
+        let storage = Storage::File { file: Arc::clone(&file), saved: saved.map(Box::new) };
+        let tables = node.extension(|| Tables::configured(node, list, storage));
         return Ok(vec![crate::file::child(Tables::clone(&tables), file), tables.child()]);
     }
-    Ok(vec![node.extension(|| Tables::new(node, list, None, Shared::default(), Some(()))).child()])
+    Ok(vec![node.extension(|| Tables::configured(node, list, Storage::Memory)).child()])
 }
 
 impl Tables {
@@ -64,26 +75,34 @@ impl Tables {
     #[doc(hidden)]
     #[must_use]
     pub fn of(node: &Node) -> Self {
-        let alone = || Self::new(node, Vec::new(), None, Shared::default(), None);
+        let alone = || Self::new(node, Vec::new(), Storage::Memory);
         // A node that has shut down would keep them, and they the node.
         let kept =
             if node.is_leaving() { node.find_extension() } else { Some(node.extension(alone)) };
         kept.as_deref().cloned().unwrap_or_else(alone)
     }
 
-    fn new(
-        node: &Node,
-        list: Vec<starlings_runtime::NodeId>,
-        file: Option<Option<Saved>>,
-        shared: Shared,
-        is_started: Option<()>,
-    ) -> Self {
+    /// Tables whose server starts with the node.
+    fn configured(node: &Node, list: Vec<NodeId>, storage: Storage) -> Self {
+        let tables = Self::new(node, list, storage);
+        let _ = tables.0.is_started.set(());
+        tables
+    }
+
+    fn new(node: &Node, list: Vec<NodeId>, storage: Storage) -> Self {
+        let (shared, file) = match storage {
+            Storage::Memory => (Shared::default(), None),
+            #[cfg(feature = "durable")]
+            Storage::File { file, saved } => {
+                (Shared { file: Some(file), ..Shared::default() }, Some(saved.map(|saved| *saved)))
+            }
+        };
         let me = node.instance().clone();
         let seed = SysRng.try_next_u64().unwrap_or(me.incarnation.0);
         let state =
             State::new(Duration::ZERO, Setup { me, list, file, seed, sizes: Sizes::default() });
         let driver = Driver::new(node, TABLES.to_owned(), 1, state, shared);
-        Self(Arc::new(Inner { driver, is_started: OnceCell::new_with(is_started) }))
+        Self(Arc::new(Inner { driver, is_started: OnceCell::new() }))
     }
 
     fn child(&self) -> ChildSpec {

@@ -38,8 +38,10 @@ pub(super) struct Client {
 
 impl Client {
     pub(super) fn new(is_alone: bool, mut random: Random) -> Self {
-        let (requests, reads) = (Requests::new(random.next()), Reads::new(random.next()));
-        let (holders, lease) = (BTreeMap::new(), Duration::ZERO);
+        let requests = Requests::new(random.next());
+        let reads = Reads::new(random.next());
+        let holders = BTreeMap::new();
+        let lease = Duration::ZERO;
         Self { requests, reads, holders, lease, leader: None, is_alone, is_leaving: false, random }
     }
 
@@ -87,10 +89,10 @@ impl Client {
     }
 
     /// The node is in no group any more, or in another one.
-    pub(super) fn start_over(&mut self, now: Duration, events: &mut Vec<Event>) {
+    pub(super) fn reset(&mut self, now: Duration, events: &mut Vec<Event>) {
         let mut answers = Vec::new();
-        self.requests.start_over(false, &mut self.random, &mut answers);
-        self.reads.start_over();
+        self.requests.reset(false, &mut self.random, &mut answers);
+        self.reads.reset();
         self.leader = None;
         self.set_lease(now, Duration::ZERO, events);
         self.answer(now, answers, events);
@@ -102,7 +104,7 @@ impl Client {
         self.requests.observe(replica.store().sessions(), &mut self.random, &mut answers);
         events.extend(
             self.reads
-                .observe(replica.applied())
+                .observe(replica.last_applied())
                 .map(|ticket| Event::Read { ticket, is_fresh: true }),
         );
         let renewed = self.reads.renewed(self.requests.session()).filter(|_| !self.is_leaving);
@@ -172,8 +174,8 @@ impl Client {
         sizes: &Sizes,
     ) -> Option<(MemberId, Body)> {
         if std::mem::replace(&mut self.leader, leader) != leader {
-            self.requests.rewind();
-            self.reads.rewind();
+            self.requests.resend_all();
+            self.reads.resend_all();
         }
         let (leader, _) = leader?;
         let ops = match self.is_leaving && self.requests.is_empty() {

@@ -1,46 +1,60 @@
-//! What a member does that does not lead: it follows a leader, or asks whether it would be elected.
+//! Followers and candidates: the election timer, and the pre-vote that comes before each election.
 //!
-//! Nobody stands before a majority has said that it would vote. So a member that was cut off raises no term, and
-//! deposes no leader when it comes back. Source: Ongaro, *Consensus: Bridging Theory and Practice*, 9.6.
+//! A member campaigns only after a quorum has said that it would vote for it. So a member that was partitioned away does
+//! not raise its term, and does not depose the leader when it returns. Source: Ongaro, *Consensus: Bridging Theory and
+//! Practice*, 9.6.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use super::log::{Log, Mail};
+use super::log::{Log, Outgoing};
 use super::wire::{Body, MemberId, Position};
 use super::{HEARTBEAT, Random, SILENCE_MAX};
 
 /// The longest first wait of a member that has lost its leader, before it asks for votes. 50 ms: enough that two seldom
 /// ask at once. It doubles with each try, up to [`RETRY_MAX`].
-const RETRY_MIN: Duration = Duration::from_millis(50);
+const ELECTION_TIMEOUT_MIN: Duration = Duration::from_millis(50);
 
-/// The longest wait between two tries. 3.2 s: an election over slow links and discs fits into it.
-const RETRY_MAX: Duration = Duration::from_millis(3200);
+/// The longest wait between two tries. 3.2 s: an election over slow links and disks fits into it.
+const ELECTION_TIMEOUT_MAX: Duration = Duration::from_millis(3200);
 
 #[derive(Debug)]
 pub(super) struct Election {
     leader: Option<MemberId>,
     /// When a leader was last heard, or this member last led or began.
-    heard: Duration,
+    last_heard: Duration,
     /// When it asks for votes next.
     deadline: Duration,
-    retry: Duration,
-    /// Its latest question, and who would vote for it.
-    asked: Option<(u64, BTreeSet<MemberId>)>,
+    timeout: Duration,
+    pre_vote: Option<PreVote>,
+}
+
+/// The latest pre-vote that this member has requested.
+#[derive(Debug)]
+struct PreVote {
+    /// Random. Answers repeat it.
+    number: u64,
+    granted_by: BTreeSet<MemberId>,
 }
 
 impl Election {
     /// A member that knows no leader.
     pub(super) const fn new(now: Duration) -> Self {
-        Self { leader: None, heard: now, deadline: now, retry: RETRY_MIN, asked: None }
+        Self {
+            leader: None,
+            last_heard: now,
+            deadline: now,
+            timeout: ELECTION_TIMEOUT_MIN,
+            pre_vote: None,
+        }
     }
 
     pub(super) const fn leader(&self) -> Option<MemberId> {
         self.leader
     }
 
-    pub(super) const fn heard(&self) -> Duration {
-        self.heard
+    pub(super) const fn last_heard(&self) -> Duration {
+        self.last_heard
     }
 
     pub(super) const fn deadline(&self) -> Duration {
@@ -51,16 +65,18 @@ impl Election {
         *self = Self { leader: Some(leader), deadline: now + SILENCE_MAX, ..Self::new(now) };
     }
 
-    /// The leader is gone, or a member has come that may complete a majority.
-    pub(super) fn hurry(&mut self, now: Duration, random: &mut Random) {
-        (self.leader, self.retry) = (None, RETRY_MIN);
-        self.deadline = self.deadline.min(now + random.below(RETRY_MIN));
+    /// Shortens the election timer: the leader is gone, or a member has connected that may complete a quorum.
+    pub(super) fn campaign_soon(&mut self, now: Duration, random: &mut Random) {
+        self.leader = None;
+        self.timeout = ELECTION_TIMEOUT_MIN;
+        self.deadline = self.deadline.min(now + random.below(ELECTION_TIMEOUT_MIN));
     }
 
-    /// Leaves an election that is under way its time.
-    pub(super) fn wait(&mut self, now: Duration, random: &mut Random) {
-        (self.leader, self.asked) = (None, None);
-        self.deadline = now + self.retry + random.below(self.retry);
+    /// Restarts the election timer, which gives an election in progress time to finish.
+    pub(super) fn reset_timer(&mut self, now: Duration, random: &mut Random) {
+        self.leader = None;
+        self.pre_vote = None;
+        self.deadline = now + self.timeout + random.below(self.timeout);
     }
 
     pub(super) fn on_elapsed(
@@ -68,48 +84,57 @@ impl Election {
         now: Duration,
         log: &mut Log,
         random: &mut Random,
-        mail: &mut Mail,
+        outgoing: &mut Outgoing,
     ) {
         if now < self.deadline {
             return;
         }
         if self.leader.is_some() {
             self.deadline = Duration::MAX;
-            return self.hurry(now, random);
+            return self.campaign_soon(now, random);
         }
-        self.retry = RETRY_MAX.min(2 * self.retry);
-        self.wait(now, random);
-        let (me, config, number) = (log.me(), log.config(), random.next());
+        self.timeout = ELECTION_TIMEOUT_MAX.min(2 * self.timeout);
+        self.reset_timer(now, random);
+        let me = log.me();
+        let config = log.config();
+        let number = random.next();
         if config.is_voter(me) {
             let question = Body::PreVote { number, term: log.term() + 1, last: log.last() };
             let others = config.members().filter(|id| *id != me && config.is_voter(*id));
-            mail.extend(others.map(|id| (id, question.clone())));
-            self.asked = Some((number, BTreeSet::new()));
-            self.on_granted(now, (me, number), log, random, mail);
+            outgoing.extend(others.map(|id| (id, question.clone())));
+            self.pre_vote = Some(PreVote { number, granted_by: BTreeSet::new() });
+            self.on_pre_vote_granted(now, me, number, log, random, outgoing);
         }
     }
 
-    /// Whether this member would vote for one that stands for `term`, and whose log ends at `last`.
-    pub(super) fn would_vote(&self, now: Duration, log: &Log, term: u64, last: Position) -> bool {
-        let is_led = self.leader.is_some() && now + HEARTBEAT < self.heard + SILENCE_MAX;
-        !is_led && !log.leads() && term > log.term() && last >= log.last()
+    /// Whether this member would vote for a candidate for `term` whose log ends at `last`.
+    pub(super) fn grants_pre_vote(
+        &self,
+        now: Duration,
+        log: &Log,
+        term: u64,
+        last: Position,
+    ) -> bool {
+        let is_led = self.leader.is_some() && now + HEARTBEAT < self.last_heard + SILENCE_MAX;
+        !is_led && !log.is_leader() && term > log.term() && last >= log.last()
     }
 
-    pub(super) fn on_granted(
+    pub(super) fn on_pre_vote_granted(
         &mut self,
         now: Duration,
-        (from, number): (MemberId, u64),
+        from: MemberId,
+        number: u64,
         log: &mut Log,
         random: &mut Random,
-        mail: &mut Mail,
+        outgoing: &mut Outgoing,
     ) {
-        let Some((_, granted)) = self.asked.as_mut().filter(|(asked, _)| *asked == number) else {
+        let Some(pre_vote) = self.pre_vote.as_mut().filter(|it| it.number == number) else {
             return;
         };
-        granted.insert(from);
-        if !log.leads() && log.config().is_quorum(|id| granted.contains(&id)) {
-            self.wait(now, random);
-            log.stand(mail);
+        pre_vote.granted_by.insert(from);
+        if !log.is_leader() && log.config().is_quorum(|id| pre_vote.granted_by.contains(&id)) {
+            self.reset_timer(now, random);
+            log.campaign(outgoing);
         }
     }
 }

@@ -1,7 +1,7 @@
 //! The log, the term and the vote of one member: the Raft core `noraft`, and the entries that it only counts.
 //!
 //! The core decides who leads, what a follower appends, and what is committed. When entries are sent is decided by
-//! `leading`. The core takes an entry for saved once it has it, so it gets no message while a save is under way.
+//! `progress`. The core takes an entry for saved once it has it, so it gets no message while a save is under way.
 
 use std::collections::{BTreeSet, VecDeque};
 
@@ -9,10 +9,10 @@ use noraft::{
     ClusterConfig, LogEntries, LogEntry, LogIndex, LogPosition, Message, Node as Raft, NodeId, Term,
 };
 
-use super::wire::{Body, Config, Entry, MemberId, Position};
+use super::wire::{Append, Body, Config, Entry, Head, MemberId, Position};
 
 /// Messages for other members.
-pub(super) type Mail = Vec<(MemberId, Body)>;
+pub(super) type Outgoing = Vec<(MemberId, Body)>;
 
 /// The log from its last snapshot on.
 #[derive(Debug)]
@@ -23,34 +23,43 @@ pub(super) struct Log {
     /// Each with the weight of all entries up to it.
     entries: VecDeque<(Entry, u64)>,
     /// The same sum for the entries that the snapshot covers.
-    dropped: u64,
+    compacted_weight: u64,
     /// The entries up to this one are in the file as they are here.
-    unchanged: u64,
-    has_new_vote: bool,
+    stable_index: u64,
+    has_unsaved_vote: bool,
 }
 
 /// The leader's log contradicts an entry that is committed here: some file was not what it had been.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Diverged;
 
+/// What Raft persists of a member besides its log.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct HardState {
+    pub(super) id: MemberId,
+    pub(super) term: u64,
+    pub(super) voted_for: Option<MemberId>,
+}
+
 impl Log {
     /// A log as a file has it, or an empty one.
     pub(super) fn restore(
-        (me, term, vote): (MemberId, u64, Option<MemberId>),
-        (base, config): (Position, &Config),
+        HardState { id, term, voted_for }: HardState,
+        snapshot: &Head,
         entries: Vec<Entry>,
     ) -> Self {
-        let core = LogEntries::from_iter(base.into(), entries.iter().map(LogEntry::from));
-        let core = noraft::Log::new(config.into(), core);
-        let raft = Raft::restart(me.into(), Term::new(term), vote.map(NodeId::new), core);
-        let (config, unchanged) = (raft.config().into(), raft.log().last_position().index.get());
+        let core = LogEntries::from_iter(snapshot.last.into(), entries.iter().map(LogEntry::from));
+        let core = noraft::Log::new((&snapshot.config).into(), core);
+        let raft = Raft::restart(id.into(), Term::new(term), voted_for.map(NodeId::new), core);
+        let config = raft.config().into();
+        let stable_index = raft.log().last_position().index.get();
         let mut log = Self {
             raft,
             config,
             entries: VecDeque::new(),
-            dropped: 0,
-            unchanged,
-            has_new_vote: false,
+            compacted_weight: 0,
+            stable_index,
+            has_unsaved_vote: false,
         };
         entries.into_iter().for_each(|entry| log.push(entry));
         log
@@ -64,11 +73,11 @@ impl Log {
         self.raft.current_term().get()
     }
 
-    pub(super) fn vote(&self) -> Option<MemberId> {
+    pub(super) fn voted_for(&self) -> Option<MemberId> {
         self.raft.voted_for().map(NodeId::get)
     }
 
-    pub(super) fn leads(&self) -> bool {
+    pub(super) fn is_leader(&self) -> bool {
         self.raft.role().is_leader()
     }
 
@@ -77,12 +86,12 @@ impl Log {
     }
 
     /// The last entry that the core has found to be committed. It falls back when a leader resigns.
-    pub(super) fn commit(&self) -> u64 {
+    pub(super) fn commit_index(&self) -> u64 {
         self.raft.commit_index().get()
     }
 
     /// The last entry that the snapshot covers.
-    pub(super) fn base(&self) -> u64 {
+    pub(super) fn snapshot_index(&self) -> u64 {
         self.raft.log().snapshot_position().index.get()
     }
 
@@ -115,47 +124,49 @@ impl Log {
     pub(super) fn weight(&self, index: u64, last: u64) -> u64 {
         let sum =
             |index| self.count_up_to(index).checked_sub(1).and_then(|at| self.entries.get(at));
-        let [before, all] = [index, last].map(|index| sum(index).map_or(self.dropped, |it| it.1));
+        let [before, all] =
+            [index, last].map(|index| sum(index).map_or(self.compacted_weight, |it| it.1));
         all.saturating_sub(before)
     }
 
     fn count_up_to(&self, index: u64) -> usize {
-        usize::try_from(index.saturating_sub(self.base()))
+        usize::try_from(index.saturating_sub(self.snapshot_index()))
             .unwrap_or(usize::MAX)
             .min(self.entries.len())
     }
 
-    /// The last entry up to which the file is as this log.
-    pub(super) const fn unchanged(&self) -> u64 {
-        self.unchanged
+    /// The last entry up to which the file equals this log.
+    pub(super) const fn stable_index(&self) -> u64 {
+        self.stable_index
     }
 
-    pub(super) const fn has_new_vote(&self) -> bool {
-        self.has_new_vote
+    pub(super) const fn has_unsaved_vote(&self) -> bool {
+        self.has_unsaved_vote
     }
 
     pub(super) fn is_saved(&self) -> bool {
-        !self.has_new_vote && self.unchanged == self.last().index
+        !self.has_unsaved_vote && self.stable_index == self.last().index
     }
 
-    pub(super) fn note_saved(&mut self) {
-        (self.unchanged, self.has_new_vote) = (self.last().index, false);
+    pub(super) fn mark_saved(&mut self) {
+        self.stable_index = self.last().index;
+        self.has_unsaved_vote = false;
     }
 
-    /// Begins the log of a new group, and stands for its first term.
-    pub(super) fn found(&mut self, voters: &[MemberId], mail: &mut Mail) {
+    /// Begins the log of a new group, and campaigns in its first term.
+    pub(super) fn bootstrap(&mut self, voters: &[MemberId], outgoing: &mut Outgoing) {
         self.raft.create_cluster(&voters.iter().copied().map(NodeId::new).collect::<Vec<_>>());
-        self.follow_core(|_| None, mail);
+        self.sync_with_core(|_| None, outgoing);
     }
 
-    /// Stands for the next term.
-    pub(super) fn stand(&mut self, mail: &mut Mail) {
+    /// Becomes a candidate in the next term.
+    pub(super) fn campaign(&mut self, outgoing: &mut Outgoing) {
         self.raft.handle_election_timeout();
-        self.follow_core(|_| None, mail);
+        self.sync_with_core(|_| None, outgoing);
     }
 
-    /// Goes on as a follower, in the same term.
-    pub(super) fn resign(&mut self) {
+    /// Continues as a follower, in the same term.
+    pub(super) fn step_down(&mut self) {
         let raft = &self.raft;
         self.raft =
             Raft::restart(raft.id(), raft.current_term(), raft.voted_for(), raft.log().clone());
@@ -168,7 +179,7 @@ impl Log {
             Entry::Ops(_) | Entry::Term(_) => self.raft.propose_command(),
         };
         let mut entry = Some(entry);
-        self.follow_core(|_| entry.take(), &mut Vec::new());
+        self.sync_with_core(|_| entry.take(), &mut Vec::new());
     }
 
     /// Takes a request for a vote; `true` if it is granted.
@@ -177,34 +188,33 @@ impl Log {
         from: MemberId,
         term: u64,
         last: Position,
-        mail: &mut Mail,
+        outgoing: &mut Outgoing,
     ) -> bool {
-        let (sender, last_position) = (from.into(), last.into());
-        self.tell(
+        let sender = from.into();
+        let last_position = last.into();
+        self.step_core(
             &Message::RequestVoteCall { from: sender, term: Term::new(term), last_position },
-            mail,
+            outgoing,
         );
-        self.term() == term && self.vote() == Some(from)
+        self.term() == term && self.voted_for() == Some(from)
     }
 
     pub(super) fn on_voted(&mut self, from: MemberId, term: u64, vote_granted: bool) {
         let voted =
             Message::RequestVoteReply { from: from.into(), term: Term::new(term), vote_granted };
-        self.tell(&voted, &mut Vec::new());
+        self.step_core(&voted, &mut Vec::new());
     }
 
     pub(super) fn on_appended(&mut self, from: MemberId, term: u64, last: Position) {
-        let (from, term, last_position) = (from.into(), Term::new(term), last.into());
-        self.tell(&Message::AppendEntriesReply { from, term, last_position }, &mut Vec::new());
+        let from = from.into();
+        let term = Term::new(term);
+        let last_position = last.into();
+        self.step_core(&Message::AppendEntriesReply { from, term, last_position }, &mut Vec::new());
     }
 
     /// Takes the entries of a leader.
-    pub(super) fn on_append(
-        &mut self,
-        (from, term, commit): (MemberId, u64, u64),
-        before: Position,
-        entries: &[Entry],
-    ) -> Result<(), Diverged> {
+    pub(super) fn on_append(&mut self, from: MemberId, append: &Append) -> Result<(), Diverged> {
+        let Append { term, commit, before, ref entries, .. } = *append;
         let call = Message::AppendEntriesCall {
             from: from.into(),
             term: Term::new(term),
@@ -213,42 +223,47 @@ impl Log {
         };
         let handled = self.raft.handle_message(&call);
         let at = |index: u64| usize::try_from(index.checked_sub(before.index + 1)?).ok();
-        self.follow_core(|index| entries.get(at(index)?).cloned(), &mut Vec::new());
+        self.sync_with_core(|index| entries.get(at(index)?).cloned(), &mut Vec::new());
         handled.map_err(|_| Diverged)
     }
 
     /// Drops the entries that a snapshot covers, and all others unless the log has its last one; `false` if the core
     /// refuses it.
-    pub(super) fn cut(&mut self, last: Position, config: &Config) -> bool {
+    pub(super) fn install_snapshot(&mut self, last: Position, config: &Config) -> bool {
         let covered =
             if self.has(last) { self.count_up_to(last.index) } else { self.entries.len() };
         let is_kept = self.has(last);
         if !self.raft.handle_snapshot_installed(last.into(), config.into()) {
             return false;
         }
-        self.dropped = self.entries.drain(..covered).next_back().map_or(self.dropped, |it| it.1);
-        self.unchanged = if is_kept { self.unchanged.max(last.index) } else { last.index };
+        self.compacted_weight =
+            self.entries.drain(..covered).next_back().map_or(self.compacted_weight, |it| it.1);
+        self.stable_index = if is_kept { self.stable_index.max(last.index) } else { last.index };
         self.config = self.raft.config().into();
         true
     }
 
-    fn tell(&mut self, message: &Message, mail: &mut Mail) {
+    fn step_core(&mut self, message: &Message, outgoing: &mut Outgoing) {
         // Only entries can fail.
         let _ = self.raft.handle_message(message);
-        self.follow_core(|_| None, mail);
+        self.sync_with_core(|_| None, outgoing);
     }
 
     /// Does to the entries what the core has done to its own, and passes on what it says about votes. `ops` gives the
     /// entry of operations at an index.
-    fn follow_core(&mut self, mut ops: impl FnMut(u64) -> Option<Entry>, mail: &mut Mail) {
+    fn sync_with_core(
+        &mut self,
+        mut ops: impl FnMut(u64) -> Option<Entry>,
+        outgoing: &mut Outgoing,
+    ) {
         let actions = std::mem::take(self.raft.actions_mut());
-        self.has_new_vote |= actions.save_current_term || actions.save_voted_for;
+        self.has_unsaved_vote |= actions.save_current_term || actions.save_voted_for;
         let appended = actions.append_log_entries;
         let kept =
             appended.as_ref().map_or_else(|| self.last(), |it| it.prev_position().into()).index;
         let mut has_new_members = self.count_up_to(kept) < self.entries.len();
         self.entries.truncate(self.count_up_to(kept));
-        self.unchanged = self.unchanged.min(kept);
+        self.stable_index = self.stable_index.min(kept);
         for (position, entry) in appended.iter().flat_map(LogEntries::iter_with_positions) {
             has_new_members |= matches!(entry, LogEntry::ClusterConfig(_));
             self.push(match entry {
@@ -269,17 +284,18 @@ impl Log {
             let vote = Body::Vote { term: term.get(), last: last_position.into() };
             let others =
                 self.config.members().filter(|id| *id != self.me() && self.config.is_voter(*id));
-            mail.extend(others.map(|id| (id, vote.clone())));
+            outgoing.extend(others.map(|id| (id, vote.clone())));
         }
         for (to, message) in actions.send_messages {
             if let Message::RequestVoteReply { term, vote_granted, .. } = message {
-                mail.push((to.get(), Body::Voted { term: term.get(), is_granted: vote_granted }));
+                outgoing
+                    .push((to.get(), Body::Voted { term: term.get(), is_granted: vote_granted }));
             }
         }
     }
 
     fn push(&mut self, entry: Entry) {
-        let sum = self.entries.back().map_or(self.dropped, |it| it.1) + entry.weight();
+        let sum = self.entries.back().map_or(self.compacted_weight, |it| it.1) + entry.weight();
         self.entries.push_back((entry, sum));
     }
 }
@@ -306,7 +322,8 @@ impl From<&Config> for ClusterConfig {
 impl From<&ClusterConfig> for Config {
     fn from(config: &ClusterConfig) -> Self {
         let list = |ids: &BTreeSet<NodeId>| ids.iter().map(|id| id.get()).collect();
-        let (voters, new_voters) = (list(&config.voters), list(&config.new_voters));
+        let voters = list(&config.voters);
+        let new_voters = list(&config.new_voters);
         Self { voters, new_voters, learners: list(&config.non_voters) }
     }
 }

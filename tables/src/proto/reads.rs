@@ -60,13 +60,15 @@ impl Reads {
     }
 
     /// There is another leader.
-    pub(super) const fn rewind(&mut self) {
+    pub(super) const fn resend_all(&mut self) {
         self.asked = None;
     }
 
     /// The copy is of another group.
-    pub(super) fn start_over(&mut self) {
-        (self.asked, self.renewed, self.is_current) = (None, None, false);
+    pub(super) fn reset(&mut self) {
+        self.asked = None;
+        self.renewed = None;
+        self.is_current = false;
         self.questions.clear();
     }
 
@@ -116,8 +118,11 @@ impl Reads {
     /// The next question for the leader.
     pub(super) fn flush(&mut self, now: Duration, renews: Option<u64>) -> Option<Body> {
         self.ask_at(renews).filter(|at| *at <= now)?;
-        (self.numbers, self.asked) = (self.numbers + 1, Some((now, self.tickets, renews)));
-        let (number, ticket, session) = (self.numbers, self.tickets, renews);
+        self.numbers = self.numbers + 1;
+        self.asked = Some((now, self.tickets, renews));
+        let number = self.numbers;
+        let ticket = self.tickets;
+        let session = renews;
         self.questions.push_back(Question { number, sent: now, ticket, session, index: None });
         if self.questions.len() > QUESTIONS_MAX {
             // The oldest answer is the first that a copy which lags can reach.

@@ -1,7 +1,7 @@
-//! One copy of the tables: its log, and the store that the committed entries have made.
+//! One replica of the tables: its log, and the state machine that the committed entries are applied to.
 
-use super::copying::Receiving;
-use super::log::{Diverged, Log};
+use super::log::{Diverged, HardState, Log};
+use super::snapshot_transfer::SnapshotReceiver;
 use super::store::{Snapshot, Store, UnknownOp};
 use super::wire::{Append, Appended, Echo, Entry, MemberId, Piece};
 use super::{Halt, Sizes};
@@ -15,45 +15,53 @@ pub(super) struct Replica {
     pub(super) log: Log,
     store: Store,
     /// The last entry that is known to be committed, or will be once this member has saved it.
-    commit: u64,
-    applied: u64,
+    commit_index: u64,
+    last_applied: u64,
     has_ops: bool,
-    receiving: Receiving,
+    incoming_snapshot: SnapshotReceiver,
     /// The weight of what was applied since the file got a snapshot; `None` if it needs one.
-    unsnapped: Option<u64>,
+    bytes_since_snapshot: Option<u64>,
 }
 
 impl Replica {
     /// A copy as its file has it.
-    pub(super) fn restore(
-        member: (MemberId, u64, Option<MemberId>),
-        snapshot: Snapshot,
-        entries: Vec<Entry>,
-    ) -> Self {
+    pub(super) fn restore(hard_state: HardState, snapshot: Snapshot, entries: Vec<Entry>) -> Self {
         let has_ops = snapshot.head.sessions.begun > 0 || entries.iter().any(is_ops);
-        let log = Log::restore(member, (snapshot.head.last, &snapshot.head.config), entries);
-        let (applied, store) = (log.base(), Store::restore(snapshot));
-        let receiving = Receiving::default();
-        Self { log, store, commit: applied, applied, has_ops, receiving, unsnapped: Some(0) }
+        let log = Log::restore(hard_state, &snapshot.head, entries);
+        let applied = log.snapshot_index();
+        let store = Store::restore(snapshot);
+        let incoming_snapshot = SnapshotReceiver::default();
+        Self {
+            log,
+            store,
+            commit_index: applied,
+            last_applied: applied,
+            has_ops,
+            incoming_snapshot,
+            bytes_since_snapshot: Some(0),
+        }
     }
 
     /// A copy that begins with a snapshot, which no file has yet.
     pub(super) fn new(me: MemberId, snapshot: Snapshot) -> Self {
-        let term = snapshot.head.last.term;
-        Self { unsnapped: None, ..Self::restore((me, term, None), snapshot, Vec::new()) }
+        let hard_state = HardState { id: me, term: snapshot.head.last.term, voted_for: None };
+        Self { bytes_since_snapshot: None, ..Self::restore(hard_state, snapshot, Vec::new()) }
     }
 
     pub(super) const fn store(&self) -> &Store {
         &self.store
     }
 
-    pub(super) const fn applied(&self) -> u64 {
-        self.applied
+    pub(super) const fn last_applied(&self) -> u64 {
+        self.last_applied
     }
 
     /// The last entry that is committed, as far as is known.
-    pub(super) fn commit(&self) -> u64 {
-        self.commit.max(self.log.commit()).min(self.log.unchanged()).max(self.applied)
+    pub(super) fn commit_index(&self) -> u64 {
+        self.commit_index
+            .max(self.log.commit_index())
+            .min(self.log.stable_index())
+            .max(self.last_applied)
     }
 
     /// Whether it has never had an operation.
@@ -62,7 +70,7 @@ impl Replica {
     }
 
     pub(super) fn snapshot(&self) -> Option<Snapshot> {
-        let (last, config) = self.log.at(self.applied)?;
+        let (last, config) = self.log.at(self.last_applied)?;
         Some(self.store.snapshot(last, config))
     }
 
@@ -77,7 +85,7 @@ impl Replica {
         from: MemberId,
         append: &Append,
     ) -> Result<Option<Appended>, Halt> {
-        let Append { term, commit, saved, echo, before, ref entries } = *append;
+        let Append { term, saved, echo, before, ref entries, .. } = *append;
         let terms = entries
             .iter()
             .filter_map(|it| if let Entry::Term(term) = it { Some(*term) } else { None });
@@ -88,16 +96,16 @@ impl Replica {
             return Ok(None);
         }
         let is_current = term >= self.log.term();
-        let has_fitted = is_current && (self.log.has(before) || before.index < self.log.base());
-        self.log
-            .on_append((from, term, commit), before, entries)
-            .map_err(|Diverged| Halt::Diverged)?;
-        if self.log.unchanged() < self.applied {
+        let has_fitted =
+            is_current && (self.log.has(before) || before.index < self.log.snapshot_index());
+        self.log.on_append(from, append).map_err(|Diverged| Halt::Diverged)?;
+        if self.log.stable_index() < self.last_applied {
             return Err(Halt::Diverged);
         }
-        let (last, me) = (self.log.last(), self.log.me());
+        let last = self.log.last();
+        let me = self.log.me();
         if has_fitted {
-            self.receiving.abandon();
+            self.incoming_snapshot.abandon();
         }
         self.has_ops |= has_fitted && entries.iter().any(is_ops);
         // An entry of the leader's own term is committed once a majority has saved it. Of three voters, the leader and
@@ -106,9 +114,10 @@ impl Replica {
             && last.index <= saved
             && self.log.config().is_quorum(|id| id == from || id == me);
         if is_current && is_on_majority {
-            self.commit = self.commit.max(last.index);
+            self.commit_index = self.commit_index.max(last.index);
         }
-        let (term, commit) = (self.log.term(), self.commit.max(self.log.commit()));
+        let term = self.log.term();
+        let commit = self.commit_index.max(self.log.commit_index());
         // The sender may lead a later term by the time that the answer comes, with other rounds.
         let echo = echo.map(|echo| if is_current { echo } else { Echo::default() });
         Ok(echo.map(|echo| Appended { term, last, commit, has_fitted, echo }))
@@ -116,12 +125,14 @@ impl Replica {
 
     /// Takes a piece of the leader's snapshot, and gives how many it has.
     pub(super) fn on_piece(&mut self, piece: &Piece) -> Option<u64> {
-        let (count, whole) = self.receiving.take(piece)?;
-        let is_news = |it: &Snapshot| (self.applied + 1..NUMBER_MAX).contains(&it.head.last.index);
+        let (count, whole) = self.incoming_snapshot.take(piece)?;
+        let is_news =
+            |it: &Snapshot| (self.last_applied + 1..NUMBER_MAX).contains(&it.head.last.index);
         if let Some(snapshot) = whole.filter(is_news)
-            && self.log.cut(snapshot.head.last, &snapshot.head.config)
+            && self.log.install_snapshot(snapshot.head.last, &snapshot.head.config)
         {
-            (self.applied, self.unsnapped) = (snapshot.head.last.index, None);
+            self.last_applied = snapshot.head.last.index;
+            self.bytes_since_snapshot = None;
             self.has_ops |= snapshot.head.sessions.begun > 0;
             self.store = Store::restore(snapshot);
         }
@@ -130,18 +141,20 @@ impl Replica {
 
     /// Applies the entries that are committed.
     pub(super) fn apply(&mut self) -> Result<(), Halt> {
-        self.commit = self.commit.max(self.commit());
-        self.apply_up_to(self.commit())
+        self.commit_index = self.commit_index.max(self.commit_index());
+        self.apply_up_to(self.commit_index())
     }
 
     /// Applies the entries up to one, committed or not.
     pub(super) fn apply_up_to(&mut self, last: u64) -> Result<(), Halt> {
-        for (index, entry) in (self.applied + 1..=last).zip(self.log.after(self.applied)) {
+        for (index, entry) in (self.last_applied + 1..=last).zip(self.log.after(self.last_applied))
+        {
             if let Entry::Ops(batches) = entry {
                 self.store.apply(index, batches).map_err(|UnknownOp| Halt::LaterBuild)?;
             }
-            self.applied = index;
-            self.unsnapped = self.unsnapped.map(|weight| weight + entry.weight());
+            self.last_applied = index;
+            self.bytes_since_snapshot =
+                self.bytes_since_snapshot.map(|weight| weight + entry.weight());
         }
         Ok(())
     }
@@ -152,7 +165,8 @@ impl Replica {
         let is_alone = self.log.config().is_only(self.log.me());
         let kept =
             if is_alone { sizes.log_bytes.min(sizes.message_bytes) } else { sizes.log_bytes };
-        let (base, applied) = (self.log.base(), self.applied);
+        let base = self.log.snapshot_index();
+        let applied = self.last_applied;
         let weight = self.log.weight(base, applied);
         if weight <= kept {
             return;
@@ -160,28 +174,28 @@ impl Replica {
         let needed = needed.filter(|needed| *needed >= base && weight <= 8 * sizes.log_bytes);
         let last = (base + (applied - base).div_ceil(2)).min(needed.unwrap_or(u64::MAX));
         if let Some((last, config)) = self.log.at(last).filter(|_| last > base) {
-            self.log.cut(last, &config);
+            self.log.install_snapshot(last, &config);
         }
     }
 
     /// Whether the file lacks something.
     pub(super) fn is_saved(&self) -> bool {
-        self.log.is_saved() && self.unsnapped.is_some()
+        self.log.is_saved() && self.bytes_since_snapshot.is_some()
     }
 
     /// The snapshot for the next save, if one is due.
     pub(super) fn take_due_snapshot(&mut self, sizes: &Sizes) -> Option<Snapshot> {
-        if self.unsnapped.is_some_and(|weight| weight <= sizes.snapshot_after_bytes) {
+        if self.bytes_since_snapshot.is_some_and(|weight| weight <= sizes.snapshot_after_bytes) {
             return None;
         }
-        self.unsnapped = Some(0);
+        self.bytes_since_snapshot = Some(0);
         self.snapshot()
     }
 
     /// Without a file, all counts as saved at once.
-    pub(super) fn note_unfiled(&mut self) {
-        self.log.note_saved();
-        self.unsnapped = Some(0);
+    pub(super) fn mark_saved_without_file(&mut self) {
+        self.log.mark_saved();
+        self.bytes_since_snapshot = Some(0);
     }
 }
 

@@ -71,7 +71,7 @@ pub(super) struct Requests {
     /// The number of the session, once its beginning is applied here.
     session: Option<u64>,
     /// When the beginning, or the end, of the session was last sent.
-    said: Option<Duration>,
+    control_sent_at: Option<Duration>,
     numbers: u64,
     pending: BTreeMap<u64, Pending>,
     /// How many of them are releases: as many as there were locks, and no reason to refuse a write.
@@ -89,7 +89,7 @@ impl Requests {
         Self {
             token,
             session: None,
-            said: None,
+            control_sent_at: None,
             numbers: 0,
             pending,
             releases: 0,
@@ -128,7 +128,8 @@ impl Requests {
 
     fn add(&mut self, kind: Kind) -> u64 {
         let pending = Pending { kind, sent: None };
-        (self.numbers, self.bytes) = (self.numbers + 1, self.bytes + pending.bytes());
+        self.numbers = self.numbers + 1;
+        self.bytes = self.bytes + pending.bytes();
         self.pending.insert(self.numbers, pending);
         self.numbers
     }
@@ -142,8 +143,10 @@ impl Requests {
     }
 
     /// All that has no outcome yet is to be sent again.
-    pub(super) const fn rewind(&mut self) {
-        (self.unsent, self.sent_bytes, self.said) = (0, 0, None);
+    pub(super) const fn resend_all(&mut self) {
+        self.unsent = 0;
+        self.sent_bytes = 0;
+        self.control_sent_at = None;
     }
 
     /// Takes the outcomes that the store has. Gives whether the session has ended.
@@ -156,7 +159,7 @@ impl Requests {
         let Some(id) = self.session else {
             self.session =
                 sessions.open.iter().find(|(_, it)| it.token == self.token).map(|it| *it.0);
-            self.said = self.said.filter(|_| self.session.is_none());
+            self.control_sent_at = self.control_sent_at.filter(|_| self.session.is_none());
             return false;
         };
         let open = sessions.open.get(&id);
@@ -173,13 +176,13 @@ impl Requests {
             let is_known = known.is_some_and(|it| {
                 !it.outcomes.is_empty() || sessions.ended.len() < super::store::ENDED_MAX
             });
-            self.start_over(is_known, random, answers);
+            self.reset(is_known, random, answers);
         }
         open.is_none()
     }
 
     /// Leaves the session. `is_known`: requests without an outcome were not applied.
-    pub(super) fn start_over(
+    pub(super) fn reset(
         &mut self,
         is_known: bool,
         random: &mut Random,
@@ -209,14 +212,14 @@ impl Requests {
             answers.push((number, if sent.is_some() { Answer::Unknown } else { Answer::NotSent }));
         }
         if self.resend_at().is_some_and(|at| at <= now) {
-            self.rewind();
+            self.resend_all();
         }
     }
 
     fn resend_at(&self) -> Option<Duration> {
         let oldest = self.pending.range(..self.unsent).next().and_then(|(_, pending)| pending.sent);
         let beats = u32::try_from(1 + self.sent_bytes / SLOW_LINK_BYTES).unwrap_or(u32::MAX);
-        oldest.or(self.said).map(|sent| sent + HEARTBEAT * beats)
+        oldest.or(self.control_sent_at).map(|sent| sent + HEARTBEAT * beats)
     }
 
     pub(super) fn deadline(&self) -> Option<Duration> {
@@ -232,12 +235,15 @@ impl Requests {
         sizes: &Sizes,
     ) -> Option<Bytes> {
         let floor = *self.pending.keys().next()?;
-        let Some(session) = self.session else { return self.say(now, Op::Begin(self.token, me)) };
+        let Some(session) = self.session else {
+            return self.session_control(now, Op::Begin(self.token, me));
+        };
         // The leader would hold them while its entry is under way: one message for all costs less.
         if floor < self.unsent && ((self.bytes - self.sent_bytes) as u64) < sizes.message_bytes {
             return None;
         }
-        let (mut batch, mut bytes) = (None, 0);
+        let mut batch = None;
+        let mut bytes = 0;
         for (number, pending) in self.pending.range_mut(self.unsent..).take(MESSAGES_MAX) {
             let is_full = (bytes > 0 && (bytes + pending.bytes()) as u64 > sizes.message_bytes)
                 || self.sent_bytes as u64 > 8 * sizes.message_bytes
@@ -251,21 +257,22 @@ impl Requests {
                 Kind::Release(holder) => Op::Release(request, *holder),
             };
             op.write(batch.get_or_insert_default());
-            (bytes, self.sent_bytes) =
-                (bytes + pending.bytes() + 32, self.sent_bytes + pending.bytes());
-            (pending.sent, self.unsent) = (Some(now), number + 1);
+            bytes = bytes + pending.bytes() + 32;
+            self.sent_bytes = self.sent_bytes + pending.bytes();
+            pending.sent = Some(now);
+            self.unsent = number + 1;
         }
         batch.map(Batch::into_bytes)
     }
 
     /// The batch that ends the session, if it is due.
     pub(super) fn end(&mut self, now: Duration) -> Option<Bytes> {
-        self.say(now, Op::End(self.session?))
+        self.session_control(now, Op::End(self.session?))
     }
 
-    fn say(&mut self, now: Duration, op: Op<'_>) -> Option<Bytes> {
-        let mut batch = self.said.is_none().then(Batch::default)?;
-        self.said = Some(now);
+    fn session_control(&mut self, now: Duration, op: Op<'_>) -> Option<Bytes> {
+        let mut batch = self.control_sent_at.is_none().then(Batch::default)?;
+        self.control_sent_at = Some(now);
         op.write(&mut batch);
         Some(batch.into_bytes())
     }
@@ -278,8 +285,8 @@ mod tests {
     #[test]
     fn a_long_write_is_not_sent_again_while_a_slow_link_may_carry_it() {
         for (bytes, is_sent_again) in [(100, true), (3 << 20, false)] {
-            let (mut requests, sizes) =
-                (Requests { session: Some(1), ..Requests::new(1) }, Sizes::default());
+            let mut requests = Requests { session: Some(1), ..Requests::new(1) };
+            let sizes = Sizes::default();
             requests.write(Duration::ZERO, vec![0; bytes].into(), false);
             assert!(requests.flush(Duration::ZERO, 1, true, &sizes).is_some());
             requests.on_elapsed(4 * HEARTBEAT, &mut Vec::new());

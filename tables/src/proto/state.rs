@@ -9,13 +9,13 @@ use starlings_replication::proto::{Input, Machine, Output};
 use starlings_runtime::{NodeId, NodeInstance};
 
 use super::client::Client;
-use super::log::Mail;
-use super::members::{Members, is_behind, is_of, new_id};
-use super::news::News;
+use super::leader_changes::LeaderChanges;
+use super::log::{HardState, Outgoing};
+use super::membership::{Membership, is_behind, is_of, new_id};
+use super::persistence::{Identity, Incoming, Persistence, Save, SaveInProgress, Saved};
+use super::raft_node::RaftNode;
 use super::replica::Replica;
-use super::saving::{Identity, Save, Saved, Saving};
 use super::store::Snapshot;
-use super::voter::Voter;
 use super::wire::{
     Body, Config, Group, HELLO, Hello, MEMBER, Mark, MemberId, OP_MAX, Position, Route, Standing,
 };
@@ -24,7 +24,7 @@ use super::{Cause, Event, HEARTBEAT, Halt, Random, ReformError, SILENCE_MAX, Siz
 type Outbox = Vec<Output<Event>>;
 
 /// How long a blank member has had no leader before it may forget its group. 15 s: no election takes that long.
-const VOID_AFTER: Duration = Duration::from_secs(15);
+const ABANDON_AFTER: Duration = Duration::from_secs(15);
 
 /// What a node begins with.
 #[derive(Debug)]
@@ -47,20 +47,29 @@ pub struct State {
     me: NodeInstance,
     /// Its id in its group, or in the one that will invite it.
     id: MemberId,
-    voter: Option<Voter>,
-    members: Members,
+    raft: Option<RaftNode>,
+    membership: Membership,
     client: Client,
-    file: Option<Saving>,
+    file: Option<Persistence>,
     opened: Mark,
     halt: Option<Halt>,
-    is_halt_told: bool,
-    /// What it last told all others, how many hellos it has sent, and when the next is due.
-    said: (Standing, u64, Duration),
+    is_halt_reported: bool,
+    last_hello: LastHello,
     /// The group and the entry of the last [`View`].
     shown: Option<(Group, u64)>,
-    news: News,
+    leader_changes: LeaderChanges,
     random: Random,
     sizes: Sizes,
+}
+
+/// What a node has last told the others about itself.
+#[derive(Debug)]
+struct LastHello {
+    standing: Standing,
+    /// The number of hellos that it has sent.
+    serial: u64,
+    /// When the next hello is due, even if nothing has changed.
+    next_at: Duration,
 }
 
 /// What a node knows of its group.
@@ -89,16 +98,16 @@ impl State {
         let saves = file.iter().flatten().map(|saved| saved.identity.saves).sum();
         let mut state = Self {
             id: new_id(&me.node, &mut random),
-            voter: None,
+            raft: None,
             client: Client::new(list.is_empty(), random.fork()),
-            members: Members::new(me.node.clone(), list),
-            file: file.is_some().then(|| Saving::new(saves)),
+            membership: Membership::new(me.node.clone(), list),
+            file: file.is_some().then(|| Persistence::new(saves)),
             opened: Mark { start: random.next(), saves },
             halt: None,
-            is_halt_told: false,
-            said: (Standing::default(), 0, now),
+            is_halt_reported: false,
+            last_hello: LastHello { standing: Standing::default(), serial: 0, next_at: now },
             shown: None,
-            news: News::new(now),
+            leader_changes: LeaderChanges::new(now),
             me,
             random,
             sizes,
@@ -106,12 +115,13 @@ impl State {
         if let Some(Saved { identity: Identity { id, group, term, vote, .. }, snapshot, entries }) =
             file.flatten()
         {
-            let replica = Replica::restore((id, term, vote), snapshot, entries);
+            let replica =
+                Replica::restore(HardState { id, term, voted_for: vote }, snapshot, entries);
             // A node that ran on its own and never wrote would lead itself beside the group of its list. One with a copy
             // stays: that may have an operation which this node had not saved.
-            let is_void =
+            let is_abandoned =
                 replica.is_blank() && replica.log.config().is_only(id) && !state.list().is_empty();
-            if !is_void {
+            if !is_abandoned {
                 state.enter(now, group, replica);
             }
         }
@@ -134,21 +144,23 @@ impl State {
         self.client.release(number);
     }
 
-    /// The [`Event::Save`] is on disc.
+    /// The [`Event::Save`] is on disk.
     pub fn saved(&mut self, now: Duration, outbox: &mut Outbox) {
-        let Some((mut mail, waiting)) =
-            self.file.as_mut().filter(|it| it.is_busy()).map(Saving::finish)
+        let Some(SaveInProgress { mut outgoing, incoming, .. }) =
+            self.file.as_mut().and_then(Persistence::finish)
         else {
             return;
         };
-        self.voter.iter_mut().for_each(|voter| voter.replica.log.note_saved());
-        self.greet(now, outbox);
-        mail.retain(|_| self.halt.is_none());
-        self.send(&mut mail, outbox);
-        for (from, route, body) in waiting {
-            self.on_member(now, &from, route, body, &mut mail);
+        if let Some(raft) = &mut self.raft {
+            raft.replica.log.mark_saved();
         }
-        self.step_with(now, mail, outbox);
+        self.announce(now, outbox);
+        outgoing.retain(|_| self.halt.is_none());
+        self.send(&mut outgoing, outbox);
+        for Incoming { from, route, body } in incoming {
+            self.on_member(now, &from, route, body, &mut outgoing);
+        }
+        self.step_with(now, outgoing, outbox);
     }
 
     /// Makes a new group of this node's rows, with it as the only voter.
@@ -157,31 +169,30 @@ impl State {
     /// Any [`ReformError`]; nothing has changed.
     pub fn reform(&mut self, now: Duration, outbox: &mut Outbox) -> Result<(), ReformError> {
         let is_busy = self.is_saving();
-        let voter =
-            self.voter.as_mut().filter(|_| self.halt.is_none()).ok_or(ReformError::NoRows)?;
-        let last = voter.replica.log.last();
-        let has_quorum = self.members.have_quorum(self.id, voter.replica.log.config());
+        let raft = self.raft.as_mut().filter(|_| self.halt.is_none()).ok_or(ReformError::NoRows)?;
+        let last = raft.replica.log.last();
+        let has_quorum = self.membership.have_quorum(self.id, raft.replica.log.config());
         let is_lost = !has_quorum
-            && self.members.unrelated_member().is_none()
-            && voter.stalled_since().is_some_and(|since| since + SILENCE_MAX <= now);
+            && self.membership.unrelated_member().is_none()
+            && raft.leaderless_since().is_some_and(|since| since + SILENCE_MAX <= now);
         // The only member leaves nobody behind: it gets a new epoch, as after it was restored from a backup.
-        let is_only = voter.replica.log.config().is_only(self.id);
+        let is_only = raft.replica.log.config().is_only(self.id);
         if is_busy || !(is_lost || is_only) {
             return Err(ReformError::NotLost);
         }
-        if voter.replica.is_blank() && !is_only {
+        if raft.replica.is_blank() && !is_only {
             return Err(ReformError::NoRows);
         }
-        if let Some(node) = self.members.ahead_of(last) {
+        if let Some(node) = self.membership.ahead_of(last) {
             return Err(ReformError::Behind(node.clone()));
         }
         // All entries: some that are not known to be committed may have been acknowledged.
-        if let Err(halt) = voter.replica.apply_up_to(last.index) {
+        if let Err(halt) = raft.replica.apply_up_to(last.index) {
             self.halt = Some(halt);
             return Err(ReformError::NoRows);
         }
-        let (mut snapshot, old) =
-            (voter.replica.snapshot().ok_or(ReformError::NoRows)?, voter.group);
+        let mut snapshot = raft.replica.snapshot().ok_or(ReformError::NoRows)?;
+        let old = raft.group;
         let id = self.id;
         self.leave_group(now, outbox);
         // By its id it knows that the sessions of the old group have no node any more.
@@ -202,27 +213,27 @@ impl State {
     /// What the node knows of its group.
     #[must_use]
     pub fn status(&self) -> Status {
-        let replica = self.voter.as_ref().map(|voter| &voter.replica);
+        let replica = self.raft.as_ref().map(|raft| &raft.replica);
         Status {
             id: self.id,
             group: self.group(),
             config: self.config().cloned().unwrap_or_default(),
             leader: self.leader(),
             term: replica.map_or(0, |replica| replica.log.term()),
-            applied: replica.map_or(0, Replica::applied),
+            applied: replica.map_or(0, Replica::last_applied),
         }
     }
 
     /// Its group.
     #[must_use]
     pub fn group(&self) -> Option<Group> {
-        self.voter.as_ref().map(|voter| voter.group)
+        self.raft.as_ref().map(|raft| raft.group)
     }
 
     /// The voters that its program lists.
     #[must_use]
     pub fn list(&self) -> &[NodeId] {
-        self.members.list()
+        self.membership.list()
     }
 
     /// The connected node that has this id.
@@ -231,14 +242,14 @@ impl State {
         if id == self.id {
             Some(&self.me.node)
         } else {
-            self.members.node_of(id).map(|it| &it.node)
+            self.membership.node_of(id).map(|it| &it.node)
         }
     }
 
     /// Its copy as it is.
     #[must_use]
     pub fn snapshot(&self) -> Option<Snapshot> {
-        self.voter.as_ref()?.replica.snapshot()
+        self.raft.as_ref()?.replica.snapshot()
     }
 
     /// Why it takes no part any more, if so.
@@ -250,37 +261,40 @@ impl State {
     /// Why it has no leader.
     #[must_use]
     pub fn cause(&self) -> Cause {
-        if self.said.0.is_stuck {
+        if self.last_hello.standing.is_stuck {
             return Cause::Stuck(self.me.node.clone());
         }
         let config = self.config().filter(|config| !config.is_quorum(|id| self.is_up(id)));
         let voters = config.into_iter().flat_map(|it| it.members().filter(|id| it.is_voter(*id)));
         match voters.filter(|id| !self.is_up(*id)).find_map(|id| self.node_of(id)) {
             Some(stuck) => Cause::Stuck(stuck.clone()),
-            None => self.members.cause(self.id, self.config(), self.leader().is_some()),
+            None => self.membership.cause(self.id, self.config(), self.leader().is_some()),
         }
     }
 
     /// Whether a member is connected, and takes part.
     #[must_use]
     pub fn is_up(&self, id: MemberId) -> bool {
-        let other = || Some(self.members.hello(self.members.node_of(id)?)?.standing);
-        let standing = if id == self.id { Some(self.said.0) } else { other() };
+        let other = || Some(self.membership.hello(self.membership.node_of(id)?)?.standing);
+        let standing = if id == self.id { Some(self.last_hello.standing) } else { other() };
         standing.is_some_and(|it| !it.is_stuck && !it.has_halted)
     }
 
     fn leader(&self) -> Option<MemberId> {
-        self.voter.as_ref()?.leader().filter(|_| self.halt.is_none() && !self.said.0.is_stuck)
+        self.raft
+            .as_ref()?
+            .leader()
+            .filter(|_| self.halt.is_none() && !self.last_hello.standing.is_stuck)
     }
 
     fn config(&self) -> Option<&Config> {
-        self.voter.as_ref().map(|voter| voter.replica.log.config())
+        self.raft.as_ref().map(|raft| raft.replica.log.config())
     }
 
     /// Whether it waits for its file.
     #[must_use]
     pub fn is_saving(&self) -> bool {
-        self.file.as_ref().is_some_and(Saving::is_busy)
+        self.file.as_ref().is_some_and(Persistence::is_busy)
     }
 
     /// Microseconds of the wall clock, if the machine began with its node, and else a little less.
@@ -290,15 +304,16 @@ impl State {
 
     fn enter(&mut self, now: Duration, group: Group, replica: Replica) {
         self.id = replica.log.me();
-        self.voter = Some(Voter::new(now, group, replica, self.random.fork()));
-        self.members.set_group(Some(group));
+        self.raft = Some(RaftNode::new(now, group, replica, self.random.fork()));
+        self.membership.set_group(Some(group));
     }
 
     /// Forgets the group, and so the id: it has promised that group things.
     fn leave_group(&mut self, now: Duration, outbox: &mut Outbox) {
-        (self.voter, self.id) = (None, new_id(&self.me.node, &mut self.random));
-        self.members.set_group(None);
-        self.with_client(outbox, |client, events| client.start_over(now, events));
+        self.raft = None;
+        self.id = new_id(&self.me.node, &mut self.random);
+        self.membership.set_group(None);
+        self.with_client(outbox, |client, events| client.reset(now, events));
     }
 
     fn with_client(&mut self, outbox: &mut Outbox, act: impl FnOnce(&mut Client, &mut Vec<Event>)) {
@@ -312,15 +327,15 @@ impl State {
         now: Duration,
         from: &NodeInstance,
         message: &Message<'_>,
-        mail: &mut Mail,
+        outgoing: &mut Outgoing,
         outbox: &mut Outbox,
     ) {
         let is_read = match message.number {
             HELLO => message.read().map(|(hello, _)| self.on_hello(now, from, &hello, outbox)),
             MEMBER => message.read().map(|((route, body), _)| {
                 match self.file.as_mut().filter(|it| it.is_busy()) {
-                    Some(file) => file.hold(from.clone(), route, body),
-                    None => self.on_member(now, from, route, body, mail),
+                    Some(file) => file.hold(Incoming { from: from.clone(), route, body }),
+                    None => self.on_member(now, from, route, body, outgoing),
                 }
             }),
             _ => return outbox.extend(Output::unknown(from, message)),
@@ -329,10 +344,10 @@ impl State {
     }
 
     fn on_hello(&mut self, now: Duration, from: &NodeInstance, hello: &Hello, outbox: &mut Outbox) {
-        let config = self.voter.as_ref().map(|voter| voter.replica.log.config());
-        let Some(before) = self.members.on_hello(from, hello, config) else { return };
+        let config = self.raft.as_ref().map(|raft| raft.replica.log.config());
+        let Some(before) = self.membership.on_hello(from, hello, config) else { return };
         if hello.asks {
-            self.say_hello(vec![from.clone()], false, outbox);
+            self.send_hello(vec![from.clone()], false, outbox);
         }
         if hello.marks.iter().any(|(id, mark)| *id == self.id && is_behind(self.opened, *mark)) {
             self.halt.get_or_insert(Halt::Backup);
@@ -341,21 +356,19 @@ impl State {
         if before == Some(standing) {
             return;
         }
-        let is_stranger =
+        let has_other_rows =
             |it: &Standing| !it.is_blank && self.group().is_some_and(|own| it.group != Some(own));
-        let is_other = is_stranger(&standing) && !before.as_ref().is_some_and(is_stranger);
-        if let Some(voter) = &mut self.voter {
-            before
-                .filter(|it| it.id != standing.id)
-                .inspect(|it| voter.on_member(now, it.id, None));
-            voter.on_member(now, standing.id, Some(&standing));
-            before.inspect(|before| voter.on_change_of_group(before, standing.group));
+        let is_other = has_other_rows(&standing) && !before.as_ref().is_some_and(has_other_rows);
+        if let Some(raft) = &mut self.raft {
+            before.filter(|it| it.id != standing.id).inspect(|it| raft.on_member(now, it.id, None));
+            raft.on_member(now, standing.id, Some(&standing));
+            before.inspect(|before| raft.on_change_of_group(before, standing.group));
         }
-        if !self.members.is_related_to(from) {
+        if !self.membership.is_related_to(from) {
             outbox.extend(before.is_none().then(|| Output::Event(Event::Apart(from.node.clone()))));
         } else if standing.id == self.id && !is_of(self.id, &self.me.node) {
             self.halt.get_or_insert(Halt::Twin);
-        } else if is_other && !self.voter.as_ref().is_some_and(|voter| voter.is_reformed) {
+        } else if is_other && !self.raft.as_ref().is_some_and(|raft| raft.is_reformed) {
             outbox.push(Output::Event(Event::OtherGroup(from.node.clone())));
         }
     }
@@ -366,29 +379,29 @@ impl State {
         from: &NodeInstance,
         route: Route,
         body: Body,
-        mail: &mut Mail,
+        outgoing: &mut Outgoing,
     ) {
         if self.halt.is_some()
             || route.to != self.id
             || route.from == self.id
-            || !self.members.admits(from, route.from, route.saves)
+            || !self.membership.admits(from, route.from, route.saves)
         {
             return;
         }
-        if self.voter.is_none() {
+        if self.raft.is_none() {
             self.enter(now, route.group, Replica::new(self.id, Snapshot::default()));
         }
         if self.group() == Some(route.group) {
-            self.deliver(now, route.from, body, mail);
+            self.deliver(now, route.from, body, outgoing);
         }
     }
 
-    fn deliver(&mut self, now: Duration, from: MemberId, body: Body, mail: &mut Mail) {
+    fn deliver(&mut self, now: Duration, from: MemberId, body: Body, outgoing: &mut Outgoing) {
         if let Body::ReadAt { number, index } = body {
             return self.client.on_read_at(number, index);
         }
         if let Some(Err(halt)) =
-            self.voter.as_mut().map(|voter| voter.on_message(now, from, body, mail))
+            self.raft.as_mut().map(|raft| raft.on_message(now, from, body, outgoing))
         {
             self.halt = Some(halt);
         }
@@ -396,41 +409,43 @@ impl State {
 
     /// Does what follows from the commands since the last step.
     pub fn step(&mut self, now: Duration, outbox: &mut Outbox) {
-        self.step_with(now, Mail::new(), outbox);
+        self.step_with(now, Outgoing::new(), outbox);
     }
 
-    fn step_with(&mut self, now: Duration, mut mail: Mail, outbox: &mut Outbox) {
+    fn step_with(&mut self, now: Duration, mut outgoing: Outgoing, outbox: &mut Outbox) {
         if self.is_saving() && self.halt.is_none() {
-            return self.greet(now, outbox);
+            return self.announce(now, outbox);
         }
         if self.halt.is_none() {
-            self.choose_group(now, &mut mail, outbox);
-            self.voter.iter_mut().for_each(|voter| voter.on_elapsed(now, &mut mail));
-            while self.halt.is_none() && self.advance(now, &mut mail, outbox) {}
+            self.choose_group(now, &mut outgoing, outbox);
+            if let Some(raft) = &mut self.raft {
+                raft.on_elapsed(now, &mut outgoing);
+            }
+            while self.halt.is_none() && self.advance(now, &mut outgoing, outbox) {}
         }
         if let Some(halt) = self.halt {
-            if !std::mem::replace(&mut self.is_halt_told, true) {
-                self.with_client(outbox, |client, events| client.start_over(now, events));
+            if !std::mem::replace(&mut self.is_halt_reported, true) {
+                self.with_client(outbox, |client, events| client.reset(now, events));
                 outbox.push(Output::Event(Event::Halted(halt)));
             }
-            return self.greet(now, outbox);
+            return self.announce(now, outbox);
         }
-        if let Some(voter) = &mut self.voter {
-            voter.flush(now, &self.members, &self.sizes, &mut mail);
-            if let Some(file) = self.file.as_mut().filter(|_| !voter.replica.is_saved()) {
-                let snapshot = voter.replica.take_due_snapshot(&self.sizes);
-                let log = &voter.replica.log;
+        if let Some(raft) = &mut self.raft {
+            raft.flush(now, &self.membership, &self.sizes, &mut outgoing);
+            if let Some(file) = self.file.as_mut().filter(|_| !raft.replica.is_saved()) {
+                let snapshot = raft.replica.take_due_snapshot(&self.sizes);
+                let log = &raft.replica.log;
                 let identity = Identity {
                     id: self.id,
-                    group: voter.group,
+                    group: raft.group,
                     term: log.term(),
-                    vote: log.vote(),
+                    vote: log.voted_for(),
                     saves: file.saves + 1,
                 };
-                let (kept, entries) =
-                    (log.unchanged(), log.after(log.unchanged()).cloned().collect());
-                file.begin(now, log.has_new_vote(), &mut mail);
-                self.send(&mut mail, outbox);
+                let kept = log.stable_index();
+                let entries = log.after(log.stable_index()).cloned().collect();
+                file.begin(now, log.has_unsaved_vote(), &mut outgoing);
+                self.send(&mut outgoing, outbox);
                 return outbox.push(Output::Event(Event::Save(Box::new(Save {
                     identity,
                     kept,
@@ -439,83 +454,89 @@ impl State {
                 }))));
             }
         }
-        self.greet(now, outbox);
-        self.send(&mut mail, outbox);
+        self.announce(now, outbox);
+        self.send(&mut outgoing, outbox);
     }
 
     /// Leaves a group that is void or was reformed, and founds one if that is this node's part.
-    fn choose_group(&mut self, now: Duration, mail: &mut Mail, outbox: &mut Outbox) {
-        if self.voter.as_ref().is_some_and(|voter| self.is_over(now, voter)) {
+    fn choose_group(&mut self, now: Duration, outgoing: &mut Outgoing, outbox: &mut Outbox) {
+        if self.raft.as_ref().is_some_and(|raft| self.should_leave_group(now, raft)) {
             self.leave_group(now, outbox);
-            mail.clear();
+            outgoing.clear();
         }
-        if self.voter.is_none()
-            && let Some(voters) = self.members.founders(self.id)
+        if self.raft.is_none()
+            && let Some(voters) = self.membership.bootstrap_voters(self.id)
         {
             let group = Group { family: self.random.next(), began: self.clock(now), salt: 0 };
             self.enter(now, group, Replica::new(self.id, Snapshot::default()));
-            self.voter.iter_mut().for_each(|voter| voter.found(now, &voters, mail));
+            if let Some(raft) = &mut self.raft {
+                raft.bootstrap(now, &voters, outgoing);
+            }
         }
     }
 
-    fn is_over(&self, now: Duration, voter: &Voter) -> bool {
-        let (is_blank, members) = (voter.replica.is_blank(), &self.members);
-        let is_stalled = |time| voter.stalled_since().is_some_and(|since| since + time <= now);
+    fn should_leave_group(&self, now: Duration, raft: &RaftNode) -> bool {
+        let is_blank = raft.replica.is_blank();
+        let members = &self.membership;
+        let is_stalled = |time| raft.leaderless_since().is_some_and(|since| since + time <= now);
         // A blank leader knows that its group has nothing, and yields to rows that it had not seen when it was founded.
-        let yields =
-            members.stranger().is_some() && (voter.leading().is_some() || is_stalled(VOID_AFTER));
+        let yields = members.node_of_other_group().is_some()
+            && (raft.leader_state().is_some() || is_stalled(ABANDON_AFTER));
         // A connected majority will elect, and a hello of a node that stands still may be older than its first operation.
-        let is_void = is_stalled(VOID_AFTER)
+        let is_abandoned = is_stalled(ABANDON_AFTER)
             && members.are_blank()
-            && !members.have_quorum(self.id, voter.replica.log.config());
-        (is_blank && (yields || is_void)) || voter.is_reformed
+            && !members.have_quorum(self.id, raft.replica.log.config());
+        (is_blank && (yields || is_abandoned)) || raft.is_reformed
     }
 
     /// Applies what is committed, answers callers, and hands their requests to the leader. `true`: that has led to more.
-    fn advance(&mut self, now: Duration, mail: &mut Mail, outbox: &mut Outbox) -> bool {
-        let Some(voter) = &mut self.voter else { return false };
+    fn advance(&mut self, now: Duration, outgoing: &mut Outgoing, outbox: &mut Outbox) -> bool {
+        let Some(raft) = &mut self.raft else { return false };
         if self.file.is_none() {
-            voter.replica.note_unfiled();
+            raft.replica.mark_saved_without_file();
         }
-        if let Err(halt) = voter.replica.apply() {
+        if let Err(halt) = raft.replica.apply() {
             self.halt = Some(halt);
             return false;
         }
-        let (replica, mut events) = (&voter.replica, Vec::new());
+        let replica = &raft.replica;
+        let mut events = Vec::new();
         self.client.observe(now, replica, &mut events);
-        let shown = self.client.is_current().then_some((voter.group, replica.applied()));
+        let shown = self.client.is_current().then_some((raft.group, replica.last_applied()));
         if shown.is_some() && std::mem::replace(&mut self.shown, shown) != shown {
             let view = View {
                 rows: replica.store().rows().clone(),
-                index: replica.applied(),
-                group: voter.group,
+                index: replica.last_applied(),
+                group: raft.group,
             };
             outbox.push(Output::Event(Event::View(view)));
         }
         outbox.extend(events.into_iter().map(Output::Event));
         // A leader that is cut off from its majority takes no writes: their callers would not learn the outcomes.
         let is_able = |leader: &MemberId| match *leader == self.id {
-            true => self.members.have_quorum(self.id, replica.log.config()),
-            false => self.members.is_present(*leader),
+            true => self.membership.have_quorum(self.id, replica.log.config()),
+            false => self.membership.is_present(*leader),
         };
-        let leader = voter.leader().filter(is_able).map(|leader| (leader, replica.log.term()));
-        mail.extend(std::iter::from_fn(|| self.client.flush(now, self.id, leader, &self.sizes)));
+        let leader = raft.leader().filter(is_able).map(|leader| (leader, replica.log.term()));
+        outgoing
+            .extend(std::iter::from_fn(|| self.client.flush(now, self.id, leader, &self.sizes)));
         let me = self.id;
-        let own: Vec<_> = mail.extract_if(.., |(to, _)| *to == me).collect();
+        let own: Vec<_> = outgoing.extract_if(.., |(to, _)| *to == me).collect();
         let has_own = !own.is_empty();
-        own.into_iter().for_each(|(_, body)| self.deliver(now, me, body, mail));
+        own.into_iter().for_each(|(_, body)| self.deliver(now, me, body, outgoing));
         let token = self.client.token();
         let has_entry = self
-            .voter
+            .raft
             .as_mut()
-            .is_some_and(|it| it.advance(now, &self.members, token, &self.sizes, mail));
-        has_own || has_entry || mail.iter().any(|(to, _)| *to == me)
+            .is_some_and(|it| it.advance(now, &self.membership, token, &self.sizes, outgoing));
+        has_own || has_entry || outgoing.iter().any(|(to, _)| *to == me)
     }
 
-    fn send(&self, mail: &mut Mail, outbox: &mut Outbox) {
-        let (from, saves) = (self.id, self.file.as_ref().map_or(0, |file| file.saves));
-        for (to, body) in mail.drain(..) {
-            if let Some((node, group)) = self.members.node_of(to).zip(self.group()) {
+    fn send(&self, outgoing: &mut Outgoing, outbox: &mut Outbox) {
+        let from = self.id;
+        let saves = self.file.as_ref().map_or(0, |file| file.saves);
+        for (to, body) in outgoing.drain(..) {
+            if let Some((node, group)) = self.membership.node_of(to).zip(self.group()) {
                 let bytes =
                     Batch::of(MEMBER, Need::Required, &(Route { group, from, to, saves }, body));
                 outbox.push(Output::Send { to: vec![node.clone()], bytes });
@@ -524,39 +545,43 @@ impl State {
     }
 
     /// Tells the others where this node stands, if that has changed or is due. Only what is saved is told.
-    fn greet(&mut self, now: Duration, outbox: &mut Outbox) {
-        let standing = match (&self.file, &self.voter) {
+    fn announce(&mut self, now: Duration, outbox: &mut Outbox) {
+        let standing = match (&self.file, &self.raft) {
             (Some(file), _) if file.is_busy() => {
-                Standing { is_stuck: file.is_stuck(now), ..self.said.0 }
+                Standing { is_stuck: file.is_stuck(now), ..self.last_hello.standing }
             }
-            (_, Some(voter)) => voter.standing(),
+            (_, Some(raft)) => raft.standing(),
             (_, None) => Standing { id: self.id, is_blank: true, ..Standing::default() },
         };
         let standing = Standing { has_halted: self.halt.is_some(), ..standing };
-        if standing == self.said.0 && now < self.said.2 {
+        if standing == self.last_hello.standing && now < self.last_hello.next_at {
             return;
         }
-        let count = u32::try_from(self.members.peers().count()).unwrap_or(u32::MAX);
-        (self.said.0, self.said.2) = (standing, now + HEARTBEAT * (1 + count / 16));
+        let count = u32::try_from(self.membership.peers().count()).unwrap_or(u32::MAX);
+        self.last_hello.standing = standing;
+        self.last_hello.next_at = now + HEARTBEAT * (1 + count / 16);
         if !self.list().is_empty() && self.halt.is_none() {
             let leader =
                 self.leader().and_then(|id| self.node_of(id)).cloned().ok_or_else(|| self.cause());
-            outbox.extend(self.news.note(now, leader).map(Output::Event));
+            outbox.extend(self.leader_changes.note(now, leader).map(Output::Event));
         }
         for asks in [true, false] {
             let is_told = |(peer, is_silent): &(&NodeInstance, bool)| {
-                *is_silent == asks && (asks || self.members.is_related_to(peer))
+                *is_silent == asks && (asks || self.membership.is_related_to(peer))
             };
-            let to = self.members.peers().filter(is_told).map(|(peer, _)| peer.clone()).collect();
-            self.say_hello(to, asks, outbox);
+            let to =
+                self.membership.peers().filter(is_told).map(|(peer, _)| peer.clone()).collect();
+            self.send_hello(to, asks, outbox);
         }
     }
 
-    fn say_hello(&mut self, to: Vec<NodeInstance>, asks: bool, outbox: &mut Outbox) {
-        if !to.is_empty() && self.said.0.id != 0 {
-            self.said.1 += 1;
-            let (standing, serial, list, marks) =
-                (self.said.0, self.said.1, self.list().to_vec(), self.members.marks());
+    fn send_hello(&mut self, to: Vec<NodeInstance>, asks: bool, outbox: &mut Outbox) {
+        if !to.is_empty() && self.last_hello.standing.id != 0 {
+            self.last_hello.serial += 1;
+            let standing = self.last_hello.standing;
+            let serial = self.last_hello.serial;
+            let list = self.list().to_vec();
+            let marks = self.membership.marks();
             let hello =
                 Hello { serial, asks, list, standing, op_max: OP_MAX, opened: self.opened, marks };
             outbox.push(Output::Send { to, bytes: Batch::of(HELLO, Need::Required, &hello) });
@@ -572,19 +597,19 @@ impl Machine for State {
     }
 
     fn handle(&mut self, now: Duration, input: Input<'_>, outbox: &mut Outbox) {
-        let mut mail = Mail::new();
+        let mut outgoing = Outgoing::new();
         match input {
             Input::Up { home, .. } => {
-                self.members.on_up(home.instance().clone());
-                self.said.2 = now;
+                self.membership.on_up(home.instance().clone());
+                self.last_hello.next_at = now;
             }
             Input::Down(peer) => {
-                if let Some((voter, hello)) = self.voter.as_mut().zip(self.members.on_down(peer)) {
-                    voter.on_member(now, hello.standing.id, None);
+                if let Some((raft, hello)) = self.raft.as_mut().zip(self.membership.on_down(peer)) {
+                    raft.on_member(now, hello.standing.id, None);
                 }
             }
             Input::Received { from, message } => {
-                self.on_received(now, from, &message, &mut mail, outbox);
+                self.on_received(now, from, &message, &mut outgoing, outbox);
             }
             Input::Leaving => {
                 self.with_client(outbox, |client, events| client.set_leaving(true, events));
@@ -596,17 +621,20 @@ impl Machine for State {
             // What is refused is lost, and sent again as that is.
             Input::Refused(_) | Input::Ended(_) => return,
         }
-        self.step_with(now, mail, outbox);
+        self.step_with(now, outgoing, outbox);
     }
 
     fn deadline(&self) -> Option<Duration> {
         let takes_part = !self.is_saving() && self.halt.is_none();
         let is_watched =
-            !self.list().is_empty() || self.members.peers().any(|(_, is_silent)| is_silent);
-        let hello = Some(self.said.2).filter(|_| is_watched || self.said.0.id == 0);
-        let voter =
-            self.voter.as_ref().filter(|it| takes_part && (is_watched || it.leading().is_none()));
-        [hello, voter.map(Voter::deadline), self.client.deadline(takes_part)]
+            !self.list().is_empty() || self.membership.peers().any(|(_, is_silent)| is_silent);
+        let hello = Some(self.last_hello.next_at)
+            .filter(|_| is_watched || self.last_hello.standing.id == 0);
+        let raft = self
+            .raft
+            .as_ref()
+            .filter(|it| takes_part && (is_watched || it.leader_state().is_none()));
+        [hello, raft.map(RaftNode::deadline), self.client.deadline(takes_part)]
             .into_iter()
             .flatten()
             .min()
@@ -615,17 +643,20 @@ impl Machine for State {
     /// Its session has ended, and the others have all that it has. A voter without a file also waits until the nodes that
     /// were restarted before it have their places: else a rolling restart would lose a majority of the memories.
     fn has_left(&self) -> bool {
-        let Some(voter) = self.voter.as_ref().filter(|_| self.halt.is_none()) else { return true };
-        let (log, config) = (&voter.replica.log, voter.replica.log.config());
-        if !self.members.have_quorum(self.id, config) {
+        let Some(raft) = self.raft.as_ref().filter(|_| self.halt.is_none()) else { return true };
+        let log = &raft.replica.log;
+        let config = raft.replica.log.config();
+        if !self.membership.have_quorum(self.id, config) {
             return true;
         }
         let is_needed = self.file.is_none() && config.is_voter(self.id);
-        let is_settled =
-            self.members.have_places(config) && voter.replica.applied() == log.last().index;
+        let is_settled = self.membership.are_replacements_promoted(config)
+            && raft.replica.last_applied() == log.last().index;
         let lags = |id| {
-            self.members.is_present(id)
-                && voter.leading().is_some_and(|it| it.matched(id) < log.base().max(1))
+            self.membership.is_present(id)
+                && raft
+                    .leader_state()
+                    .is_some_and(|it| it.match_index(id) < log.snapshot_index().max(1))
         };
         self.client.has_left()
             && !self.is_saving()
@@ -634,27 +665,27 @@ impl Machine for State {
 
     /// While a node waits for its place, this one waits for as long as the kit allows.
     fn taken(&self) -> u64 {
-        if self.config().is_some_and(|config| !self.members.have_places(config)) {
-            self.said.1
+        if self.config().is_some_and(|config| !self.membership.are_replacements_promoted(config)) {
+            self.last_hello.serial
         } else {
             0
         }
     }
 
     fn holding(&self) -> Holding {
-        let Some(voter) = &self.voter else { return Holding::default() };
-        let rows = voter.replica.store().rows().tables().map(|table| table.rows.len()).sum();
+        let Some(raft) = &self.raft else { return Holding::default() };
+        let rows = raft.replica.store().rows().tables().map(|table| table.rows.len()).sum();
         let lacks = |id| {
             Some((
-                self.members.node_of(id)?,
-                voter.replica.applied().saturating_sub(voter.leading()?.matched(id)),
+                self.membership.node_of(id)?,
+                raft.replica.last_applied().saturating_sub(raft.leader_state()?.match_index(id)),
             ))
         };
-        Holding::new(0, rows, voter.replica.log.config().members().filter_map(lacks))
+        Holding::new(0, rows, raft.replica.log.config().members().filter_map(lacks))
     }
 
     fn needs(&self, peer: &NodeInstance) -> bool {
-        if *peer == self.me { !self.list().is_empty() } else { self.members.is_related_to(peer) }
+        if *peer == self.me { !self.list().is_empty() } else { self.membership.is_related_to(peer) }
     }
 }
 

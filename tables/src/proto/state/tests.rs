@@ -35,7 +35,8 @@ impl Restarted {
         let list: Vec<_> = voters.iter().map(|(life, _)| life.node.clone()).collect();
         let (me, id) = voters[0].clone();
         let mut snapshot = Snapshot::default();
-        (snapshot.head.last, snapshot.head.sessions.begun) = (LAST, 1);
+        snapshot.head.last = LAST;
+        snapshot.head.sessions.begun = 1;
         snapshot.head.config.voters = voters.iter().map(|(_, id)| *id).collect();
         let identity = Identity { id, group: GROUP, term: 1, vote: None, saves: 1 };
         let file = Some(Some(Saved { identity, snapshot, entries: Vec::new() }));
@@ -46,13 +47,15 @@ impl Restarted {
             let (life, id) = voter.voters[from].clone();
             let up = Input::Up { home: AnyPid::unbound(life, 0), version: 1 };
             voter.state.handle(now, up, &mut voter.outbox);
-            voter.greet(from, 1, Standing { id, group: Some(GROUP), ..Standing::default() });
+            voter.announce(from, 1, Standing { id, group: Some(GROUP), ..Standing::default() });
         }
         voter
     }
 
-    fn greet(&mut self, from: usize, serial: u64, standing: Standing) {
-        let (list, opened, marks) = (self.state.list().to_vec(), Mark::default(), Vec::new());
+    fn announce(&mut self, from: usize, serial: u64, standing: Standing) {
+        let list = self.state.list().to_vec();
+        let opened = Mark::default();
+        let marks = Vec::new();
         let hello = Hello { serial, asks: false, list, standing, op_max: OP_MAX, opened, marks };
         self.receive(from, &Batch::of(HELLO, Need::Required, &hello));
     }
@@ -219,8 +222,8 @@ fn a_member_follows_no_reform_of_a_shorter_log() {
             stalled_at: Some(theirs),
             ..Standing::default()
         };
-        voter.greet(B, 2, before);
-        voter.greet(
+        voter.announce(B, 2, before);
+        voter.announce(
             B,
             3,
             Standing { id: 1, group: Some(Group { began: 2, ..GROUP }), ..Standing::default() },
@@ -236,7 +239,8 @@ fn a_halt_during_a_save_is_told_once_and_holds_back_the_vote() {
     voter.sent_after_saves(B);
     voter.tell(B, Body::Vote { term: 2, last: LAST });
     assert!(voter.state.is_saving());
-    let (list, opened) = (voter.state.list().to_vec(), Mark::default());
+    let list = voter.state.list().to_vec();
+    let opened = Mark::default();
     let standing = Standing { id: voter.voters[B].1, group: Some(GROUP), ..Standing::default() };
     let marks = vec![(voter.voters[0].1, Mark { start: 0, saves: 9 })];
     let hello = Hello { serial: 2, asks: false, list, standing, op_max: OP_MAX, opened, marks };

@@ -1,7 +1,7 @@
-//! What the leader of one term does: it gathers operations into entries, confirms reads, ends the sessions that are not
-//! renewed, and changes the members.
+//! The leader of one term: it batches operations into entries, confirms linearizable reads, expires the sessions that
+//! are not renewed, and changes the configuration.
 //!
-//! One entry is under way at a time, and the next one gathers meanwhile.
+//! One entry is uncommitted at a time. Operations that arrive meanwhile go into the next one.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
@@ -9,10 +9,10 @@ use std::time::Duration;
 use bytes::Bytes;
 use starlings_replication::proto::batch::{self, Batch};
 
-use super::followers::Follower;
-use super::gathering::Gathered;
-use super::log::Mail;
-use super::members::Members;
+use super::log::Outgoing;
+use super::membership::Membership;
+use super::progress::Progress;
+use super::proposals::ProposalQueue;
 use super::replica::Replica;
 use super::wire::{Appended, Body, Entry, MemberId, Op};
 use super::{HEARTBEAT, SESSION_TIME, SILENCE_MAX, Sizes};
@@ -24,63 +24,70 @@ const READS_MAX: usize = 1024;
 const LEARNER_AWAY_MAX: Duration = Duration::from_secs(60);
 
 #[derive(Debug)]
-pub(super) struct Leading {
+pub(super) struct LeaderState {
     pub(super) term: u64,
-    followers: BTreeMap<MemberId, Follower>,
-    gathered: Gathered,
+    followers: BTreeMap<MemberId, Progress>,
+    proposals: ProposalQueue,
     /// A majority that answers a round confirms that no later leader was elected before the round began.
     round: u64,
-    /// The round that each waits for, who has asked, and the answer.
-    reads: VecDeque<(u64, MemberId, Body)>,
+    reads: VecDeque<PendingRead>,
     /// When each session was last renewed, or first seen in this term.
     renewed: BTreeMap<u64, Duration>,
-    beat_at: Duration,
-    /// Whether sessions and members are to be looked at before the next entry.
-    is_look_due: bool,
+    heartbeat_at: Duration,
+    /// Whether sessions and the configuration must be reviewed before the next entry.
+    is_review_due: bool,
+    /// The number of snapshots that were sent in this term.
     transfers: u64,
 }
 
-impl Leading {
+/// A read index that is sent once a quorum has confirmed the leader.
+#[derive(Debug)]
+struct PendingRead {
+    /// The heartbeat round that a quorum must answer first.
+    round: u64,
+    from: MemberId,
+    answer: Body,
+}
+
+impl LeaderState {
     pub(super) fn new(now: Duration, term: u64) -> Self {
-        let (followers, gathered, reads, renewed) = Default::default();
-        let (beat_at, transfers) = (now + HEARTBEAT, 0);
         Self {
             term,
-            followers,
-            gathered,
+            followers: BTreeMap::new(),
+            proposals: ProposalQueue::default(),
             round: 0,
-            reads,
-            renewed,
-            beat_at,
-            is_look_due: true,
-            transfers,
+            reads: VecDeque::new(),
+            renewed: BTreeMap::new(),
+            heartbeat_at: now + HEARTBEAT,
+            is_review_due: true,
+            transfers: 0,
         }
     }
 
     pub(super) const fn deadline(&self) -> Duration {
-        self.beat_at
+        self.heartbeat_at
     }
 
     /// The earliest entry after which a follower will need the log.
-    pub(super) fn needed(&self) -> Option<u64> {
-        self.followers.values().filter_map(|follower| follower.needs).min()
+    pub(super) fn oldest_needed(&self) -> Option<u64> {
+        self.followers.values().filter_map(|follower| follower.needs_log_after).min()
     }
 
     /// The last entry that a follower is known to have.
-    pub(super) fn matched(&self, id: MemberId) -> u64 {
-        self.followers.get(&id).map_or(0, |follower| follower.matched)
+    pub(super) fn match_index(&self, id: MemberId) -> u64 {
+        self.followers.get(&id).map_or(0, |follower| follower.match_index)
     }
 
     /// A member has come or gone, or has said something new.
     pub(super) fn on_member(&mut self, id: MemberId, is_up: bool) {
-        self.is_look_due = true;
+        self.is_review_due = true;
         if let Some(follower) = self.followers.get_mut(&id) {
-            if is_up { follower.note_due() } else { follower.on_down() }
+            if is_up { follower.mark_due() } else { follower.on_down() }
         }
     }
 
     pub(super) fn on_submit(&mut self, ops: &Bytes, replica: &Replica) {
-        self.gathered.add(ops, replica.store().sessions());
+        self.proposals.add(ops, replica.store().sessions());
     }
 
     pub(super) fn on_read(
@@ -96,7 +103,8 @@ impl Leading {
             // Not the last one that is committed: a follower may know of a later one. And if the end of this session is
             // in the log, its node sees that before it counts on the renewal.
             let index = replica.log.last().index;
-            self.reads.push_back((self.round + 1, from, Body::ReadAt { number, index }));
+            let answer = Body::ReadAt { number, index };
+            self.reads.push_back(PendingRead { round: self.round + 1, from, answer });
         }
     }
 
@@ -109,7 +117,7 @@ impl Leading {
     ) {
         if let Some(follower) = self.followers.get_mut(&from) {
             follower.on_appended(now, answer, replica, &mut self.transfers);
-            self.is_look_due |= !replica.log.config().is_voter(from);
+            self.is_review_due |= !replica.log.config().is_voter(from);
         }
     }
 
@@ -120,15 +128,22 @@ impl Leading {
     }
 
     /// Sends the heartbeats that are due; `false` if no majority has answered for too long.
-    pub(super) fn on_elapsed(&mut self, now: Duration, replica: &Replica, mail: &mut Mail) -> bool {
-        if now < self.beat_at {
+    pub(super) fn on_elapsed(
+        &mut self,
+        now: Duration,
+        replica: &Replica,
+        outgoing: &mut Outgoing,
+    ) -> bool {
+        if now < self.heartbeat_at {
             return true;
         }
-        (self.beat_at, self.round, self.is_look_due) = (now + HEARTBEAT, self.round + 1, true);
+        self.heartbeat_at = now + HEARTBEAT;
+        self.round = self.round + 1;
+        self.is_review_due = true;
         for (id, follower) in &mut self.followers {
-            follower.on_heartbeat(|body| mail.push((*id, body)));
+            follower.on_heartbeat(|body| outgoing.push((*id, body)));
         }
-        self.is_quorum(replica, |follower| now < follower.heard + SILENCE_MAX)
+        self.is_quorum(replica, |follower| now < follower.last_heard + SILENCE_MAX)
     }
 
     /// Appends the next entry, unless one is under way or there is nothing to say. `token` is that of this node's session.
@@ -136,34 +151,37 @@ impl Leading {
         &mut self,
         now: Duration,
         replica: &mut Replica,
-        members: &Members,
+        members: &Membership,
         token: u64,
         sizes: &Sizes,
     ) -> bool {
-        if replica.applied() < replica.log.last().index {
+        if replica.last_applied() < replica.log.last().index {
             return false;
         }
         let mut batches = Vec::new();
-        if self.is_look_due {
+        if self.is_review_due {
             let follower = |id| self.followers.get(&id);
             let is_current = |id| {
-                let lacks = |it: &Follower| replica.log.weight(it.matched, replica.applied());
-                let is_near = |it: &Follower| {
-                    it.matched >= replica.log.base().max(1) && lacks(it) <= 8 * sizes.message_bytes
+                let lacks =
+                    |it: &Progress| replica.log.weight(it.match_index, replica.last_applied());
+                let is_near = |it: &Progress| {
+                    it.match_index >= replica.log.snapshot_index().max(1)
+                        && lacks(it) <= 8 * sizes.message_bytes
                 };
-                follower(id).is_some_and(|it| is_near(it) && now < it.heard + SILENCE_MAX)
+                follower(id).is_some_and(|it| is_near(it) && now < it.last_heard + SILENCE_MAX)
             };
-            let is_away = |id| follower(id).is_some_and(|it| it.heard + LEARNER_AWAY_MAX < now);
+            let is_away =
+                |id| follower(id).is_some_and(|it| it.last_heard + LEARNER_AWAY_MAX < now);
             if let Some(config) =
                 members.next_config(replica.log.me(), replica.log.config(), is_current, is_away)
             {
                 replica.propose(Entry::Config(config));
                 return true;
             }
-            self.is_look_due = false;
-            batches.extend(self.ends(now, replica, token));
+            self.is_review_due = false;
+            batches.extend(self.expire_sessions(now, replica, token));
         }
-        self.gathered.take(sizes.message_bytes, &mut batches);
+        self.proposals.take(sizes.message_bytes, &mut batches);
         let has_ops = !batches.is_empty();
         if has_ops {
             replica.propose(Entry::Ops(batches));
@@ -171,8 +189,8 @@ impl Leading {
         has_ops
     }
 
-    /// The ends of the sessions that were not renewed. They go into the log at once, so that no renewal comes between.
-    fn ends(&mut self, now: Duration, replica: &Replica, token: u64) -> Option<Bytes> {
+    /// Returns operations that end the sessions which were not renewed. They go into the log at once, so that no renewal comes between.
+    fn expire_sessions(&mut self, now: Duration, replica: &Replica, token: u64) -> Option<Bytes> {
         let open = &replica.store().sessions().open;
         self.renewed.retain(|session, _| open.contains_key(session));
         let mut ends = None;
@@ -189,16 +207,16 @@ impl Leading {
     }
 
     /// Answers the reads that are confirmed, and begins a round for the others.
-    pub(super) fn confirm(&mut self, replica: &Replica, mail: &mut Mail) {
-        while let Some((round, ..)) = self.reads.front() {
+    pub(super) fn confirm_reads(&mut self, replica: &Replica, outgoing: &mut Outgoing) {
+        while let Some(PendingRead { round, .. }) = self.reads.front() {
             if *round > self.round {
                 self.round += 1;
-                self.followers.values_mut().for_each(Follower::note_due);
+                self.followers.values_mut().for_each(Progress::mark_due);
             }
             if !self.is_quorum(replica, |follower| follower.round >= *round) {
                 return;
             }
-            mail.extend(self.reads.pop_front().map(|(_, to, answer)| (to, answer)));
+            outgoing.extend(self.reads.pop_front().map(|read| (read.from, read.answer)));
         }
     }
 
@@ -207,23 +225,25 @@ impl Leading {
         &mut self,
         now: Duration,
         replica: &Replica,
-        members: &Members,
+        members: &Membership,
         sizes: &Sizes,
-        mail: &mut Mail,
+        outgoing: &mut Outgoing,
     ) {
-        let (log, me) = (&replica.log, replica.log.me());
+        let log = &replica.log;
+        let me = replica.log.me();
         self.followers.retain(|id, _| log.config().members().any(|member| member == *id));
         for id in log.config().members().filter(|id| *id != me) {
             let follower =
-                self.followers.entry(id).or_insert_with(|| Follower::new(now, log.unchanged()));
+                self.followers.entry(id).or_insert_with(|| Progress::new(now, log.stable_index()));
             if members.is_present(id) {
-                follower.flush(replica, self.round, sizes, |body| mail.push((id, body)));
+                follower.flush(replica, self.round, sizes, |body| outgoing.push((id, body)));
             }
         }
     }
 
-    fn is_quorum(&self, replica: &Replica, holds: impl Fn(&Follower) -> bool) -> bool {
-        let (me, config) = (replica.log.me(), replica.log.config());
+    fn is_quorum(&self, replica: &Replica, holds: impl Fn(&Progress) -> bool) -> bool {
+        let me = replica.log.me();
+        let config = replica.log.config();
         config.is_quorum(|id| id == me || self.followers.get(&id).is_some_and(&holds))
     }
 }

@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use starlings_runtime::NodeInstance;
 
 use super::SILENCE_MAX;
-use super::log::Mail;
+use super::log::Outgoing;
 use super::store::Snapshot;
 use super::wire::{Body, Entry, Group, MemberId, Route};
 
@@ -57,46 +57,64 @@ pub struct Save {
 
 /// The file, as the machine knows it.
 #[derive(Debug, Default)]
-pub(super) struct Saving {
+pub(super) struct Persistence {
     /// How many saves are done.
     pub(super) saves: u64,
-    /// While one is under way: when it began, and the messages that leave when it is done.
-    held: Option<(Duration, Mail)>,
-    waiting: Vec<(NodeInstance, Route, Body)>,
+    in_progress: Option<SaveInProgress>,
 }
 
-impl Saving {
+/// A save that has begun, and the messages that wait for it.
+#[derive(Debug, Default)]
+pub(super) struct SaveInProgress {
+    began: Duration,
+    /// These are sent when the save is done.
+    pub(super) outgoing: Outgoing,
+    /// These have arrived during the save.
+    pub(super) incoming: Vec<Incoming>,
+}
+
+/// A message from another member.
+#[derive(Debug)]
+pub(super) struct Incoming {
+    pub(super) from: NodeInstance,
+    pub(super) route: Route,
+    pub(super) body: Body,
+}
+
+impl Persistence {
     pub(super) fn new(saves: u64) -> Self {
         Self { saves, ..Self::default() }
     }
 
     pub(super) const fn is_busy(&self) -> bool {
-        self.held.is_some()
+        self.in_progress.is_some()
     }
 
     /// Whether the save takes longer than others wait for a member.
     pub(super) fn is_stuck(&self, now: Duration) -> bool {
-        self.held.as_ref().is_some_and(|(began, _)| *began + SILENCE_MAX <= now)
+        self.in_progress.as_ref().is_some_and(|save| save.began + SILENCE_MAX <= now)
     }
 
     /// A save begins. The entries of a leader go ahead, and are saved by its followers at the same time, unless its term
     /// is not saved yet.
-    pub(super) fn begin(&mut self, now: Duration, has_new_vote: bool, mail: &mut Mail) {
+    pub(super) fn begin(&mut self, now: Duration, has_unsaved_vote: bool, outgoing: &mut Outgoing) {
         let waits = |(_, body): &mut (MemberId, Body)| {
-            has_new_vote || !matches!(body, Body::Append(_) | Body::Submit(_))
+            has_unsaved_vote || !matches!(body, Body::Append(_) | Body::Submit(_))
         };
-        self.held = Some((now, mail.extract_if(.., waits).collect()));
+        let outgoing = outgoing.extract_if(.., waits).collect();
+        self.in_progress = Some(SaveInProgress { began: now, outgoing, incoming: Vec::new() });
     }
 
-    pub(super) fn hold(&mut self, from: NodeInstance, route: Route, body: Body) {
-        if self.waiting.len() < WAITING_MAX {
-            self.waiting.push((from, route, body));
+    pub(super) fn hold(&mut self, message: Incoming) {
+        if let Some(save) = self.in_progress.as_mut().filter(|it| it.incoming.len() < WAITING_MAX) {
+            save.incoming.push(message);
         }
     }
 
-    /// The save is done. Gives what may leave now, and what has arrived meanwhile.
-    pub(super) fn finish(&mut self) -> (Mail, Vec<(NodeInstance, Route, Body)>) {
+    /// Ends the save in progress, and returns the messages that have waited for it.
+    pub(super) fn finish(&mut self) -> Option<SaveInProgress> {
+        let save = self.in_progress.take()?;
         self.saves += 1;
-        (self.held.take().unwrap_or_default().1, std::mem::take(&mut self.waiting))
+        Some(save)
     }
 }

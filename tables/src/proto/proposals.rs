@@ -1,4 +1,4 @@
-//! The operations that wait at the leader for their entry, each once.
+//! The leader's queue of operations for the next entries, without duplicates.
 //!
 //! Nodes send a request again each second until they have its outcome. If each copy went into the log, a leader that is
 //! slow for a while would fall behind for good.
@@ -11,7 +11,7 @@ use starlings_replication::proto::batch::{self, Batch, Message, Need};
 use super::wire::{Op, Sessions};
 
 /// Operations that wait. Bytes. Further ones are dropped, and their nodes send them again.
-const GATHERED_BYTES_MAX: usize = 16 << 20;
+const QUEUED_BYTES_MAX: usize = 16 << 20;
 
 /// Operations with the same key have the effect of one.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -22,22 +22,23 @@ enum Key {
 }
 
 #[derive(Debug, Default)]
-pub(super) struct Gathered {
+pub(super) struct ProposalQueue {
     batches: VecDeque<(Bytes, Vec<Key>)>,
     bytes: usize,
-    /// Of those, and of the entry that is under way.
+    /// The keys of the queued operations, and of those in the uncommitted entry.
     keys: BTreeSet<Key>,
-    /// Of that entry alone.
+    /// The keys of the operations in the uncommitted entry.
     proposed: Vec<Key>,
 }
 
-impl Gathered {
+impl ProposalQueue {
     /// Takes the operations of a batch that this build knows, and that are neither applied nor on their way.
     pub(super) fn add(&mut self, ops: &Bytes, sessions: &Sessions) {
-        if self.bytes >= GATHERED_BYTES_MAX {
+        if self.bytes >= QUEUED_BYTES_MAX {
             return;
         }
-        let (mut new, mut keys) = (batch::read(ops).unwrap_or_default(), Vec::new());
+        let mut new = batch::read(ops).unwrap_or_default();
+        let mut keys = Vec::new();
         let all = new.len();
         new.retain(|message| {
             let key = key(message, sessions).filter(|key| self.keys.insert(*key));

@@ -1,4 +1,4 @@
-//! What the log of a node says about its group: who leads, or why nobody does.
+//! Decides which changes of the leader are logged: a new leader, or the reason why there has been none for long.
 
 use std::time::Duration;
 
@@ -6,17 +6,17 @@ use starlings_runtime::NodeId;
 
 use super::{Cause, Event};
 
-/// How long a node has had no leader before that is news. 10 s: longer than an election after a silent leader.
+/// How long a node has had no leader before that is logged. 10 s: longer than an election after a silent leader.
 const LEADERLESS_MAX: Duration = Duration::from_secs(10);
 
 #[derive(Debug)]
-pub(super) struct News {
+pub(super) struct LeaderChanges {
     /// When a leader was last known, or the node began.
     led_at: Duration,
     told: Option<Result<NodeId, Cause>>,
 }
 
-impl News {
+impl LeaderChanges {
     pub(super) const fn new(now: Duration) -> Self {
         Self { led_at: now, told: None }
     }

@@ -1,6 +1,7 @@
-//! The other nodes that run tables, by what they say of themselves: who founds a group, who joins it, who votes.
+//! The other nodes that run tables, as their hellos describe them. Decides who bootstraps a group, who joins it and who
+//! votes.
 //!
-//! Two nodes have to do with each other if their lists share a name. A node without a list keeps tables of its own.
+//! Two nodes are *related* if their lists of voters share a name. Only related nodes can be in one group.
 
 use std::collections::BTreeMap;
 
@@ -31,7 +32,7 @@ pub fn is_of(id: MemberId, node: &NodeId) -> bool {
 }
 
 #[derive(Debug)]
-pub(super) struct Members {
+pub(super) struct Membership {
     me: NodeId,
     /// In order; empty for a node on its own.
     list: Vec<NodeId>,
@@ -43,10 +44,16 @@ pub(super) struct Members {
     marks: BTreeMap<MemberId, Mark>,
 }
 
-impl Members {
+impl Membership {
     pub(super) fn new(me: NodeId, list: Vec<NodeId>) -> Self {
-        let (peers, present, marks) = Default::default();
-        Self { me, list, group: None, peers, present, marks }
+        Self {
+            me,
+            list,
+            group: None,
+            peers: BTreeMap::new(),
+            present: BTreeMap::new(),
+            marks: BTreeMap::new(),
+        }
     }
 
     pub(super) fn list(&self) -> &[NodeId] {
@@ -55,7 +62,7 @@ impl Members {
 
     pub(super) fn set_group(&mut self, group: Option<Group>) {
         self.group = group;
-        self.sort_out();
+        self.update_present();
     }
 
     /// The connected nodes, and whether each has yet to say hello.
@@ -90,7 +97,7 @@ impl Members {
     /// Gives what the node had said.
     pub(super) fn on_down(&mut self, peer: &NodeInstance) -> Option<Hello> {
         let hello = self.peers.remove(peer).flatten();
-        self.sort_out();
+        self.update_present();
         hello
     }
 
@@ -101,11 +108,11 @@ impl Members {
         hello: &Hello,
         config: Option<&Config>,
     ) -> Option<Option<Standing>> {
-        let said = self
+        let known = self
             .peers
             .get_mut(from)
-            .filter(|said| said.as_ref().is_none_or(|it| it.serial < hello.serial))?;
-        let before = said.replace(hello.clone()).map(|hello| hello.standing);
+            .filter(|known| known.as_ref().is_none_or(|it| it.serial < hello.serial))?;
+        let before = known.replace(hello.clone()).map(|hello| hello.standing);
         let is_member =
             |id: &MemberId| config.is_some_and(|config| config.members().any(|it| it == *id));
         hello
@@ -114,7 +121,7 @@ impl Members {
             .filter(|(id, _)| is_member(id))
             .for_each(|(id, mark)| self.note_mark(*id, *mark));
         self.marks.retain(|id, _| is_member(id));
-        self.sort_out();
+        self.update_present();
         Some(before)
     }
 
@@ -133,7 +140,7 @@ impl Members {
         }
     }
 
-    fn sort_out(&mut self) {
+    fn update_present(&mut self) {
         let fits = |hello: &Hello| {
             let Standing { id, group, has_halted, .. } = hello.standing;
             let is_backup = self.marks.get(&id).is_some_and(|mark| is_behind(hello.opened, *mark));
@@ -150,8 +157,8 @@ impl Members {
     }
 
     fn related(&self) -> impl Iterator<Item = (&NodeInstance, &Hello)> {
-        let said = self.peers.iter().filter_map(|(peer, hello)| Some((peer, hello.as_ref()?)));
-        said.filter(|(_, hello)| self.is_related(hello))
+        let known = self.peers.iter().filter_map(|(peer, hello)| Some((peer, hello.as_ref()?)));
+        known.filter(|(_, hello)| self.is_related(hello))
     }
 
     /// What the other nodes of a list have said; `None` for each that has not.
@@ -168,7 +175,7 @@ impl Members {
     /// The voters of a new group, if this node is to found it now: it is the first of the list, all others of it are here
     /// and have the same list, and nobody has a group. A majority would not do: nodes that have lost their memory could
     /// found a second group beside the survivors.
-    pub(super) fn founders(&self, me: MemberId) -> Option<Vec<MemberId>> {
+    pub(super) fn bootstrap_voters(&self, me: MemberId) -> Option<Vec<MemberId>> {
         if self.list.first().is_some_and(|first| *first != self.me)
             || self.related().any(|(_, hello)| hello.standing.group.is_some())
         {
@@ -199,7 +206,7 @@ impl Members {
     }
 
     /// A node that has operations of another group.
-    pub(super) fn stranger(&self) -> Option<&NodeId> {
+    pub(super) fn node_of_other_group(&self) -> Option<&NodeId> {
         let is_other = |it: &Standing| !it.is_blank && it.group != self.group;
         self.related().find(|(_, hello)| is_other(&hello.standing)).map(|(peer, _)| &peer.node)
     }
@@ -273,7 +280,7 @@ impl Members {
     }
 
     /// Whether each connected node of the list is a voter in its present life, if one of its name votes at all.
-    pub(super) fn have_places(&self, config: &Config) -> bool {
+    pub(super) fn are_replacements_promoted(&self, config: &Config) -> bool {
         let waits = |(id, peer): (&MemberId, &NodeInstance)| {
             !config.is_voter(*id) && config.voters.iter().any(|voter| is_of(*voter, &peer.node))
         };
@@ -289,12 +296,12 @@ impl Members {
             .any(|(_, it)| it.standing.group.is_some() && it.standing.stalled_at.is_none());
         let has_quorum = config.is_some_and(|config| self.have_quorum(me, config));
         let is_voter = config.is_some_and(|config| config.is_voter(me));
-        let mut said =
+        let mut known =
             self.peers.iter().filter_map(|(peer, hello)| Some((&peer.node, hello.as_ref()?)));
         let other_list =
-            said.find(|(node, hello)| self.list.contains(node) && hello.list != self.list);
+            known.find(|(node, hello)| self.list.contains(node) && hello.list != self.list);
         match (
-            self.stranger(),
+            self.node_of_other_group(),
             other_list.map(|(node, _)| node).or_else(|| self.unrelated_member()),
         ) {
             // A majority that has a leader of which this node does not hear elects no other.
@@ -312,6 +319,6 @@ impl Members {
 }
 
 /// Whether a file that was opened at one mark lacks what an earlier process has saved by another.
-pub(super) const fn is_behind(opened: Mark, heard: Mark) -> bool {
-    heard.start != opened.start && heard.saves > opened.saves
+pub(super) const fn is_behind(opened: Mark, last_heard: Mark) -> bool {
+    last_heard.start != opened.start && last_heard.saves > opened.saves
 }

@@ -1,4 +1,4 @@
-//! A snapshot on its way to a follower whose next entry the leader's log has no more.
+//! InstallSnapshot: sends a snapshot to a follower whose next entry the leader has already compacted.
 //!
 //! ```text
 //!   records:  the head; then for each of its tables the rows, and an empty record
@@ -20,7 +20,7 @@ use super::wire::Piece;
 const WINDOW: usize = 8;
 
 /// The leader's end.
-pub(super) struct Sending {
+pub(super) struct SnapshotSender {
     /// The last entry that the snapshot covers.
     pub(super) index: u64,
     next: Piece,
@@ -32,7 +32,7 @@ pub(super) struct Sending {
     has_advanced: bool,
 }
 
-impl Sending {
+impl SnapshotSender {
     pub(super) fn new(term: u64, transfer: u64, snapshot: &Snapshot) -> Self {
         let mut head = Vec::new();
         batch::put_bytes(&mut head, &batch::encode(&snapshot.head));
@@ -49,7 +49,8 @@ impl Sending {
 
     /// The new pieces that the window has room for.
     pub(super) fn fill(&mut self, piece_bytes: usize) -> Vec<Piece> {
-        let (sent, mut record) = (self.unconfirmed.len(), Vec::new());
+        let sent = self.unconfirmed.len();
+        let mut record = Vec::new();
         while self.unconfirmed.len() < WINDOW && !self.next.is_last {
             while self.bytes.len() <= piece_bytes {
                 let Some(row) = self.rows.next() else { break };
@@ -88,17 +89,23 @@ impl Sending {
     }
 }
 
-impl fmt::Debug for Sending {
+impl fmt::Debug for SnapshotSender {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "Sending(piece {} of the snapshot at {})", self.next.number, self.index)
     }
 }
 
+/// Identifies one transfer. Later transfers compare greater.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+struct Transfer {
+    term: u64,
+    number: u64,
+}
+
 /// The follower's end.
 #[derive(Debug, Default)]
-pub(super) struct Receiving {
-    /// The term and the number of the transfer.
-    of: (u64, u64),
+pub(super) struct SnapshotReceiver {
+    transfer: Transfer,
     count: u64,
     /// Pieces that have overtaken another one, by their numbers.
     early: BTreeMap<u64, Piece>,
@@ -109,25 +116,26 @@ pub(super) struct Receiving {
     table: usize,
 }
 
-impl Receiving {
+impl SnapshotReceiver {
     /// Takes a piece. Gives how many have arrived in a row, and the snapshot once it is whole. `None` for a piece of an
     /// earlier transfer.
     pub(super) fn take(&mut self, piece: &Piece) -> Option<(u64, Option<Snapshot>)> {
-        let of = (piece.term, piece.transfer);
-        if of < self.of {
+        let transfer = Transfer { term: piece.term, number: piece.transfer };
+        if transfer < self.transfer {
             return None;
         }
-        if of > self.of {
-            *self = Self { of, ..Self::default() };
+        if transfer > self.transfer {
+            *self = Self { transfer, ..Self::default() };
         }
         if (self.count..self.count + WINDOW as u64).contains(&piece.number) {
             self.early.insert(piece.number, piece.clone());
         }
         let mut has_last = false;
         while let Some(piece) = self.early.remove(&self.count) {
-            (self.count, has_last) = (self.count + 1, piece.is_last);
+            self.count = self.count + 1;
+            has_last = piece.is_last;
             if self.read(&piece.bytes).is_none() {
-                *self = Self { of, ..Self::default() };
+                *self = Self { transfer, ..Self::default() };
             }
         }
         let is_whole = |it: &mut Snapshot| has_last && self.table == it.head.tables.len();
@@ -137,7 +145,7 @@ impl Receiving {
     /// Drops a part of a snapshot that is needed no more.
     pub(super) fn abandon(&mut self) {
         if self.snapshot.is_some() {
-            *self = Self { of: self.of, ..Self::default() };
+            *self = Self { transfer: self.transfer, ..Self::default() };
         }
     }
 

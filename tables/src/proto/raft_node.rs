@@ -1,0 +1,256 @@
+//! One member of one Raft group: its replica and its role. A learner is a follower that does not vote.
+
+use std::time::Duration;
+
+use super::election::Election;
+use super::leader::LeaderState;
+use super::log::Outgoing;
+use super::membership::Membership;
+use super::replica::Replica;
+use super::wire::{Body, Group, MemberId, Standing};
+use super::{Halt, Random, Sizes};
+
+/// Messages with a higher term are ignored: no correct member reaches it.
+const TERM_MAX: u64 = 1 << 62;
+
+#[derive(Debug)]
+pub(super) struct RaftNode {
+    pub(super) group: Group,
+    pub(super) replica: Replica,
+    election: Election,
+    leader_state: Option<LeaderState>,
+    resigned: u64,
+    /// Whether its rows are in a reformed group, which it is to follow.
+    pub(super) is_reformed: bool,
+    random: Random,
+}
+
+impl RaftNode {
+    pub(super) const fn new(now: Duration, group: Group, replica: Replica, random: Random) -> Self {
+        let election = Election::new(now);
+        Self {
+            group,
+            replica,
+            election,
+            leader_state: None,
+            resigned: 0,
+            is_reformed: false,
+            random,
+        }
+    }
+
+    /// Begins the log of a new group.
+    pub(super) fn bootstrap(
+        &mut self,
+        now: Duration,
+        voters: &[MemberId],
+        outgoing: &mut Outgoing,
+    ) {
+        self.election.reset_timer(now, &mut self.random);
+        self.replica.log.bootstrap(voters, outgoing);
+    }
+
+    pub(super) fn me(&self) -> MemberId {
+        self.replica.log.me()
+    }
+
+    pub(super) fn leader(&self) -> Option<MemberId> {
+        if self.leader_state.is_some() { Some(self.me()) } else { self.election.leader() }
+    }
+
+    pub(super) const fn leader_state(&self) -> Option<&LeaderState> {
+        self.leader_state.as_ref()
+    }
+
+    /// Since when it has known no leader.
+    pub(super) fn leaderless_since(&self) -> Option<Duration> {
+        self.leader().is_none().then(|| self.election.last_heard())
+    }
+
+    pub(super) fn standing(&self) -> Standing {
+        Standing {
+            id: self.me(),
+            group: Some(self.group),
+            is_blank: self.replica.is_blank(),
+            stalled_at: self.leaderless_since().map(|_| self.replica.log.last()),
+            resigned: self.resigned,
+            has_halted: false,
+            is_stuck: false,
+        }
+    }
+
+    pub(super) fn deadline(&self) -> Duration {
+        self.leader_state.as_ref().map_or_else(|| self.election.deadline(), LeaderState::deadline)
+    }
+
+    /// A member has come or said something new about itself; or, without a standing, it has gone.
+    pub(super) fn on_member(&mut self, now: Duration, id: MemberId, standing: Option<&Standing>) {
+        if let Some(leader_state) = &mut self.leader_state {
+            return leader_state.on_member(id, standing.is_some());
+        }
+        let has_quit = standing.is_none_or(|it| {
+            it.has_halted || it.is_stuck || it.resigned >= self.replica.log.term()
+        });
+        let leader = self.election.leader();
+        if (leader == Some(id) && has_quit) || (leader.is_none() && standing.is_some()) {
+            self.election.campaign_soon(now, &mut self.random);
+        }
+    }
+
+    /// A connected node has named one group, and now names another one.
+    ///
+    /// Only a member that sees the reform happen follows it, and only if that node's log went as far as its own. Any other
+    /// may have writes that the new group lacks, so it keeps its rows.
+    pub(super) fn on_change_of_group(&mut self, before: &Standing, after: Option<Group>) {
+        let is_later = |it: Group| it.family == self.group.family && it.began > self.group.began;
+        let has_all = before.stalled_at.is_some_and(|last| last >= self.replica.log.last());
+        self.is_reformed |= has_all
+            && before.group == Some(self.group)
+            && after.is_some_and(is_later)
+            && self.leader().is_none();
+    }
+
+    pub(super) fn on_message(
+        &mut self,
+        now: Duration,
+        from: MemberId,
+        body: Body,
+        outgoing: &mut Outgoing,
+    ) -> Result<(), Halt> {
+        let term_before = self.replica.log.term();
+        let log = &mut self.replica.log;
+        match body {
+            Body::Vote { term, .. } | Body::Voted { term, .. } | Body::PreVoted { term, .. }
+                if term > TERM_MAX => {}
+            Body::PreVote { number, term, last } => {
+                let is_granted = self.election.grants_pre_vote(now, log, term, last);
+                outgoing.push((from, Body::PreVoted { number, term: log.term(), is_granted }));
+            }
+            Body::PreVoted { number, is_granted: true, .. } => {
+                self.election.on_pre_vote_granted(
+                    now,
+                    from,
+                    number,
+                    log,
+                    &mut self.random,
+                    outgoing,
+                );
+            }
+            // A refusal brings the term up to date, so that the next question is about a later one.
+            Body::PreVoted { term, .. } => log.on_voted(from, term, false),
+            Body::Vote { term, last } => {
+                if log.on_vote(from, term, last, outgoing) && self.election.leader() != Some(from) {
+                    self.election.reset_timer(now, &mut self.random);
+                }
+            }
+            Body::Voted { term, is_granted } => log.on_voted(from, term, is_granted),
+            Body::Append(append) => {
+                let answer = self.replica.on_append(from, &append)?;
+                outgoing.extend(answer.map(|answer| (from, Body::Appended(answer))));
+                self.sync_role(now);
+                if append.term == self.replica.log.term() && self.leader_state.is_none() {
+                    self.election.on_leader(now, from);
+                }
+                return Ok(());
+            }
+            Body::Appended(answer) if answer.term <= TERM_MAX => {
+                if let Some(leader_state) =
+                    self.leader_state.as_mut().filter(|it| it.term == answer.term)
+                {
+                    leader_state.on_appended(now, from, &answer, &self.replica);
+                }
+                self.replica.log.on_appended(from, answer.term, answer.last);
+            }
+            Body::Piece(piece)
+                if piece.term == term_before && self.election.leader() == Some(from) =>
+            {
+                let count = self.replica.on_piece(&piece);
+                outgoing.extend(
+                    count.map(|count| (from, Body::Pieces { transfer: piece.transfer, count })),
+                );
+            }
+            Body::Pieces { transfer, count } => {
+                self.as_leader(|leader_state, _| leader_state.on_pieces(from, transfer, count));
+            }
+            Body::Submit(ops) => {
+                self.as_leader(|leader_state, replica| leader_state.on_submit(&ops, replica))
+            }
+            Body::Read { number, session } => {
+                self.as_leader(|leader_state, replica| {
+                    leader_state.on_read(now, from, number, session, replica)
+                });
+            }
+            Body::Appended(_) | Body::Piece(_) | Body::ReadAt { .. } => {}
+        }
+        if self.replica.log.term() > term_before && self.election.leader().is_some() {
+            self.election.reset_timer(now, &mut self.random);
+        }
+        self.sync_role(now);
+        Ok(())
+    }
+
+    pub(super) fn on_elapsed(&mut self, now: Duration, outgoing: &mut Outgoing) {
+        match &mut self.leader_state {
+            Some(leader_state) => {
+                if !leader_state.on_elapsed(now, &self.replica, outgoing) {
+                    self.replica.log.step_down();
+                }
+            }
+            None if self.replica.log.is_leader() => {}
+            None => {
+                self.election.on_elapsed(now, &mut self.replica.log, &mut self.random, outgoing)
+            }
+        }
+        self.sync_role(now);
+    }
+
+    /// As the leader, answers reads, and appends the next entry; `true` if there was one.
+    pub(super) fn advance(
+        &mut self,
+        now: Duration,
+        members: &Membership,
+        token: u64,
+        sizes: &Sizes,
+        outgoing: &mut Outgoing,
+    ) -> bool {
+        let Some(leader_state) = &mut self.leader_state else { return false };
+        leader_state.confirm_reads(&self.replica, outgoing);
+        leader_state.propose(now, &mut self.replica, members, token, sizes)
+    }
+
+    /// Sends followers what is due, and drops the entries that nobody is likely to need.
+    pub(super) fn flush(
+        &mut self,
+        now: Duration,
+        members: &Membership,
+        sizes: &Sizes,
+        outgoing: &mut Outgoing,
+    ) {
+        self.as_leader(|leader_state, replica| {
+            leader_state.flush(now, replica, members, sizes, outgoing)
+        });
+        self.replica
+            .compact(self.leader_state.as_ref().and_then(LeaderState::oldest_needed), sizes);
+    }
+
+    fn as_leader(&mut self, act: impl FnOnce(&mut LeaderState, &Replica)) {
+        if let Some(leader_state) = &mut self.leader_state {
+            act(leader_state, &self.replica);
+        }
+    }
+
+    /// Takes the role that the core has.
+    fn sync_role(&mut self, now: Duration) {
+        let log = &self.replica.log;
+        if let Some(leader_state) =
+            self.leader_state.take_if(|it| !log.is_leader() || it.term != log.term())
+        {
+            self.resigned = leader_state.term;
+            self.election = Election::new(now);
+            self.election.reset_timer(now, &mut self.random);
+        }
+        if log.is_leader() && self.leader_state.is_none() {
+            self.leader_state = Some(LeaderState::new(now, log.term()));
+        }
+    }
+}
