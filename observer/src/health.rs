@@ -1,7 +1,7 @@
 //! The three probes, and the beat that tells whether the program's threads take work.
 //!
-//! No probe depends on a peer, but `ready` for its first 30 s. So a partition restarts no pod, and takes none out of
-//! service.
+//! No probe needs a peer to be reachable, so a partition restarts no pod, and takes none out of service. `ready` waits for
+//! connected peers in two cases: for their data during its first 30 s, and while a restarted voter waits for its vote.
 
 use std::fmt;
 use std::sync::Arc;
@@ -136,6 +136,10 @@ impl Health {
         }
         self.live()?;
         self.startup().await?;
+        self.node
+            .tables()
+            .check_ready()
+            .map_err(|why| format!("the tables are not ready: {why}"))?;
         if !self.is_informed.load(Ordering::Relaxed) {
             let is_over = self.started.lock().is_some_and(|at| at.elapsed() >= SHARED_WAIT_MAX);
             if !is_over && timeout(Duration::ZERO, self.node.ready()).await.is_err() {

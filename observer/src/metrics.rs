@@ -89,6 +89,7 @@ const METRICS: &[Metric] = metrics! {
     "starlings_table_bytes" = "tables" "bytes" By("table"), "Their keys and values.";
     "starlings_tables_leaders" = "voters" "leads" Sum, "1 while this node knows a leader of the tables, else 0.";
     "starlings_tables_voters_down" = "voters" "votes" Unless("is_up"), "Voters of the tables that are not connected, or take no part.";
+    "starlings_tables_voters_missing" = "voters" "is_listed" Unless("votes"), "Replicas on the list of voters that do not vote.";
     "starlings_process_resident_memory_bytes" = "node" "resident" Sum, "Resident memory of the process.";
     "starlings_process_cpu_seconds_total" = "node" "cpu" Sum, "Processor time of the process.";
     "starlings_uptime_seconds" = "node" "uptime" Sum, "Time since the node started.";

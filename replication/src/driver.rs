@@ -52,6 +52,11 @@ pub trait Effects<M: Machine>: Send + Sync + fmt::Debug + Sized + 'static {
         let _ = (node, machine);
     }
 
+    /// Runs when the service has said goodbye, or its time for that is over. The machine is locked: this must not wait.
+    fn on_left(&self, node: &Node, machine: &M) {
+        let _ = (node, machine);
+    }
+
     /// Answers a question of another node; both are [`batch`]es. No bytes: the question is not known.
     fn answer(
         &self,
@@ -167,6 +172,9 @@ pub trait Service: Send + Sync + fmt::Debug + 'static {
     fn would_lose(&self) -> bool {
         false
     }
+
+    /// The service has said goodbye, or its time for that is over.
+    fn on_left(&self) {}
 
     /// Changes while other nodes take what only this one has.
     fn taken(&self) -> u64 {
@@ -476,6 +484,10 @@ impl<M: Machine, S: Effects<M>> Service for Driver<M, S> {
 
     fn would_lose(&self) -> bool {
         self.read(Machine::would_lose)
+    }
+
+    fn on_left(&self) {
+        self.read(|machine| self.effects.on_left(&self.node, machine));
     }
 
     fn taken(&self) -> u64 {

@@ -62,11 +62,15 @@ pub(crate) async fn leave(node: &Node, services: &[Arc<dyn Service>]) {
         }
         true
     };
-    if timeout(LEAVE_MAX, have_left).await != Ok(true) {
+    let time = node.time_to_kill().map_or(LEAVE_MAX, |time| time.min(LEAVE_MAX));
+    if timeout(time, have_left).await != Ok(true) {
         let waiting = leaving.iter().filter(|service| !service.has_left());
         let services: Vec<_> = waiting.map(|service| service.name()).collect();
         tracing::warn!(node = %node.name(), ?services,
             "services end before other nodes have taken all that only this one has");
+    }
+    for service in leaving {
+        service.on_left();
     }
 }
 

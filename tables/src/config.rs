@@ -16,6 +16,7 @@ pub struct TablesConfig {
     voters: Option<Vec<String>>,
     #[cfg(feature = "durable")]
     pub(crate) path: Option<PathBuf>,
+    pub(crate) forbids_bootstrap: bool,
 }
 
 impl TablesConfig {
@@ -44,6 +45,17 @@ impl TablesConfig {
     #[cfg(feature = "durable")]
     pub fn stored_in(mut self, path: impl Into<PathBuf>) -> Self {
         self.path = Some(path.into());
+        self
+    }
+
+    /// Sets whether the voters may create a new, empty Raft group when none of them has any rows. The default is `true`,
+    /// which the first start of a cluster needs.
+    ///
+    /// Set it to `false` on all voters afterwards. If they then start without their files, for example because a volume is
+    /// not mounted, tables fail with `NoQuorum` instead of silently starting empty.
+    #[doc(alias = "initial-cluster-state")]
+    pub const fn bootstrap(mut self, is_allowed: bool) -> Self {
+        self.forbids_bootstrap = !is_allowed;
         self
     }
 

@@ -5,16 +5,19 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use arc_swap::ArcSwapOption;
+use bytes::Bytes;
 use parking_lot::Mutex;
-use starlings_replication::Effects;
-use starlings_runtime::{Node, Topic};
-use tokio::sync::oneshot;
+use starlings_replication::proto::Machine as _;
+use starlings_replication::{Driver, Effects};
+use starlings_runtime::{Node, NodeInstance, Topic};
+use tokio::sync::{OwnedSemaphorePermit, oneshot};
 
 use crate::index::Declared;
 use crate::lock::Holders;
 use crate::proto::{Answer, Event, State, View};
 use crate::waiters::Waiters;
 use crate::watch::Watches;
+use crate::write_window::WriteWindow;
 
 /// What the caller of a write gets.
 #[derive(Debug)]
@@ -24,12 +27,21 @@ pub(crate) enum Reply {
     Later(oneshot::Receiver<Self>),
 }
 
+/// A write that has no final outcome yet.
+#[derive(Debug)]
+pub(crate) struct Writer {
+    pub(crate) reply_to: oneshot::Sender<Reply>,
+    /// Its room in the [`WriteWindow`].
+    pub(crate) permit: OwnedSemaphorePermit,
+}
+
 #[derive(Debug, Default)]
 pub(crate) struct Shared {
     /// The latest rows; none before the copy has once been up to date.
     pub(crate) view: ArcSwapOption<View>,
     /// The callers of writes, by their numbers.
-    pub(crate) writers: Mutex<BTreeMap<u64, oneshot::Sender<Reply>>>,
+    pub(crate) writers: Mutex<BTreeMap<u64, Writer>>,
+    pub(crate) write_window: WriteWindow,
     /// The callers of fresh reads, by their tickets, in order.
     pub(crate) readers: Mutex<std::collections::VecDeque<(u64, oneshot::Sender<bool>)>>,
     pub(crate) watches: Watches,
@@ -81,7 +93,13 @@ impl Effects<State> for Shared {
                 tracing::warn!(node = %node.name(), %why, "the tables have no leader");
                 node.journal().note((Topic::Tables, "NoLeader"), node.name(), None, &why);
             }
-            Event::Leaving => self.waiters.wake_all(),
+            Event::Leaving => {
+                self.waiters.wake_all();
+                if state.breaks_quorum() && state.would_lose() {
+                    tracing::warn!(node = %node.name(),
+                        "the shutdown waits for other voters: this voter has no file, and the tables have no quorum without it");
+                }
+            }
             Event::Apart(peer) if state.list().is_empty() => {
                 tracing::warn!(node = %node.name(), %peer,
                 "two nodes have tables, and do not share them: give each node `.tables([..])` with the names of the voters");
@@ -92,20 +110,46 @@ impl Effects<State> for Shared {
                 "the peer has the rows of another group"),
         }
     }
+
+    fn on_handled(&self, node: &Node, state: &mut State) {
+        if state.take_bootstrapped() && !state.list().is_empty() {
+            tracing::info!(node = %node.name(), "the tables start empty: no voter had any rows, so this node has created a new Raft group");
+        }
+    }
+
+    fn on_left(&self, node: &Node, state: &State) {
+        if state.breaks_quorum() {
+            tracing::error!(node = %node.name(),
+                "this voter has no file and leaves the tables without a quorum: run `reform` on a node that still has the rows, or they are lost");
+        }
+    }
+
+    fn on_question(
+        &self,
+        driver: &Arc<Driver<State, Self>>,
+        from: &NodeInstance,
+        question: &[u8],
+        reply: starlings_runtime::Reply<Bytes>,
+    ) {
+        crate::reform::on_question(driver, from, question, reply);
+    }
 }
 
 impl Shared {
     fn on_answer(&self, number: u64, answer: Answer) {
         let mut writers = self.writers.lock();
-        let Some(writer) = writers.remove(&number) else { return };
+        let Some(Writer { reply_to, permit }) = writers.remove(&number) else { return };
+        if matches!(answer, Answer::Done(_)) {
+            self.write_window.note_outcome();
+        }
         let reply = if answer == Answer::Unknown {
             let (later, outcome) = oneshot::channel();
-            writers.insert(number, later);
+            writers.insert(number, Writer { reply_to: later, permit });
             Reply::Later(outcome)
         } else {
             Reply::Now(answer)
         };
-        let _ = writer.send(reply);
+        let _ = reply_to.send(reply);
     }
 }
 

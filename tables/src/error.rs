@@ -40,8 +40,8 @@ pub enum TableError {
         /// The limit.
         size_max: usize,
     },
-    /// Too many writes of this node wait for their outcomes.
-    #[error("too many writes of this node are under way")]
+    /// The write waited for room behind other writes of this node, and none of those got an outcome for 5 s.
+    #[error("the write was not sent: this node's write queue is full, and has not moved for 5 s")]
     Overloaded,
     /// A value does not encode, or is of another type.
     #[error("bad value: {}", Plain(.0))]

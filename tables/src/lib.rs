@@ -13,7 +13,7 @@
 //! |---|---|
 //! | read and write | `table`, `transaction`, `read_set`, `catalog`, `index`, `watch` |
 //! | exclude others | `lock`, `waiters`, `strong`, `saved` |
-//! | run the machine | `config`, `service`, `effects`, `voters`, `file` |
+//! | run the machine | `config`, `service`, `effects`, `write_window`, `voters`, `reform`, `file` |
 
 pub mod proto;
 
@@ -26,6 +26,7 @@ mod file;
 mod index;
 mod lock;
 mod read_set;
+mod reform;
 mod saved;
 mod service;
 mod strong;
@@ -34,6 +35,7 @@ mod transaction;
 mod voters;
 mod waiters;
 mod watch;
+mod write_window;
 
 pub use config::TablesConfig;
 pub use error::{Abort, TableError, Unsettled};
@@ -41,6 +43,8 @@ pub use index::Index;
 pub use lock::{Lock, Locking, Token};
 pub use proto::keys::{TableKey, ToKey};
 pub use proto::{Cause, Halt, ReformError};
+#[doc(hidden)]
+pub use reform::RemoteReformError;
 pub use saved::SaveState;
 pub use service::{Tables, children};
 pub use table::{Table, TableRows, TableSnapshot, TableStats};

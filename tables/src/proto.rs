@@ -3,11 +3,12 @@
 //!
 //! ```text
 //!   state ─┬─ membership                      who bootstraps, joins and votes
+//!          ├─ departure                       when a node that shuts down may leave
 //!          ├─ leader_changes                  which changes of the leader are logged
 //!          ├─ persistence                     what waits for the file
 //!          ├─ client ── requests, reads       this node's writes, linearizable reads and lease
 //!          └─ raft_node ─┬─ election          followers and candidates
-//!                        ├─ leader ── proposals, progress ── snapshot_transfer
+//!                        ├─ leader ── proposals, reconfiguration, progress ── snapshot_transfer
 //!                        └─ replica ─┬─ log   the Raft log
 //!                                    └─ store ── rows ── tree, row
 //! ```
@@ -25,6 +26,7 @@ pub mod wire;
 
 mod client;
 
+mod departure;
 mod election;
 
 mod leader;
@@ -36,6 +38,7 @@ mod progress;
 mod proposals;
 mod raft_node;
 mod reads;
+mod reconfiguration;
 mod replica;
 mod requests;
 mod snapshot_transfer;
@@ -46,6 +49,7 @@ use std::time::Duration;
 pub use membership::{COPIES_MAX, VOTERS_MAX, is_of};
 pub use persistence::{Identity, Save, Saved};
 pub use requests::Answer;
+pub(crate) use requests::{REQUESTS_BYTES_MAX, REQUESTS_MAX};
 use starlings_runtime::NodeId;
 pub use state::{Setup, State, Status};
 
@@ -182,6 +186,14 @@ pub enum Cause {
     /// A majority is connected, and has not answered in time.
     #[error("the voters are connected, and have not answered in time")]
     Electing,
+    /// This voter has restarted without its rows, and the leader has not given it its vote back yet.
+    #[error("this voter has restarted without its rows, and is still catching up with the leader")]
+    CatchingUp,
+    /// No node has a group, and [`TablesConfig::bootstrap`](crate::TablesConfig::bootstrap) forbids creating one.
+    #[error(
+        "no node has the rows of a group, and `bootstrap(false)` forbids starting with empty tables: check that the nodes have their files"
+    )]
+    NoGroup,
 }
 
 fn names(nodes: &[NodeId]) -> String {
@@ -195,7 +207,7 @@ pub enum ReformError {
     /// This node is in no group, has got nothing of it yet, or takes no part in it.
     #[error("this node has no rows to make a group of")]
     NoRows,
-    /// A majority is connected, or a leader was heard within 5 s.
+    /// A quorum is connected and has had less than 15 s to elect a leader, or a leader was heard within 5 s.
     #[error("the group is not lost: it has a majority, or had a leader just now")]
     NotLost,
     /// That node has a longer log, or knows a leader.

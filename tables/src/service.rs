@@ -12,7 +12,7 @@ use tokio::sync::{OnceCell, oneshot};
 use tokio::time::timeout;
 
 use crate::config::TablesConfig;
-use crate::effects::{Reply, Shared};
+use crate::effects::{Reply, Shared, Writer};
 use crate::error::{TableError, Unsettled};
 use crate::lock::Holder;
 use crate::proto::wire::{Group, Outcome};
@@ -60,14 +60,22 @@ pub(crate) enum Written {
 /// `BadList` or `Storage`; nothing is left open.
 pub async fn children(node: &Node, config: TablesConfig) -> Result<Vec<ChildSpec>, TableError> {
     let list = config.list()?;
+    let configured = |storage| {
+        let tables = Tables::new(node, list.clone(), storage);
+        let _ = tables.0.is_started.set(());
+        if config.forbids_bootstrap {
+            tables.driver().apply(|state, _, _| state.forbid_bootstrap());
+        }
+        tables
+    };
     #[cfg(feature = "durable")]
-    if let Some(path) = config.path {
+    if let Some(path) = config.path.clone() {
         let (file, saved) = crate::file::File::load(path, node.name(), list.is_empty()).await?;
         let storage = Storage::File { file: Arc::clone(&file), saved: saved.map(Box::new) };
-        let tables = node.extension(|| Tables::configured(node, list, storage));
+        let tables = node.extension(|| configured(storage));
         return Ok(vec![crate::file::child(Tables::clone(&tables), file), tables.child()]);
     }
-    Ok(vec![node.extension(|| Tables::configured(node, list, Storage::Memory)).child()])
+    Ok(vec![node.extension(|| configured(Storage::Memory)).child()])
 }
 
 impl Tables {
@@ -80,13 +88,6 @@ impl Tables {
         let kept =
             if node.is_leaving() { node.find_extension() } else { Some(node.extension(alone)) };
         kept.as_deref().cloned().unwrap_or_else(alone)
-    }
-
-    /// Tables whose server starts with the node.
-    fn configured(node: &Node, list: Vec<NodeId>, storage: Storage) -> Self {
-        let tables = Self::new(node, list, storage);
-        let _ = tables.0.is_started.set(());
-        tables
     }
 
     fn new(node: &Node, list: Vec<NodeId>, storage: Storage) -> Self {
@@ -181,7 +182,7 @@ impl Tables {
         }
     }
 
-    /// Has the group apply a change that was made of the rows of `group`.
+    /// Has the group apply a change that was computed from the rows of `group`. Waits for room first.
     pub(crate) async fn write(
         &self,
         group: Group,
@@ -189,18 +190,22 @@ impl Tables {
         is_owned: bool,
     ) -> Result<Written, TableError> {
         self.check_open().await?;
-        let (writer, mut reply) = oneshot::channel();
-        let taken = self.driver().apply(|state, now, outbox| {
-            state.halt().map_or(Ok(()), Err)?;
-            if state.group() != Some(group) {
-                return Ok(None);
-            }
-            let number = state.write(now, change, is_owned).ok_or(TableError::Overloaded)?;
-            self.shared().writers.lock().insert(number, writer);
-            let holder = is_owned.then(|| Holder::new(self, number));
-            state.step(now, outbox);
-            Ok::<_, TableError>(Some(holder))
-        })?;
+        let permit = self.shared().write_window.reserve(change.len()).await?;
+        let (reply_to, mut reply) = oneshot::channel();
+        let taken = self
+            .driver()
+            .command(|state, now, outbox| {
+                state.halt().map_or(Ok(()), Err)?;
+                if state.group() != Some(group) {
+                    return Ok(None);
+                }
+                let number = state.write(now, change, is_owned).ok_or(TableError::Overloaded)?;
+                self.shared().writers.lock().insert(number, Writer { reply_to, permit });
+                let holder = is_owned.then(|| Holder::new(self, number));
+                state.step(now, outbox);
+                Ok::<_, TableError>(Some(holder))
+            })
+            .map_err(|_| TableError::Closed)??;
         let Some(holder) = taken else { return self.fresh_view().await.map(|_| Written::Conflict) };
         let answer = match reply.try_recv() {
             // A node on its own has answered already. A loop of writes still lets other tasks run.

@@ -1,16 +1,13 @@
-//! The group as people see it: who votes and leads, the reports, and `reform`.
+//! The Raft group as operators see it: who votes and leads, readiness, and the reports.
 
-use std::time::Duration;
-
-use starlings_replication::Reports;
+use starlings_replication::{Reports, until_ready};
 use starlings_runtime::{Node, NodeId};
-use tokio::time::{sleep, timeout};
 
 use crate::catalog::{LOCKS, NAMES};
 use crate::error::TableError;
 use crate::proto::keys::Span;
 use crate::proto::tree::Item as _;
-use crate::proto::{State, WAIT_MAX, is_of};
+use crate::proto::{Cause, State, is_of};
 use crate::service::Tables;
 
 /// The group of a node, as that node knows it.
@@ -23,7 +20,8 @@ pub struct Voters {
     pub term: u64,
     /// The version of this node's copy.
     pub version: u64,
-    /// The members. Before the node is in a group: the nodes of its list, none of them up.
+    /// The members, and the listed nodes that have not joined, which neither vote nor are up. Before the node is in a
+    /// group: the nodes of its list, none of them up.
     pub members: Vec<Member>,
 }
 
@@ -61,33 +59,51 @@ impl Tables {
         }
     }
 
-    /// Makes a new group of this node's rows, when a majority of the voters is gone for good. This node is then the only
-    /// voter, until all nodes of the list are there again. Other members of the old group drop their rows, and follow.
+    /// Waits until every node on this node's list is connected and votes, and this node's replica is up to date. In a rolling
+    /// restart, wait for this on the restarted node before you stop the next one.
     ///
-    /// Writes that only the lost voters had are lost. If those still run beyond a partition, there are two groups.
-    ///
-    /// The only member of a group may always reform it. It loses its locks, and later tokens have a new epoch.
+    /// It waits for as long as that takes; `tokio::time::timeout` bounds it.
     ///
     /// # Errors
-    /// `Reform` if the group is not lost, or another node has more of it: nothing has changed. `Storage` or `NoQuorum` if
-    /// the new group could not be saved within 5 s.
-    pub async fn reform(&self) -> Result<(), TableError> {
-        self.check_open().await?;
-        let reform = |state: &mut State, now, outbox: &mut _| {
-            (!state.is_saving()).then(|| state.reform(now, outbox))
-        };
-        let reformed = async {
-            loop {
-                match self.driver().apply(reform) {
-                    Some(outcome) => return outcome,
-                    None => sleep(Duration::from_millis(1)).await,
-                }
+    /// `Halted`, `Storage` or `Closed`.
+    pub async fn whole(&self) -> Result<(), TableError> {
+        loop {
+            // This returns with a configuration that is committed, or with a later one.
+            self.ready().await?;
+            if self.driver().read(is_whole) {
+                return Ok(());
             }
-        };
-        timeout(WAIT_MAX, reformed).await.map_err(|_| self.trouble())??;
-        tracing::warn!(node = %self.node().name(), "the tables are reformed, with this node as their only voter");
-        self.fresh_view().await.map(drop)
+            until_ready(|| self.driver().read(is_whole) || self.has_failed()).await;
+        }
     }
+
+    fn has_failed(&self) -> bool {
+        self.has_left() || !matches!(self.trouble(), TableError::NoQuorum(_))
+    }
+
+    /// Checks this node's own part in the tables, for a readiness probe. It does not wait, and a missing quorum does not fail
+    /// it, so a cluster can start one node at a time.
+    ///
+    /// # Errors
+    /// `Storage` or `NoQuorum(Stuck)` while the node cannot save its file; `Halted`; `NoQuorum(CatchingUp)` while a leader is
+    /// connected that has not given this restarted voter its vote back yet.
+    pub fn check_ready(&self) -> Result<(), TableError> {
+        let trouble = self.trouble();
+        let TableError::NoQuorum(cause) = &trouble else { return Err(trouble) };
+        if *cause == Cause::Stuck(self.node().name().clone()) {
+            return Err(trouble);
+        }
+        if self.driver().read(State::awaits_vote) {
+            return Err(TableError::NoQuorum(Cause::CatchingUp));
+        }
+        Ok(())
+    }
+}
+
+fn is_whole(state: &State) -> bool {
+    let config = state.status().config;
+    let votes = |node| config.voters.iter().any(|id| is_of(*id, node) && state.is_up(*id));
+    config.new_voters.is_empty() && state.list().iter().all(votes)
 }
 
 fn voters(state: &State) -> Voters {
@@ -99,14 +115,16 @@ fn voters(state: &State) -> Voters {
         Member { node, votes: status.config.is_voter(id), is_up: state.is_up(id), is_listed }
     };
     let mut members: Vec<_> = status.config.members().map(member).collect();
-    if members.is_empty() {
-        let listed = |node: &NodeId| Member {
-            node: Some(node.clone()),
-            votes: true,
-            is_up: false,
-            is_listed: true,
-        };
-        members.extend(state.list().iter().map(listed));
+    let is_in_group = !members.is_empty();
+    for node in state.list() {
+        if !members.iter().any(|member| member.node.as_ref() == Some(node)) {
+            members.push(Member {
+                node: Some(node.clone()),
+                votes: !is_in_group,
+                is_up: false,
+                is_listed: true,
+            });
+        }
     }
     members.sort_by(|one, other| one.node.cmp(&other.node));
     let leader = status.leader.and_then(|id| state.node_of(id)).cloned();

@@ -36,6 +36,7 @@ const SHARED: &[&str] = &[
     "exit",
     "kill",
     "whereis",
+    "reform",
     "sleep",
     "await",
     "quit",
@@ -69,6 +70,12 @@ pub(crate) async fn run(session: &mut Session, there: &NodeId, line: &str) -> Ou
     match command.name {
         "help" if words.rest().is_empty() => Ok(help(session, there).await),
         "whereis" | "global whereis" => whereis(session, there, words).await,
+        "reform" => {
+            words.end()?;
+            session.reach(there).await?;
+            let reformed = session.node.tables().reform_on(there).await;
+            reformed.map(|()| true.into()).map_err(|error| Failure::new(&error.kind, error.message))
+        }
         "kill" | "exit" => {
             let line = with_certain_pid(session, words).await?;
             command.call(session, Words::new(&line)).await

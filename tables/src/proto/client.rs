@@ -53,6 +53,10 @@ impl Client {
         self.reads.is_current()
     }
 
+    pub(super) const fn is_leaving(&self) -> bool {
+        self.is_leaving
+    }
+
     pub(super) fn has_left(&self) -> bool {
         self.requests.is_empty() && self.requests.session().is_none()
     }

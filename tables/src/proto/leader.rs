@@ -1,5 +1,5 @@
 //! The leader of one term: it batches operations into entries, confirms linearizable reads, expires the sessions that
-//! are not renewed, and changes the configuration.
+//! are not renewed, changes the configuration, and hands over to a successor before it leaves.
 //!
 //! One entry is uncommitted at a time. Operations that arrive meanwhile go into the next one.
 
@@ -9,10 +9,12 @@ use std::time::Duration;
 use bytes::Bytes;
 use starlings_replication::proto::batch::{self, Batch};
 
+use super::client::Client;
 use super::log::Outgoing;
 use super::membership::Membership;
 use super::progress::Progress;
 use super::proposals::ProposalQueue;
+use super::reconfiguration::{Change, Reconfiguration};
 use super::replica::Replica;
 use super::wire::{Appended, Body, Entry, MemberId, Op};
 use super::{HEARTBEAT, SESSION_TIME, SILENCE_MAX, Sizes};
@@ -38,6 +40,15 @@ pub(super) struct LeaderState {
     is_review_due: bool,
     /// The number of snapshots that were sent in this term.
     transfers: u64,
+}
+
+/// What the leader has done in one step.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Proposed {
+    Nothing,
+    Entry,
+    /// It has a successor that is up to date, and must step down.
+    Handover,
 }
 
 /// A read index that is sent once a quorum has confirmed the leader.
@@ -84,6 +95,11 @@ impl LeaderState {
         if let Some(follower) = self.followers.get_mut(&id) {
             if is_up { follower.mark_due() } else { follower.on_down() }
         }
+    }
+
+    /// This node is shutting down.
+    pub(super) const fn on_leaving(&mut self) {
+        self.is_review_due = true;
     }
 
     pub(super) fn on_submit(&mut self, ops: &Bytes, replica: &Replica) {
@@ -138,7 +154,7 @@ impl LeaderState {
             return true;
         }
         self.heartbeat_at = now + HEARTBEAT;
-        self.round = self.round + 1;
+        self.round += 1;
         self.is_review_due = true;
         for (id, follower) in &mut self.followers {
             follower.on_heartbeat(|body| outgoing.push((*id, body)));
@@ -146,47 +162,59 @@ impl LeaderState {
         self.is_quorum(replica, |follower| now < follower.last_heard + SILENCE_MAX)
     }
 
-    /// Appends the next entry, unless one is under way or there is nothing to say. `token` is that of this node's session.
+    /// Appends the next entry, unless one is uncommitted, nothing is queued, or the leader is handing over.
     pub(super) fn propose(
         &mut self,
         now: Duration,
         replica: &mut Replica,
         members: &Membership,
-        token: u64,
+        client: &Client,
         sizes: &Sizes,
-    ) -> bool {
+    ) -> Proposed {
+        if replica.log.is_being_removed() {
+            return self.hand_over(replica, &replica.log.config().new_voters);
+        }
         if replica.last_applied() < replica.log.last().index {
-            return false;
+            return Proposed::Nothing;
         }
         let mut batches = Vec::new();
         if self.is_review_due {
-            let follower = |id| self.followers.get(&id);
-            let is_current = |id| {
-                let lacks =
-                    |it: &Progress| replica.log.weight(it.match_index, replica.last_applied());
-                let is_near = |it: &Progress| {
-                    it.match_index >= replica.log.snapshot_index().max(1)
-                        && lacks(it) <= 8 * sizes.message_bytes
-                };
-                follower(id).is_some_and(|it| is_near(it) && now < it.last_heard + SILENCE_MAX)
+            let reconfiguration = Reconfiguration {
+                me: replica.log.me(),
+                is_leaving: client.is_leaving(),
+                config: replica.log.config(),
+                membership: members,
+                is_caught_up: &|id| {
+                    self.followers.get(&id).is_some_and(|it| it.is_caught_up(now, replica, sizes))
+                },
+                is_away: &|id| {
+                    self.followers.get(&id).is_some_and(|it| it.last_heard + LEARNER_AWAY_MAX < now)
+                },
             };
-            let is_away =
-                |id| follower(id).is_some_and(|it| it.last_heard + LEARNER_AWAY_MAX < now);
-            if let Some(config) =
-                members.next_config(replica.log.me(), replica.log.config(), is_current, is_away)
-            {
-                replica.propose(Entry::Config(config));
-                return true;
+            match reconfiguration.next() {
+                Some(Change::Config(config)) => {
+                    replica.propose(Entry::Config(config));
+                    return Proposed::Entry;
+                }
+                Some(Change::Leader(successors)) => return self.hand_over(replica, &successors),
+                None => self.is_review_due = false,
             }
-            self.is_review_due = false;
-            batches.extend(self.expire_sessions(now, replica, token));
+            batches.extend(self.expire_sessions(now, replica, client.token()));
         }
         self.proposals.take(sizes.message_bytes, &mut batches);
-        let has_ops = !batches.is_empty();
-        if has_ops {
-            replica.propose(Entry::Ops(batches));
+        if batches.is_empty() {
+            return Proposed::Nothing;
         }
-        has_ops
+        replica.propose(Entry::Ops(batches));
+        Proposed::Entry
+    }
+
+    /// Waits until a quorum and one of the successors have the whole log, so that the successor can win an election.
+    fn hand_over(&self, replica: &Replica, successors: &[MemberId]) -> Proposed {
+        let last = replica.log.last().index;
+        let can_win = self.is_quorum(replica, |follower| follower.match_index == last)
+            && successors.iter().any(|id| self.match_index(*id) == last);
+        if can_win { Proposed::Handover } else { Proposed::Nothing }
     }
 
     /// Returns operations that end the sessions which were not renewed. They go into the log at once, so that no renewal comes between.

@@ -85,6 +85,11 @@ impl Log {
         &self.config
     }
 
+    /// Whether the latest configuration is a joint one that removes this member.
+    pub(super) fn is_being_removed(&self) -> bool {
+        !self.config.new_voters.is_empty() && !self.config.new_voters.contains(&self.me())
+    }
+
     /// The last entry that the core has found to be committed. It falls back when a leader resigns.
     pub(super) fn commit_index(&self) -> u64 {
         self.raft.commit_index().get()
@@ -206,6 +211,11 @@ impl Log {
     }
 
     pub(super) fn on_appended(&mut self, from: MemberId, term: u64, last: Position) {
+        // A leader that was elected under such a configuration commits nothing, and hands over instead. Otherwise the
+        // core would complete the change, by appending a configuration without the leader.
+        if term == self.term() && self.is_being_removed() {
+            return;
+        }
         let from = from.into();
         let term = Term::new(term);
         let last_position = last.into();

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 
 use starlings_runtime::{NodeId, NodeInstance};
 
-use super::wire::{Config, Group, Hello, Mark, MemberId, Position, Standing};
+use super::wire::{Config, Group, Hello, HelloTail, Mark, MemberId, Position, Standing};
 use super::{Cause, Random};
 
 /// Most voters of a group. Count. Each write waits for a majority of them.
@@ -42,6 +42,8 @@ pub(super) struct Membership {
     /// Those of them that are in this node's group or may join it, by their ids.
     present: BTreeMap<MemberId, NodeInstance>,
     marks: BTreeMap<MemberId, Mark>,
+    /// The tail of the last hello of each present node. That of a member is kept after it disconnects.
+    tails: BTreeMap<MemberId, HelloTail>,
 }
 
 impl Membership {
@@ -53,7 +55,13 @@ impl Membership {
             peers: BTreeMap::new(),
             present: BTreeMap::new(),
             marks: BTreeMap::new(),
+            tails: BTreeMap::new(),
         }
+    }
+
+    /// The name of this node.
+    pub(super) const fn name(&self) -> &NodeId {
+        &self.me
     }
 
     pub(super) fn list(&self) -> &[NodeId] {
@@ -86,6 +94,46 @@ impl Membership {
         self.present.get(&id)
     }
 
+    /// The connected nodes that are in this node's group or may join it.
+    pub(super) fn present(&self) -> impl Iterator<Item = (MemberId, &NodeId)> {
+        self.present.iter().map(|(id, peer)| (*id, &peer.node))
+    }
+
+    /// The list of voters that a present node was started with.
+    pub(super) fn list_of(&self, id: MemberId) -> Option<&[NodeId]> {
+        Some(&self.hello(self.node_of(id)?)?.list)
+    }
+
+    pub(super) fn tail_of(&self, id: MemberId) -> HelloTail {
+        self.tails.get(&id).copied().unwrap_or_default()
+    }
+
+    /// Whether a node is present, has joined this node's group, and can save.
+    pub(super) fn is_active(&self, id: MemberId) -> bool {
+        let hello = self.node_of(id).and_then(|peer| self.hello(peer));
+        hello.is_some_and(|it| it.standing.group.is_some() && !it.standing.is_stuck)
+    }
+
+    /// Whether a node is active, and not shutting down.
+    pub(super) fn is_staying(&self, id: MemberId) -> bool {
+        self.is_active(id) && !self.tail_of(id).is_leaving
+    }
+
+    /// The present member that has the name of this one and another id: its node has restarted without its rows.
+    pub(super) fn replacement_of(&self, id: MemberId) -> Option<MemberId> {
+        self.present().find(|(other, node)| *other != id && is_of(id, node)).map(|(other, _)| other)
+    }
+
+    pub(super) fn is_leader_present(&self) -> bool {
+        self.present().any(|(id, _)| self.tail_of(id).is_leader)
+    }
+
+    /// A connected node that has rows of this group.
+    pub(super) fn node_with_rows_of(&self, group: Group) -> Option<&NodeId> {
+        let has_rows = |it: &Standing| it.group == Some(group) && !it.is_blank && !it.has_halted;
+        self.related().find(|(_, hello)| has_rows(&hello.standing)).map(|(peer, _)| &peer.node)
+    }
+
     pub(super) fn marks(&self) -> Vec<(MemberId, Mark)> {
         self.marks.iter().map(|(id, mark)| (*id, *mark)).collect()
     }
@@ -106,6 +154,7 @@ impl Membership {
         &mut self,
         from: &NodeInstance,
         hello: &Hello,
+        tail: HelloTail,
         config: Option<&Config>,
     ) -> Option<Option<Standing>> {
         let known = self
@@ -122,6 +171,8 @@ impl Membership {
             .for_each(|(id, mark)| self.note_mark(*id, *mark));
         self.marks.retain(|id, _| is_member(id));
         self.update_present();
+        self.tails.insert(hello.standing.id, tail);
+        self.tails.retain(|id, _| is_member(id) || self.present.contains_key(id));
         Some(before)
     }
 
@@ -176,13 +227,18 @@ impl Membership {
     /// and have the same list, and nobody has a group. A majority would not do: nodes that have lost their memory could
     /// found a second group beside the survivors.
     pub(super) fn bootstrap_voters(&self, me: MemberId) -> Option<Vec<MemberId>> {
-        if self.list.first().is_some_and(|first| *first != self.me)
-            || self.related().any(|(_, hello)| hello.standing.group.is_some())
+        if self.list.first().is_some_and(|first| *first != self.me) || !self.are_all_without_group()
         {
             return None;
         }
         let id = |hello: Option<&Hello>| Some(hello.filter(|it| it.list == self.list)?.standing.id);
         self.listed(&self.list).map(|(_, hello)| id(hello)).chain([Some(me)]).collect()
+    }
+
+    /// Whether all other nodes of the list are connected, and no connected node is in a group.
+    pub(super) fn are_all_without_group(&self) -> bool {
+        self.listed(&self.list).all(|(_, hello)| hello.is_some())
+            && self.related().all(|(_, hello)| hello.standing.group.is_none())
     }
 
     /// Whether each other node of the list has said that it has no operation.
@@ -217,66 +273,6 @@ impl Membership {
             |it: &Standing| it.group == self.group && it.stalled_at.is_none_or(|at| at > last);
         let mut present = self.related().filter(|(_, hello)| self.is_present(hello.standing.id));
         present.find(|(_, hello)| is_ahead(&hello.standing)).map(|(peer, _)| &peer.node)
-    }
-
-    /// The change of members that is due. New nodes become learners. A learner that has caught up takes the place of the
-    /// voter with its name. A list replaces the voters once all nodes on it, and a majority of the voters, say it.
-    pub(super) fn next_config(
-        &self,
-        me: MemberId,
-        config: &Config,
-        is_current: impl Fn(MemberId) -> bool,
-        is_away: impl Fn(MemberId) -> bool,
-    ) -> Option<Config> {
-        if !config.new_voters.is_empty() {
-            return None;
-        }
-        let has_successor = |id| self.present.values().any(|peer| is_of(id, &peer.node));
-        let mut learners = config.learners.clone();
-        learners.retain(|id| self.is_present(*id) || !(is_away(*id) || has_successor(*id)));
-        for (id, peer) in
-            self.present.iter().filter(|(id, _)| !config.members().any(|it| it == **id))
-        {
-            let is_listed = self.hello(peer).is_some_and(|hello| hello.list.contains(&peer.node));
-            // A rolling restart under new names would else run out of places.
-            if config.voters.len() + learners.len() >= COPIES_MAX {
-                learners.retain(|id| self.is_present(*id));
-            }
-            if is_listed || config.voters.len() + learners.len() < COPIES_MAX {
-                learners.push(*id);
-            }
-        }
-        if learners != config.learners {
-            return Some(Config { learners, ..config.clone() });
-        }
-        let list_of = |id| {
-            if id == me { Some(&self.list) } else { Some(&self.hello(self.node_of(id)?)?.list) }
-        };
-        let current = |is_wanted: &dyn Fn(&NodeId) -> bool| {
-            let found =
-                self.present.iter().find(|(id, peer)| is_wanted(&peer.node) && is_current(**id));
-            if is_wanted(&self.me) { Some(me) } else { found.map(|(id, _)| *id) }
-        };
-        let agreed = |list: &Vec<NodeId>| -> Option<Vec<MemberId>> {
-            let says_it = |id| list_of(id) == Some(list);
-            let ids =
-                list.iter().map(|name| current(&|node| node == name).filter(|id| says_it(*id)));
-            ids.collect::<Option<_>>().filter(|_| !list.is_empty() && config.is_quorum(says_it))
-        };
-        let successor = |id: &MemberId| {
-            let is_here = *id == me || self.is_present(*id);
-            current(&|node| !is_here && is_of(*id, node)).unwrap_or(*id)
-        };
-        let agreed = config.voters.iter().filter_map(|id| list_of(*id)).find_map(agreed);
-        let mut new_voters =
-            agreed.unwrap_or_else(|| config.voters.iter().map(successor).collect());
-        new_voters.sort_unstable();
-        learners.retain(|id| !new_voters.contains(id));
-        (new_voters != config.voters).then(|| Config {
-            voters: config.voters.clone(),
-            new_voters,
-            learners,
-        })
     }
 
     /// Whether each connected node of the list is a voter in its present life, if one of its name votes at all.

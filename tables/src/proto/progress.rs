@@ -4,10 +4,10 @@
 
 use std::time::Duration;
 
-use super::Sizes;
 use super::replica::Replica;
 use super::snapshot_transfer::SnapshotSender;
 use super::wire::{Append, Appended, Body, Echo};
+use super::{SILENCE_MAX, Sizes};
 
 /// Messages of entries that may be on their way to one follower. Count. They fill half of a lane.
 const WINDOW: u64 = 8;
@@ -49,6 +49,14 @@ impl Progress {
             is_probing: true,
             snapshot: None,
         }
+    }
+
+    /// Whether it answers, and lacks no more entries than one window holds.
+    pub(super) fn is_caught_up(&self, now: Duration, replica: &Replica, sizes: &Sizes) -> bool {
+        let missing = replica.log.weight(self.match_index, replica.last_applied());
+        self.match_index >= replica.log.snapshot_index().max(1)
+            && missing <= WINDOW * sizes.message_bytes
+            && now < self.last_heard + SILENCE_MAX
     }
 
     pub(super) const fn mark_due(&mut self) {
@@ -120,7 +128,7 @@ impl Progress {
             !snapshot.confirm(transfer, count) || snapshot.is_done()
         };
         if self.snapshot.take_if(is_over).is_some() {
-            self.rewinds = self.rewinds + 1;
+            self.rewinds += 1;
             self.is_due = true;
         }
     }
@@ -137,7 +145,7 @@ impl Progress {
         let commit = replica.commit_index();
         if self.sent_index < log.snapshot_index() {
             self.sent_index = log.snapshot_index();
-            self.rewinds = self.rewinds + 1;
+            self.rewinds += 1;
             self.is_probing = true;
             self.is_due = true;
         }

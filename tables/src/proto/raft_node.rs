@@ -2,13 +2,14 @@
 
 use std::time::Duration;
 
+use super::client::Client;
 use super::election::Election;
-use super::leader::LeaderState;
+use super::leader::{LeaderState, Proposed};
 use super::log::Outgoing;
 use super::membership::Membership;
 use super::replica::Replica;
-use super::wire::{Body, Group, MemberId, Standing};
-use super::{Halt, Random, Sizes};
+use super::wire::{Body, Group, MemberId, Position, Standing};
+use super::{Halt, Random, SILENCE_MAX, Sizes};
 
 /// Messages with a higher term are ignored: no correct member reaches it.
 const TERM_MAX: u64 = 1 << 62;
@@ -20,9 +21,18 @@ pub(super) struct RaftNode {
     election: Election,
     leader_state: Option<LeaderState>,
     resigned: u64,
-    /// Whether its rows are in a reformed group, which it is to follow.
-    pub(super) is_reformed: bool,
+    /// After a handover, it does not campaign before this time.
+    campaign_after: Duration,
+    reform: Option<Reform>,
     random: Random,
+}
+
+/// A reform of this member's group that it has witnessed.
+#[derive(Debug, Clone, Copy)]
+struct Reform {
+    new_group: Group,
+    /// The new group has the old log up to this entry.
+    last: Position,
 }
 
 impl RaftNode {
@@ -34,7 +44,8 @@ impl RaftNode {
             election,
             leader_state: None,
             resigned: 0,
-            is_reformed: false,
+            campaign_after: now,
+            reform: None,
             random,
         }
     }
@@ -80,7 +91,10 @@ impl RaftNode {
     }
 
     pub(super) fn deadline(&self) -> Duration {
-        self.leader_state.as_ref().map_or_else(|| self.election.deadline(), LeaderState::deadline)
+        self.leader_state.as_ref().map_or_else(
+            || self.election.deadline().max(self.campaign_after),
+            LeaderState::deadline,
+        )
     }
 
     /// A member has come or said something new about itself; or, without a standing, it has gone.
@@ -97,17 +111,29 @@ impl RaftNode {
         }
     }
 
-    /// A connected node has named one group, and now names another one.
+    /// A connected node has moved from one group to another.
     ///
-    /// Only a member that sees the reform happen follows it, and only if that node's log went as far as its own. Any other
-    /// may have writes that the new group lacks, so it keeps its rows.
+    /// A member follows a reform only if it sees it happen: only then does it know how much of the old log the new group has.
     pub(super) fn on_change_of_group(&mut self, before: &Standing, after: Option<Group>) {
-        let is_later = |it: Group| it.family == self.group.family && it.began > self.group.began;
-        let has_all = before.stalled_at.is_some_and(|last| last >= self.replica.log.last());
-        self.is_reformed |= has_all
-            && before.group == Some(self.group)
-            && after.is_some_and(is_later)
-            && self.leader().is_none();
+        let is_later = |it: &Group| it.family == self.group.family && it.began > self.group.began;
+        if before.group == Some(self.group)
+            && self.leader().is_none()
+            && let Some(new_group) = after.filter(is_later)
+            && let Some(last) = before.stalled_at.filter(|last| *last >= self.replica.log.last())
+        {
+            self.reform = Some(Reform { new_group, last });
+        }
+    }
+
+    /// The reformed group that has all of this member's log, while its own group has no leader.
+    pub(super) fn reformed_into(&self) -> Option<Group> {
+        let has_all = |it: &Reform| it.last >= self.replica.log.last() && self.leader().is_none();
+        self.reform.filter(has_all).map(|reform| reform.new_group)
+    }
+
+    /// This node is shutting down.
+    pub(super) fn on_leaving(&mut self) {
+        self.as_leader(|leader, _| leader.on_leaving());
     }
 
     pub(super) fn on_message(
@@ -173,11 +199,11 @@ impl RaftNode {
                 self.as_leader(|leader_state, _| leader_state.on_pieces(from, transfer, count));
             }
             Body::Submit(ops) => {
-                self.as_leader(|leader_state, replica| leader_state.on_submit(&ops, replica))
+                self.as_leader(|leader_state, replica| leader_state.on_submit(&ops, replica));
             }
             Body::Read { number, session } => {
                 self.as_leader(|leader_state, replica| {
-                    leader_state.on_read(now, from, number, session, replica)
+                    leader_state.on_read(now, from, number, session, replica);
                 });
             }
             Body::Appended(_) | Body::Piece(_) | Body::ReadAt { .. } => {}
@@ -196,26 +222,33 @@ impl RaftNode {
                     self.replica.log.step_down();
                 }
             }
-            None if self.replica.log.is_leader() => {}
+            None if self.replica.log.is_leader() || now < self.campaign_after => {}
             None => {
-                self.election.on_elapsed(now, &mut self.replica.log, &mut self.random, outgoing)
+                self.election.on_elapsed(now, &mut self.replica.log, &mut self.random, outgoing);
             }
         }
         self.sync_role(now);
     }
 
-    /// As the leader, answers reads, and appends the next entry; `true` if there was one.
+    /// As the leader, answers reads, and appends the next entry or hands over. Returns whether it has done one of the two.
     pub(super) fn advance(
         &mut self,
         now: Duration,
         members: &Membership,
-        token: u64,
+        client: &Client,
         sizes: &Sizes,
         outgoing: &mut Outgoing,
     ) -> bool {
         let Some(leader_state) = &mut self.leader_state else { return false };
         leader_state.confirm_reads(&self.replica, outgoing);
-        leader_state.propose(now, &mut self.replica, members, token, sizes)
+        let proposed = leader_state.propose(now, &mut self.replica, members, client, sizes);
+        if proposed == Proposed::Handover {
+            // The followers learn of this from the next hello, and campaign at once.
+            self.replica.log.step_down();
+            self.sync_role(now);
+            self.campaign_after = now + SILENCE_MAX;
+        }
+        proposed != Proposed::Nothing
     }
 
     /// Sends followers what is due, and drops the entries that nobody is likely to need.
@@ -227,7 +260,7 @@ impl RaftNode {
         outgoing: &mut Outgoing,
     ) {
         self.as_leader(|leader_state, replica| {
-            leader_state.flush(now, replica, members, sizes, outgoing)
+            leader_state.flush(now, replica, members, sizes, outgoing);
         });
         self.replica
             .compact(self.leader_state.as_ref().and_then(LeaderState::oldest_needed), sizes);

@@ -118,7 +118,7 @@ impl Reads {
     /// The next question for the leader.
     pub(super) fn flush(&mut self, now: Duration, renews: Option<u64>) -> Option<Body> {
         self.ask_at(renews).filter(|at| *at <= now)?;
-        self.numbers = self.numbers + 1;
+        self.numbers += 1;
         self.asked = Some((now, self.tickets, renews));
         let number = self.numbers;
         let ticket = self.tickets;

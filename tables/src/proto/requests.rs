@@ -10,14 +10,14 @@ use std::time::Duration;
 use bytes::Bytes;
 use starlings_replication::proto::batch::{Batch, MESSAGES_MAX};
 
-use super::wire::{MemberId, Op, Outcome, Request, Sessions};
+use super::wire::{MemberId, Op, Outcome, Request, Session, Sessions};
 use super::{HEARTBEAT, Random, Sizes, WAIT_MAX};
 
-/// Writes of one node that wait for their outcome; further ones are refused. Count.
-const REQUESTS_MAX: usize = 1024;
+/// Writes of one node that wait for their outcome. Count. Further writers wait for room.
+pub(crate) const REQUESTS_MAX: usize = 1024;
 
 /// Their bytes, with the same effect.
-const REQUESTS_BYTES_MAX: usize = 16 << 20;
+pub(crate) const REQUESTS_BYTES_MAX: usize = 16 << 20;
 
 /// How far the number of a request that is sent may be above that of the oldest one. Count. It bounds the outcomes that
 /// the store keeps of one session.
@@ -128,8 +128,8 @@ impl Requests {
 
     fn add(&mut self, kind: Kind) -> u64 {
         let pending = Pending { kind, sent: None };
-        self.numbers = self.numbers + 1;
-        self.bytes = self.bytes + pending.bytes();
+        self.numbers += 1;
+        self.bytes += pending.bytes();
         self.pending.insert(self.numbers, pending);
         self.numbers
     }
@@ -163,8 +163,10 @@ impl Requests {
             return false;
         };
         let open = sessions.open.get(&id);
-        // The first: a beginning that came twice has made another session with this token.
-        let known = open.or_else(|| sessions.ended.iter().find(|it| it.token == self.token));
+        // Several ended sessions can have this token: a `Begin` that is sent again after its session has expired opens
+        // another one. This node sends requests in only one of them, so only that one can have outcomes.
+        let is_own = |it: &&Session| it.token == self.token && !it.outcomes.is_empty();
+        let known = open.or_else(|| sessions.ended.iter().find(is_own));
         let oldest = self.pending.keys().next().copied().unwrap_or(u64::MAX);
         for (number, outcome) in known.into_iter().flat_map(|it| it.outcomes.range(oldest..)) {
             if self.take(*number).is_some_and(|it| !matches!(it.kind, Kind::Release(_))) {
@@ -172,10 +174,8 @@ impl Requests {
             }
         }
         if open.is_none() {
-            // One with requests is this node's. Without any, it may be the twin of one that is forgotten.
-            let is_known = known.is_some_and(|it| {
-                !it.outcomes.is_empty() || sessions.ended.len() < super::store::ENDED_MAX
-            });
+            // Without outcomes, no request was applied, unless the session is too old to be remembered.
+            let is_known = known.is_some() || sessions.ended.len() < super::store::ENDED_MAX;
             self.reset(is_known, random, answers);
         }
         open.is_none()
@@ -258,7 +258,7 @@ impl Requests {
             };
             op.write(batch.get_or_insert_default());
             bytes = bytes + pending.bytes() + 32;
-            self.sent_bytes = self.sent_bytes + pending.bytes();
+            self.sent_bytes += pending.bytes();
             pending.sent = Some(now);
             self.unsent = number + 1;
         }

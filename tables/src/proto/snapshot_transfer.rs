@@ -132,7 +132,7 @@ impl SnapshotReceiver {
         }
         let mut has_last = false;
         while let Some(piece) = self.early.remove(&self.count) {
-            self.count = self.count + 1;
+            self.count += 1;
             has_last = piece.is_last;
             if self.read(&piece.bytes).is_none() {
                 *self = Self { transfer, ..Self::default() };

@@ -1,5 +1,7 @@
 //! The machine of one node: which group it is in, and the order in which its parts take their steps.
 
+mod reform;
+
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -9,6 +11,7 @@ use starlings_replication::proto::{Input, Machine, Output};
 use starlings_runtime::{NodeId, NodeInstance};
 
 use super::client::Client;
+use super::departure::Departure;
 use super::leader_changes::LeaderChanges;
 use super::log::{HardState, Outgoing};
 use super::membership::{Membership, is_behind, is_of, new_id};
@@ -17,14 +20,14 @@ use super::raft_node::RaftNode;
 use super::replica::Replica;
 use super::store::Snapshot;
 use super::wire::{
-    Body, Config, Group, HELLO, Hello, MEMBER, Mark, MemberId, OP_MAX, Position, Route, Standing,
+    Body, Config, Group, HELLO, Hello, HelloTail, MEMBER, Mark, MemberId, OP_MAX, Route, Standing,
 };
-use super::{Cause, Event, HEARTBEAT, Halt, Random, ReformError, SILENCE_MAX, Sizes, View};
+use super::{Cause, Event, HEARTBEAT, Halt, Random, Sizes, View};
 
 type Outbox = Vec<Output<Event>>;
 
-/// How long a blank member has had no leader before it may forget its group. 15 s: no election takes that long.
-const ABANDON_AFTER: Duration = Duration::from_secs(15);
+/// How long a group has had no leader before it counts as unable to elect one. 15 s: no election takes that long.
+const LEADERLESS_MAX: Duration = Duration::from_secs(15);
 
 /// What a node begins with.
 #[derive(Debug)]
@@ -48,7 +51,14 @@ pub struct State {
     /// Its id in its group, or in the one that will invite it.
     id: MemberId,
     raft: Option<RaftNode>,
+    /// Its member in the old group, while `raft` waits for the snapshot of a reformed one.
+    fallback: Option<RaftNode>,
     membership: Membership,
+    /// When a related node last said its first hello.
+    peer_met_at: Duration,
+    may_bootstrap: bool,
+    /// Whether it has created a group since that was last asked.
+    has_bootstrapped: bool,
     client: Client,
     file: Option<Persistence>,
     opened: Mark,
@@ -66,6 +76,7 @@ pub struct State {
 #[derive(Debug)]
 struct LastHello {
     standing: Standing,
+    tail: HelloTail,
     /// The number of hellos that it has sent.
     serial: u64,
     /// When the next hello is due, even if nothing has changed.
@@ -99,13 +110,22 @@ impl State {
         let mut state = Self {
             id: new_id(&me.node, &mut random),
             raft: None,
+            fallback: None,
+            peer_met_at: now,
+            may_bootstrap: true,
+            has_bootstrapped: false,
             client: Client::new(list.is_empty(), random.fork()),
             membership: Membership::new(me.node.clone(), list),
             file: file.is_some().then(|| Persistence::new(saves)),
             opened: Mark { start: random.next(), saves },
             halt: None,
             is_halt_reported: false,
-            last_hello: LastHello { standing: Standing::default(), serial: 0, next_at: now },
+            last_hello: LastHello {
+                standing: Standing::default(),
+                tail: HelloTail::default(),
+                serial: 0,
+                next_at: now,
+            },
             shown: None,
             leader_changes: LeaderChanges::new(now),
             me,
@@ -163,51 +183,37 @@ impl State {
         self.step_with(now, outgoing, outbox);
     }
 
-    /// Makes a new group of this node's rows, with it as the only voter.
-    ///
-    /// # Errors
-    /// Any [`ReformError`]; nothing has changed.
-    pub fn reform(&mut self, now: Duration, outbox: &mut Outbox) -> Result<(), ReformError> {
-        let is_busy = self.is_saving();
-        let raft = self.raft.as_mut().filter(|_| self.halt.is_none()).ok_or(ReformError::NoRows)?;
-        let last = raft.replica.log.last();
-        let has_quorum = self.membership.have_quorum(self.id, raft.replica.log.config());
-        let is_lost = !has_quorum
-            && self.membership.unrelated_member().is_none()
-            && raft.leaderless_since().is_some_and(|since| since + SILENCE_MAX <= now);
-        // The only member leaves nobody behind: it gets a new epoch, as after it was restored from a backup.
-        let is_only = raft.replica.log.config().is_only(self.id);
-        if is_busy || !(is_lost || is_only) {
-            return Err(ReformError::NotLost);
-        }
-        if raft.replica.is_blank() && !is_only {
-            return Err(ReformError::NoRows);
-        }
-        if let Some(node) = self.membership.ahead_of(last) {
-            return Err(ReformError::Behind(node.clone()));
-        }
-        // All entries: some that are not known to be committed may have been acknowledged.
-        if let Err(halt) = raft.replica.apply_up_to(last.index) {
-            self.halt = Some(halt);
-            return Err(ReformError::NoRows);
-        }
-        let mut snapshot = raft.replica.snapshot().ok_or(ReformError::NoRows)?;
-        let old = raft.group;
-        let id = self.id;
-        self.leave_group(now, outbox);
-        // By its id it knows that the sessions of the old group have no node any more.
-        self.id = if is_only { id } else { self.id };
-        snapshot.head.config = Config { voters: vec![self.id], ..Config::default() };
-        // Beyond the first entry, so that those who join get the snapshot.
-        snapshot.head.last = Position { term: last.term, index: last.index + 1 };
-        let group = Group {
-            family: old.family,
-            began: self.clock(now).max(old.began.saturating_add(1)),
-            salt: self.random.next(),
-        };
-        self.enter(now, group, Replica::new(self.id, snapshot));
-        self.step(now, outbox);
-        Ok(())
+    /// Keeps this node from creating an empty group.
+    pub const fn forbid_bootstrap(&mut self) {
+        self.may_bootstrap = false;
+    }
+
+    /// Whether this node has created an empty group since the last call.
+    pub(crate) fn take_bootstrapped(&mut self) -> bool {
+        std::mem::take(&mut self.has_bootstrapped)
+    }
+
+    /// Whether this node is a voter that has restarted without its rows, and a leader has yet to give it its vote back.
+    #[must_use]
+    pub fn awaits_vote(&self) -> bool {
+        let voters = self.config().map_or(&[][..], |config| &config.voters);
+        let had_vote = voters.is_empty() || voters.iter().any(|id| is_of(*id, &self.me.node));
+        self.halt.is_none()
+            && self.list().contains(&self.me.node)
+            && (self.leader().is_some() || self.membership.is_leader_present())
+            && had_vote
+            && !voters.contains(&self.id)
+    }
+
+    /// Whether the group loses its quorum for good if this node leaves now, although other voters keep running.
+    #[must_use]
+    pub fn breaks_quorum(&self) -> bool {
+        self.departure().is_some_and(|departure| departure.breaks_quorum())
+    }
+
+    fn departure(&self) -> Option<Departure<'_>> {
+        let raft = self.raft.as_ref().filter(|_| self.halt.is_none())?;
+        Some(Departure { raft, membership: &self.membership, has_file: self.file.is_some() })
     }
 
     /// What the node knows of its group.
@@ -249,7 +255,7 @@ impl State {
     /// Its copy as it is.
     #[must_use]
     pub fn snapshot(&self) -> Option<Snapshot> {
-        self.raft.as_ref()?.replica.snapshot()
+        self.fallback.as_ref().or(self.raft.as_ref())?.replica.snapshot()
     }
 
     /// Why it takes no part any more, if so.
@@ -263,6 +269,9 @@ impl State {
     pub fn cause(&self) -> Cause {
         if self.last_hello.standing.is_stuck {
             return Cause::Stuck(self.me.node.clone());
+        }
+        if !self.may_bootstrap && self.raft.is_none() && self.membership.are_all_without_group() {
+            return Cause::NoGroup;
         }
         let config = self.config().filter(|config| !config.is_quorum(|id| self.is_up(id)));
         let voters = config.into_iter().flat_map(|it| it.members().filter(|id| it.is_voter(*id)));
@@ -303,9 +312,14 @@ impl State {
     }
 
     fn enter(&mut self, now: Duration, group: Group, replica: Replica) {
-        self.id = replica.log.me();
-        self.raft = Some(RaftNode::new(now, group, replica, self.random.fork()));
-        self.membership.set_group(Some(group));
+        let raft = RaftNode::new(now, group, replica, self.random.fork());
+        self.set_raft(raft);
+    }
+
+    fn set_raft(&mut self, raft: RaftNode) {
+        self.id = raft.me();
+        self.membership.set_group(Some(raft.group));
+        self.raft = Some(raft);
     }
 
     /// Forgets the group, and so the id: it has promised that group things.
@@ -331,7 +345,11 @@ impl State {
         outbox: &mut Outbox,
     ) {
         let is_read = match message.number {
-            HELLO => message.read().map(|(hello, _)| self.on_hello(now, from, &hello, outbox)),
+            HELLO => message.read().map(|(hello, rest)| {
+                let tail =
+                    postcard::take_from_bytes(rest).map(|(tail, _)| tail).unwrap_or_default();
+                self.on_hello(now, from, &hello, tail, outbox);
+            }),
             MEMBER => message.read().map(|((route, body), _)| {
                 match self.file.as_mut().filter(|it| it.is_busy()) {
                     Some(file) => file.hold(Incoming { from: from.clone(), route, body }),
@@ -343,9 +361,19 @@ impl State {
         outbox.extend(is_read.is_none().then(|| Output::refusal(from, message, "it is malformed")));
     }
 
-    fn on_hello(&mut self, now: Duration, from: &NodeInstance, hello: &Hello, outbox: &mut Outbox) {
+    fn on_hello(
+        &mut self,
+        now: Duration,
+        from: &NodeInstance,
+        hello: &Hello,
+        tail: HelloTail,
+        outbox: &mut Outbox,
+    ) {
         let config = self.raft.as_ref().map(|raft| raft.replica.log.config());
-        let Some(before) = self.membership.on_hello(from, hello, config) else { return };
+        let Some(before) = self.membership.on_hello(from, hello, tail, config) else { return };
+        if before.is_none() && self.membership.is_related_to(from) {
+            self.peer_met_at = now;
+        }
         if hello.asks {
             self.send_hello(vec![from.clone()], false, outbox);
         }
@@ -368,7 +396,7 @@ impl State {
             outbox.extend(before.is_none().then(|| Output::Event(Event::Apart(from.node.clone()))));
         } else if standing.id == self.id && !is_of(self.id, &self.me.node) {
             self.halt.get_or_insert(Halt::Twin);
-        } else if is_other && !self.raft.as_ref().is_some_and(|raft| raft.is_reformed) {
+        } else if is_other && self.raft.as_ref().and_then(RaftNode::reformed_into).is_none() {
             outbox.push(Output::Event(Event::OtherGroup(from.node.clone())));
         }
     }
@@ -432,7 +460,9 @@ impl State {
         }
         if let Some(raft) = &mut self.raft {
             raft.flush(now, &self.membership, &self.sizes, &mut outgoing);
-            if let Some(file) = self.file.as_mut().filter(|_| !raft.replica.is_saved()) {
+            // The file keeps the rows of the old group until the reformed one has sent its snapshot.
+            let must_save = !raft.replica.is_saved() && self.fallback.is_none();
+            if let Some(file) = self.file.as_mut().filter(|_| must_save) {
                 let snapshot = raft.replica.take_due_snapshot(&self.sizes);
                 let log = &raft.replica.log;
                 let identity = Identity {
@@ -458,13 +488,20 @@ impl State {
         self.send(&mut outgoing, outbox);
     }
 
-    /// Leaves a group that is void or was reformed, and founds one if that is this node's part.
+    /// Leaves a group that was reformed or abandoned, and bootstraps one if it is this node's turn.
     fn choose_group(&mut self, now: Duration, outgoing: &mut Outgoing, outbox: &mut Outbox) {
-        if self.raft.as_ref().is_some_and(|raft| self.should_leave_group(now, raft)) {
+        let group = self.group();
+        self.follow_reform(now, outbox);
+        if self.fallback.is_none()
+            && self.raft.as_ref().is_some_and(|raft| self.is_abandoned(now, raft))
+        {
             self.leave_group(now, outbox);
+        }
+        if self.group() != group {
             outgoing.clear();
         }
         if self.raft.is_none()
+            && self.may_bootstrap
             && let Some(voters) = self.membership.bootstrap_voters(self.id)
         {
             let group = Group { family: self.random.next(), began: self.clock(now), salt: 0 };
@@ -472,21 +509,23 @@ impl State {
             if let Some(raft) = &mut self.raft {
                 raft.bootstrap(now, &voters, outgoing);
             }
+            self.has_bootstrapped = true;
         }
     }
 
-    fn should_leave_group(&self, now: Duration, raft: &RaftNode) -> bool {
+    /// Whether the group of a blank member never came about, or must yield to one that has rows.
+    fn is_abandoned(&self, now: Duration, raft: &RaftNode) -> bool {
         let is_blank = raft.replica.is_blank();
         let members = &self.membership;
         let is_stalled = |time| raft.leaderless_since().is_some_and(|since| since + time <= now);
         // A blank leader knows that its group has nothing, and yields to rows that it had not seen when it was founded.
         let yields = members.node_of_other_group().is_some()
-            && (raft.leader_state().is_some() || is_stalled(ABANDON_AFTER));
+            && (raft.leader_state().is_some() || is_stalled(LEADERLESS_MAX));
         // A connected majority will elect, and a hello of a node that stands still may be older than its first operation.
-        let is_abandoned = is_stalled(ABANDON_AFTER)
+        let is_abandoned = is_stalled(LEADERLESS_MAX)
             && members.are_blank()
             && !members.have_quorum(self.id, raft.replica.log.config());
-        (is_blank && (yields || is_abandoned)) || raft.is_reformed
+        is_blank && (yields || is_abandoned)
     }
 
     /// Applies what is committed, answers callers, and hands their requests to the leader. `true`: that has led to more.
@@ -524,11 +563,10 @@ impl State {
         let own: Vec<_> = outgoing.extract_if(.., |(to, _)| *to == me).collect();
         let has_own = !own.is_empty();
         own.into_iter().for_each(|(_, body)| self.deliver(now, me, body, outgoing));
-        let token = self.client.token();
-        let has_entry = self
-            .raft
-            .as_mut()
-            .is_some_and(|it| it.advance(now, &self.membership, token, &self.sizes, outgoing));
+
+        let has_entry = self.raft.as_mut().is_some_and(|it| {
+            it.advance(now, &self.membership, &self.client, &self.sizes, outgoing)
+        });
         has_own || has_entry || outgoing.iter().any(|(to, _)| *to == me)
     }
 
@@ -554,11 +592,21 @@ impl State {
             (_, None) => Standing { id: self.id, is_blank: true, ..Standing::default() },
         };
         let standing = Standing { has_halted: self.halt.is_some(), ..standing };
-        if standing == self.last_hello.standing && now < self.last_hello.next_at {
+        let is_leaving = self.client.is_leaving();
+        let tail = HelloTail {
+            is_leader: self.leader() == Some(self.id),
+            is_leaving,
+            must_stay: is_leaving && self.would_lose(),
+        };
+        if standing == self.last_hello.standing
+            && tail == self.last_hello.tail
+            && now < self.last_hello.next_at
+        {
             return;
         }
         let count = u32::try_from(self.membership.peers().count()).unwrap_or(u32::MAX);
         self.last_hello.standing = standing;
+        self.last_hello.tail = tail;
         self.last_hello.next_at = now + HEARTBEAT * (1 + count / 16);
         if !self.list().is_empty() && self.halt.is_none() {
             let leader =
@@ -584,7 +632,10 @@ impl State {
             let marks = self.membership.marks();
             let hello =
                 Hello { serial, asks, list, standing, op_max: OP_MAX, opened: self.opened, marks };
-            outbox.push(Output::Send { to, bytes: Batch::of(HELLO, Need::Required, &hello) });
+            outbox.push(Output::Send {
+                to,
+                bytes: Batch::of(HELLO, Need::Required, &(hello, self.last_hello.tail)),
+            });
         }
     }
 }
@@ -613,6 +664,9 @@ impl Machine for State {
             }
             Input::Leaving => {
                 self.with_client(outbox, |client, events| client.set_leaving(true, events));
+                if let Some(raft) = &mut self.raft {
+                    raft.on_leaving();
+                }
                 outbox.push(Output::Event(Event::Leaving));
             }
             Input::Elapsed => {
@@ -640,36 +694,29 @@ impl Machine for State {
             .min()
     }
 
-    /// Its session has ended, and the others have all that it has. A voter without a file also waits until the nodes that
-    /// were restarted before it have their places: else a rolling restart would lose a majority of the memories.
-    fn has_left(&self) -> bool {
-        let Some(raft) = self.raft.as_ref().filter(|_| self.halt.is_none()) else { return true };
-        let log = &raft.replica.log;
-        let config = raft.replica.log.config();
-        if !self.membership.have_quorum(self.id, config) {
-            return true;
-        }
-        let is_needed = self.file.is_none() && config.is_voter(self.id);
-        let is_settled = self.membership.are_replacements_promoted(config)
-            && raft.replica.last_applied() == log.last().index;
-        let lags = |id| {
-            self.membership.is_present(id)
-                && raft
-                    .leader_state()
-                    .is_some_and(|it| it.match_index(id) < log.snapshot_index().max(1))
-        };
-        self.client.has_left()
-            && !self.is_saving()
-            && (!is_needed || (is_settled && !config.members().any(lags)))
+    /// A listed node is ready once it has heard from the connected nodes, unless it waits for its vote.
+    fn is_ready(&self) -> bool {
+        let has_heard_all = self.membership.peers().all(|(_, is_silent)| !is_silent);
+        !self.list().contains(&self.me.node) || (has_heard_all && !self.awaits_vote())
     }
 
-    /// While a node waits for its place, this one waits for as long as the kit allows.
+    /// The group does not need this node any more, its session has ended, and another node leads. Without a quorum, the
+    /// last two cannot happen.
+    fn has_left(&self) -> bool {
+        let Some(departure) = self.departure() else { return true };
+        let has_quorum =
+            self.config().is_some_and(|config| self.membership.have_quorum(self.id, config));
+        let is_done = self.client.has_left() && !self.is_saving() && !departure.awaits_successor();
+        !departure.must_stay() && (is_done || !has_quorum)
+    }
+
+    fn would_lose(&self) -> bool {
+        self.departure().is_some_and(|departure| departure.must_stay())
+    }
+
+    /// Changes when the wait for the other voters ends, so that the rest of the departure gets its own time.
     fn taken(&self) -> u64 {
-        if self.config().is_some_and(|config| !self.membership.are_replacements_promoted(config)) {
-            self.last_hello.serial
-        } else {
-            0
-        }
+        u64::from(self.would_lose())
     }
 
     fn holding(&self) -> Holding {

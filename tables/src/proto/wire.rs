@@ -89,6 +89,16 @@ pub struct Hello {
     pub marks: Vec<(MemberId, Mark)>,
 }
 
+/// Follows a [`Hello`] in its message. Nodes of 0.1.2 neither send nor read it, and count as having sent the default.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct HelloTail {
+    pub(super) is_leader: bool,
+    /// Whether the node is shutting down.
+    pub(super) is_leaving: bool,
+    /// Whether it is shutting down, but stays for now because its group needs it.
+    pub(super) must_stay: bool,
+}
+
 /// Where a node stands.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Standing {

@@ -3,7 +3,6 @@
 use starlings::StartNodeError;
 use starlings::prelude::*;
 use starlings::tables::{Cause, KEY_BYTES_MAX, VALUE_BYTES_MAX, WRITES_MAX};
-use tokio::task::JoinSet;
 
 use crate::group::{
     Group, Idle, LIST, agreed, alone, assert_fails, connect, numbers, on_one_clock, put,
@@ -118,23 +117,6 @@ async fn a_closure_that_panics_writes_nothing_and_stops_nothing() {
     assert!(panics.await.is_err());
     put(&node, 2, 2).await;
     assert_eq!(agreed(&node).await, [(2, 2)]);
-}
-
-#[tokio::test(start_paused = true)]
-async fn writes_beyond_the_bound_of_a_node_are_refused() {
-    let (group, mut writes) = (Group::of_three().await, JoinSet::new());
-    let [_, node, _] = group.by_role();
-    put(&node, 0, 0).await;
-    group.silence(&node);
-    for (key, table) in (0..1100).zip(std::iter::repeat(numbers(&node).await)) {
-        writes.spawn(async move { table.put(&key, &0).await });
-    }
-    for _ in 1024..1100 {
-        assert_fails!(writes.join_next().await.unwrap().unwrap(), TableError::Overloaded);
-    }
-    group.heal(&node).await;
-    assert!(writes.join_all().await.iter().all(Result::is_ok));
-    assert_eq!(agreed(&node).await.len(), 1024);
 }
 
 #[tokio::test(start_paused = true)]

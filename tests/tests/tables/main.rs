@@ -13,6 +13,7 @@ mod bad_input;
 #[path = "../it/binary.rs"]
 mod binary;
 mod blocked;
+mod bursts;
 mod commands;
 mod files;
 mod formats;
@@ -21,6 +22,7 @@ mod indexes;
 mod locks;
 mod members;
 mod processes;
+mod restarts;
 mod saved;
 #[expect(dead_code, reason = "the other binary uses all of it")]
 #[path = "../it/shell.rs"]

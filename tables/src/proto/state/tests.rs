@@ -228,7 +228,7 @@ fn a_member_follows_no_reform_of_a_shorter_log() {
             3,
             Standing { id: 1, group: Some(Group { began: 2, ..GROUP }), ..Standing::default() },
         );
-        assert_eq!(voter.state.group().is_none(), follows);
+        assert_eq!(voter.state.group() != Some(GROUP), follows);
     }
 }
 

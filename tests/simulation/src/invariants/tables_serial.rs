@@ -99,6 +99,12 @@ impl TablesSerial {
                 check(self.is_reckless, || format!("the outcome of {number} is forgotten"))
             }
             Event::Dropped(number) => Err(format!("a copy has dropped the write {number}")),
+            Event::RemovedItself => {
+                Err("a leader has appended a configuration without itself".to_owned())
+            }
+            Event::DiscardedRows => {
+                Err("a node has discarded its rows before it had their replacement".to_owned())
+            }
             Event::Asked(_)
             | Event::Unknown(_)
             | Event::Fresh(..)

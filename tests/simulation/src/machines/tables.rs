@@ -10,8 +10,9 @@ use starlings_runtime::{AnyPid, NodeId, NodeInstance};
 use starlings_tables::proto::keys::Span;
 use starlings_tables::proto::row::Row;
 use starlings_tables::proto::rows::Rows;
+use starlings_tables::proto::store::Snapshot;
 use starlings_tables::proto::tree::Item as _;
-use starlings_tables::proto::wire::{Change, Group, MemberId, Outcome, Read, Write};
+use starlings_tables::proto::wire::{Change, Config, Group, MemberId, Outcome, Read, Write};
 use starlings_tables::proto::{self, Answer, Save, Saved, Setup, Sizes, State, View};
 
 use crate::world::{Input, InputOf, Machine, Output, OutputOf, Random};
@@ -93,6 +94,10 @@ pub enum Event {
     Lost(u8),
     /// The node has followed another group, which lacks this write that its readers had seen.
     Dropped(u64),
+    /// The node, as the leader, has appended a configuration in which it does not stay a voter.
+    RemovedItself,
+    /// The node has given up its rows, in memory or in its file, before it had their replacement.
+    DiscardedRows,
     /// What came of a reform.
     Reformed(Result<(), proto::ReformError>),
 }
@@ -293,7 +298,21 @@ impl Node {
     ) -> Option<T> {
         let (local, mut outbox) = (self.local(now), Vec::new());
         let state = self.state.as_mut()?;
-        let (outcome, status) = (act(state, local, &mut outbox), state.status());
+        let before = state.status();
+        let had_rows = has_rows(state);
+        let outcome = act(state, local, &mut outbox);
+        let status = state.status();
+        let Config { voters, new_voters, .. } = &status.config;
+        let staying = if new_voters.is_empty() { voters } else { new_voters };
+        if status.leader == Some(status.id)
+            && status.config != before.config
+            && !staying.contains(&status.id)
+        {
+            outputs.push(Output::Event(Event::RemovedItself));
+        }
+        if had_rows && status.group != before.group && !has_rows(state) {
+            outputs.push(Output::Event(Event::DiscardedRows));
+        }
         let led = status
             .group
             .filter(|_| status.leader == Some(status.id))
@@ -357,7 +376,11 @@ impl Node {
                 let takes =
                     self.random.between(Duration::from_micros(100), Duration::from_millis(30));
                 assert!(self.saving.is_none(), "one save at a time");
+                let is_used = |snapshot: &Snapshot| snapshot.head.sessions.begun > 0;
+                let empties_file = self.disc.as_ref().is_some_and(|disk| is_used(&disk.snapshot))
+                    && save.snapshot.as_ref().is_some_and(|snapshot| !is_used(snapshot));
                 self.saving = Some((now + takes + std::mem::take(&mut self.slow_save), *save));
+                return empties_file.then_some(Event::DiscardedRows).into_iter().collect();
             }
             proto::Event::Halted(_) => self.view = None,
             proto::Event::Apart(_)
@@ -407,6 +430,10 @@ impl Node {
         );
         self.disc = Some(Saved { identity, snapshot, entries: log.into_values().collect() });
     }
+}
+
+fn has_rows(state: &State) -> bool {
+    state.snapshot().is_some_and(|snapshot| snapshot.head.sessions.begun > 0)
 }
 
 const fn is_save(output: &KitOutput<proto::Event>) -> bool {

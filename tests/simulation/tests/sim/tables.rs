@@ -5,6 +5,9 @@
 
 mod cases;
 mod cluster;
+mod departures;
+mod reforms;
+mod sessions;
 
 use std::time::Duration;
 

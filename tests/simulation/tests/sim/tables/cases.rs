@@ -9,7 +9,12 @@ use starlings_tables::proto::{COPIES_MAX, Cause, Halt, ReformError};
 use super::cluster::{Cluster, secs};
 
 /// Runs a case on three voters, and lets them come to rest.
-fn case(label: &'static str, disc: Disc, is_reckless: bool, steps: impl Fn(&mut Cluster) + Sync) {
+pub(super) fn case(
+    label: &'static str,
+    disc: Disc,
+    is_reckless: bool,
+    steps: impl Fn(&mut Cluster) + Sync,
+) {
     run_all(&seeds(12), |seed| {
         let weather = Weather::sessions(&mut Random::new(seed));
         let mut cluster = Cluster::new(label, seed, (3, 3), weather, disc, is_reckless);
@@ -19,7 +24,7 @@ fn case(label: &'static str, disc: Disc, is_reckless: bool, steps: impl Fn(&mut 
 }
 
 /// Waits until the group is whole and all have written. Gives the leader, and the two others.
-fn settled(cluster: &mut Cluster) -> [usize; 3] {
+pub(super) fn settled(cluster: &mut Cluster) -> [usize; 3] {
     cluster.expect("the group is whole", secs(30), Cluster::is_whole);
     (0..3).for_each(|node| cluster.write(node));
     cluster.world.run_for(secs(1));

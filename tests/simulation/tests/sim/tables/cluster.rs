@@ -152,10 +152,21 @@ impl Cluster {
 
     /// Shuts a node down as the kit does, and starts it again.
     pub(super) fn restart_in_order(&mut self, node: usize) {
-        self.world.command(node, Command::Leave);
-        self.until(secs(20), |it| it.state(node).is_none_or(State::has_left));
-        self.world.crash(node);
+        self.shut_down(node);
         self.start(node, self.disc);
+    }
+
+    /// Shuts a node down gracefully, and returns how long that took.
+    pub(super) fn shut_down(&mut self, node: usize) -> Duration {
+        let began = self.world.now();
+        self.world.command(node, Command::Leave);
+        self.until(secs(20), |it| it.has_left(node));
+        self.world.crash(node);
+        self.world.now() - began
+    }
+
+    pub(super) fn has_left(&self, node: usize) -> bool {
+        self.state(node).is_none_or(State::has_left)
     }
 
     /// Restarts a node that has rows without a list of voters, by mistake. Its next start has the list again.

@@ -1,0 +1,105 @@
+//! Decides when a node that shuts down may leave its group.
+//!
+//! A voter without a file takes its vote and its rows with it, and its restarted node joins as a new member. Only a quorum
+//! can admit that member. So such a voter stays until the other voters are a quorum without it.
+
+use super::membership::Membership;
+use super::raft_node::RaftNode;
+use super::wire::{Config, MemberId};
+
+/// The group as a member that shuts down sees it.
+pub(super) struct Departure<'a> {
+    pub(super) raft: &'a RaftNode,
+    pub(super) membership: &'a Membership,
+    pub(super) has_file: bool,
+}
+
+impl Departure<'_> {
+    /// Whether the group would lose its quorum or some writes if this member left now, and waiting may prevent that.
+    pub(super) fn must_stay(&self) -> bool {
+        if !self.is_volatile_voter() {
+            return false;
+        }
+        if self.quorum_remains() {
+            return !self.is_config_settled();
+        }
+        let awaits_voters = !self.raft.replica.is_blank()
+            && !self.are_all_voters_leaving()
+            && self.may_quorum_return();
+        awaits_voters || self.has_follower_behind()
+    }
+
+    /// Whether another voter could lead, and none does yet. This member's vote may be needed for that.
+    pub(super) fn awaits_successor(&self) -> bool {
+        self.config().is_voter(self.raft.me())
+            && self.raft.leader().is_none_or(|leader| leader == self.raft.me())
+            && self.other_voters().any(|id| self.membership.is_staying(id))
+    }
+
+    /// Whether the group loses its quorum for good if this member leaves now, although it was meant to continue.
+    pub(super) fn breaks_quorum(&self) -> bool {
+        self.is_volatile_voter()
+            && !self.raft.replica.is_blank()
+            && !self.quorum_remains()
+            && !self.are_all_voters_leaving()
+    }
+
+    fn config(&self) -> &Config {
+        self.raft.replica.log.config()
+    }
+
+    fn other_voters(&self) -> impl Iterator<Item = MemberId> {
+        let config = self.config();
+        config.members().filter(move |id| *id != self.raft.me() && config.is_voter(*id))
+    }
+
+    fn is_volatile_voter(&self) -> bool {
+        !self.has_file && self.config().is_voter(self.raft.me())
+    }
+
+    /// Whether the voters that stay are a quorum. Of two voters that wait for each other, the lower id goes first.
+    fn quorum_remains(&self) -> bool {
+        self.config().is_quorum(|id| {
+            let waits_for_me = id > self.raft.me() && self.membership.tail_of(id).must_stay;
+            self.membership.is_staying(id) || (waits_for_me && self.membership.is_active(id))
+        })
+    }
+
+    /// Whether the latest configuration is committed, and no restarted voter waits for its vote.
+    fn is_config_settled(&self) -> bool {
+        let replica = &self.raft.replica;
+        let committed = replica.log.at(replica.last_applied());
+        committed.is_some_and(|(_, config)| config == *self.config())
+            && self.membership.are_replacements_promoted(self.config())
+    }
+
+    /// Whether this is a shutdown of the whole cluster: each other voter is leaving or has left, and none has restarted.
+    fn are_all_voters_leaving(&self) -> bool {
+        self.other_voters().all(|id| {
+            let latest = self.membership.replacement_of(id).unwrap_or(id);
+            self.membership.tail_of(latest).is_leaving
+        })
+    }
+
+    /// Whether the other voters can still become a quorum. Those that are gone for good must be replaced first, which takes a
+    /// quorum of the present configuration.
+    fn may_quorum_return(&self) -> bool {
+        let is_gone = |id| {
+            let has_left = self.membership.tail_of(id).is_leaving;
+            !self.membership.is_present(id)
+                && (has_left || self.membership.replacement_of(id).is_some())
+        };
+        let me = self.raft.me();
+        self.config().is_quorum(|id| id != me)
+            && self.config().is_quorum(|id| id == me || !is_gone(id))
+    }
+
+    /// Whether this member leads, and a member that stays lacks entries. `reform` on that member would lose them.
+    fn has_follower_behind(&self) -> bool {
+        let last = self.raft.replica.log.last().index;
+        self.raft.leader_state().is_some_and(|leader| {
+            let is_behind = |id| self.membership.is_staying(id) && leader.match_index(id) < last;
+            self.config().members().any(is_behind)
+        })
+    }
+}

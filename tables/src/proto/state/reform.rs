@@ -1,0 +1,105 @@
+//! `reform`: one survivor makes a new group of its rows, and the other survivors move over to it.
+//!
+//! A survivor keeps its old replica, and leaves its file alone, until it has the snapshot of the new group. If the reformer
+//! disappears before that, the survivor returns to its old replica, and can itself be reformed.
+
+use std::time::Duration;
+
+use super::{LEADERLESS_MAX, Outbox, State};
+use crate::proto::replica::Replica;
+use crate::proto::store::Snapshot;
+use crate::proto::wire::{Config, Group, Position};
+use crate::proto::{ReformError, SILENCE_MAX};
+
+impl State {
+    /// Makes a new group of this node's rows, with this node as the only voter.
+    ///
+    /// # Errors
+    /// Any [`ReformError`]; nothing has changed.
+    pub fn reform(&mut self, now: Duration, outbox: &mut Outbox) -> Result<(), ReformError> {
+        self.check_reform(now)?;
+        let raft = self.raft.as_mut().ok_or(ReformError::NoRows)?;
+        let last = raft.replica.log.last();
+        // Entries that are not known to be committed are applied too: some may have been acknowledged.
+        if let Err(halt) = raft.replica.apply_up_to(last.index) {
+            self.halt = Some(halt);
+            return Err(ReformError::NoRows);
+        }
+        let mut snapshot = raft.replica.snapshot().ok_or(ReformError::NoRows)?;
+        let old_group = raft.group;
+        // The only member keeps its id, by which it knows that the sessions of the old group have no node any more.
+        let kept_id = Some(self.id).filter(|id| raft.replica.log.config().is_only(*id));
+        self.leave_group(now, outbox);
+        self.id = kept_id.unwrap_or(self.id);
+        snapshot.head.config = Config { voters: vec![self.id], ..Config::default() };
+        // The log begins after the first entry, so that nodes that join get the snapshot.
+        snapshot.head.last = Position { term: last.term, index: last.index + 1 };
+        let group = Group {
+            family: old_group.family,
+            began: self.clock(now).max(old_group.began.saturating_add(1)),
+            salt: self.random.next(),
+        };
+        self.enter(now, group, Replica::new(self.id, snapshot));
+        self.step(now, outbox);
+        Ok(())
+    }
+
+    /// Whether a [`ReformError::NotLost`] only means that it is too early to tell: no quorum is connected, and no other
+    /// node leads.
+    #[must_use]
+    pub fn seems_lost(&self) -> bool {
+        self.raft.as_ref().is_some_and(|raft| {
+            !self.membership.have_quorum(self.id, raft.replica.log.config())
+                && self.membership.unrelated_member().is_none()
+                && raft.leader().is_none_or(|leader| leader == self.id)
+        })
+    }
+
+    fn check_reform(&self, now: Duration) -> Result<(), ReformError> {
+        let raft = self.raft.as_ref().filter(|_| self.halt.is_none()).ok_or(ReformError::NoRows)?;
+        if let Some(node) =
+            self.fallback.as_ref().and_then(|_| self.membership.node_with_rows_of(raft.group))
+        {
+            return Err(ReformError::Behind(node.clone()));
+        }
+        let is_leaderless_for =
+            |time| raft.leaderless_since().is_some_and(|since| since + time <= now);
+        let has_no_quorum = self.seems_lost() && is_leaderless_for(SILENCE_MAX);
+        let cannot_elect = self.membership.unrelated_member().is_none()
+            && is_leaderless_for(LEADERLESS_MAX)
+            && self.peer_met_at + LEADERLESS_MAX <= now;
+        // The only member leaves nobody behind. It gets a new epoch, which a restore from a backup needs.
+        let is_only = raft.replica.log.config().is_only(self.id);
+        if self.is_saving() || !(has_no_quorum || cannot_elect || is_only) {
+            return Err(ReformError::NotLost);
+        }
+        if raft.replica.is_blank() && !is_only {
+            return Err(ReformError::NoRows);
+        }
+        match self.membership.ahead_of(raft.replica.log.last()) {
+            Some(node) => Err(ReformError::Behind(node.clone())),
+            None => Ok(()),
+        }
+    }
+
+    /// Joins the group that was reformed from this node's group, or returns to the old one if the new one is out of reach
+    /// before its snapshot has arrived.
+    pub(super) fn follow_reform(&mut self, now: Duration, outbox: &mut Outbox) {
+        let Some(raft) = &self.raft else { return };
+        if raft.replica.last_applied() > 0 {
+            self.fallback = None;
+        }
+        let is_in_reach = |group: &Group| self.membership.node_with_rows_of(*group).is_some();
+        if let Some(group) = raft.reformed_into().filter(is_in_reach) {
+            let old = self.raft.take();
+            self.fallback = self.fallback.take().or(old);
+            self.leave_group(now, outbox);
+            self.enter(now, group, Replica::new(self.id, Snapshot::default()));
+        } else if self.fallback.is_some() && !is_in_reach(&raft.group) {
+            self.leave_group(now, outbox);
+            if let Some(old) = self.fallback.take() {
+                self.set_raft(old);
+            }
+        }
+    }
+}

@@ -1,0 +1,156 @@
+//! `reform`, called on the node itself or asked for by another node, such as an attached shell.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use serde::{Deserialize, Serialize};
+use starlings_replication::Driver;
+use starlings_replication::proto::batch::{self, Batch, Need};
+use starlings_runtime::{CallError, NodeId, NodeInstance, Reply};
+use tokio::time::{Instant, sleep};
+
+use crate::effects::Shared;
+use crate::error::TableError;
+use crate::proto::{ReformError, State};
+use crate::service::Tables;
+
+/// The message number of a request to reform, and of its answer.
+const REFORM: u32 = 5;
+
+/// How long `reform` waits for a group without a quorum to count as lost. 15 s: a leader needs up to 6 s to step down, and
+/// the group must then be leaderless for 5 s.
+const REFORM_WAIT_MAX: Duration = Duration::from_secs(15);
+
+/// The time between two attempts.
+const RETRY: Duration = Duration::from_millis(20);
+
+/// Why another node was not reformed.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
+#[error("{message}")]
+pub struct RemoteReformError {
+    /// The [`TableError::kind`] of the error there, or the kind of the failed call.
+    pub kind: String,
+    /// The text of that error.
+    pub message: String,
+}
+
+/// The outcome of one attempt.
+#[derive(Debug, Serialize, Deserialize)]
+enum Attempt<E> {
+    Reformed,
+    /// A later attempt may succeed.
+    TooEarly(E),
+    Failed(E),
+}
+
+impl Tables {
+    /// Makes a new Raft group of this node's rows, after a majority of the voters is gone for good. This node is then the only
+    /// voter, until all nodes of the list are back. The other connected survivors follow it, and keep their own rows until
+    /// they have received the new ones.
+    ///
+    /// Writes that only the lost voters had are lost. If those voters still run behind a partition, the result is a split
+    /// brain. So call this by hand only.
+    ///
+    /// A group counts as lost when no quorum is connected and it has had no leader for 5 s; this call waits for those
+    /// seconds. It also counts as lost when a connected quorum has elected no leader for 15 s. The only member of a group may
+    /// always reform it. Locks are lost, and later fencing tokens have a new epoch.
+    ///
+    /// # Errors
+    /// `Reform` if the group is not lost, or another node has more of its log: nothing has changed. `Storage` or `NoQuorum` if
+    /// the new group could not be saved within 5 s.
+    #[doc(alias = "force-new-cluster")]
+    pub async fn reform(&self) -> Result<(), TableError> {
+        self.check_open().await?;
+        retry(|| self.try_reform()).await
+    }
+
+    /// Has another node [reform](Tables::reform) its tables.
+    #[doc(hidden)]
+    pub async fn reform_on(&self, node: &NodeId) -> Result<(), RemoteReformError> {
+        retry(|| self.ask_to_reform(node)).await
+    }
+
+    async fn try_reform(&self) -> Attempt<TableError> {
+        let attempt = self.driver().command(|state, now, outbox| {
+            if state.is_saving() {
+                return Attempt::TooEarly(None);
+            }
+            match state.reform(now, outbox) {
+                Ok(()) => Attempt::Reformed,
+                Err(error @ ReformError::NotLost) if state.seems_lost() => {
+                    Attempt::TooEarly(Some(error))
+                }
+                Err(error) => Attempt::Failed(Some(error)),
+            }
+        });
+        let Ok(attempt) = attempt else { return Attempt::Failed(TableError::Closed) };
+        if matches!(attempt, Attempt::Reformed) {
+            tracing::warn!(node = %self.node().name(), "the tables are reformed, with this node as their only voter");
+            return self.fresh_view().await.map_or_else(Attempt::Failed, |_| Attempt::Reformed);
+        }
+        attempt.map(|refusal| refusal.map_or_else(|| self.trouble(), TableError::Reform))
+    }
+
+    async fn ask_to_reform(&self, node: &NodeId) -> Attempt<RemoteReformError> {
+        let failed = |kind: &str, message| {
+            Attempt::Failed(RemoteReformError { kind: kind.to_owned(), message })
+        };
+        match self.driver().ask(node, Batch::of(REFORM, Need::Required, &())).await {
+            Ok(answer) => read(&answer).unwrap_or_else(|| {
+                failed("NotSupported", format!("{node} runs a release that cannot be reformed from outside: call `reform` in its program"))
+            }),
+            Err(CallError::NoProc) => failed("NoRows", format!("{node} does not run tables")),
+            Err(error) => failed(error.kind(), format!("it is not known whether {node} was reformed ({error}): check `voters`")),
+        }
+    }
+}
+
+impl<E> Attempt<E> {
+    fn map<F>(self, convert: impl FnOnce(E) -> F) -> Attempt<F> {
+        match self {
+            Self::Reformed => Attempt::Reformed,
+            Self::TooEarly(error) => Attempt::TooEarly(convert(error)),
+            Self::Failed(error) => Attempt::Failed(convert(error)),
+        }
+    }
+}
+
+async fn retry<E, F: Future<Output = Attempt<E>>>(attempt: impl Fn() -> F) -> Result<(), E> {
+    let deadline = Instant::now() + REFORM_WAIT_MAX;
+    loop {
+        match attempt().await {
+            Attempt::Reformed => return Ok(()),
+            Attempt::TooEarly(_) if Instant::now() < deadline => sleep(RETRY).await,
+            Attempt::TooEarly(error) | Attempt::Failed(error) => return Err(error),
+        }
+    }
+}
+
+fn read<T: serde::de::DeserializeOwned>(bytes: &[u8]) -> Option<T> {
+    let messages = batch::read(bytes).ok()?;
+    let (body, _) = messages.iter().find(|message| message.number == REFORM)?.read()?;
+    Some(body)
+}
+
+/// Answers another node's request with one attempt. That node repeats the request, so no call has to outlast the wait.
+pub(crate) fn on_question(
+    driver: &Arc<Driver<State, Shared>>,
+    from: &NodeInstance,
+    question: &[u8],
+    reply: Reply<Bytes>,
+) {
+    if read::<()>(question).is_none() {
+        return reply.send(Bytes::new());
+    }
+    let tables = Tables::of(driver.node());
+    let peer = from.node.clone();
+    driver.spawn(async move {
+        let attempt = tables.try_reform().await;
+        if matches!(attempt, Attempt::Reformed) {
+            tracing::warn!(node = %tables.node().name(), %peer, "the reform was requested by this peer");
+        }
+        let attempt = attempt.map(|error| RemoteReformError { kind: error.kind().to_owned(), message: error.to_string() });
+        reply.send(Batch::of(REFORM, Need::Required, &attempt));
+    });
+}
