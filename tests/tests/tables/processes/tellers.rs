@@ -1,110 +1,116 @@
-//! Three processes, the links between them, and the history of all that they were asked.
+//! Three `teller-node` processes: starting and stopping them, and sending them requests.
 
 use std::collections::BTreeMap;
+use std::fs::File;
+use std::path::PathBuf;
 use std::process::Stdio;
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use starlings_tests::teller::{Answer, Ask, TELLERS};
-use tempfile::TempDir;
-use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader};
-use tokio::net::tcp::{ReadHalf, WriteHalf};
-use tokio::net::{TcpListener, TcpStream};
-use tokio::process::{Child, Command};
-use tokio::sync::{mpsc, oneshot, watch};
-use tokio::time::timeout;
+use starlings_tests::teller::{Answer, Ask, Outcome, Request, Response, TELLERS};
+use tokio::io::{AsyncBufReadExt as _, AsyncWriteExt as _, BufReader, Lines};
+use tokio::net::TcpListener;
+use tokio::process::{Child, ChildStdin, ChildStdout, Command};
+use tokio::sync::{mpsc, oneshot};
+use tokio::time::{Instant, sleep, timeout};
 
-use super::checker::Operation;
+use super::history::History;
+use super::relay::Links;
+use crate::group::DEADLINE;
 
-/// How long an answer is waited for. A process that is stopped for longer wakes up to requests that came meanwhile.
-const PATIENCE: Duration = Duration::from_secs(7);
+/// The indexes of the nodes.
+pub(super) const ALL: [usize; 3] = [0, 1, 2];
 
-/// What becomes of the bytes from one process to another.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub(super) enum Link {
-    #[default]
-    Open,
-    /// They wait.
-    Silent,
-    /// Their connections end.
-    Cut,
+/// How long a client waits for an answer before it sends its next request. A later answer still enters the history.
+const PATIENCE: Duration = Duration::from_secs(2);
+
+/// The program that a node runs.
+#[derive(Debug, Clone)]
+pub(super) struct Program {
+    pub(super) path: PathBuf,
 }
 
-/// By sender and receiver.
-type Links = [[Link; 3]; 3];
+pub(super) struct Tellers {
+    /// Holds each node's file and log.
+    pub(super) folder: PathBuf,
+    pub(super) links: Links,
+    pub(super) history: History,
+    /// What each node runs from its next start on.
+    programs: Mutex<[Program; 3]>,
+    processes: Mutex<[Option<Process>; 3]>,
+    /// Each node dials the next one through a relay, whose address stays the same across restarts.
+    relays: Vec<String>,
+}
 
 struct Process {
     child: Child,
     address: String,
-    asks: mpsc::Sender<(u64, Ask, oneshot::Sender<Answer>)>,
+    requests: mpsc::Sender<Pending>,
 }
 
-pub(super) struct Tellers {
-    folder: TempDir,
-    processes: Mutex<[Option<Process>; 3]>,
-    /// Each process dials the next one by its relay, whose address outlasts both.
-    relays: Vec<String>,
-    links: watch::Sender<Links>,
-    /// Rises with each request and each answer.
-    clock: AtomicU64,
-    pub(super) history: Mutex<Vec<Operation>>,
+struct Pending {
+    request: Request,
+    reply: oneshot::Sender<Outcome>,
+}
+
+impl Program {
+    pub(super) fn current() -> Self {
+        Self { path: env!("CARGO_BIN_EXE_teller-node").into() }
+    }
 }
 
 impl Tellers {
-    pub(super) async fn start() -> Arc<Self> {
+    pub(super) async fn start(program: &Program) -> Arc<Self> {
         let mut listeners = Vec::new();
-        for _ in TELLERS {
+        for _ in ALL {
             listeners.push(TcpListener::bind("127.0.0.1:0").await.unwrap());
         }
-        let relays = listeners.iter().map(|it| it.local_addr().unwrap().to_string()).collect();
-        let (processes, links, clock, history) = Default::default();
-        let folder = tempfile::tempdir().unwrap();
-        let tellers = Arc::new(Self { folder, processes, relays, links, clock, history });
-        for (at, listener) in listeners.into_iter().enumerate() {
-            tokio::spawn(Arc::clone(&tellers).drive_relay(at, listener));
-            tellers.restart(at).await;
+        let folder = tempfile::TempDir::with_prefix_in("history-", env!("CARGO_TARGET_TMPDIR"));
+        let tellers = Arc::new(Self {
+            folder: folder.unwrap().keep(),
+            links: Links::default(),
+            history: History::default(),
+            programs: Mutex::new(ALL.map(|_| program.clone())),
+            processes: Mutex::default(),
+            relays: listeners.iter().map(|it| it.local_addr().unwrap().to_string()).collect(),
+        });
+        for (node, listener) in listeners.into_iter().enumerate() {
+            tokio::spawn(Arc::clone(&tellers).drive_relay(node, listener));
         }
+        tellers.start_again(&ALL).await;
         tellers
     }
 
-    pub(super) async fn restart(&self, at: usize) {
-        let mut command = Command::new(env!("CARGO_BIN_EXE_teller-node"));
-        command.arg(TELLERS[at]).arg(self.folder.path().join(TELLERS[at]));
-        command.arg(format!("{}={}", TELLERS[(at + 1) % 3], self.relays[at]));
-        command.stdin(Stdio::piped()).stdout(Stdio::piped()).kill_on_drop(true);
-        let mut child = command.spawn().unwrap();
-        let mut input = child.stdin.take().unwrap();
-        let mut lines = BufReader::new(child.stdout.take().unwrap()).lines();
-        let address = lines.next_line().await.unwrap().expect("it starts");
-        let (asks, mut asked) = mpsc::channel(64);
-        self.processes.lock().unwrap()[at] = Some(Process { child, address, asks });
-        tokio::spawn(async move {
-            let mut waiting = BTreeMap::new();
-            loop {
-                tokio::select! {
-                    Some((number, ask, asker)) = asked.recv() => {
-                        waiting.insert(number, asker);
-                        let line = format!("{}\n", serde_json::json!([number, ask]));
-                        let _ = input.write_all(line.as_bytes()).await;
-                    }
-                    line = lines.next_line() => {
-                        // The last line of a process that was killed may be torn.
-                        let line = line.unwrap().unwrap_or_default();
-                        let Ok((number, answer)) = serde_json::from_str::<(u64, _)>(&line) else { return };
-                        let _ = waiting.remove(&number).unwrap().send(answer);
-                    }
-                }
-            }
-        });
+    /// Starts nodes that are not running, with the files that they had.
+    pub(super) async fn start_again(&self, nodes: &[usize]) {
+        for &node in nodes {
+            let name = TELLERS[node];
+            let log = self.folder.join(format!("{name}.log"));
+            let program = self.programs.lock().unwrap()[node].clone();
+            let mut child = Command::new(&program.path)
+                .arg(name)
+                .arg(self.folder.join(format!("{name}.tables")))
+                .args([TELLERS[(node + 1) % 3], &self.relays[node]])
+                .stdin(Stdio::piped())
+                .stdout(Stdio::piped())
+                .stderr(File::options().create(true).append(true).open(&log).unwrap())
+                .kill_on_drop(true)
+                .spawn()
+                .unwrap_or_else(|error| panic!("cannot run {program:?}: {error}"));
+            let mut output = BufReader::new(child.stdout.take().unwrap()).lines();
+            let address = output.next_line().await.unwrap();
+            let address = address.unwrap_or_else(|| panic!("{name} did not start: see {log:?}"));
+            let (requests, queue) = mpsc::channel(64);
+            tokio::spawn(drive_requests(queue, child.stdin.take().unwrap(), output));
+            self.processes.lock().unwrap()[node] = Some(Process { child, address, requests });
+        }
     }
 
-    /// Sends SIGKILL to all of these, and then waits for them.
-    pub(super) async fn kill(&self, which: &[usize]) {
-        let take = |at: &usize| self.processes.lock().unwrap()[*at].take().unwrap().child;
-        let mut children: Vec<_> = which.iter().map(take).collect();
+    /// Sends SIGKILL to all of these nodes, and then waits until they have exited.
+    pub(super) async fn kill(&self, nodes: &[usize]) {
+        let mut children: Vec<_> = nodes.iter().map(|&node| self.take_child(node)).collect();
         for child in &mut children {
-            assert_eq!(child.try_wait().unwrap(), None, "it has ended by itself");
+            assert_eq!(child.try_wait().unwrap(), None, "the node exited by itself");
             child.start_kill().unwrap();
         }
         for mut child in children {
@@ -112,70 +118,108 @@ impl Tellers {
         }
     }
 
-    pub(super) fn signal(&self, at: usize, signal: &str) {
-        let id = self.processes.lock().unwrap()[at].as_ref().unwrap().child.id().unwrap();
+    /// Has a node shut down gracefully while it still gets requests, and waits until it has exited.
+    pub(super) async fn shut_down(&self, node: usize) {
+        self.signal(node, "TERM");
+        let requests = self.requests(node).unwrap();
+        timeout(DEADLINE, requests.closed()).await.expect("the node did not shut down");
+        let status = self.take_child(node).wait().await.unwrap();
+        assert!(status.success(), "{} exited with {status}", TELLERS[node]);
+    }
+
+    pub(super) fn is_running(&self, node: usize) -> bool {
+        self.requests(node).is_some()
+    }
+
+    pub(super) fn signal(&self, node: usize, signal: &str) {
+        let id = self.processes.lock().unwrap()[node].as_ref().unwrap().child.id().unwrap();
         let mut kill = std::process::Command::new("sh");
         assert!(kill.args(["-c", &format!("kill -{signal} {id}")]).status().unwrap().success());
     }
 
-    pub(super) fn set_links(&self, link: impl Fn(usize, usize) -> Link) {
-        self.links.send_replace([0, 1, 2].map(|from| [0, 1, 2].map(|to| link(from, to))));
+    /// Sends a request, and records it in the history. Returns `Unknown` if the answer is late.
+    pub(super) async fn ask(self: &Arc<Self>, node: usize, ask: Ask) -> Answer {
+        let recording = tokio::spawn(Arc::clone(self).record(node, ask));
+        timeout(PATIENCE, recording).await.map_or(Answer::Unknown, Result::unwrap)
     }
 
-    /// Asks a process, and notes that in the history.
-    pub(super) async fn ask(&self, at: usize, ask: Ask) -> Answer {
-        let began = self.clock.fetch_add(1, Ordering::SeqCst);
-        let answer = timeout(PATIENCE, self.send(at, began, ask.clone())).await;
-        let (answer, ended) =
-            (answer.unwrap_or(Answer::Unknown), self.clock.fetch_add(1, Ordering::SeqCst));
-        self.history.lock().unwrap().push(Operation { began, ended, ask, answer: answer.clone() });
-        answer
+    /// Sends requests until one succeeds, and records them in the history. Each is made from a unique number.
+    pub(super) async fn insist(self: &Arc<Self>, node: usize, ask: impl Fn(i64) -> Ask) -> Answer {
+        let deadline = Instant::now() + DEADLINE;
+        loop {
+            let ask = ask(self.history.tick());
+            let answer = timeout(DEADLINE, Arc::clone(self).record(node, ask.clone())).await;
+            let answer = answer.unwrap_or(Answer::Unknown);
+            if !matches!(answer, Answer::Refused(_) | Answer::Unknown) {
+                return answer;
+            }
+            assert!(Instant::now() < deadline, "{} answers {ask:?} with {answer:?}", TELLERS[node]);
+            sleep(Duration::from_millis(50)).await;
+        }
     }
 
-    /// Asks a process beside the history.
-    pub(super) async fn audit(&self, at: usize) -> Answer {
-        self.send(at, self.clock.fetch_add(1, Ordering::SeqCst), Ask::Audit).await
+    /// Sends a request without recording it.
+    pub(super) async fn query(&self, node: usize, ask: Ask) -> Answer {
+        self.send(node, Request { number: self.history.tick(), ask }).await.answer
     }
 
-    async fn send(&self, at: usize, number: u64, ask: Ask) -> Answer {
-        let asks = self.processes.lock().unwrap()[at].as_ref().map(|it| it.asks.clone());
-        let Some(asks) = asks else { return Answer::Refused("Down".to_owned()) };
-        let (asker, answer) = oneshot::channel();
-        let _ = asks.send((number, ask, asker)).await;
-        answer.await.unwrap_or(Answer::Unknown)
+    async fn record(self: Arc<Self>, node: usize, ask: Ask) -> Answer {
+        let number = self.history.begin(node, ask.clone());
+        let outcome = self.send(node, Request { number, ask }).await;
+        self.history.end(number, outcome.clone());
+        outcome.answer
+    }
+
+    async fn send(&self, node: usize, request: Request) -> Outcome {
+        let (reply, outcome) = oneshot::channel();
+        let is_sent = match self.requests(node) {
+            Some(requests) => requests.send(Pending { request, reply }).await.is_ok(),
+            None => false,
+        };
+        if !is_sent {
+            return Answer::Refused("NotRunning".to_owned()).into();
+        }
+        outcome.await.unwrap_or_else(|_| Answer::Unknown.into())
+    }
+
+    fn requests(&self, node: usize) -> Option<mpsc::Sender<Pending>> {
+        self.processes.lock().unwrap()[node].as_ref().map(|process| process.requests.clone())
+    }
+
+    fn take_child(&self, node: usize) -> Child {
+        self.processes.lock().unwrap()[node].take().unwrap().child
     }
 
     async fn drive_relay(self: Arc<Self>, from: usize, listener: TcpListener) {
         let to = (from + 1) % 3;
-        while let Ok((mut dialler, _)) = listener.accept().await {
-            let address = self.processes.lock().unwrap()[to].as_ref().map(|it| it.address.clone());
-            let links = self.links.subscribe();
-            tokio::spawn(async move {
-                let mut dialled = TcpStream::connect(address?).await.ok()?;
-                dialler.set_nodelay(true).and_then(|()| dialled.set_nodelay(true)).ok()?;
-                let (dialler, dialled) = (dialler.split(), dialled.split());
-                tokio::select! {
-                    end = carry(dialler.0, dialled.1, links.clone(), (from, to)) => end,
-                    end = carry(dialled.0, dialler.1, links, (to, from)) => end,
-                }
-            });
+        while let Ok((dialler, _)) = listener.accept().await {
+            if let Some(process) = &self.processes.lock().unwrap()[to] {
+                tokio::spawn(self.links.clone().relay(dialler, from, to, process.address.clone()));
+            }
         }
     }
 }
 
-async fn carry(
-    mut reader: ReadHalf<'_>,
-    mut writer: WriteHalf<'_>,
-    mut links: watch::Receiver<Links>,
-    (from, to): (usize, usize),
-) -> Option<()> {
-    let mut piece = vec![0; 16 << 10];
+/// Writes requests to a process and hands out its responses, until it exits.
+async fn drive_requests(
+    mut queue: mpsc::Receiver<Pending>,
+    mut input: ChildStdin,
+    mut output: Lines<BufReader<ChildStdout>>,
+) {
+    let mut replies = BTreeMap::new();
     loop {
-        let bytes = reader.read(&mut piece).await.ok()?;
-        let link = links.wait_for(|links| links[from][to] != Link::Silent).await.ok()?[from][to];
-        if bytes == 0 || link == Link::Cut {
-            return None;
+        tokio::select! {
+            Some(Pending { request, reply }) = queue.recv() => {
+                replies.insert(request.number, reply);
+                let line = format!("{}\n", serde_json::json!(request));
+                let _ = input.write_all(line.as_bytes()).await;
+            }
+            line = output.next_line() => {
+                // The last line of a killed process may be incomplete.
+                let line = line.unwrap().unwrap_or_default();
+                let Ok(Response { number, outcome }) = serde_json::from_str(&line) else { return };
+                let _ = replies.remove(&number).unwrap().send(outcome);
+            }
         }
-        writer.write_all(&piece[..bytes]).await.ok()?;
     }
 }
