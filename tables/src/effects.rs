@@ -71,7 +71,7 @@ impl Effects<State> for Shared {
                     let _ = reader.send(is_fresh);
                 }
             }
-            Event::Lease(until) => self.holders.on_lease(until),
+            Event::Lease(until) => self.holders.on_lease(node, until),
             Event::Lost(number) => self.holders.on_lost(node, number),
             #[cfg(feature = "durable")]
             Event::Save(save) => {

@@ -12,7 +12,7 @@
 //! | to | see |
 //! |---|---|
 //! | read and write | `table`, `transaction`, `read_set`, `catalog`, `index`, `watch` |
-//! | exclude others | `lock`, `waiters`, `strong`, `saved` |
+//! | exclude others | `lock`, `waiters`, `suspension`, `strong`, `saved` |
 //! | run the machine | `config`, `service`, `effects`, `write_window`, `voters`, `reform`, `file` |
 
 pub mod proto;
@@ -30,6 +30,7 @@ mod reform;
 mod saved;
 mod service;
 mod strong;
+mod suspension;
 mod table;
 mod transaction;
 mod voters;

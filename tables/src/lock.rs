@@ -1,5 +1,7 @@
 //! Locks: rows that go with the session of their node. Taking several is one transaction, and nobody holds some of them
-//! while it waits for the others.
+//! while it waits for the others. [`claim`] takes them.
+
+mod claim;
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -9,20 +11,19 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
-use starlings_runtime::{Alarm, AnyPid, BoxFuture, Node, Plain, encode_kept};
+use starlings_runtime::{Alarm, AnyPid, Node, Plain};
 use tokio::sync::watch;
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout};
 
-use crate::catalog::{LOCKS, NAMES};
+use crate::catalog::NAMES;
 use crate::effects::micros;
 use crate::error::TableError;
 use crate::proto::row::Row;
 use crate::proto::{View, WAIT_MAX};
 use crate::service::Tables;
-use crate::transaction::{Tx, WRITES_MAX, check_sizes};
-
-/// How long a lock is waited for by default. 30 s: longer than the lock of a node that was killed stays.
-const LOCK_WAIT_DEFAULT: Duration = Duration::from_secs(30);
+use crate::suspension::{Lease, Validity, suspended};
+use crate::transaction::Tx;
+pub use claim::Locking;
 
 /// Replaces a time that no clock can represent: some thirty years.
 const FAR: Duration = Duration::from_secs(1_000_000_000);
@@ -37,13 +38,14 @@ pub struct Token {
     pub version: u64,
 }
 
-/// A lock that was granted. Cheap to clone; it is released when the last clone is dropped.
+/// A lock that was granted. Cheap to clone; it is released when the last clone is dropped. A strong name is not:
+/// it stays with its actor.
 ///
 /// It is lost 8 s after its node last reached a quorum, and nobody else gets it before 11 s are over. A holder can be suspended
 /// between a look at [`Lock::is_held`] and its next step. So only [`Tx::holds`], and stores that compare the
 /// [`Token`], exclude others for certain.
 #[derive(Debug, Clone)]
-#[must_use = "the lock is released when it is dropped"]
+#[must_use = "dropping this releases a lock at once; a strong name stays with its actor, so there `let _ =` is fine"]
 pub struct Lock(Arc<Granted>);
 
 #[derive(Debug)]
@@ -55,19 +57,6 @@ struct Granted {
     /// When a lease runs out, in microseconds of the machine, and what ends it then.
     until: AtomicU64,
     alarm: Alarm,
-}
-
-/// A lock that is asked for. Set its options, then await it.
-#[derive(Debug)]
-#[must_use = "a lock is not taken until it is awaited"]
-pub struct Locking {
-    tables: Tables,
-    table: &'static str,
-    keys: Vec<String>,
-    /// The actor that others see as the holder.
-    pid: AnyPid,
-    wait: Duration,
-    time: Option<Duration>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -90,37 +79,13 @@ pub(crate) struct Holder {
 pub(crate) struct Holders {
     /// Each with its first key, once it is granted.
     by_number: Mutex<BTreeMap<u64, (watch::Sender<Hold>, String)>>,
-    /// The end of the lease of the session, in microseconds of the machine.
-    lease: AtomicU64,
+    /// The lease of the session.
+    lease: Mutex<Lease>,
     /// The strong names that actors of this node have.
     names: Mutex<BTreeMap<Vec<u8>, Weak<Granted>>>,
 }
 
 impl Tables {
-    /// Asks for a lock on some keys, all at once or none. Awaiting it waits until all are free, for 30 s by default.
-    /// Waiters of different nodes are served in no order, and a task that holds a key waits for it like any other.
-    pub fn lock(&self, keys: impl IntoIterator<Item = impl Into<String>>) -> Locking {
-        self.locking(
-            LOCKS,
-            keys.into_iter().map(Into::into).collect(),
-            starlings_replication::home(self.node()),
-        )
-    }
-
-    /// As [`Tables::lock`], for a lock that is lost after `time` unless it is [extended](Lock::extend): a holder that hangs
-    /// does not keep it.
-    pub fn lease(
-        &self,
-        keys: impl IntoIterator<Item = impl Into<String>>,
-        time: Duration,
-    ) -> Locking {
-        Locking { time: Some(time), ..self.lock(keys) }
-    }
-
-    pub(crate) fn locking(&self, table: &'static str, keys: Vec<String>, pid: AnyPid) -> Locking {
-        Locking { tables: self.clone(), table, keys, pid, wait: LOCK_WAIT_DEFAULT, time: None }
-    }
-
     /// The lock on a strong name that an actor of this node has.
     #[must_use]
     pub fn strong_lock(&self, name: &str) -> Option<Lock> {
@@ -135,119 +100,42 @@ impl Tables {
     }
 }
 
-impl Locking {
-    /// Sets how long to wait for keys that are taken. With zero, one try is made.
-    pub fn timeout(mut self, wait: Duration) -> Self {
-        self.wait = wait.min(FAR);
-        self
-    }
-
-    /// Whether a key is to be waited for: this node's copy shows a holder, and may still change.
-    fn is_taken(&self, key: &[u8]) -> bool {
-        let view = self.tables.shared().view.load();
-        view.as_ref().is_some_and(|view| view.rows.get(self.table, key).is_some())
-            && !self.tables.has_left()
-    }
-
-    fn taken(&self) -> Option<&[u8]> {
-        self.keys.iter().map(String::as_bytes).find(|key| self.is_taken(key))
-    }
-
-    async fn take(self) -> Result<Lock, TableError> {
-        let (tables, table) = (&self.tables, Arc::<str>::from(self.table));
-        let first = self.keys.first().ok_or(TableError::BadName)?.as_bytes().to_vec();
-        TableError::check_size("keys of a lock", self.keys.len(), WRITES_MAX)?;
-        self.keys.iter().try_for_each(|key| check_sizes(key.as_bytes(), None))?;
-        let (pid, deadline) =
-            (encode_kept(&self.pid).map_err(TableError::BadValue)?, Instant::now() + self.wait);
-        let claim = |tx: &mut Tx<'_>| {
-            for key in &self.keys {
-                if let Some(row) = tx.row(&table, key.as_bytes().to_vec()) {
-                    return Err(TableError::Busy {
-                        key: key.clone(),
-                        node: tables.holder_of(&row)?.node().clone(),
-                    });
-                }
-            }
-            self.keys
-                .iter()
-                .for_each(|key| tx.write(&table, key.as_bytes().to_vec(), Some(pid.clone())));
-            tx.is_owned = true;
-            Ok(())
-        };
-        let (token, holder) = 'lines: loop {
-            // A waiter asks nobody while this copy shows a holder. Its turn lasts until another key is in its way: it
-            // keeps nobody from a key that is free.
-            let key = self.taken().unwrap_or(&first);
-            let waiter = tables.shared().waiters.join(self.table, key);
-            let _turn = waiter.turn(deadline).await;
-            loop {
-                waiter.until(deadline, || !self.is_taken(key)).await;
-                if !self.is_taken(key) && self.taken().is_some() && Instant::now() < deadline {
-                    break;
-                }
-                match tables.run(claim).await {
-                    Ok(((), held)) => break 'lines held.ok_or(TableError::LockLost)?,
-                    Err(TableError::Busy { .. } | TableError::Contended)
-                        if Instant::now() < deadline => {}
-                    // Its rows are released if they come about, so the caller has nothing to settle.
-                    Err(TableError::Unknown(_) | TableError::Forgotten) => {
-                        return Err(tables.trouble());
-                    }
-                    Err(error) => return Err(error),
-                }
-            }
-        };
-        tables.shared().holders.name(holder.number, &first);
-        let (until, alarm) = (AtomicU64::new(u64::MAX), Alarm::default());
-        let lock =
-            Lock(Arc::new(Granted { holder, token, row: (self.table, first), until, alarm }));
-        if self.table == NAMES {
-            tables
-                .shared()
-                .holders
-                .names
-                .lock()
-                .insert(lock.0.row.1.clone(), Arc::downgrade(&lock.0));
-        }
-        self.time.inspect(|time| lock.end_after(*time));
-        Ok(lock)
-    }
-}
-
-impl IntoFuture for Locking {
-    type Output = Result<Lock, TableError>;
-    type IntoFuture = BoxFuture<'static, Self::Output>;
-
-    /// # Errors
-    /// `Busy` when the time is over; `BadName` without keys; and those of a transaction, but for `Unknown`.
-    ///
-    /// # Cancel safety
-    /// A lock that is granted after all is released.
-    fn into_future(self) -> Self::IntoFuture {
-        Box::pin(self.take())
-    }
-}
-
 impl Lock {
+    /// The lock for rows that were just committed. `key` is the first of their keys.
+    fn granted(holder: Holder, token: Token, table: &'static str, key: Vec<u8>) -> Self {
+        let tables = holder.tables.clone();
+        let holders = &tables.shared().holders;
+        holders.name(holder.number, &key);
+        let until = AtomicU64::new(u64::MAX);
+        let granted = Granted { holder, token, row: (table, key), until, alarm: Alarm::default() };
+        let lock = Self(Arc::new(granted));
+        if table == NAMES {
+            holders.names.lock().insert(lock.0.row.1.clone(), Arc::downgrade(&lock.0));
+        }
+        lock
+    }
+
     /// Its token.
     #[must_use]
     pub fn token(&self) -> Token {
         self.0.token
     }
 
-    /// Whether nobody else can have it at this moment.
+    /// Whether nobody else can have it at this moment. On Linux this also counts the time for which the machine was
+    /// suspended.
     #[must_use]
     pub fn is_held(&self) -> bool {
-        let Granted { holder: Holder { tables, hold, .. }, until, .. } = &*self.0;
+        let Granted { holder, until, .. } = &*self.0;
+        let now = holder.tables.driver().now();
         // The lease first: a later one is set after the loss of this lock.
-        let end = tables
-            .shared()
-            .holders
-            .lease
-            .load(Ordering::Acquire)
-            .min(until.load(Ordering::Acquire));
-        *hold.borrow() == Hold::Held && micros(tables.driver().now()) < end
+        let lease = holder.tables.shared().holders.check_lease(now);
+        if lease == Validity::Overslept {
+            // Otherwise the next renewal would bring the lock back.
+            holder.release(Hold::Lost);
+        }
+        lease == Validity::Valid
+            && *holder.hold.borrow() == Hold::Held
+            && micros(now) < until.load(Ordering::Acquire)
     }
 
     /// Waits until it is not held any more: what `select!` ends the work by.
@@ -290,11 +178,7 @@ impl Lock {
         self.0.holder.release(Hold::Released);
         let waiter = tables.shared().waiters.join(self.0.row.0, &self.0.row.1);
         let is_gone = || tables.view().is_ok_and(|view| !self.is_in(&view));
-        waiter
-            .until(Instant::now() + WAIT_MAX, is_gone)
-            .await
-            .then_some(())
-            .ok_or_else(|| tables.trouble())
+        timeout(WAIT_MAX, waiter.until(is_gone)).await.map_err(|_| tables.trouble())
     }
 
     fn is_in(&self, view: &View) -> bool {
@@ -350,8 +234,25 @@ impl Drop for Granted {
 }
 
 impl Holders {
-    pub(crate) fn on_lease(&self, until: Duration) {
-        self.lease.store(micros(until), Ordering::Release);
+    pub(crate) fn on_lease(&self, node: &Node, until: Duration) {
+        let mut lease = self.lease.lock();
+        // With each renewal, so that an old suspension is not taken for a recent one.
+        if let Some(tables) = node.find_extension::<Tables>() {
+            lease.observe(tables.driver().now(), suspended());
+        }
+        lease.set(until);
+    }
+
+    /// Notes the suspensions so far, and judges the lease.
+    fn check_lease(&self, now: Duration) -> Validity {
+        let mut lease = self.lease.lock();
+        lease.observe(now, suspended());
+        lease.validity(now)
+    }
+
+    /// Whether the rows of a write are held or being claimed, and so are not being released.
+    fn has(&self, number: u64) -> bool {
+        self.by_number.lock().contains_key(&number)
     }
 
     pub(crate) fn on_lost(&self, node: &Node, number: u64) {

@@ -16,7 +16,7 @@ impl Tables {
     /// no quorum for 8 s, the actor is killed with the reason `NameConflict`, before another one can get the name.
     ///
     /// # Errors
-    /// `Busy` if another actor has it; `NoProc`; and those of [`Tables::lock`].
+    /// `Busy` if another actor has it; an actor of this node that has exited does not count; `NoProc`; and those of [`Tables::lock`].
     pub async fn register_strong(
         &self,
         name: &str,

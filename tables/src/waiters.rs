@@ -8,7 +8,6 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 use tokio::sync::{MutexGuard, Notify};
-use tokio::time::{Instant, timeout_at};
 
 use crate::catalog::{LOCKS, NAMES};
 use crate::proto::View;
@@ -61,22 +60,20 @@ impl Waiters {
 }
 
 impl Waiter<'_> {
-    /// Waits until those before it have left the line; `None` at the deadline.
-    pub(crate) async fn turn(&self, deadline: Instant) -> Option<MutexGuard<'_, ()>> {
-        timeout_at(deadline, self.line.turn.lock()).await.ok()
+    /// Waits until those before it have left the line.
+    pub(crate) async fn turn(&self) -> MutexGuard<'_, ()> {
+        self.line.turn.lock().await
     }
 
-    /// Waits until something holds, which is looked at with each change of the row; `false` at the deadline.
-    pub(crate) async fn until(&self, deadline: Instant, holds: impl Fn() -> bool) -> bool {
+    /// Waits until something holds, which is looked at with each change of the row.
+    pub(crate) async fn until(&self, holds: impl Fn() -> bool) {
         loop {
             let mut changed = pin!(self.line.changed.notified());
             changed.as_mut().enable();
             if holds() {
-                return true;
+                return;
             }
-            if deadline <= Instant::now() || timeout_at(deadline, changed).await.is_err() {
-                return false;
-            }
+            changed.await;
         }
     }
 }

@@ -171,3 +171,47 @@ async fn waiters_end_with_their_node() {
         assert_fails!(timeout(SECOND, waiter).await.unwrap().unwrap(), TableError::Closed);
     }
 }
+
+// promise: lock.timeout
+#[tokio::test(start_paused = true)]
+async fn the_timeout_of_a_lock_covers_an_outage() {
+    for is_silent in [false, true] {
+        let group = Group::of_three().await;
+        let [_, node, _] = group.by_role();
+        drop(node.lock(["first"]).await.unwrap());
+        if is_silent {
+            group.silence(&node);
+        } else {
+            group.cut_off(&node).await;
+        }
+        let patient = tokio::spawn(node.lock(["patient"]).timeout(60 * SECOND).into_future());
+        for (limit, expected) in [(SECOND / 5, 0), (7 * SECOND, 7), (Duration::ZERO, 5)] {
+            let began = Instant::now();
+            assert_fails!(node.lock(["x"]).timeout(limit).await, TableError::NoQuorum(_));
+            assert_eq!(began.elapsed().as_secs(), expected);
+        }
+        group.heal(&node).await;
+        assert!(patient.await.unwrap().unwrap().is_held());
+        drop(node.lock(["x"]).timeout(Duration::ZERO).await.unwrap());
+    }
+}
+
+/// Sequence: the node has an earlier write in flight, so its release is sent only after the claim has read the row.
+// promise: lock.release
+#[tokio::test(start_paused = true)]
+async fn a_single_try_waits_for_the_release_of_its_own_node() {
+    let group = Group::of_three().await;
+    let [_, node, _] = group.by_role();
+    let table = numbers(&node).await;
+    for _ in 0..3 {
+        let lock = node.lock(["x", "y"]).timeout(Duration::ZERO).await.unwrap();
+        assert_fails!(node.lock(["y"]).timeout(Duration::ZERO).await, TableError::Busy { .. });
+        group.silence(&node);
+        assert!(timeout(SECOND / 10, table.put(&1, &1)).await.is_err());
+        drop(lock);
+        let next = tokio::spawn(node.lock(["z", "y"]).timeout(Duration::ZERO).into_future());
+        sleep(SECOND / 10).await;
+        group.heal(&node).await;
+        drop(next.await.unwrap().unwrap());
+    }
+}

@@ -7,9 +7,9 @@ use std::time::Duration;
 use starlings::inspection::InspectorMethods as _;
 use starlings::prelude::*;
 use starlings::until;
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 
-use crate::group::{DEADLINE, Group, Idle, IdleMethods as _, alone, assert_fails};
+use crate::group::{DEADLINE, Group, Idle, IdleMethods as _, alone, assert_fails, numbers};
 
 // promise: name.strong
 #[tokio::test(start_paused = true)]
@@ -138,4 +138,36 @@ async fn a_supervisor_starts_without_a_quorum_and_its_child_with_one() {
         group.start(name, crate::group::LIST).await;
     }
     next(&a, &census, None).await;
+}
+
+/// Takes a strong name in its `init`.
+#[derive(Debug)]
+struct Claimant;
+
+#[actor(name = "test.claimant")]
+impl Claimant {
+    async fn init(cx: &mut Cx<Self>) -> Result<Self, TableError> {
+        let _ = cx.node().register_strong("claimed", &cx.pid()).await?;
+        Ok(Self)
+    }
+}
+
+/// Sequence: the node has an earlier write in flight, so the name is released only after the next instance has asked.
+// promise: lock.release
+#[tokio::test(start_paused = true)]
+async fn an_actor_that_is_restarted_after_a_crash_gets_its_strong_name_again() {
+    let group = Group::of_three().await;
+    let [_, node, _] = group.by_role();
+    let one_restart = Supervisor::one_for_one().intensity(1, DEADLINE);
+    let supervisor = one_restart.child(spec::<Claimant>(())).start(&node).await.unwrap();
+    let owner = async || node.tables().whereis_strong("claimed").await.unwrap();
+    let first = owner().await.unwrap();
+    let table = numbers(&node).await;
+    group.silence(&node);
+    assert!(timeout(Duration::from_millis(100), table.put(&1, &1)).await.is_err());
+    node.kill(&first);
+    sleep(Duration::from_millis(100)).await;
+    group.heal(&node).await;
+    until(DEADLINE, async || owner().await.is_some_and(|pid| pid != first)).await.unwrap();
+    assert!(node.is_alive(supervisor.any()));
 }

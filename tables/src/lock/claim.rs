@@ -1,0 +1,209 @@
+//! The claim of a lock or a strong name: waits until its keys are free, and takes them in one transaction.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use starlings_runtime::{AnyPid, BoxFuture, encode_kept};
+use tokio::time::{Instant, timeout, timeout_at};
+
+use super::{FAR, Lock};
+use crate::catalog::{LOCKS, NAMES};
+use crate::error::TableError;
+use crate::proto::WAIT_MAX;
+use crate::proto::row::Row;
+use crate::service::Tables;
+use crate::transaction::{WRITES_MAX, check_sizes};
+
+/// How long a lock is waited for by default. 30 s: longer than the lock of a node that was killed stays.
+const LOCK_WAIT_DEFAULT: Duration = Duration::from_secs(30);
+
+/// A lock that is asked for. Set its options, then await it.
+#[derive(Debug)]
+#[must_use = "a lock is not taken until it is awaited"]
+pub struct Locking {
+    tables: Tables,
+    table: &'static str,
+    keys: Vec<String>,
+    /// The actor that others see as the holder.
+    pid: AnyPid,
+    wait: Duration,
+    time: Option<Duration>,
+}
+
+impl Tables {
+    /// Asks for a lock on some keys, all at once or none. Awaiting it waits until all are free, for 30 s by default.
+    /// Waiters of different nodes are served in no order, and a task that holds a key waits for it like any other.
+    pub fn lock(&self, keys: impl IntoIterator<Item = impl Into<String>>) -> Locking {
+        self.locking(
+            LOCKS,
+            keys.into_iter().map(Into::into).collect(),
+            starlings_replication::home(self.node()),
+        )
+    }
+
+    /// As [`Tables::lock`], for a lock that is lost after `time` unless it is [extended](Lock::extend): a holder that hangs
+    /// does not keep it.
+    pub fn lease(
+        &self,
+        keys: impl IntoIterator<Item = impl Into<String>>,
+        time: Duration,
+    ) -> Locking {
+        Locking { time: Some(time), ..self.lock(keys) }
+    }
+
+    pub(crate) fn locking(&self, table: &'static str, keys: Vec<String>, pid: AnyPid) -> Locking {
+        Locking { tables: self.clone(), table, keys, pid, wait: LOCK_WAIT_DEFAULT, time: None }
+    }
+}
+
+impl Locking {
+    /// Limits the whole attempt, whether it waits for keys that are taken or for a quorum. Within that time the claim is
+    /// repeated, so a long timeout outlasts an outage.
+    ///
+    /// With zero, one full try is made, which can take as long as a transaction. It first waits for keys that this node is
+    /// still releasing.
+    pub fn timeout(mut self, wait: Duration) -> Self {
+        self.wait = wait.min(FAR);
+        self
+    }
+
+    async fn take(self) -> Result<Lock, TableError> {
+        let first = self.keys.first().ok_or(TableError::BadName)?.as_bytes();
+        TableError::check_size("keys of a lock", self.keys.len(), WRITES_MAX)?;
+        self.keys.iter().try_for_each(|key| check_sizes(key.as_bytes(), None))?;
+        let lock = if self.wait.is_zero() {
+            self.own_releases().await?;
+            self.try_once(first).await?
+        } else {
+            let mut busy = None;
+            let outcome = timeout(self.wait, self.keep_trying(first, &mut busy)).await;
+            outcome.map_err(|_| self.why_not_granted(busy))??
+        };
+        if let Some(time) = self.time {
+            lock.end_after(time);
+        }
+        Ok(lock)
+    }
+
+    /// Returns only with the lock, or with an error that waiting does not cure. Notes the last holder that was in the way.
+    async fn keep_trying(
+        &self,
+        first: &[u8],
+        busy: &mut Option<TableError>,
+    ) -> Result<Lock, TableError> {
+        loop {
+            // A waiter asks nobody while this replica shows a holder. Its turn lasts until another key is in its way, so it
+            // keeps nobody from a key that is free.
+            *busy = self.busy().or_else(|| busy.take());
+            let key = self.taken().unwrap_or(first);
+            let waiter = self.tables.shared().waiters.join(self.table, key);
+            let _turn = waiter.turn().await;
+            loop {
+                waiter.until(|| !self.is_taken(key)).await;
+                if !self.is_taken(key) && self.taken().is_some() {
+                    break;
+                }
+                match self.try_once(first).await {
+                    Err(error @ TableError::Busy { .. }) => *busy = Some(error),
+                    Err(
+                        TableError::NoQuorum(_) | TableError::Contended | TableError::Overloaded,
+                    ) => {}
+                    outcome => return outcome,
+                }
+            }
+        }
+    }
+
+    /// The error of a claim whose time is over. Without a leader, the holder that this replica shows may be long gone.
+    fn why_not_granted(&self, earlier: Option<TableError>) -> TableError {
+        let busy = self.busy().or(earlier).filter(|_| self.tables.voters().leader.is_some());
+        busy.unwrap_or_else(|| self.tables.trouble())
+    }
+
+    async fn try_once(&self, first: &[u8]) -> Result<Lock, TableError> {
+        let table = Arc::<str>::from(self.table);
+        let pid = encode_kept(&self.pid).map_err(TableError::BadValue)?;
+        let claim = self.tables.run(|tx| {
+            for key in &self.keys {
+                if let Some(row) = tx.row(&table, key.as_bytes().to_vec()) {
+                    return Err(self.held_by(key, &row));
+                }
+            }
+            for key in &self.keys {
+                tx.write(&table, key.as_bytes().to_vec(), Some(pid.clone()));
+            }
+            tx.is_owned = true;
+            Ok(())
+        });
+        match claim.await {
+            Ok(((), held)) => {
+                let (token, holder) = held.ok_or(TableError::LockLost)?;
+                Ok(Lock::granted(holder, token, self.table, first.to_vec()))
+            }
+            // Its rows are released if they come about, so the caller has nothing to settle.
+            Err(TableError::Unknown(_) | TableError::Forgotten) => Err(self.tables.trouble()),
+            Err(error) => Err(error),
+        }
+    }
+
+    /// Waits until none of the keys has a row that this node has given up.
+    async fn own_releases(&self) -> Result<(), TableError> {
+        let deadline = Instant::now() + WAIT_MAX;
+        for key in self.keys.iter().map(String::as_bytes).filter(|key| self.is_released(key)) {
+            let waiter = self.tables.shared().waiters.join(self.table, key);
+            let gone = timeout_at(deadline, waiter.until(|| !self.is_released(key))).await;
+            gone.map_err(|_| self.tables.trouble())?;
+        }
+        Ok(())
+    }
+
+    /// Whether a key still has the row of a lock that this node has dropped or lost, or of an actor here that has exited.
+    fn is_released(&self, key: &[u8]) -> bool {
+        let Some(row) = self.row(key) else { return false };
+        let Ok(pid) = self.tables.holder_of(&row) else { return false };
+        let is_kept = row.owner().is_some_and(|it| self.tables.shared().holders.has(it.holder));
+        let has_exited = self.table == NAMES && !self.tables.node().is_alive(&pid);
+        pid.is_local() && (!is_kept || has_exited)
+    }
+
+    /// The row of a key in this node's replica, unless the replica will not change any more.
+    fn row(&self, key: &[u8]) -> Option<Row> {
+        let view = self.tables.shared().view.load();
+        view.as_ref()?.rows.get(self.table, key).filter(|_| !self.tables.has_left()).cloned()
+    }
+
+    fn is_taken(&self, key: &[u8]) -> bool {
+        self.row(key).is_some()
+    }
+
+    fn taken(&self) -> Option<&[u8]> {
+        self.keys.iter().map(String::as_bytes).find(|key| self.is_taken(key))
+    }
+
+    /// The error for the first key that this node's replica shows as taken.
+    fn busy(&self) -> Option<TableError> {
+        self.keys.iter().find_map(|key| Some(self.held_by(key, &self.row(key.as_bytes())?)))
+    }
+
+    fn held_by(&self, key: &str, row: &Row) -> TableError {
+        match self.tables.holder_of(row) {
+            Ok(pid) => TableError::Busy { key: key.to_owned(), node: pid.node().clone() },
+            Err(error) => error,
+        }
+    }
+}
+
+impl IntoFuture for Locking {
+    type Output = Result<Lock, TableError>;
+    type IntoFuture = BoxFuture<'static, Self::Output>;
+
+    /// # Errors
+    /// When the time is over, `Busy` if a key was taken and otherwise `NoQuorum`; `BadName` without keys; and those of a
+    /// transaction, but for `Unknown`.
+    ///
+    /// # Cancel safety
+    /// A lock that is granted after all is released.
+    fn into_future(self) -> Self::IntoFuture {
+        Box::pin(self.take())
+    }
+}
