@@ -33,3 +33,5 @@ pub use proto::{Evening, KindInfo, Move, MoveCause};
 pub use service::{child, count_values, is_handing_on, withdraw};
 pub use spec::Keyed;
 pub use via::ViaKey;
+#[doc(hidden)]
+pub use via::find_once;

@@ -4,13 +4,15 @@ use std::fmt;
 use std::time::Duration;
 
 use starlings_registry::Key;
-use starlings_runtime::{Call, CallError, CastError, Node, Pid, Remote};
+use starlings_runtime::{AnyPid, BoxFuture, Call, CallError, CastError, Node, Pid, Remote};
 use tokio::time::{Instant, sleep};
 
 use crate::error::KeyedError;
 use crate::host::{Host, HostMethods as _, Refusal};
 use crate::kind::Kind;
+use crate::proto::kind_of;
 use crate::routes::{Question, Routes, Way};
+use crate::service;
 
 /// How long a message waits while no node has its key. 5 s, as a call waits for its answer.
 const OWNER_WAIT_MAX: Duration = Duration::from_secs(5);
@@ -204,6 +206,22 @@ impl<A: Remote> ViaKey<A> {
     fn node(&self) -> &Node {
         &self.kind.shared.node
     }
+}
+
+/// Asks the host of a key once for its actor, which is started if necessary. `actor` is the wire name of the actor's type.
+#[must_use]
+pub fn find_once(
+    node: &Node,
+    kind: &str,
+    actor: &str,
+    key: &str,
+) -> BoxFuture<'static, Option<AnyPid>> {
+    let routes = kind_of(kind).map(|kind| service::of(node).effects().routes(&kind));
+    let Some(Ok(Way::Ask(question))) = routes.map(|routes| routes.way(actor, key, false)) else {
+        return Box::pin(std::future::ready(None));
+    };
+    let answer = node.pid::<Host>(&question.host).find(key.to_owned());
+    Box::pin(async move { Some(question.host.sibling(answer.await.ok()?.ok()?.serial)) })
 }
 
 impl<A> Clone for ViaKey<A> {

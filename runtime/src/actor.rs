@@ -119,6 +119,15 @@ pub trait Actor: Sized + Send + 'static {
         false
     }
 
+    /// Whether the message is a call. When another instance takes over the actor's saved state, calls that were not
+    /// begun are [refused](Actor::refuse) with `NoProc`, and all other messages go to the successor. The macro writes
+    /// this function.
+    #[must_use]
+    fn is_call(message: &Self::Message) -> bool {
+        let _ = message;
+        false
+    }
+
     /// Refuses a message that the mailbox dropped. The macro answers the message with `error` if it is a
     /// call. If an actor written by hand does not do so, its caller gets a `Timeout`.
     fn refuse(message: Self::Message, error: CallError) {

@@ -6,7 +6,7 @@
 //! | identities and errors | `identity`, `pid`, `reason`, `error` |
 //! | writing an actor | `actor`: its traits, context and events |
 //! | sending messages | `message`: casts, calls, replies, the mailbox |
-//! | the life of an actor | `life`: spawn, message loop (`resident`), task or thread (`hosting`), record (`cell`, `core`), messages from other nodes (`arrival`), values for the next life (`handoff`) |
+//! | the life of an actor | `life`: spawn, message loop (`resident`), task or thread (`hosting`), record (`cell`, `core`), messages from other nodes (`arrival`), values for the next life (`handoff`), the input gate of saved state (`gate`, `forwarding`) |
 //! | running functions on other nodes | `function`: `run` (the caller), `running` (one run), `registered` |
 //! | links and monitors | `proto::bonds` (decides), `bond` |
 //! | supervision | `proto::supervision` (decides), `supervisor` |
@@ -55,6 +55,8 @@ pub use function::running::{FunctionArgs, Running};
 pub use function::{FunctionTrips, function_key_of};
 pub use function::{RemoteFunction, function_key};
 pub use identity::{Incarnation, NODE_NAME_BYTES_MAX, NodeId, NodeIdError, NodeInstance};
+#[doc(hidden)]
+pub use life::gate::{Admission, AskGate, Gate};
 #[doc(hidden)]
 pub use life::handoff::{Encoded, Handoff};
 pub use life::handoff::{HAND_ON_BYTES_MAX, HandOnError, HandedOn};

@@ -5,6 +5,8 @@ pub(crate) mod cell;
 pub(crate) mod core;
 pub(crate) mod draining;
 pub(crate) mod ending;
+pub(crate) mod forwarding;
+pub(crate) mod gate;
 pub(crate) mod handoff;
 pub(crate) mod hosting;
 pub(crate) mod postponed;

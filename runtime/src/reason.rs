@@ -43,6 +43,10 @@ impl ExitReason {
     /// The [kind](ExitReason::kind) of the reason with which an actor ends that has lost its cluster name.
     pub const NAME_CONFLICT: &str = "NameConflict";
 
+    /// The [kind](ExitReason::kind) of the reason with which an actor exits after another instance has taken over its
+    /// saved state. This is not a crash: it does not count towards the restart intensity of a supervisor.
+    pub const REPLACED: &str = "Replaced";
+
     /// An [`ExitReason::Error`] with this message, cut at [`REASON_BYTES_MAX`].
     pub fn error(message: impl fmt::Display) -> Self {
         Self::Error(bounded(message.to_string()))

@@ -210,7 +210,9 @@ impl Supervisor {
             tracing::debug!(%node, %supervisor, child, %pid, %reason, "child ended");
         } else {
             tracing::info!(%node, %supervisor, child, %pid, %reason, "child ended");
-            child.inspect(|child| self.note("Failed", child, &reason));
+            if let Some(child) = child.filter(|_| reason.kind() != ExitReason::REPLACED) {
+                self.note("Failed", child, &reason);
+            }
         }
         if self.drained.remove(&pid) {
             self.decide(Input::Drained { pid }, cx);

@@ -9,7 +9,6 @@ use starlings_runtime::{
     STRONG_NAME_WAIT, SpawnError,
 };
 use starlings_tables::Tables;
-use tokio::time::timeout;
 
 #[derive(Debug)]
 pub(super) struct NodeRegistry;
@@ -63,17 +62,25 @@ impl RegistryPort for NodeRegistry {
     ) -> BoxFuture<'static, Result<(), SpawnError>> {
         let (tables, name, pid) = (Tables::of(node), name.to_owned(), pid.clone());
         Box::pin(async move {
-            match timeout(STRONG_NAME_WAIT, tables.register_within(&name, &pid, STRONG_NAME_WAIT))
-                .await
-            {
-                Ok(Ok(_kept_by_the_actor)) => Ok(()),
-                Ok(Err(_)) | Err(_) => Err(SpawnError::NameTaken(name)),
+            match tables.register_within(&name, &pid, STRONG_NAME_WAIT).await {
+                Ok(_kept_by_the_actor) => Ok(()),
+                Err(_) => Err(SpawnError::NameTaken(name)),
             }
         })
     }
 
     fn owner(&self, node: &Node, name: &str) -> Option<AnyPid> {
         node.names().whereis(name)
+    }
+
+    fn find_keyed(
+        &self,
+        node: &Node,
+        kind: &str,
+        actor: &str,
+        key: &str,
+    ) -> BoxFuture<'static, Option<AnyPid>> {
+        starlings_keyed::find_once(node, kind, actor, key)
     }
 
     fn stand(
@@ -95,11 +102,15 @@ impl RegistryPort for NodeRegistry {
     }
 
     fn count_values(&self, node: &Node) -> usize {
-        node.names().count_values() + starlings_keyed::count_values(node)
+        node.names().count_values()
+            + starlings_keyed::count_values(node)
+            + node.count_parked_casts()
     }
 
     fn is_handing_on(&self, node: &Node) -> bool {
-        node.names().is_handing_on() || starlings_keyed::is_handing_on(node)
+        node.names().is_handing_on()
+            || starlings_keyed::is_handing_on(node)
+            || node.count_parked_casts() > 0
     }
 
     fn withdraw(&self, node: &Node, ends: &dyn Fn(&AnyPid) -> bool) {

@@ -1,110 +1,106 @@
-//! State that is saved: one row for each actor with a cluster name or a key, and one that says which life may write it.
+//! Persistent actor state. An actor with a cluster name or a key has two rows: its state, and the pid of the instance
+//! that owns the state.
+//!
+//! Invariant: only the owner writes the state, and it writes states in the order of its calls to `save`.
+//!
+//! | file | holds |
+//! |---|---|
+//! | `instance` | all that is kept for one instance of an actor |
+//! | `ownership` | the decisions of the input gate |
+//! | `gate` | their driver, which checks the owner row |
+//! | `writer` | the ordered, coalescing writer |
+//! | `rows` | the two rows, and the transactions on them |
+//! | `committing` | the wait for room, and the settling of unknown outcomes |
 
-use std::sync::Arc;
+mod committing;
+mod gate;
+mod instance;
+mod ownership;
+mod rows;
+mod writer;
+
+use std::future::ready;
+use std::time::Duration;
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use starlings_runtime::{Actor, BoxFuture, Cx, encode_kept};
+use starlings_runtime::{Actor, BoxFuture, Cx};
 
-use crate::catalog::{LIVES, STATES};
 use crate::error::TableError;
-use crate::proto::keys::bytes_of;
-use crate::service::Tables;
-use crate::transaction::{Encoded, Tx, check_sizes};
+use instance::Instance;
+use writer::Change;
 
-/// Lets an actor with a cluster name, a strong name or a key keep its state in the tables. Its next life reads it there,
-/// on whichever node, and after any crash.
+/// Keeps the state of an actor with a cluster name, a strong name or a key in the tables, where the next instance of the
+/// actor finds it, on any node and after any crash.
+///
+/// The state has one owner: the instance that called [`saved`](SaveState::saved) last. After a partition or a pause, an
+/// older instance may still be running. It exits with the reason [`REPLACED`](starlings_runtime::ExitReason::REPLACED)
+/// before its next message. Calls that it has not begun fail with `NoProc`, so `via` repeats them at the successor, and
+/// casts that it has not begun are passed on to the successor.
 pub trait SaveState {
-    /// Takes the state over, and gives what was saved last. From then on no other life can save, unless it calls this again. Call it in `init`.
+    /// Makes this instance the owner of the state, and returns what was saved last. Call it in `init`.
     ///
     /// # Errors
-    /// `NoSuccessor`; `BadValue` if the state is no `T`, which then stays as it is; and those of a transaction.
+    /// `NoSuccessor`; `BadValue` if the state is not a `T`, in which case the state and its owner are unchanged; and the
+    /// errors of a transaction.
     fn saved<T: DeserializeOwned + Send + 'static>(
         &self,
     ) -> BoxFuture<'static, Result<Option<T>, TableError>>;
 
-    /// Saves the state. Once that has returned, each later life finds it.
+    /// Saves the state. Once the future has returned `Ok`, every later instance finds this state or a later one.
+    ///
+    /// The state is encoded and queued by the call itself, so saves take effect in the order of the calls, whether or not
+    /// their futures are awaited. While one write is in flight, only the newest waiting state is kept, and its write
+    /// completes all the saves that it has superseded. Unless the actor is killed, its exit waits for its saves.
     ///
     /// # Errors
-    /// `Replaced` if another life has taken over, which this one had better end on; `NotTakenOver` before
-    /// [`SaveState::saved`]; and those of a transaction. After `Unknown` it is safe to save again.
+    /// `Replaced` if another instance has taken the state over: this instance exits after the current handler.
+    /// `NotTakenOver` before [`SaveState::saved`]. Otherwise the errors of a transaction. An unknown outcome is settled
+    /// internally, so `Unknown` and `Forgotten` mean that the outage has lasted for 15 s; it is safe to save again.
     fn save<T: Serialize + ?Sized>(&self, state: &T) -> BoxFuture<'static, Result<(), TableError>>;
 
-    /// Removes all that the tables have of this actor. To save again, it first calls [`SaveState::saved`].
+    /// Removes the state and its owner, in order with the saves. To save again, call [`SaveState::saved`] first.
     ///
     /// # Errors
     /// As [`SaveState::save`].
     fn remove_saved(&self) -> BoxFuture<'static, Result<(), TableError>>;
+
+    /// Bounds how stale the answers of this instance can be, even in a partition. Call it in `init`.
+    ///
+    /// The instance then begins a message or an event only if a quorum has confirmed it as the owner within `time`. With
+    /// zero, each message waits for a confirmation of its own, so reads are linearizable. Without a quorum, messages wait
+    /// in the mailbox and calls time out.
+    ///
+    /// By default, an instance asks for a confirmation when its last one is 2 s old, and answers from memory if none
+    /// arrives within 250 ms.
+    fn max_staleness(&self, time: Duration) {
+        let _ = time;
+    }
 }
 
 impl<A: Actor> SaveState for Cx<A> {
     fn saved<T: DeserializeOwned + Send + 'static>(
         &self,
     ) -> BoxFuture<'static, Result<Option<T>, TableError>> {
-        as_life(self, |tx, life| {
-            if life.is_in_charge(tx) != Some(true) {
-                tx.write(&LIVES.into(), life.key.clone(), Some(life.pid.clone()));
-            }
-            let state = tx.row(&STATES.into(), life.key.clone());
-            state
-                .map(|row| tx.tables.node().read_kept(row.value(), row.form()))
-                .transpose()
-                .map_err(TableError::BadValue)
-        })
+        let instance = Instance::of(self);
+        Box::pin(async move { instance?.take_over().await })
     }
 
     fn save<T: Serialize + ?Sized>(&self, state: &T) -> BoxFuture<'static, Result<(), TableError>> {
-        let state = encode_kept(state);
-        as_life(self, move |tx, life| {
-            life.write(tx, Some(state.clone().map_err(TableError::BadValue)?))
-        })
+        let queued = Instance::of(self)
+            .and_then(|instance| instance.enqueue(Change::Save(instance.encode(state)?)));
+        queued.unwrap_or_else(|error| Box::pin(ready(Err(error))))
     }
 
     fn remove_saved(&self) -> BoxFuture<'static, Result<(), TableError>> {
-        as_life(self, |tx, life| {
-            life.write(tx, None).map(|()| tx.write(&LIVES.into(), life.key.clone(), None))
-        })
-    }
-}
-
-/// One life of an actor.
-struct Life {
-    /// Of its rows.
-    key: Vec<u8>,
-    pid: Encoded,
-}
-
-impl Life {
-    /// Whether it is the one that has taken the state over, if any has.
-    fn is_in_charge(&self, tx: &mut Tx<'_>) -> Option<bool> {
-        tx.row(&LIVES.into(), self.key.clone()).map(|row| row.value() == self.pid.0)
+        let queued = Instance::of(self).and_then(|instance| instance.enqueue(Change::Remove));
+        queued.unwrap_or_else(|error| Box::pin(ready(Err(error))))
     }
 
-    fn write(&self, tx: &mut Tx<'_>, state: Option<Encoded>) -> Result<(), TableError> {
-        check_sizes(&self.key, state.as_ref())?;
-        if !self.is_in_charge(tx).ok_or(TableError::NotTakenOver)? {
-            return Err(TableError::Replaced);
+    fn max_staleness(&self, time: Duration) {
+        // An actor that cannot have saved state learns that from `saved`.
+        if let Ok(instance) = Instance::of(self) {
+            instance.state.lock().ownership.set_max_staleness(time);
         }
-        let states = Arc::from(STATES);
-        // Read, so that an earlier save whose outcome was unknown cannot follow this one.
-        tx.row(&states, self.key.clone());
-        tx.write(&states, self.key.clone(), state);
-        Ok(())
     }
-}
-
-/// Runs a transaction for the actor of a context.
-fn as_life<A: Actor, T: Send + 'static>(
-    cx: &Cx<A>,
-    body: impl Fn(&mut Tx<'_>, &Life) -> Result<T, TableError> + Send + Sync + 'static,
-) -> BoxFuture<'static, Result<T, TableError>> {
-    let (tables, name, pid) =
-        (Tables::of(cx.node()), cx.lasting_name(), encode_kept(cx.pid().any()));
-    Box::pin(async move {
-        let (kind, name) = name.ok_or(TableError::NoSuccessor)?;
-        let life =
-            Life { key: bytes_of(&(&*kind, &*name)), pid: pid.map_err(TableError::BadValue)? };
-        check_sizes(&life.key, None)?;
-        tables.transaction(|tx| body(tx, &life)).await
-    })
 }

@@ -228,7 +228,7 @@ fn guards(actor: &Actor) -> Option<TokenStream> {
     })
 }
 
-/// The functions that find calls whose callers have given up, and answer calls that are not handled.
+/// The functions that recognize calls and those whose callers have given up, and answer calls that are not handled.
 fn refuse(actor: &Actor) -> TokenStream {
     let (message, rt) = (message_ident(actor), &actor.options.runtime);
     let calls: Vec<_> = calls(actor).map(variant).collect();
@@ -238,6 +238,14 @@ fn refuse(actor: &Actor) -> TokenStream {
             #[allow(unreachable_patterns, reason = "an actor may have calls only")]
             match message {
                 #(#message::#calls { reply, .. } => reply.is_given_up(),)*
+                _ => false,
+            }
+        }
+
+        fn is_call(message: &#message) -> bool {
+            #[allow(unreachable_patterns, reason = "an actor may have calls only")]
+            match message {
+                #(#message::#calls { .. } => true,)*
                 _ => false,
             }
         }

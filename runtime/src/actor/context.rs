@@ -18,6 +18,8 @@ use crate::actor::timing::{self, ActorTimers, Timeout, TimerRef};
 use crate::bond::signal::Signal;
 use crate::life::cell::{ActorCell, AnyCell};
 use crate::life::draining::{Mark, MayEnd, Owed};
+use crate::life::forwarding;
+use crate::life::gate::{AskGate, Gate, Gated};
 use crate::life::handoff::{Given, HandOnError, Handoff};
 use crate::life::spawn::{Spawn, Spawning};
 use crate::message::reply::Reply;
@@ -39,21 +41,32 @@ pub struct Cx<A: Actor> {
     lost: Option<Box<LostMonitors>>,
     timers: OnceLock<Arc<ActorTimers>>,
     tasks: Tasks,
-    rare: Option<Box<Rare>>,
+    rare: Option<Box<Rare<A::Message>>>,
 }
 
 /// What most actors do without. Boxed, since the context is a part of each actor's task.
-#[derive(Default)]
-struct Rare {
+struct Rare<M> {
     owed: Owed,
     /// Set for an actor with a cluster name or a key.
     handoff: Option<Arc<Handoff>>,
+    /// Set for such an actor if it uses saved state.
+    gated: OnceLock<Box<Gated<M>>>,
+}
+
+impl<M> Default for Rare<M> {
+    fn default() -> Self {
+        Self { owed: Owed::default(), handoff: None, gated: OnceLock::new() }
+    }
 }
 
 impl<A: Actor> Cx<A> {
     pub(crate) fn new(node: Node, cell: Arc<ActorCell<A>>, handoff: Option<Arc<Handoff>>) -> Self {
         let (next, timers, tasks) = (Mutex::default(), OnceLock::new(), Tasks::default());
-        let rare = handoff.is_some().then(|| Box::new(Rare { owed: Owed::default(), handoff }));
+        let rare = handoff.map(|handoff| {
+            let inherited = forwarding::inherit(&node, &handoff).map(Gated::inheriting);
+            let gated = inherited.map_or_else(OnceLock::new, |gated| Box::new(gated).into());
+            Box::new(Rare { owed: Owed::default(), handoff: Some(handoff), gated })
+        });
         Self { node, cell, next, lost: None, timers, tasks, rare }
     }
 
@@ -347,6 +360,30 @@ impl<A: Actor> Cx<A> {
         self.handoff()?.name()
     }
 
+    /// Gives this instance its input gate, unless it has one, or has neither a cluster name nor a key.
+    #[doc(hidden)]
+    pub fn set_gate(&self, gate: Arc<dyn Gate>) {
+        if let Some(rare) = self.rare.as_ref().filter(|rare| rare.handoff.is_some()) {
+            let _ = rare.gated.get_or_init(Box::default).gate.set(gate);
+        }
+    }
+
+    /// The input gate of this instance, if it has one of this type.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn gate<G: Gate>(&self) -> Option<Arc<G>> {
+        (self.any_gate()? as Arc<dyn Any + Send + Sync>).downcast().ok()
+    }
+
+    pub(crate) fn any_gate(&self) -> Option<Arc<dyn Gate>> {
+        self.rare.as_ref()?.gated.get()?.gate.get().cloned()
+    }
+
+    #[inline]
+    pub(crate) fn gated(&mut self) -> Option<&mut Gated<A::Message>> {
+        self.rare.as_mut()?.gated.get_mut().map(|gated| &mut **gated)
+    }
+
     pub(crate) fn handoff(&self) -> Option<&Handoff> {
         self.rare.as_ref()?.handoff.as_deref()
     }
@@ -407,6 +444,7 @@ impl<A: Actor> Cx<A> {
                 return event;
             }
             Err(info) if info.is::<Given>() => return self.handoff()?.take_event(&self.node),
+            Err(info) if info.is::<AskGate>() => return None,
             Err(info) => self.take_marks(info)?,
         };
         match info.get::<Down>().map(|down| down.monitor) {
@@ -450,6 +488,9 @@ impl<A: Actor> Drop for Cx<A> {
             timers.cancel_all();
         }
         self.next.get_mut().drain(..).for_each(discard);
+        if let Some(gated) = self.rare.as_mut().and_then(|rare| rare.gated.take()) {
+            gated.finish(&self.node, &self.cell, self.handoff());
+        }
     }
 }
 

@@ -195,6 +195,14 @@ impl Core {
         self.life.lock().ended().cloned()
     }
 
+    /// The reason for which the actor was killed, while it has not ended yet.
+    pub(crate) fn decided(&self) -> Option<ExitReason> {
+        match &self.life.lock().fate {
+            Fate::Decided(reason) => Some(reason.clone()),
+            Fate::Open | Fate::Ended(_) => None,
+        }
+    }
+
     /// Calls `tell` when the actor has ended and is torn down; at once, if it is already. `gave_up` says whether
     /// the waiter has given up, so that waiters do not pile up at a long-lived actor.
     pub(crate) fn on_end(

@@ -11,7 +11,9 @@ use crate::actor::info::{Exit, Info};
 use crate::actor::{Actor, Result};
 use crate::error::{CallError, SpawnError};
 use crate::life::cell::{ActorCell, AnyCell};
+use crate::life::draining::{Mark, MayEnd};
 use crate::life::ending::{Ending, FailedStart};
+use crate::life::gate::{self, Admission, Gate};
 use crate::life::handoff::Handoff;
 use crate::life::postponed::{Postponed, waits_for};
 use crate::life::slice::Last;
@@ -22,6 +24,7 @@ use crate::node::Node;
 use crate::node::counters::Counters;
 use crate::panics::{catch_panic, caught};
 use crate::reason::ExitReason;
+use crate::remote::carrier::BoxFuture;
 
 /// An actor, from before its `init` to its end. However it ends, also if it is dropped, `Ending` reports the
 /// end once.
@@ -110,8 +113,12 @@ impl<A: Actor> Resident<A> {
                 Ok(Err(reason)) | Err(reason) => reason,
                 Ok(Ok(never)) => match never {},
             };
+            note_exit(cx, &mut reason);
             if let Err(panic) = caught(async { actor.terminate(&reason, cx).await }).await {
                 reason = panic;
+            }
+            if cx.gated().is_some() {
+                on_gate(cx, Gate::close).await;
             }
             if let Err(panic) = this.drop_state() {
                 reason = panic;
@@ -121,7 +128,7 @@ impl<A: Actor> Resident<A> {
     }
 
     /// `init` has finished: the actor is born if `init` succeeded, and if the actor could join its group.
-    fn settle(&mut self, Initialised(outcome, cx): Initialised<A>) -> Result<(), FailedStart> {
+    fn settle(&mut self, Initialised(outcome, mut cx): Initialised<A>) -> Result<(), FailedStart> {
         let actor = match outcome {
             Ok(Ok(actor)) => actor,
             Ok(Err(reason)) | Err(reason) => {
@@ -134,6 +141,9 @@ impl<A: Actor> Resident<A> {
         };
         if let Some(handoff) = cx.handoff() {
             handoff.note_born(&self.ending.cell);
+        }
+        if let Some(gated) = cx.gated() {
+            gated.note_born();
         }
         self.stage = Stage::Alive(actor, cx);
         self.ending
@@ -175,40 +185,41 @@ fn serve<'a, A: Actor>(
 ) -> impl Future<Output = Result<Infallible>> + Send + 'a {
     // No further references to its parts: each would be stored in every actor's task.
     let mut own = Counted { cell: cx.cell(), node, told: 0 };
+    let mut hand = InHand { cx, batch: Queue::default(), postponed: None };
     async move {
-        let (mut batch, mut postponed, mut unpaid) = (Queue::default(), None, 0);
+        let mut unpaid = 0;
         let mut waited = false;
         loop {
-            match next(actor, cx, &own.cell, &mut batch, &mut postponed) {
+            match next(actor, hand.cx, &own.cell, &mut hand.batch, &mut hand.postponed) {
                 Next::First => {
-                    if let Some(Item::Message(message)) = batch.pop_front() {
-                        actor.handle(message, cx).await?;
+                    if let Some(Item::Message(message)) = hand.batch.pop_front() {
+                        actor.handle(message, hand.cx).await?;
                     }
                 }
-                Next::Item(Item::Message(message)) => actor.handle(message, cx).await?,
+                Next::Item(Item::Message(message)) => actor.handle(message, hand.cx).await?,
                 Next::Item(Item::Traced(traced)) => {
-                    trace::within(traced.0, own.cell.core(), actor.handle(traced.1, cx)).await?;
+                    trace::within(traced.0, own.cell.core(), actor.handle(traced.1, hand.cx))
+                        .await?;
                 }
                 Next::Item(Item::Info(info)) if trace::is_wanted() => {
                     let trace = trace::of_event(own.node, info.follows());
-                    trace::within(trace, own.cell.core(), actor.info(info, cx)).await?;
+                    trace::within(trace, own.cell.core(), actor.info(info, hand.cx)).await?;
                 }
-                Next::Item(Item::Info(info)) => actor.info(info, cx).await?,
+                Next::Item(Item::Info(info)) => actor.info(info, hand.cx).await?,
                 Next::Nothing => {}
+                Next::Gate => on_gate(hand.cx, Gate::changed).await,
                 Next::Wait => {
                     own.tell(COUNTED_AT_ONCE);
                     // Not after the first messages: a spawner with one question often goes on at once, and
                     // another thread handles the actor's end meanwhile.
                     let gives_up =
                         || std::mem::replace(&mut waited, true) || own.cell.mailbox.handled() == 0;
-                    let taken = Last::new(own.cell.mailbox.take(&mut batch), gives_up).await;
-                    if taken.is_err() && own.node.is_draining() {
-                        own.cell.turn_away(&mut || {
-                            postponed
-                                .as_mut()
-                                .and_then(|it| it.take_oldest())
-                                .or_else(|| batch.pop_front())
-                        });
+                    let taken = Last::new(own.cell.mailbox.take(&mut hand.batch), gives_up).await;
+                    if let Err(reason) = &taken
+                        && own.node.is_draining()
+                        && !hand.cx.gated().is_some_and(|gated| gated.gives_way(reason))
+                    {
+                        own.cell.turn_away(&mut || hand.take_oldest());
                         own.cell.turn_away_queued();
                     }
                     taken?;
@@ -226,6 +237,50 @@ fn serve<'a, A: Actor>(
     }
 }
 
+/// The messages that an actor has taken from its mailbox and not begun.
+struct InHand<'a, A: Actor> {
+    cx: &'a mut Cx<A>,
+    batch: Queue<Item<A::Message>>,
+    postponed: AnyPostponed<A>,
+}
+
+impl<A: Actor> InHand<'_, A> {
+    fn take_oldest(&mut self) -> Option<Item<A::Message>> {
+        let postponed = self.postponed.as_mut().and_then(|it| it.take_oldest());
+        postponed.or_else(|| take_inherited(self.cx)).or_else(|| self.batch.pop_front())
+    }
+}
+
+impl<A: Actor> Drop for InHand<'_, A> {
+    /// However the loop ends, an actor with a gate keeps the messages, since they may go to its successor.
+    fn drop(&mut self) {
+        if self.cx.gated().is_some() {
+            let all = std::iter::from_fn(|| self.take_oldest()).collect();
+            if let Some(gated) = self.cx.gated() {
+                *gated.unbegun() = all;
+            }
+        }
+    }
+}
+
+/// Tells the gate why the actor exits. A handler that passes on the error of a refused save has not crashed.
+fn note_exit<A: Actor>(cx: &mut Cx<A>, reason: &mut ExitReason) {
+    let Some(gated) = cx.gated() else { return };
+    gated.note_exit(reason);
+    if gated.is_replaced() && matches!(reason, ExitReason::Error(_)) {
+        *reason = gate::replaced();
+    }
+}
+
+/// Waits for the actor's gate, if it has one. The future is boxed, so that the task of an actor does not grow.
+#[cold]
+fn on_gate<A: Actor>(
+    cx: &Cx<A>,
+    wait: fn(Arc<dyn Gate>) -> BoxFuture<'static, ()>,
+) -> BoxFuture<'static, ()> {
+    cx.any_gate().map_or_else(|| Box::pin(std::future::ready(())) as _, wait)
+}
+
 /// `None` until a message is postponed: most actors have no guards, and this is a part of each one's task.
 type AnyPostponed<A> = Option<Box<Postponed<<A as Actor>::Message>>>;
 
@@ -237,6 +292,8 @@ enum Next<M> {
     Item(Item<M>),
     /// Handle nothing: the item was postponed, or is not wanted any more.
     Nothing,
+    /// Wait for the gate.
+    Gate,
     /// Wait for the mailbox: the batch is empty, or the actor has to stop.
     Wait,
 }
@@ -250,7 +307,7 @@ fn next<A: Actor>(
     batch: &mut Queue<Item<A::Message>>,
     postponed: &mut AnyPostponed<A>,
 ) -> Next<A::Message> {
-    if cell.mailbox.needs_attention() {
+    if cell.mailbox.needs_attention() || cx.gated().is_some() {
         return called(actor, cx, cell, batch, postponed);
     }
     if (cx.has_next() || postponed.as_ref().is_some_and(|it| !it.is_empty()))
@@ -269,7 +326,8 @@ fn next<A: Actor>(
     in_turn(actor, cx, cell, batch, postponed)
 }
 
-/// As [`next`], when the mailbox needs attention: the actor stops, or wakes senders that wait for room.
+/// As [`next`], for an actor with a gate, and when the mailbox needs attention: the actor stops, or wakes senders
+/// that wait for room.
 #[cold]
 fn called<A: Actor>(
     actor: &A,
@@ -281,12 +339,45 @@ fn called<A: Actor>(
     if cell.mailbox.is_stopping() {
         return Next::Wait;
     }
-    let next = match ahead(actor, cx, cell, postponed) {
-        Some(item) => unless_given_up(cell, item),
-        None => in_turn(actor, cx, cell, batch, postponed),
+    let next = match admission(cx, batch, postponed) {
+        Admission::Open => match ahead(actor, cx, cell, postponed) {
+            Some(item) => unless_given_up(cell, item),
+            None => match take_inherited(cx) {
+                Some(item) => put_off(actor, cell, item, postponed),
+                None => in_turn(actor, cx, cell, batch, postponed),
+            },
+        },
+        Admission::Wait => Next::Gate,
+        Admission::Replaced => {
+            cell.mailbox.stop(gate::replaced());
+            Next::Wait
+        }
     };
     cell.mailbox.make_room();
     next
+}
+
+/// Asks the actor's gate, if it has one and a handler may be next. The marks of a drain run no handler, and pass.
+fn admission<A: Actor>(
+    cx: &mut Cx<A>,
+    batch: &Queue<Item<A::Message>>,
+    postponed: &AnyPostponed<A>,
+) -> Admission {
+    let Some(gate) = cx.any_gate() else { return Admission::Open };
+    let is_mark = |item: &Item<A::Message>| match item {
+        Item::Info(info) => info.is::<Mark>() || info.is::<MayEnd>(),
+        Item::Message(_) | Item::Traced(_) => false,
+    };
+    let has_work = batch.front().is_some_and(|item| !is_mark(item))
+        || cx.has_next()
+        || postponed.as_ref().is_some_and(|it| !it.is_empty())
+        || cx.gated().is_some_and(|gated| !gated.unbegun().is_empty());
+    if has_work { gate.admit() } else { Admission::Open }
+}
+
+/// The oldest cast that a replaced predecessor has left.
+fn take_inherited<A: Actor>(cx: &mut Cx<A>) -> Option<Item<A::Message>> {
+    cx.gated()?.unbegun().pop_front()
 }
 
 /// Takes the next item of the batch.
@@ -299,7 +390,10 @@ fn in_turn<A: Actor>(
 ) -> Next<A::Message> {
     match batch.pop_front() {
         Some(Item::Info(info)) => wanted(cx, cell, info),
-        Some(item) => put_off(actor, cell, item, postponed),
+        Some(item) => {
+            cell.mailbox.note_handled();
+            put_off(actor, cell, item, postponed)
+        }
         None => Next::Wait,
     }
 }
@@ -340,7 +434,6 @@ fn put_off<A: Actor>(
     item: Item<A::Message>,
     postponed: &mut AnyPostponed<A>,
 ) -> Next<A::Message> {
-    cell.mailbox.note_handled();
     let Some(method) = item.message().and_then(|message| waits_for(actor, message)) else {
         return unless_given_up(cell, item);
     };

@@ -28,7 +28,7 @@ pub struct Counts {
     pub exited: u64,
     /// Casts from other nodes that did not decode, or met a full mailbox.
     pub refused: u64,
-    /// Casts from other nodes to actors that did not exist.
+    /// Casts from other nodes to actors that did not exist, and casts to a replaced actor that reached no successor.
     pub undeliverable: u64,
     /// Messages handled. An actor adds its count after every 64 messages, and the rest when it ends.
     pub messages: u64,

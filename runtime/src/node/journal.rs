@@ -135,6 +135,7 @@ impl Journal {
             ExitReason::Normal | ExitReason::Shutdown => return,
             // Of a keyed actor without work, and of an actor of ractor that was stopped with a reason.
             ExitReason::Custom { kind, .. } if kind == "Idle" || kind == "Stopped" => return,
+            ExitReason::Custom { kind, .. } if kind == ExitReason::REPLACED => return,
             ExitReason::Killed => "Killed",
             ExitReason::NoProc => "NoProc",
             ExitReason::NoConnection => "NoConnection",

@@ -42,6 +42,19 @@ pub trait RegistryPort: Send + Sync + fmt::Debug + 'static {
         None
     }
 
+    /// Asks once for the actor of a key, which is started if necessary. `actor` is the wire name of its type.
+    #[doc(hidden)]
+    fn find_keyed(
+        &self,
+        node: &Node,
+        kind: &str,
+        actor: &str,
+        key: &str,
+    ) -> BoxFuture<'static, Option<AnyPid>> {
+        let _ = (node, kind, actor, key);
+        Box::pin(std::future::ready(None))
+    }
+
     /// As [`RegistryPort::register`], with a choice of what a lost conflict does.
     ///
     /// # Errors

@@ -32,6 +32,7 @@ programs! {
     names
     observer
     remote_spawn
+    saved_state
     scopes
     services
     state_machine

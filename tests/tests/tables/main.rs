@@ -19,6 +19,7 @@ mod files;
 mod formats;
 mod group;
 mod indexes;
+mod ledger;
 mod locks;
 mod members;
 mod processes;
@@ -28,5 +29,7 @@ mod saved;
 #[path = "../it/shell.rs"]
 mod shell;
 mod strong;
+mod takeover;
 mod three;
 mod watches;
+mod writer;

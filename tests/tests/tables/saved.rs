@@ -58,7 +58,7 @@ async fn the_state_of_a_name_outlasts_its_node() {
 
 // promise: state.saved
 #[tokio::test(start_paused = true)]
-async fn a_life_that_was_replaced_cannot_save() {
+async fn an_instance_that_was_replaced_cannot_save() {
     let group = Group::of_three().await;
     let [a, b, _] = group.by_role();
     let child =
@@ -73,7 +73,8 @@ async fn a_life_that_was_replaced_cannot_save() {
     let new = named(&b).await;
     assert_eq!(new.next().await.unwrap(), Ok(2));
     group.heal(&a).await;
-    assert_eq!(old.next().await.unwrap(), Err("Replaced".to_owned()));
+    let refused = old.next().await;
+    assert!(refused == Err(CallError::NoProc) || refused == Ok(Err("Replaced".to_owned())));
     assert_eq!(new.next().await.unwrap(), Ok(3));
 }
 

@@ -72,9 +72,12 @@ impl State {
 }
 
 impl Child {
-    /// Notes why a life of it has ended.
+    /// Notes why an instance of it has exited. After another instance has taken over its saved state, that instance may
+    /// have the name too, so the child waits for its turn as after a conflict. The wait also slows down two instances that
+    /// keep taking the state from each other.
     pub(super) fn note_end(&mut self, reason: &ExitReason) {
-        if reason.kind() == ExitReason::NAME_CONFLICT {
+        let is_replaced = self.rules.has_cluster_name && reason.kind() == ExitReason::REPLACED;
+        if is_replaced || reason.kind() == ExitReason::NAME_CONFLICT {
             self.standby = Some(0);
         }
     }

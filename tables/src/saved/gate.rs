@@ -1,0 +1,87 @@
+//! The driver of [`ownership`](super::ownership): answers the runtime before each message, and runs the checks.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use starlings_runtime::{Admission, BoxFuture, Gate};
+use tokio::time::{sleep, timeout};
+
+use super::instance::Instance;
+use super::ownership::{CHECK_WAIT_MAX, Decision, Role};
+use crate::error::TableError;
+use crate::proto::HEARTBEAT;
+
+/// How long the exit of an instance waits for the removal of an owner row without a state. After that the removal
+/// continues in the background. 1 s: an outage should not delay the exit for long, since no data depends on it.
+const CLEANUP_WAIT_MAX: Duration = Duration::from_secs(1);
+
+impl Gate for Instance {
+    fn admit(self: Arc<Self>) -> Admission {
+        let mut state = self.state.lock();
+        // Under the lock, so that the view is not older than the instance's own takeover.
+        if let Some(view) = &*self.tables.shared().view.load() {
+            state.ownership.on_seen(self.rows.owner_in(view));
+        }
+        let decision = state.ownership.decide(self.now());
+        drop(state);
+        match decision {
+            Decision::Begin => Admission::Open,
+            Decision::StartCheck => {
+                self.tables.node().run(Arc::clone(&self).drive_check());
+                Admission::Wait
+            }
+            Decision::Wait => Admission::Wait,
+            Decision::Exit => Admission::Replaced,
+        }
+    }
+
+    fn changed(self: Arc<Self>) -> BoxFuture<'static, ()> {
+        Box::pin(async move {
+            let wait = self.state.lock().ownership.wait_left(self.now()).min(CHECK_WAIT_MAX);
+            let _ = timeout(wait, self.until(|state| !state.ownership.is_checking())).await;
+        })
+    }
+
+    fn is_replaced(&self) -> bool {
+        self.state.lock().ownership.role() == Role::Replaced
+    }
+
+    fn close(self: Arc<Self>) -> BoxFuture<'static, ()> {
+        if std::mem::replace(&mut self.state.lock().has_exited, true) {
+            return Box::pin(std::future::ready(()));
+        }
+        if self.is_replaced() {
+            tracing::info!(node = %self.tables.node().name(), pid = %self.pid,
+                "an actor exits because another instance has taken over its saved state");
+        }
+        let cleanup = self.tables.node().run(Arc::clone(&self).remove_unused_owner_row());
+        Box::pin(async move {
+            self.flushed().await;
+            let _ = timeout(CLEANUP_WAIT_MAX, cleanup).await;
+        })
+    }
+}
+
+impl Instance {
+    /// Reads the owner row, and tries until there is an answer. Checks that run at the same time share one linearizable
+    /// read.
+    async fn drive_check(self: Arc<Self>) {
+        while !self.state.lock().has_exited {
+            let sent_at = self.now();
+            match self.tables.fresh_view().await.and_then(|_| self.finish_check(sent_at)) {
+                Ok(()) => return self.changed.notify_waiters(),
+                // The read has waited already.
+                Err(TableError::NoQuorum(_)) => {}
+                Err(_) => sleep(HEARTBEAT).await,
+            }
+        }
+    }
+
+    /// Uses the latest view and not that of the read, which a takeover by this instance may have followed.
+    fn finish_check(&self, sent_at: Duration) -> Result<(), TableError> {
+        let mut state = self.state.lock();
+        let view = self.tables.view()?;
+        state.ownership.on_checked(sent_at, self.rows.owner_in(&view));
+        Ok(())
+    }
+}

@@ -1,0 +1,105 @@
+use super::*;
+
+const fn ms(count: u64) -> Duration {
+    Duration::from_millis(count)
+}
+
+fn owner(max_staleness: Option<Duration>) -> Ownership {
+    let mut ownership = Ownership { max_staleness, ..Ownership::default() };
+    ownership.on_taken_over(Duration::ZERO);
+    ownership
+}
+
+#[test]
+fn an_outage_delays_messages_once() {
+    let mut ownership = owner(None);
+    assert_eq!(ownership.decide(ms(1999)), Decision::Begin);
+    assert_eq!(ownership.decide(ms(2000)), Decision::StartCheck);
+    assert_eq!(ownership.decide(ms(2249)), Decision::Wait);
+    assert_eq!(ownership.decide(ms(2250)), Decision::Begin);
+    assert_eq!(ownership.decide(ms(9000)), Decision::Begin);
+    ownership.on_checked(ms(7000), Owner::This);
+    assert_eq!(ownership.decide(ms(9001)), Decision::StartCheck, "it counts from its request");
+}
+
+#[test]
+fn a_missing_owner_row_replaces_an_instance_unless_it_has_removed_the_row_itself() {
+    let mut ownership = owner(None);
+    ownership.on_removing();
+    ownership.on_seen(Owner::Nobody);
+    assert_eq!(ownership.decide(ms(1)), Decision::Begin);
+    ownership.on_removal_failed();
+    ownership.on_seen(Owner::Nobody);
+    assert_eq!(ownership.decide(ms(1)), Decision::Exit);
+}
+
+/// One instance, a store, and a rival that takes the state over.
+#[derive(Debug, Clone, Copy)]
+enum Step {
+    Tick,
+    Ask,
+    SendCheck,
+    AnswerCheck,
+    Save,
+    TakeOver,
+}
+
+const STEPS: [Step; 6] =
+    [Step::Tick, Step::Ask, Step::SendCheck, Step::AnswerCheck, Step::Save, Step::TakeOver];
+
+/// Runs one schedule. Returns whether a message was begun.
+fn run(bound: Duration, schedule: impl Iterator<Item = Step> + Clone) -> bool {
+    struct Read {
+        sent_at: Duration,
+        owner: Owner,
+    }
+    let mut ownership = owner(Some(bound));
+    let mut now = Duration::ZERO;
+    let mut taken_at = None;
+    let mut read = None;
+    // Whether the next message must not be begun; decided when it arrives.
+    let mut is_too_late = None;
+    let mut has_begun = false;
+    for step in schedule.clone() {
+        let owner = if taken_at.is_some() { Owner::Other } else { Owner::This };
+        match step {
+            Step::Tick => now += ms(1000),
+            Step::Ask => {
+                let is_late = *is_too_late
+                    .get_or_insert_with(|| taken_at.is_some_and(|at| at + bound <= now));
+                if ownership.decide(now) == Decision::Begin {
+                    assert!(!is_late, "{bound:?}: {:?}", schedule.collect::<Vec<_>>());
+                    is_too_late = None;
+                    has_begun = true;
+                }
+            }
+            Step::SendCheck if ownership.is_checking() => {
+                read.get_or_insert(Read { sent_at: now, owner });
+            }
+            Step::AnswerCheck => {
+                if let Some(read) = read.take() {
+                    ownership.on_checked(read.sent_at, read.owner);
+                }
+            }
+            Step::Save if owner == Owner::This => ownership.on_confirmed(now),
+            Step::TakeOver => _ = taken_at.get_or_insert(now),
+            Step::SendCheck | Step::Save => {}
+        }
+    }
+    has_begun
+}
+
+/// Goal: in every order of nine steps, no message is begun that arrived more than the bound after a takeover.
+#[test]
+fn a_strict_gate_never_lets_a_late_message_pass() {
+    const LENGTH: u32 = 9;
+    for bound in [Duration::ZERO, ms(1000)] {
+        // The last step of a schedule that shows anything is `Ask`.
+        let schedule = |number: usize| {
+            let chosen = (1..LENGTH).map(move |at| STEPS[number / 6_usize.pow(at - 1) % 6]);
+            chosen.chain([Step::Ask])
+        };
+        let all = 0..6_usize.pow(LENGTH - 1);
+        assert!(all.filter(|number| run(bound, schedule(*number))).count() > 0);
+    }
+}

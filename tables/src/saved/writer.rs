@@ -1,0 +1,185 @@
+//! The writer of one instance. One write is in flight and one waits; a newer change takes the place of the waiting one.
+//!
+//! A task runs while there are changes, so a save makes progress whether or not its future is polled.
+
+use std::sync::Arc;
+
+use serde::de::DeserializeOwned;
+use starlings_runtime::{AskGate, BoxFuture};
+use tokio::sync::oneshot;
+
+use super::committing::Room;
+use super::instance::Instance;
+use super::ownership::Role;
+use crate::error::TableError;
+use crate::transaction::Encoded;
+
+pub(super) enum Change {
+    Save(Encoded),
+    Remove,
+}
+
+#[derive(Default)]
+pub(super) struct Writer {
+    waiting: Option<Waiting>,
+    is_running: bool,
+}
+
+/// The newest change, and the callers of all the changes that it stands for, oldest first.
+struct Waiting {
+    change: Change,
+    callers: Vec<Caller>,
+}
+
+type Caller = oneshot::Sender<Result<(), TableError>>;
+
+impl Change {
+    fn bytes(&self) -> usize {
+        match self {
+            Self::Save((bytes, _)) => bytes.len(),
+            Self::Remove => 0,
+        }
+    }
+}
+
+impl Instance {
+    /// Makes this instance the owner, after its earlier changes, and returns the state.
+    ///
+    /// This runs in the caller's task: an instance that is killed meanwhile must not go on to take the state from its
+    /// successor.
+    pub(super) async fn take_over<T: DeserializeOwned>(&self) -> Result<Option<T>, TableError> {
+        self.flushed().await;
+        let _turn = self.turn.lock().await;
+        let room = Room::wait(&self.tables, 0).await?;
+        if self.state.lock().has_exited {
+            return Err(TableError::NoProc);
+        }
+        let sent_at = self.now();
+        let loading =
+            room.commit(|tx| self.rows.take_over(tx).map(|row| self.decode(&row)).transpose());
+        let state = loading.await?;
+        self.state.lock().ownership.on_taken_over(sent_at);
+        Ok(state)
+    }
+
+    /// Queues a change, and returns the future of its outcome.
+    pub(super) fn enqueue(
+        self: &Arc<Self>,
+        change: Change,
+    ) -> Result<BoxFuture<'static, Result<(), TableError>>, TableError> {
+        let mut state = self.state.lock();
+        let writer = &mut state.writer;
+        if matches!(writer.waiting, Some(Waiting { change: Change::Remove, .. })) {
+            return Err(TableError::NotTakenOver);
+        }
+        let mut callers = writer.waiting.take().map(|it| it.callers).unwrap_or_default();
+        if callers.len() == callers.capacity() {
+            // Saves whose futures were dropped do not pile up during an outage.
+            callers.retain(|caller| !caller.is_closed());
+        }
+        let (caller, outcome) = oneshot::channel();
+        callers.push(caller);
+        writer.waiting = Some(Waiting { change, callers });
+        let was_running = std::mem::replace(&mut writer.is_running, true);
+        drop(state);
+        if !was_running {
+            self.tables.node().run(Arc::clone(self).drive_writer());
+        }
+        Ok(Box::pin(async move { outcome.await.unwrap_or(Err(TableError::Forgotten)) }))
+    }
+
+    /// Waits until all queued changes have their outcomes.
+    pub(super) async fn flushed(&self) {
+        self.until(|state| !state.writer.is_running).await;
+    }
+
+    /// Removes the owner row of an instance that has exited without a state, so that a key that was only read leaves
+    /// nothing behind. If that fails, the next instance of the key does it.
+    pub(super) async fn remove_unused_owner_row(self: Arc<Self>) {
+        self.flushed().await;
+        let _turn = self.turn.lock().await;
+        if self.tables.view().is_ok_and(|view| self.rows.is_unused_in(&view))
+            && let Ok(room) = Room::wait(&self.tables, 0).await
+        {
+            let removal = room.commit(|tx| {
+                self.rows.remove_if_unused(tx);
+                Ok(())
+            });
+            let _ = removal.await;
+        }
+    }
+
+    async fn drive_writer(self: Arc<Self>) {
+        while let Some(bytes) = self.bytes_to_write() {
+            let _turn = self.turn.lock().await;
+            let room = Room::wait(&self.tables, bytes).await;
+            // Taken only here, so that changes are also coalesced during the wait for room.
+            let waiting = self.state.lock().writer.waiting.take();
+            let Some(Waiting { change, callers }) = waiting else { continue };
+            let outcome = match room {
+                Ok(room) => self.write(room, &change).await,
+                Err(error) => Err(error),
+            };
+            self.answer(callers, outcome);
+        }
+        self.changed.notify_waiters();
+    }
+
+    /// The size of the waiting change. If there is none, the writer has stopped running.
+    fn bytes_to_write(&self) -> Option<usize> {
+        let writer = &mut self.state.lock().writer;
+        writer.is_running = writer.waiting.is_some();
+        writer.waiting.as_ref().map(|waiting| waiting.change.bytes())
+    }
+
+    async fn write(&self, room: Room<'_>, change: &Change) -> Result<(), TableError> {
+        let role = self.state.lock().ownership.role();
+        match role {
+            Role::Owner => {}
+            Role::Unclaimed | Role::Removed => return Err(TableError::NotTakenOver),
+            Role::Replaced => return Err(TableError::Replaced),
+        }
+        let sent_at = self.now();
+        let outcome = match change {
+            Change::Save(state) => room.commit(|tx| self.rows.save(tx, state)).await,
+            Change::Remove => {
+                self.state.lock().ownership.on_removing();
+                room.commit(|tx| self.rows.remove(tx)).await
+            }
+        };
+        match &outcome {
+            Ok(()) => self.state.lock().ownership.on_confirmed(sent_at),
+            Err(TableError::Replaced) => {
+                self.state.lock().ownership.on_refused();
+                self.tables.node().notify(&self.pid, AskGate);
+            }
+            Err(_) => self.state.lock().ownership.on_removal_failed(),
+        }
+        outcome
+    }
+
+    fn answer(&self, mut callers: Vec<Caller>, outcome: Result<(), TableError>) {
+        let newest = callers.pop();
+        for caller in callers {
+            let _ = caller.send(outcome.as_ref().copied().map_err(|error| self.copy_of(error)));
+        }
+        if let Some(Err(Err(error))) = newest.map(|caller| caller.send(outcome)) {
+            tracing::warn!(node = %self.tables.node().name(), pid = %self.pid, %error,
+                "a save that nobody awaits has failed");
+        }
+    }
+
+    /// The error of a write, for the caller of a change that the write has superseded.
+    #[expect(clippy::wildcard_enum_match_arm, reason = "all others are states of the tables")]
+    fn copy_of(&self, error: &TableError) -> TableError {
+        match error {
+            TableError::Replaced => TableError::Replaced,
+            TableError::NotTakenOver => TableError::NotTakenOver,
+            TableError::Contended => TableError::Contended,
+            TableError::Overloaded => TableError::Overloaded,
+            // Only one caller can settle a write.
+            TableError::Unknown(_) | TableError::Forgotten => TableError::Forgotten,
+            _ => self.tables.trouble(),
+        }
+    }
+}

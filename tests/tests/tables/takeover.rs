@@ -1,0 +1,254 @@
+//! Saved state has one owner, and only that instance answers.
+
+use std::time::Duration;
+
+use starlings::prelude::*;
+use starlings::{OnConflict, until};
+use tokio::time::{Instant, sleep};
+
+use crate::group::{DEADLINE, Group, LIST, alone, assert_fails};
+use crate::ledger::{
+    Ledger, LedgerMethods as _, SECOND, keyed, singleton, singleton_on, supervise,
+};
+
+/// Lets a second instance of the singleton add an entry and exit, while the first one runs on and keeps its name.
+async fn rival_adds(node: &Node, entry: u64) {
+    let first = node.names().whereis("ledger").unwrap();
+    node.names().unregister("ledger").await.unwrap();
+    let rival = node.spawn::<Ledger>(None).cluster_name("ledger").await.unwrap();
+    rival.add(entry).await.unwrap().unwrap();
+    node.stop_within(&rival, ExitReason::Normal, SECOND).await;
+    node.names().register("ledger", &first).unwrap();
+}
+
+async fn entries(node: &Node) -> Vec<u64> {
+    node.names().via::<Ledger>("ledger").call(|it| it.entries()).await.unwrap()
+}
+
+#[derive(Debug, Clone, Copy)]
+enum Outage {
+    Partition,
+    /// Nothing gets in or out and no connection is closed, as when a process is paused.
+    Pause,
+}
+
+/// Sequence: the instances on one node are senior, so they win the name and the keys back when the node returns. Their
+/// successors have saved meanwhile.
+// promise: state.owner
+#[tokio::test(start_paused = true)]
+async fn all_nodes_read_the_latest_state_after_a_partition_or_a_pause() {
+    for outage in [Outage::Partition, Outage::Pause] {
+        let group = Group::of_three().await;
+        let [main, other, old] = group.by_role();
+        let mut supervisors = Vec::new();
+        for node in [&old, &main, &other] {
+            supervisors.push((node, supervise(node, singleton()).await));
+            supervisors.push((node, supervise(node, keyed()).await));
+            sleep(SECOND).await;
+        }
+        let keys =
+            |node: &Node| [1, 2, 3].map(|key| node.keyed::<Ledger>("ledgers").via(key.to_string()));
+        let add_to_all = async |entry| {
+            let named = main.names().via::<Ledger>("ledger");
+            named.call(|it| it.add(entry)).await.unwrap().unwrap();
+            for key in keys(&main) {
+                key.call(|it| it.add(entry)).await.unwrap().unwrap();
+            }
+        };
+        add_to_all(1).await;
+        sleep(6 * SECOND).await;
+        match outage {
+            Outage::Partition => group.cut_off(&old).await,
+            Outage::Pause => group.silence(&old),
+        }
+        sleep(10 * SECOND).await;
+        add_to_all(2).await;
+        group.heal(&old).await;
+        sleep(2 * SECOND).await;
+        for node in &group.nodes {
+            assert_eq!(entries(node).await, [1, 2], "{outage:?}");
+            for key in keys(node) {
+                assert_eq!(key.call(|it| it.entries()).await.unwrap(), [1, 2], "{outage:?}");
+            }
+        }
+        add_to_all(3).await;
+        assert!(supervisors.iter().all(|(node, it)| node.is_alive(it.any())));
+        let stats = main.kind_stats("ledgers").await;
+        assert!(stats.into_iter().all(|(_, stats)| stats.unwrap().crashes == 0));
+    }
+}
+
+/// Sequence: a call turns `Replaced` into its answer, so no error ends the actor. No further message arrives.
+// promise: state.saved
+#[tokio::test(start_paused = true)]
+async fn an_instance_whose_save_is_refused_exits_and_is_started_again() {
+    let node = alone().await;
+    let supervisor = supervise(&node, singleton()).await;
+    let old = singleton_on(&node, &node).await;
+    let exit = node.monitor(&old);
+    let refused = old.add_slowly(1).send();
+    sleep(SECOND / 2).await;
+    rival_adds(&node, 2).await;
+    assert_eq!(refused.await.unwrap(), Err("Replaced".to_owned()));
+    assert_eq!(exit.await.reason.kind(), ExitReason::REPLACED);
+    assert_eq!(entries(&node).await, [2]);
+    assert!(node.is_alive(supervisor.any()));
+}
+
+/// Sequence: a cast fails with `Replaced`. Behind it wait casts and calls in the batch, a cast for its guard, and more in
+/// the mailbox.
+// promise: state.owner
+#[tokio::test(start_paused = true)]
+async fn the_successor_gets_the_messages_that_a_replaced_instance_has_not_begun() {
+    let node = alone().await;
+    let supervisor = supervise(&node, singleton()).await;
+    let old = singleton_on(&node, &node).await;
+    old.push_unless_empty(2).unwrap();
+    old.push_slowly(0).unwrap();
+    old.push(3).unwrap();
+    let in_batch = old.entries().send();
+    sleep(SECOND / 2).await;
+    rival_adds(&node, 1).await;
+    old.push(4).unwrap();
+    let in_mailbox = old.entries().send();
+    node.names().via::<Ledger>("ledger").call(|it| it.add(5)).await.unwrap().unwrap();
+    assert_fails!(in_batch.await, CallError::NoProc);
+    assert_fails!(in_mailbox.await, CallError::NoProc);
+    assert_eq!(entries(&node).await, [1, 2, 3, 4, 5]);
+    assert!(node.is_alive(supervisor.any()));
+}
+
+// promise: state.owner
+#[tokio::test(start_paused = true)]
+async fn casts_follow_the_name_to_another_node() {
+    for on_conflict in [OnConflict::Exit, OnConflict::Notify] {
+        let group = Group::of_three().await;
+        let [main, _, apart] = group.by_role();
+        let child = spec::<Ledger>(Some(Duration::ZERO)).cluster_name("ledger");
+        supervise(&apart, child.on_conflict(on_conflict)).await;
+        let old = singleton_on(&apart, &apart).await;
+        group.cut_off(&apart).await;
+        for entry in 2..=4 {
+            old.push(entry).unwrap();
+        }
+        sleep(SECOND).await;
+        let new = main.spawn::<Ledger>(None).cluster_name("ledger").await.unwrap();
+        new.add(1).await.unwrap().unwrap();
+        main.names().re_register("ledger", &new).unwrap();
+        group.heal(&apart).await;
+        until(DEADLINE, async || !apart.is_alive(old.any())).await.unwrap();
+        sleep(5 * SECOND).await;
+        assert_eq!(entries(&main).await, [1, 2, 3, 4], "{on_conflict:?}");
+    }
+}
+
+/// Sequence: only casts are sent, so nothing else starts the next instance of the key.
+// promise: state.owner
+#[tokio::test(start_paused = true)]
+async fn casts_to_a_replaced_keyed_actor_start_its_successor() {
+    let group = Group::of_three().await;
+    let [main, _, apart] = group.by_role();
+    let strict = || Keyed::<Ledger>::by(|_| Some(Duration::ZERO)).into_child("ledgers");
+    let key = |node: &Node| node.keyed::<Ledger>("ledgers").via("key");
+    supervise(&apart, strict()).await;
+    let old = key(&apart).pid().await.unwrap();
+    group.cut_off(&apart).await;
+    for entry in 2..=4 {
+        old.push(entry).unwrap();
+    }
+    supervise(&main, strict()).await;
+    key(&main).call(|it| it.add(1)).await.unwrap().unwrap();
+    group.heal(&apart).await;
+    sleep(DEADLINE).await;
+    assert_eq!(key(&main).call(|it| it.entries()).await.unwrap(), [1, 2, 3, 4]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn casts_without_a_successor_are_counted() {
+    let node = alone().await;
+    let old = node.spawn::<Ledger>(None).cluster_name("ledger").await.unwrap();
+    old.nap().unwrap();
+    old.push(2).unwrap();
+    old.push(3).unwrap();
+    sleep(SECOND / 2).await;
+    rival_adds(&node, 1).await;
+    sleep(DEADLINE).await;
+    assert_eq!(node.counters().read().undeliverable, 2);
+}
+
+#[tokio::test(start_paused = true)]
+async fn without_a_quorum_an_instance_answers_after_one_short_wait() {
+    let group = Group::of_three().await;
+    let [_, _, apart] = group.by_role();
+    supervise(&apart, singleton()).await;
+    let ledger = singleton_on(&apart, &apart).await;
+    group.cut_off(&apart).await;
+    sleep(3 * SECOND).await;
+    let began = Instant::now();
+    for _ in 0..100 {
+        assert!(ledger.entries().await.unwrap().is_empty());
+    }
+    assert!((SECOND / 4..SECOND / 2).contains(&began.elapsed()), "{:?}", began.elapsed());
+}
+
+// promise: state.staleness
+#[tokio::test(start_paused = true)]
+async fn with_max_staleness_an_instance_answers_only_while_it_is_confirmed() {
+    for bound in [Duration::ZERO, 3 * SECOND] {
+        let group = Group::of_three().await;
+        let [_, _, apart] = group.by_role();
+        supervise(&apart, spec::<Ledger>(Some(bound)).cluster_name("ledger")).await;
+        let ledger = singleton_on(&apart, &apart).await;
+        ledger.add(1).await.unwrap().unwrap();
+        group.silence(&apart);
+        assert_eq!(ledger.entries().timeout(SECOND).await.is_ok(), !bound.is_zero());
+        sleep(bound).await;
+        assert_fails!(ledger.entries().timeout(DEADLINE).await, CallError::Timeout);
+        group.heal(&apart).await;
+        assert_eq!(ledger.entries().await.unwrap(), [1]);
+
+        group.cut_off(&apart).await;
+        sleep(bound).await;
+        ledger.nap().unwrap();
+        sleep(SECOND).await;
+        let reason = apart.stop_within(&ledger, ExitReason::Shutdown, SECOND).await;
+        assert_eq!(reason, ExitReason::Shutdown, "it can be stopped while it waits");
+    }
+}
+
+/// Sequence: keys are rebalanced to a node that joins, and a placed child fails over from a node that is cut off, all
+/// between writes.
+// promise: state.owner
+#[tokio::test(start_paused = true)]
+async fn state_follows_actors_wherever_they_are_placed() {
+    let mut group = Group::of_three().await;
+    let [main, other, _] = group.by_role();
+    let builder = group.builder("d").tables(LIST).spawnable::<Ledger>();
+    let worker = group.add(builder.start().await.unwrap()).await;
+    worker.tables().ready().await.unwrap();
+    let placement = Placement::FirstOf(vec![worker.name().clone(), main.name().clone()]);
+    let placed = spec_on::<Ledger>(placement, None).cluster_name("ledger");
+    Supervisor::one_for_one().child(placed).child(keyed()).start(&main).await.unwrap();
+    singleton_on(&worker, &main).await;
+    let keys = (0..20).map(|key| other.keyed::<Ledger>("ledgers").via(key.to_string()));
+    let named = other.names().via::<Ledger>("ledger");
+    for round in 0..4 {
+        named.call(|it| it.add(round)).await.unwrap().unwrap();
+        for key in keys.clone() {
+            key.call(|it| it.add(round)).await.unwrap().unwrap();
+        }
+        match round {
+            0 => drop(supervise(&worker, keyed()).await),
+            1 => group.cut_off(&worker).await,
+            _ => group.heal(&worker).await,
+        }
+        sleep(DEADLINE).await;
+    }
+    assert_eq!(entries(&worker).await, [0, 1, 2, 3]);
+    let mut is_any_moved = false;
+    for key in keys {
+        assert_eq!(key.call(|it| it.entries()).await.unwrap(), [0, 1, 2, 3]);
+        is_any_moved |= key.pid().await.unwrap().any().node() == worker.name();
+    }
+    assert!(is_any_moved);
+}
