@@ -13,6 +13,7 @@
 //!    │              ├─ seen      up to which operation, and in which parts of the hashes
 //!    │              └─ missing   what it lacks, though it is not gone
 //!    ├─ expired    what has ended here, and that others may still hold
+//!    ├─ periods    which shares of a counter expire together, and which have expired
 //!    ├─ unsent     what has to go for a bound, and that others lack
 //!    ├─ loads      values that the program is loading
 //!    ├─ watches    who follows which keys
@@ -33,6 +34,7 @@ mod loads;
 mod log;
 mod missing;
 mod order;
+mod periods;
 mod replicas;
 mod seen;
 pub mod state;

@@ -12,13 +12,14 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use starlings_runtime::encode_kept;
+use starlings_runtime::{decode_kept, encode_kept};
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::changes::Changes;
 use super::clock::Stamp;
 use super::entry::{Dot, Entry, Parts, SUM};
 use super::missing;
+use super::periods::Members;
 use super::table::{self, Table};
 
 /// What a reader sees of a step.
@@ -56,6 +57,7 @@ pub(super) struct Content {
     /// By the hash of their key.
     others: BTreeMap<(u64, Dot), Entry>,
     ends: BTreeMap<(Duration, Dot), u64>,
+    members: Members,
     /// Writes with a time to live that went before it was over, since this was asked last.
     ended: Vec<(u64, Stamp)>,
     /// By the place of their replica.
@@ -87,6 +89,11 @@ impl Content {
         let is_plain = new.len() <= 1 && new.iter().all(|new| !new.is_share());
         if is_plain && !self.has_others(hash) {
             return self.change_one(hash, gone, new.pop(), is_later);
+        }
+        if let [share] = new.as_slice()
+            && let Some(changed) = self.change_share(hash, gone, share)
+        {
+            return Some(changed);
         }
         // The key of all: writes of other keys with the same hash stay as they are.
         let of_gone = || gone.iter().find_map(|dot| self.find(hash, *dot));
@@ -147,6 +154,42 @@ impl Content {
         Some(Changed { before: current, after: Some(new) })
     }
 
+    /// As [`Content::change`] for a count: puts a share in place of its predecessor, and adjusts the sum that readers see. The
+    /// cost does not depend on the other shares. Returns `None`, and changes nothing, if all writes have to be looked at.
+    fn change_share(&mut self, hash: u64, gone: &[Dot], new: &Entry) -> Option<Changed> {
+        if !new.is_share() || !new.is_live() || self.others.contains_key(&(hash, new.dot())) {
+            return None;
+        }
+        let before = self.table.find(hash, |entry| entry.is_sum() && entry.key() == new.key())?;
+        // A sum at the end of its range may stand for more.
+        let sum = read_sum(&before).filter(|sum| ![i64::MIN, i64::MAX].contains(sum))?;
+        let old = match gone {
+            [] | [Dot::NONE] => None,
+            [dot] => Some(self.others.get(&(hash, *dot))?.clone()),
+            _ => return None,
+        };
+        if old.as_ref().is_some_and(|old| !old.is_share() || old.key() != new.key()) {
+            return None;
+        }
+        let latest = if new.stamp() > before.stamp() {
+            new
+        } else if old.as_ref().is_none_or(|old| old.stamp() < before.stamp()) {
+            &before
+        } else {
+            return None;
+        };
+        let sum = i128::from(sum) - old.as_ref().map_or(0, counted) + counted(new);
+        let after = self.counter(latest, saturated(sum));
+        if let Some(old) = old {
+            self.others.remove(&(hash, old.dot()));
+            self.on_removed(&old);
+        }
+        self.on_added(hash, new);
+        self.others.insert((hash, new.dot()), new.clone());
+        self.table.put(hash, &after);
+        Some(Changed { before: Some(before), after: Some(after) })
+    }
+
     /// Sorts the writes of a key into those that are read and the others.
     fn show(
         &mut self,
@@ -164,7 +207,7 @@ impl Content {
         let latest = latest.cloned();
         let before = self.table.find(hash, |entry| entry.key() == key);
         let after = match &latest {
-            Some(latest) if latest.is_share() => Some(self.counter(latest, &writes)),
+            Some(latest) if latest.is_share() => Some(self.counter(latest, sum(&writes))),
             latest => latest.clone(),
         };
         for write in writes {
@@ -183,8 +226,8 @@ impl Content {
     }
 
     /// What readers see of a counter.
-    fn counter(&mut self, latest: &Entry, writes: &[Entry]) -> Entry {
-        let (value, form) = encode_kept(&sum(writes)).unwrap_or_default();
+    fn counter(&mut self, latest: &Entry, sum: i64) -> Entry {
+        let (value, form) = encode_kept(&sum).unwrap_or_default();
         self.sums += 1;
         let dot = Dot { replica: SUM, number: self.sums };
         let (stamp, end, key) = (latest.stamp(), latest.end(), latest.key());
@@ -244,6 +287,33 @@ impl Content {
         let read = self.table.find(hash, |entry| entry.key() == key && !entry.is_sum());
         let others = self.others_in(hash, hash).map(|(_, write)| write);
         read.into_iter().chain(others.filter(|write| write.key() == key).cloned()).collect()
+    }
+
+    /// The shares that one replica has in the keys with a hash, oldest first.
+    pub(super) fn shares_of(&self, hash: u64, replica: u32) -> impl Iterator<Item = &Entry> {
+        let dots = (hash, Dot { replica, number: 0 })..=(hash, Dot { replica, number: u64::MAX });
+        self.others.range(dots).map(|(_, write)| write).filter(|write| write.is_share())
+    }
+
+    /// The share that one replica has in a counter.
+    pub(super) fn share_of(&self, hash: u64, key: &[u8], replica: u32) -> Option<Entry> {
+        self.shares_of(hash, replica).filter(|share| share.key() == key).last().cloned()
+    }
+
+    /// What the shares of a key add up to.
+    pub(super) fn sum_of(&self, hash: u64, key: &[u8]) -> i64 {
+        let read = self.table.find(hash, |entry| entry.is_sum() && entry.key() == key);
+        read.as_ref().and_then(read_sum).unwrap_or_else(|| sum(&self.writes_of(hash, key)))
+    }
+
+    /// The live shares of all counters.
+    pub(super) const fn members(&self) -> &Members {
+        &self.members
+    }
+
+    /// Whether a share belongs to this key, and not to another one with the same hash.
+    pub(super) fn is_share_of(&self, hash: u64, key: &[u8], dot: Dot) -> bool {
+        self.others.get(&(hash, dot)).is_some_and(|share| share.key() == key)
     }
 
     /// The writes that are not read as they are, and whose keys have hashes from `first` to `last`.
@@ -306,11 +376,18 @@ impl Content {
         std::mem::take(&mut self.ended)
     }
 
+    /// Replaces a share without adjusting the sum.
+    #[cfg(test)]
+    pub(super) fn alter_share(&mut self, share: Entry) {
+        self.others.insert((table::hash(share.key()), share.dot()), share);
+    }
+
     fn on_added(&mut self, hash: u64, entry: &Entry) {
         let dot = entry.dot();
         if let Some(end) = entry.end() {
             self.ends.insert((end, dot), hash);
         }
+        self.members.on_added(entry);
         let held = self.held.entry(dot.replica).or_default();
         held.count += 1;
         held.mix(entry);
@@ -322,6 +399,7 @@ impl Content {
     /// A write is not held any more.
     fn on_removed(&mut self, entry: &Entry) {
         let dot = entry.dot();
+        self.members.on_removed(entry);
         if let Some(held) = self.held.get_mut(&dot.replica) {
             held.count -= 1;
             held.mix(entry);
@@ -339,8 +417,19 @@ impl Content {
 }
 
 /// What the shares among the writes of a key come to.
-pub(super) fn sum(writes: &[Entry]) -> i64 {
-    let shares = writes.iter().filter(|write| write.is_share() && write.is_live());
-    let sum = shares.fold(0_i128, |sum, share| sum + i128::from(share.share().left()));
+fn sum(writes: &[Entry]) -> i64 {
+    saturated(writes.iter().map(counted).sum())
+}
+
+/// What a write adds to the sum of its counter.
+fn counted(write: &Entry) -> i128 {
+    if write.is_share() && write.is_live() { write.share().left().into() } else { 0 }
+}
+
+fn saturated(sum: i128) -> i64 {
     i64::try_from(sum).unwrap_or(if sum > 0 { i64::MAX } else { i64::MIN })
+}
+
+fn read_sum(counter: &Entry) -> Option<i64> {
+    decode_kept(counter.value(), counter.form()).ok()
 }

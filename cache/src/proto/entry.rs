@@ -77,6 +77,18 @@ pub const SHARE: Form = u64::MAX;
 /// In place of a replica, in the name of what a reader sees of a counter: no write, but the sum of several.
 pub(super) const SUM: u32 = u32::MAX - 1;
 
+/// Identifies one life of a counter that expires: the stamp of the count that began it.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct Period(pub u64);
+
+impl Period {
+    /// The period of a share that never expires, or that an earlier build has written or passed on.
+    pub const NONE: Self = Self(0);
+
+    /// The lowest period that has an identity.
+    pub(super) const FIRST: Self = Self(1);
+}
+
 /// What one replica has added to a counter, and how much of that was removed.
 ///
 /// Both sums only grow with the numbers of its operations. So a removal takes what its node has seen, and nothing of
@@ -91,6 +103,9 @@ pub struct Share {
     pub removed_at: u64,
     /// That sum.
     pub removed: i64,
+    /// The period that it belongs to. Messages carry it at the end of the item, where earlier builds skip it.
+    #[serde(skip)]
+    pub period: Period,
 }
 
 impl Share {
@@ -107,25 +122,31 @@ impl Share {
         }
     }
 
-    pub(super) fn to_bytes(self) -> [u8; 32] {
-        let Self { begun, added, removed_at, removed } = self;
-        let mut bytes = [0; 32];
-        let parts = [added.to_le_bytes(), begun.to_le_bytes(), removed_at.to_le_bytes()];
-        let parts = parts.into_iter().chain([removed.to_le_bytes()]);
-        bytes.chunks_exact_mut(8).zip(parts).for_each(|(to, part)| to.copy_from_slice(&part));
+    pub(super) fn to_bytes(self) -> [u8; 40] {
+        let Self { begun, added, removed_at, removed, period } = self;
+        let mut bytes = [0; 40];
+        let parts = [
+            added.to_le_bytes(),
+            begun.to_le_bytes(),
+            removed_at.to_le_bytes(),
+            removed.to_le_bytes(),
+            period.0.to_le_bytes(),
+        ];
+        bytes.copy_from_slice(parts.as_flattened());
         bytes
     }
 
-    /// Reads it. The first release had the sum alone.
+    /// Reads a share. Earlier builds wrote fewer fields: the first release only the sum.
     pub(super) fn from_bytes(bytes: &[u8]) -> Self {
         let (words, _) = bytes.as_chunks::<8>();
         let word = |at: usize| words.get(at).copied().unwrap_or_default();
-        let [added, begun, removed_at, removed] = [0, 1, 2, 3].map(word);
+        let [added, begun, removed_at, removed, period] = [0, 1, 2, 3, 4].map(word);
         Self {
             begun: u64::from_le_bytes(begun),
             added: i64::from_le_bytes(added),
             removed_at: u64::from_le_bytes(removed_at),
             removed: i64::from_le_bytes(removed),
+            period: Period(u64::from_le_bytes(period)),
         }
     }
 }

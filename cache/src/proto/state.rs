@@ -56,6 +56,7 @@ use super::known::Known;
 use super::loads::Loads;
 use super::log::{Extent, Op};
 use super::missing::MISSING_MAX;
+use super::periods::Ended;
 use super::replicas::ReplicaId;
 use super::table::{Table, hash};
 use super::watches::Watches;
@@ -207,6 +208,7 @@ pub struct State {
     /// While the cache is being closed: the number of its operations when that began.
     leaving: Option<u64>,
     expired: Expired,
+    ended_periods: Ended,
     sizes: Sizes,
     scratch: Vec<u8>,
 }
@@ -241,6 +243,7 @@ impl State {
             waiting: 0,
             leaving: None,
             expired: Expired::default(),
+            ended_periods: Ended::default(),
             sizes: Sizes::default(),
             scratch: Vec::new(),
         }
@@ -487,30 +490,28 @@ impl State {
     /// Drops what has expired. Every replica does the same by its own clock, so nobody is told. What the expired write
     /// had beaten is removed with it, for all.
     fn expire(&mut self, now: Duration, outbox: &mut Outbox) {
+        self.ended_periods.forget_old(now);
         for _ in 0..ENDS_AT_ONCE {
             let Some((hash, dot)) = self.content.take_over(now) else { return };
-            let read = self.table().find(hash, |entry| entry.dot() == dot);
-            let write = read.clone().or_else(|| self.content.find(hash, dot));
-            if let Some(write) = &write {
-                self.expired.note(hash, write.stamp(), &self.clock);
-            }
-            let mut gone = vec![dot];
-            let mut writes = Vec::new();
-            if let Some(read) = read.filter(|_| self.content.has_others(hash)) {
-                let others = self.remove_held(hash, read.key());
-                (gone, writes) = (others.gone, others.writes);
-            } else if let Some(share) = write.filter(Entry::is_share) {
-                // What a counter had beaten goes with it.
-                let beaten = self.content.writes_of(hash, share.key()).into_iter();
-                let beaten =
-                    beaten.filter(|write| !write.is_share() && write.stamp() < share.stamp());
-                for dot in beaten.map(|write| write.dot()).collect::<Vec<_>>() {
-                    self.operate(hash, dot, Extent::Write);
-                    gone.push(dot);
-                }
-            }
-            self.change(hash, &gone, writes, outbox);
+            self.expire_write(now, hash, dot, outbox);
         }
+    }
+
+    fn expire_write(&mut self, now: Duration, hash: u64, dot: Dot, outbox: &mut Outbox) {
+        let read = self.table().find(hash, |entry| entry.dot() == dot);
+        let write = read.clone().or_else(|| self.content.find(hash, dot));
+        if let Some(write) = &write {
+            self.expired.note(hash, write.stamp(), &self.clock);
+        }
+        let mut gone = vec![dot];
+        let mut writes = Vec::new();
+        if let Some(read) = read.filter(|_| self.content.has_others(hash)) {
+            let others = self.remove_held(hash, read.key());
+            (gone, writes) = (others.gone, others.writes);
+        } else if let Some(share) = write.filter(Entry::is_share) {
+            gone = self.expire_share(now, hash, &share);
+        }
+        self.change(hash, &gone, writes, outbox);
     }
 
     /// The writes of a key: the one that is read, and those that it beats.

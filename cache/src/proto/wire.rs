@@ -12,7 +12,7 @@ use starlings_replication::proto::batch::{Message, encode, put_bytes, take_bytes
 use starlings_replication::proto::readers::BATCH_BYTES;
 use starlings_runtime::Form;
 
-use super::entry::{Dot, Share};
+use super::entry::{Dot, Period, Share};
 use super::replicas::{ReplicaId, Replicas};
 use super::seen::Vector;
 
@@ -156,6 +156,19 @@ pub struct MoreItem {
     pub seen: Vec<(u32, u64)>,
     /// The sender lacks what the operation wrote, though it is not gone.
     pub is_missing: bool,
+    /// The period of `share`.
+    pub period: Period,
+}
+
+impl MoreItem {
+    pub(super) fn with_share(self, share: Option<Share>) -> Self {
+        Self { share, period: share.map_or(Period::NONE, |share| share.period), ..self }
+    }
+
+    /// The share, with its period.
+    pub(super) fn whole_share(&self) -> Option<Share> {
+        self.share.map(|share| Share { period: self.period, ..share })
+    }
 }
 
 /// Asks for the operations of a replica that is not connected with the sender.

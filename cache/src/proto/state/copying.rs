@@ -411,7 +411,7 @@ impl State {
             Listed::Known(index, number) => copying.listed.push(named.dot((*index, *number))?),
             Listed::Written(written) => {
                 let dot = named.dot((written.replica, written.number))?;
-                let with = (Dot::NONE, more.share, copying.is_certain);
+                let with = (Dot::NONE, more.whole_share(), copying.is_certain);
                 self.take(now, dot, written, with, outbox);
                 copying.listed.push(dot);
             }

@@ -22,9 +22,7 @@ impl State {
             self.change(hash, &[gone], Vec::new(), outbox);
             return;
         };
-        let of_replica = |write: &&Entry| write.is_share() && write.dot().replica == gone.replica;
-        let writes = self.content.others_in(hash, hash).map(|(_, write)| write);
-        let Some(write) = writes.filter(of_replica).max_by_key(|write| write.dot()).cloned() else {
+        let Some(write) = self.content.shares_of(hash, gone.replica).last().cloned() else {
             return;
         };
         let mut share = write.share();
@@ -108,7 +106,7 @@ impl State {
     }
 
     /// Takes what another replica has added to a counter, in place of what it had added before, and what was removed of
-    /// it.
+    /// it. A share of a period that has ended here expires on arrival.
     fn take_share(
         &mut self,
         hash: u64,
@@ -117,10 +115,9 @@ impl State {
         outbox: &mut Outbox,
     ) -> bool {
         let dot = parts.dot;
-        let writes = self.content.writes_of(hash, parts.key).into_iter();
-        let known = writes.filter(|it| it.is_share() && it.dot().replica == dot.replica).last();
-        let Some(known) = known else {
-            if !is_news {
+        let is_over = self.ended_periods.contains(hash, share.period);
+        let Some(known) = self.content.share_of(hash, parts.key, dot.replica) else {
+            if !is_news || is_over {
                 return false;
             }
             self.known.remove_from(hash, dot, &mut share);
@@ -139,6 +136,9 @@ impl State {
                 self.end_share(hash, outbox);
             }
             return false;
+        }
+        if is_over {
+            return self.change(hash, &[known.dot()], Vec::new(), outbox);
         }
         share.remove(known_share.removed_at, known_share.removed);
         self.known.remove_from(hash, dot, &mut share);

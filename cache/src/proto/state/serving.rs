@@ -315,10 +315,7 @@ impl Sender<'_> {
                 items.push(&Listed::Known(names.name(replica), number), &MoreItem::default());
             } else if !entry.is_over(now) {
                 written(names, entry, now, |written, share| {
-                    items.push(
-                        &Listed::Written(written),
-                        &MoreItem { share, ..MoreItem::default() },
-                    );
+                    items.push(&Listed::Written(written), &MoreItem::default().with_share(share));
                 });
             }
         });

@@ -133,8 +133,7 @@ impl State {
             let own = self.content.find(op.hash, dot);
             // Another write of the key replaced this one, and is told by a later operation. Without it, readers would
             // find no value until then, and of a counter less than was counted.
-            let mut others = self.content.others_in(op.hash, op.hash).map(|(_, write)| write);
-            let share = || others.find(|it| it.is_share() && it.dot().replica == place).cloned();
+            let share = || self.content.shares_of(op.hash, place).next().cloned();
             let later = || {
                 let is_it = |it: &Entry| hash(it.key()) == op.hash && !it.is_sum();
                 let replaces = op.gone.is_some() || matches!(extent, Extent::Seen(_));
@@ -163,7 +162,7 @@ impl State {
             match &entry {
                 Some(entry) => written(&mut names, entry, now, |written, share| {
                     let item = OpItem { step, gone, key: OpKey::Written(written) };
-                    items.push(&item, &MoreItem { share, ..more });
+                    items.push(&item, &more.with_share(share));
                 }),
                 None => items.push(&OpItem { step, gone, key: OpKey::Hash(op.hash) }, &more),
             }
@@ -400,7 +399,8 @@ fn read_ops<'a>(
                 (hash(written.key), Some((dot, written)))
             }
         };
-        let (share, is_missing) = (more.share, more.is_missing);
+        let share = more.whole_share();
+        let is_missing = more.is_missing;
         ops.push(Received { op: Op { number, hash, gone }, extent, written, share, is_missing });
     }
     Some(ops)

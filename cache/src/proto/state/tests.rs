@@ -1,5 +1,7 @@
 //! Replicas that exchange messages by hand.
 
+mod counters;
+
 use std::collections::BTreeMap;
 use std::time::Duration;
 

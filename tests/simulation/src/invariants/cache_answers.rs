@@ -69,7 +69,7 @@ impl CacheAnswers {
                     }
                 }
                 Event::Kept(kept) => self.removed.extend(kept.iter().cloned()),
-                Event::Changed { .. } | Event::Reopened => {}
+                Event::Changed { .. } | Event::Counted(_) | Event::Reopened => {}
             }
         }
         let now = self.keys.iter().flat_map(|key| node.held(key).into_keys());

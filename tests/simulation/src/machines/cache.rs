@@ -41,6 +41,10 @@ pub enum Command {
     Remove(Text),
     /// Adds to a counter.
     Count(Text, u32),
+    /// Adds 1 to a counter that lives for a time.
+    CountFor(Text, Duration),
+    /// From now on, the cache has the sizes of a real one. With those of the simulation, a steady load outruns replication.
+    RealSizes,
     /// The program begins to load a key from its database, which has this value.
     BeginLoad(Text, u64),
     /// It has loaded the values.
@@ -79,6 +83,8 @@ pub enum Event {
     },
     /// The user has written or removed a key.
     Acted(Act),
+    /// What a counter came to after [`Command::CountFor`].
+    Counted(i64),
     /// Writes that may have been removed were kept, because nobody there knows.
     Kept(Vec<Name>),
     /// The cache is empty. What it begins with follows.
@@ -313,6 +319,24 @@ impl Node {
         Act { put: Some((value, ttl.map(|ttl| self.now + ttl))), ..act }
     }
 
+    fn count(&mut self, key: &str, added: u32, outputs: &mut Outputs) -> Act {
+        let act = self.write(key.to_owned(), outputs, |cache, now, outbox| {
+            let sum = cache.count(now, key.as_bytes(), added.into(), None, outbox);
+            assert!(matches!(sum, Ok(Some(_))), "it is a counter");
+        });
+        Act { removed: Vec::new(), missing: Vec::new(), added: Some(added), ..act }
+    }
+
+    fn count_for(&mut self, key: &str, ttl: Duration, outputs: &mut Outputs) {
+        let sum = self.act(outputs, |cache, now, outbox| {
+            cache.count(now, key.as_bytes(), 1, Some(ttl), outbox)
+        });
+        let sum = sum.expect("a small count").expect("a counter");
+        let shares = self.held(key).into_values().filter(Entry::is_live);
+        assert_eq!(sum, shares.map(|it| it.share().left()).sum(), "the running sum is right");
+        outputs.push(Output::Event(Event::Counted(sum)));
+    }
+
     fn end_loads(&mut self, outputs: &mut Outputs) {
         for Loading { key, value, load, is_outdated } in std::mem::take(&mut self.loads) {
             let value = value.to_string();
@@ -379,13 +403,12 @@ impl Node {
                 });
                 Some(act)
             }
-            Command::Count(key, added) => {
-                let act = self.write(key.clone(), outputs, |cache, now, outbox| {
-                    let sum = cache.count(now, key.as_bytes(), added.into(), None, outbox);
-                    assert!(matches!(sum, Ok(Some(_))), "it is a counter");
-                });
-                Some(Act { removed: Vec::new(), missing: Vec::new(), added: Some(added), ..act })
+            Command::Count(key, added) => Some(self.count(&key, added, outputs)),
+            Command::CountFor(key, ttl) => {
+                self.count_for(&key, ttl, outputs);
+                None
             }
+            Command::RealSizes => self.set(|node| node.cache.set_sizes(Sizes::default())),
             Command::BeginLoad(key, value) => {
                 let load = self.act(outputs, |cache, now, _| cache.begin_load(now, key.as_bytes()));
                 self.loads.push(Loading { key, value, load, is_outdated: false });

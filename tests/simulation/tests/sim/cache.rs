@@ -1,5 +1,7 @@
 //! The cache under faults, as programs use it.
 
+mod rate_limit;
+
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -71,7 +73,10 @@ impl Programs {
         let commands = match kind {
             Some(0) if random.chance(200) => vec![Command::Remove(counter)],
             Some(0) => vec![Command::Remove(watched)],
-            Some(1) => vec![Command::Count(counter, u32::try_from(random.below(9)).unwrap_or(1))],
+            Some(1) => vec![
+                Command::Count(counter, u32::try_from(random.below(9)).unwrap_or(1)),
+                Command::CountFor(key("r", 0), time),
+            ],
             Some(2) => return self.load(world, node),
             Some(3) if random.chance(500) => {
                 (0..BULK).map(|number| Command::Put(key("b", number), None)).collect()
