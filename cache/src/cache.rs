@@ -11,13 +11,15 @@ mod changes;
 mod collections;
 mod confirming;
 mod loading;
+mod open;
 mod opening;
 #[cfg(feature = "durable")]
 mod storing;
+mod supervising;
+mod turns;
 mod wall;
 mod watch;
 
-use std::collections::BTreeMap;
 use std::fmt;
 use std::ops::{Bound as End, RangeBounds};
 use std::sync::atomic::AtomicUsize;
@@ -25,25 +27,28 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
-use parking_lot::Mutex;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use starlings_replication::proto::subscriptions::TooMany;
 use starlings_replication::{Closed, Driver, Effects, KeyError, Service, Services, until_ready};
 use starlings_runtime::{AnyPid, ExitReason, Form, Node, NodeId, Plain, decode_kept, encode_kept};
 use tokio::sync::Notify;
+use tokio::task::coop::consume_budget;
 
 use crate::proto::entry::Entry;
 use crate::proto::state::{
     Event, KEYS_MAX, Keys, Now, Outbox, Put, PutError, State, check_sizes, key_behind,
 };
 use crate::proto::table::Table;
+use changes::Streams;
 pub use changes::{CacheChange, Changes};
 pub use collections::{CacheMap, CacheSet};
 pub use confirming::Confirm;
 pub use loading::LoadError;
 use loading::Loads;
-pub use opening::{CacheOpening, OpenCaches, add_reports, children};
+pub use open::add_reports;
+pub use opening::{CacheOpening, OpenCaches};
+pub use supervising::children;
 use wall::wall_ms;
 pub use watch::{CacheChanged, CacheLagged, Snapshot, WATCHES_MAX, WatchId};
 
@@ -128,8 +133,7 @@ struct CacheEffects {
     confirmed: Notify,
     /// Changes that are being written to the file. Changes only while the state is locked.
     saving: AtomicUsize,
-    /// The actors that hand changes to streams, by their serials.
-    streams: Mutex<BTreeMap<u64, AnyPid>>,
+    streams: Streams,
     /// What this is a part of.
     driver: OnceLock<Weak<Driver<State, Self>>>,
 }
@@ -139,7 +143,7 @@ impl Effects<State> for CacheEffects {
         match event {
             Event::Changed { before, after, watches } => {
                 let change = (before.as_ref(), after.as_ref());
-                watch::notify(node, state, &self.cache, change, watches);
+                watch::notify(node, state, self, change, watches);
             }
             Event::Lagging(watches) => {
                 if let Some(driver) = self.driver.get().and_then(Weak::upgrade) {
@@ -215,7 +219,7 @@ impl Cache {
             cache: name.to_owned(),
             confirmed: Notify::new(),
             saving: AtomicUsize::new(0),
-            streams: Mutex::default(),
+            streams: Streams::default(),
             driver: OnceLock::new(),
         };
         let driver = Driver::new(node, format!("starlings.cache/{name}"), VERSION, state, effects);
@@ -237,6 +241,7 @@ impl Cache {
     /// connected ones had when they were met. One that was lost before that is waited for, for 10 s. A node that is alone is
     /// ready at once.
     pub async fn ready(&self) {
+        consume_budget().await;
         Services::of(self.driver.node()).met().await;
         until_ready(|| self.driver.read(State::is_whole)).await;
     }
@@ -244,8 +249,8 @@ impl Cache {
     /// Closes the cache on this node. Its entries go here, and stay on the other nodes. Handles that are left read what
     /// there was, and change nothing; streams of changes end.
     ///
-    /// Waits until another node has the writes that only this one has, for 20 s at most. Calls of `open_cache` on this node
-    /// wait meanwhile; `cache` does not.
+    /// Waits until another node has the writes that only this one has, for 20 s at most. Calls of `open_cache` for the
+    /// same name wait meanwhile. Closing a cache again does nothing, even if its name has been opened again since.
     ///
     /// # Cancel safety
     /// Once polled, the closing goes on even if the caller is gone.
@@ -253,7 +258,7 @@ impl Cache {
     /// # Errors
     /// `NotStarted` if the node is shutting down. `Storage` if its file does not take the latest changes: it stays open.
     pub async fn close(self) -> Result<(), CacheError> {
-        opening::close(self.driver.node(), self.name()).await
+        open::close(self).await
     }
 
     /// The entry of a key, read from a local table without a message or a copy.
@@ -491,8 +496,10 @@ impl Cache {
     /// Changes a value, atomically on this node, and gives what `change` made of it. `change` may run more than once,
     /// as others may write meanwhile; if it gives `None`, the key is removed. An entry keeps the time that it has left.
     ///
+    /// A counter stays a counter: the difference is added to it, as by [`Cache::count`].
+    ///
     /// # Errors
-    /// As [`Cache::put`], and `BadValue` if what is stored is not a `T`.
+    /// As [`Cache::put`], and `BadValue` if what is stored is not a `T`. For a counter, as [`Cache::count`].
     pub fn update<T: Serialize + DeserializeOwned>(
         &self,
         key: &str,
@@ -505,12 +512,18 @@ impl Cache {
             let is_done = match &after {
                 Some(value) => {
                     let (value, form) = encode_kept(value).map_err(CacheError::BadValue)?;
-                    let end = before.as_ref().and_then(Entry::end);
-                    self.apply(|state, now, outbox| {
-                        let ttl = end.map(|end| end.saturating_sub(now.at));
-                        let put = Put { value: &value, form, ttl };
-                        state.replace(now, key.as_bytes(), before.as_ref(), &put, outbox)
-                    })??
+                    match &before {
+                        Some(counter) if counter.is_share() => {
+                            let sum = decode_kept(&value, form).map_err(CacheError::BadValue)?;
+                            self.count_to(counter, sum)?
+                        }
+                        _ => self.apply(|state, now, outbox| {
+                            let end = before.as_ref().and_then(Entry::end);
+                            let ttl = end.map(|end| end.saturating_sub(now.at));
+                            let put = Put { value: &value, form, ttl };
+                            state.replace(now, key.as_bytes(), before.as_ref(), &put, outbox)
+                        })??,
+                    }
                 }
                 None => match &before {
                     Some(before) => self.remove_entry(before)?,
@@ -521,6 +534,11 @@ impl Cache {
                 return Ok(after);
             }
         }
+    }
+
+    /// Brings a counter to a sum; `false` if it has changed since it was read.
+    fn count_to(&self, counter: &Entry, sum: i64) -> Result<bool, CacheError> {
+        Ok(self.apply(|state, now, outbox| state.count_to(now, counter, sum, outbox))??)
     }
 
     /// Adds to a counter, here at once, and for all replicas; gives what it comes to here. What nodes add at the same

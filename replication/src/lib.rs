@@ -39,5 +39,7 @@ pub use proto::report::{Cell, Query, Report, ReportError, Rows};
 pub use reports::Reports;
 pub use scopes::Scoped;
 pub use server::{Opening, Server, ServerApart, ask, cast, child, leaving, start};
+#[doc(hidden)]
+pub use server::{close_service, detached_child, open_service};
 pub use services::{Services, announce, holdings, home};
 pub use until_ready::until_ready;

@@ -23,7 +23,19 @@ use crate::services::{LEAVE_MAX, Services, leave};
 
 /// Finds or makes a service on the node that its server starts on.
 #[derive(Clone)]
-pub struct Opening(Arc<Open>);
+pub struct Opening {
+    open: Arc<Open>,
+    lifetime: Lifetime,
+}
+
+/// What decides whether a node runs a service.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Lifetime {
+    /// The service opens when its server starts, and closes when the server is stopped with `Shutdown`.
+    OfServer,
+    /// Only [`open_service`], [`close_service`] and the shutdown of the node do.
+    Explicit,
+}
 
 pub(crate) type Open = dyn Fn(&Node) -> Arc<dyn Service> + Send + Sync;
 
@@ -46,7 +58,29 @@ pub fn child(
 
 pub(crate) fn child_on(is_on_service_thread: bool, id: String, service: Arc<Open>) -> ChildSpec {
     let spec = if is_on_service_thread { spec::<ServerApart> } else { spec::<Server> };
-    spec(Opening(service)).id(id).shutdown(leaving())
+    spec(Opening { open: service, lifetime: Lifetime::OfServer }).id(id).shutdown(leaving())
+}
+
+/// As [`child`], for a service that is opened with [`open_service`] and closed with [`close_service`]. Starting and stopping
+/// this server changes neither: while it is not running, the service takes commands and sends nothing.
+#[doc(hidden)]
+#[must_use]
+pub fn detached_child(service: Arc<dyn Service>) -> ChildSpec {
+    let open = Arc::new(move |_: &Node| Arc::clone(&service));
+    spec::<Server>(Opening { open, lifetime: Lifetime::Explicit })
+}
+
+/// Lets the service of a [`detached_child`] take commands, and announces it to other nodes.
+#[doc(hidden)]
+pub fn open_service(node: &Node, service: &Arc<dyn Service>) {
+    Services::of(node).open(service);
+}
+
+/// Has the service of a [`detached_child`] refuse commands and say goodbye. Its server has to run until this returns.
+#[doc(hidden)]
+pub async fn close_service(node: &Node, service: &Arc<dyn Service>) {
+    leave(node, std::slice::from_ref(service)).await;
+    Services::of(node).close(service);
 }
 
 /// Starts a child among the own services of a node that runs, with `added/` before its id; does nothing if that one runs.
@@ -181,17 +215,21 @@ macro_rules! server {
         #[derive(Debug)]
         pub struct $name {
             service: Arc<dyn Service>,
+            lifetime: Lifetime,
         }
 
         #[actor(name = "starlings.service", spawnable = false, service_thread = $is_apart, crate = starlings_runtime)]
         impl $name {
             fn init(opening: Opening, cx: &mut Cx<Self>) -> Result<Self, RegisterError> {
-                let service = (opening.0)(cx.node());
+                let Opening { open, lifetime } = opening;
+                let service = open(cx.node());
                 cx.node().register(service.name(), &cx.pid())?;
-                Services::of(cx.node()).open(&service);
-                leave_before_stop(cx.node(), cx.pid().any(), Arc::clone(&service));
+                if lifetime == Lifetime::OfServer {
+                    open_service(cx.node(), &service);
+                    leave_before_stop(cx.node(), cx.pid().any(), Arc::clone(&service));
+                }
                 Arc::clone(&service).run();
-                Ok(Self { service })
+                Ok(Self { service, lifetime })
             }
 
             /// Takes what the server of another node sends.
@@ -217,7 +255,7 @@ macro_rules! server {
             }
 
             fn terminate(&mut self, reason: &ExitReason, cx: &mut Cx<Self>) {
-                if *reason == ExitReason::Shutdown {
+                if self.lifetime == Lifetime::OfServer && *reason == ExitReason::Shutdown {
                     Services::of(cx.node()).close(&self.service);
                 }
             }

@@ -1,20 +1,27 @@
 //! The changes of a cache as a stream.
+//!
+//! A stream is a watch whose events go into a queue instead of a mailbox, so no actor ever waits for its reader. An idle actor
+//! stands in as the subscriber. The stream ends when that actor exits: with the program's actors in a shutdown, or when the
+//! cache is closed.
 
+use std::collections::BTreeMap;
 use std::fmt;
+use std::future::poll_fn;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};
 
 use futures_core::Stream;
-use starlings_runtime::{AnyPid, Cx, ExitReason, Node, Pid, actor};
+use parking_lot::Mutex;
+use starlings_runtime::{AnyPid, ExitReason, Node, actor};
 use tokio::sync::mpsc;
 
 use super::{Cache, CacheChanged, CacheError, CacheLagged, Snapshot};
 use crate::proto::state::Keys;
 
-/// Changes that wait for the reader of a stream. Count. Beyond them, they wait in the mailbox behind it, and then the
-/// stream gives a new snapshot.
-const WAITING_MAX: usize = 64;
+/// Changes that wait for the reader of a stream. Count; beyond it, the stream gives a new snapshot later. 64 Ki, as many as
+/// wait for the actor of a watch.
+const WAITING_MAX: usize = 1 << 16;
 
 /// What happens to the keys that a stream follows.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -38,9 +45,57 @@ pub enum CacheChange {
 
 /// A stream of changes. Made by [`Cache::changes`]; ends when the cache is closed on this node.
 pub struct Changes {
+    /// The first item, until it is read.
+    first: Option<Snapshot>,
     changes: mpsc::Receiver<CacheChange>,
     node: Node,
-    forwarder: Pid<Forwarder>,
+    subscriber: AnyPid,
+}
+
+/// The sending ends of the streams of one cache, by the serial of their subscriber.
+#[derive(Debug, Default)]
+pub(super) struct Streams(Mutex<BTreeMap<u64, Queue>>);
+
+#[derive(Debug)]
+struct Queue {
+    subscriber: AnyPid,
+    sender: mpsc::Sender<CacheChange>,
+}
+
+/// An event of a watch, which is also an item of a stream.
+pub(super) trait WatchEvent: starlings_runtime::Event {
+    fn into_change(self) -> CacheChange;
+}
+
+impl WatchEvent for CacheChanged {
+    fn into_change(self) -> CacheChange {
+        match self.value {
+            Some(value) => CacheChange::Set { key: self.key, value },
+            None => CacheChange::Removed { key: self.key },
+        }
+    }
+}
+
+impl WatchEvent for CacheLagged {
+    fn into_change(self) -> CacheChange {
+        CacheChange::Snapshot(self.entries)
+    }
+}
+
+impl Streams {
+    /// Delivers an event to the stream of a subscriber, or else to its mailbox; `false` if there is no room.
+    pub(super) fn offer(&self, node: &Node, subscriber: &AnyPid, event: impl WatchEvent) -> bool {
+        if let Some(queue) = self.0.lock().get(&subscriber.serial()) {
+            return queue.sender.try_send(event.into_change()).is_ok();
+        }
+        node.offer(subscriber, event)
+    }
+
+    /// Whether [`Streams::offer`] would deliver an event.
+    pub(super) fn has_room(&self, node: &Node, subscriber: &AnyPid) -> bool {
+        let room = self.0.lock().get(&subscriber.serial()).map(|queue| queue.sender.capacity());
+        room.map_or_else(|| node.has_room(subscriber), |room| room > 0)
+    }
 }
 
 impl Changes {
@@ -49,7 +104,7 @@ impl Changes {
     /// # Cancel safety
     /// Nothing is lost when the future is dropped.
     pub async fn next(&mut self) -> Option<CacheChange> {
-        self.changes.recv().await
+        poll_fn(|cx| Pin::new(&mut *self).poll_next(cx)).await
     }
 }
 
@@ -57,19 +112,23 @@ impl Stream for Changes {
     type Item = CacheChange;
 
     fn poll_next(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<CacheChange>> {
-        self.get_mut().changes.poll_recv(cx)
+        let this = self.get_mut();
+        match this.first.take() {
+            Some(snapshot) => Poll::Ready(Some(CacheChange::Snapshot(snapshot))),
+            None => this.changes.poll_recv(cx),
+        }
     }
 }
 
 impl Drop for Changes {
     fn drop(&mut self) {
-        self.node.stop(&self.forwarder, ExitReason::Normal);
+        self.node.stop(&self.subscriber, ExitReason::Normal);
     }
 }
 
 impl fmt::Debug for Changes {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_tuple("Changes").field(&self.forwarder).finish()
+        f.debug_tuple("Changes").field(&self.subscriber).finish()
     }
 }
 
@@ -92,73 +151,43 @@ impl Cache {
 
     /// Ends all streams, when the cache is closed.
     pub(super) fn end_streams(&self) {
-        let streams = std::mem::take(&mut *self.driver.effects().streams.lock());
-        streams.values().for_each(|stream| self.driver.node().stop(stream, ExitReason::Normal));
+        let queues = std::mem::take(&mut *self.driver.effects().streams.0.lock());
+        for queue in queues.into_values() {
+            self.driver.node().stop(&queue.subscriber, ExitReason::Normal);
+        }
     }
 
     async fn follow(&self, keys: Keys) -> Result<Changes, CacheError> {
-        let (sender, changes) = mpsc::channel(WAITING_MAX);
         let node = self.driver.node().clone();
-        let following = Following { cache: self.clone(), keys, changes: sender };
-        let forwarder = node.spawn::<Forwarder>(following).await;
-        let failed = |error| CacheError::NotStarted(ExitReason::error(error));
-        let forwarder = forwarder.map_err(failed)?;
-        Ok(Changes { changes, node, forwarder })
+        let (sender, changes) = mpsc::channel(WAITING_MAX);
+        let subscriber = node.spawn::<Subscriber>(()).await.map_err(not_started)?;
+        let subscriber = subscriber.any().clone();
+        let queue = Queue { subscriber: subscriber.clone(), sender };
+        let serial = subscriber.serial();
+        // Registered before the watch checks that the cache is open: either a closing finds the queue, or the watch fails.
+        self.driver.effects().streams.0.lock().insert(serial, queue);
+        let cache = self.clone();
+        node.at_end(&subscriber, move || {
+            cache.driver.effects().streams.0.lock().remove(&serial);
+        });
+        let mut stream = Changes { first: None, changes, node, subscriber };
+        let (_, snapshot) = self.watch_keys(keys, &stream.subscriber).map_err(not_started)?;
+        stream.first = Some(snapshot);
+        Ok(stream)
     }
 }
 
-/// What a stream follows.
-#[derive(Debug)]
-struct Following {
-    cache: Cache,
-    keys: Keys,
-    changes: mpsc::Sender<CacheChange>,
+fn not_started(error: impl fmt::Display) -> CacheError {
+    CacheError::NotStarted(ExitReason::error(error))
 }
 
-/// Hands the events of a watch to a stream.
+/// Owns the watch of a stream. It receives no events.
 #[derive(Debug)]
-struct Forwarder {
-    cache: Cache,
-    changes: mpsc::Sender<CacheChange>,
-}
+struct Subscriber;
 
 #[actor(crate = starlings_runtime, spawnable = false)]
-impl Forwarder {
-    async fn init(following: Following, cx: &mut Cx<Self>) -> Result<Self, CacheError> {
-        let Following { cache, keys, changes } = following;
-        let pid: AnyPid = cx.pid().as_ref().clone();
-        // Before it is known that the cache is open: whoever closes it sees this, or this sees that it is closed.
-        cache.driver.effects().streams.lock().insert(pid.serial(), pid.clone());
-        let (_, snapshot) = cache.watch_keys(keys, &pid)?;
-        // There is room: it is the first.
-        let _ = changes.send(CacheChange::Snapshot(snapshot)).await;
-        Ok(Self { cache, changes })
-    }
-
-    #[info]
-    async fn changed(&mut self, changed: CacheChanged, cx: &mut Cx<Self>) {
-        let CacheChanged { key, value, .. } = changed;
-        let change = match value {
-            Some(value) => CacheChange::Set { key, value },
-            None => CacheChange::Removed { key },
-        };
-        self.forward(change, cx).await;
-    }
-
-    #[info]
-    async fn lagged(&mut self, lagged: CacheLagged, cx: &mut Cx<Self>) {
-        self.forward(CacheChange::Snapshot(lagged.entries), cx).await;
-    }
-
-    fn terminate(&mut self, _reason: &ExitReason, cx: &mut Cx<Self>) {
-        self.cache.driver.effects().streams.lock().remove(&cx.pid().as_ref().serial());
-    }
-}
-
-impl Forwarder {
-    async fn forward(&mut self, change: CacheChange, cx: &mut Cx<Self>) {
-        if self.changes.send(change).await.is_err() {
-            cx.stop(ExitReason::Normal);
-        }
+impl Subscriber {
+    fn init() -> Self {
+        Self
     }
 }

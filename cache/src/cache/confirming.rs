@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use starlings_replication::Services;
+use tokio::task::coop::consume_budget;
 use tokio::time::{Instant, timeout};
 
 use super::{Cache, CacheError};
@@ -56,6 +57,7 @@ impl Cache {
     /// if the cache has been closed, or the node is shutting down: then the latest writes may not have been made.
     pub async fn confirm(&self, by: Confirm, within: Duration) -> Result<(), CacheError> {
         let begun = Instant::now();
+        consume_budget().await;
         let written = self.apply(|state, now, outbox| {
             state.begin_waiting(now.at, outbox);
             state.number()

@@ -12,6 +12,7 @@ use parking_lot::Mutex;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tokio::sync::watch;
+use tokio::task::coop::consume_budget;
 
 use starlings_runtime::{Plain, encode_kept};
 
@@ -185,6 +186,8 @@ impl Cache {
         E: Send + Sync + 'static,
     {
         loop {
+            // A hit awaits nothing else, and a loop of hits must let other tasks run.
+            consume_budget().await;
             if let Some(value) = self.get(key)? {
                 return Ok(value);
             }

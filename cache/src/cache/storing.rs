@@ -1,7 +1,7 @@
-//! A cache with a file: it begins with what that holds, and one actor saves what changes.
+//! A cache with a file: it starts with the contents of the file, and an actor saves its changes periodically.
 //!
-//! Invariant: a change is in the file, or the state or the save that is under way has it. So a save that fails, or
-//! panics, loses nothing.
+//! Invariant: a change is in the file, in the state, or in the save that is under way. A save that fails or panics therefore
+//! loses nothing. [`Cache::saved`] and the last save do not depend on the actor.
 
 mod file;
 mod saves;
@@ -11,12 +11,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use starlings_replication::disc::{self, Failure};
-use starlings_runtime::{
-    Backoff, CallError, ChildError, Cx, ExitReason, Node, Pid, Plain, Shutdown, StartChildError,
-    Supervisor, Timeout, actor, spec,
-};
+use starlings_runtime::{ChildSpec, Cx, Node, Plain, Shutdown, Timeout, actor, spec};
+use tokio::sync::Mutex;
+use tokio::task::coop::consume_budget;
 use tokio::time::Instant;
 
+use super::open::{self, FileLock, OpenCache};
 use super::{Cache, CacheError};
 use crate::proto::state::State;
 use saves::Saves;
@@ -37,58 +37,92 @@ pub(super) struct CacheFile {
     path: PathBuf,
     /// Where it lies.
     place: PathBuf,
-    saves: Arc<Saves>,
+    /// `None` once the cache is closed, which unlocks the file. Callers wait for this lock without occupying a thread.
+    saves: Arc<Mutex<Option<Saves>>>,
 }
 
-impl CacheFile {
-    /// Whether a path leads to it.
-    pub(super) fn is_at(&self, path: &Path) -> bool {
-        disc::place_of(path).is_ok_and(|place| place == self.place)
-    }
-}
-
-/// Opens a cache with what its file holds.
-pub(super) async fn open(
+/// Makes a cache with the contents of its file.
+pub(super) async fn load(
     node: &Node,
     name: &str,
     start: u64,
-    path: PathBuf,
-) -> Result<(Cache, CacheFile), CacheError> {
-    let (opened, file, cache) = (node.clone(), path.clone(), name.to_owned());
-    let load = move || {
-        let (state, kept, mark) = file::load(&file, &cache, opened.instance(), start)?;
-        let place = kept.path().to_owned();
-        let file = CacheFile { path: file, place, saves: Arc::new(Saves::new(kept, mark)) };
-        Ok::<_, Failure>((Cache::new(&opened, &cache, state), file))
+    path: &Path,
+) -> Result<OpenCache, CacheError> {
+    let load = {
+        let node = node.clone();
+        let name = name.to_owned();
+        let path = path.to_owned();
+        move || {
+            let (state, kept, mark) = file::load(&path, &name, node.instance(), start)?;
+            let place = kept.path().to_owned();
+            let saves = Arc::new(Mutex::new(Some(Saves::new(kept, mark))));
+            let file = Some(CacheFile { path, place, saves });
+            Ok(OpenCache { cache: Cache::new(&node, &name, state), file })
+        }
     };
-    apart(load).await.map_err(|why| refused(&path, &*why))
+    blocking(node, load).await.map_err(|why| refused(path, &*why))
 }
 
-pub(super) fn refused(path: &Path, why: &dyn std::fmt::Display) -> CacheError {
+fn refused(path: &Path, why: &dyn std::fmt::Display) -> CacheError {
     CacheError::Storage { path: path.display().to_string(), why: why.to_string() }
 }
 
-/// Has the changes of a cache saved from now on; does nothing if they are.
-pub(super) async fn keep(
-    supervisor: &Pid<Supervisor>,
-    cache: &Cache,
-    file: CacheFile,
-) -> Result<(), CacheError> {
-    let failed = |error| CacheError::NotStarted(ExitReason::error(error));
-    let child = spec::<Keeper>(Keeping { cache: cache.clone(), file });
-    let backoff = Backoff::new(SAVE_INTERVAL, RETRY_MAX);
-    let child = child.id(format!("{}/file", cache.name())).name(keeper_name(cache.name()));
-    // The last save takes as long as the disc does.
-    let child = child.backoff(backoff).shutdown(Shutdown::Infinity);
-    match supervisor.start_child(child).await {
-        Ok(_) | Err(StartChildError::Refused(ChildError::AlreadyPresent(_))) => Ok(()),
-        Err(error) => Err(failed(error)),
+impl OpenCache {
+    /// Checks that a path leads to the file of this cache.
+    pub(super) fn check_file(&self, path: &Path) -> Result<(), CacheError> {
+        let is_at = |file: &CacheFile| disc::place_of(path).is_ok_and(|place| place == file.place);
+        if self.file.as_ref().is_some_and(is_at) {
+            return Ok(());
+        }
+        Err(refused(path, &"the cache is open without it: name the file where it is opened first"))
     }
 }
 
-/// The local name of the actor that saves a cache.
-fn keeper_name(cache: &str) -> String {
-    format!("starlings.cache/{cache}/file")
+impl CacheFile {
+    /// The actor that saves the changes of a cache to this file.
+    pub(super) fn saver(&self, cache: &Cache) -> ChildSpec {
+        let target = Target { cache: cache.clone(), file: self.clone() };
+        // A save takes as long as the disk does.
+        spec::<Saver>(target).shutdown(Shutdown::Infinity)
+    }
+
+    /// Saves what has changed. If that fails, the changes are kept for the next save.
+    pub(super) async fn save(&self, cache: &Cache) -> Result<(), CacheError> {
+        let mut saves = Arc::clone(&self.saves).lock_owned().await;
+        if saves.is_none() {
+            return Err(CacheError::NotOpen(cache.name().to_owned()));
+        }
+        let saved = cache.clone();
+        let save = move || saves.as_mut().map_or(Ok(()), |saves| saves.save(&saved));
+        blocking(cache.driver.node(), save).await.map_err(|error| {
+            let path = Plain(self.path.display());
+            tracing::error!(cache = cache.name(), %path, error = %Plain(&error),
+                "the changes of a cache are not saved");
+            refused(&self.path, &error)
+        })
+    }
+
+    /// Saves what has changed, and closes the database so that it opens quickly next time. A failure is logged.
+    pub(super) async fn save_last(&self, cache: &Cache, then: FileLock) {
+        let _ = self.save(cache).await;
+        let mut saves = Arc::clone(&self.saves).lock_owned().await;
+        let close = move || {
+            if let Some(saves) = saves.as_mut() {
+                saves.close();
+            }
+            if then == FileLock::Release {
+                *saves = None;
+            }
+            Ok(())
+        };
+        let _ = blocking(cache.driver.node(), close).await;
+    }
+
+    async fn is_moved(&self, node: &Node) -> bool {
+        let saves = Arc::clone(&self.saves).lock_owned().await;
+        let look = move || Ok(saves.as_ref().is_some_and(|saves| !saves.is_in_place()));
+        blocking(node, look).await.unwrap_or(true)
+    }
 }
 
 impl Cache {
@@ -101,25 +135,11 @@ impl Cache {
     ///
     /// [`CacheOpening::stored_in`]: super::CacheOpening::stored_in
     pub async fn saved(&self) -> Result<(), CacheError> {
-        let node = self.driver.node();
-        let closed = |_| CacheError::NotOpen(self.name().to_owned());
-        self.driver.check_open().map_err(closed)?;
-        let file = super::opening::file_of(node, self.name());
-        let CacheFile { path, .. } =
-            file.ok_or_else(|| CacheError::NoFile(self.name().to_owned()))?;
-        loop {
-            let keeper = node.whereis(&keeper_name(self.name()));
-            let keeper = keeper.ok_or_else(|| refused(&path, &"it is being opened again"))?;
-            match node.pid::<Keeper>(&keeper).save_now().await {
-                // A save may take long. The next call waits for it too.
-                Err(CallError::Timeout) => {}
-                Err(error) => {
-                    self.driver.check_open().map_err(closed)?;
-                    return Err(refused(&path, &error));
-                }
-                Ok(saved) => return saved.map_err(|why| refused(&path, &why)),
-            }
-        }
+        consume_budget().await;
+        self.check_open()?;
+        let open = open::of(self).ok_or_else(|| CacheError::NotOpen(self.name().to_owned()))?;
+        let file = open.file.ok_or_else(|| CacheError::NoFile(self.name().to_owned()))?;
+        file.save(self).await
     }
 }
 
@@ -129,76 +149,53 @@ struct Elapsed;
 
 /// Which cache is saved where.
 #[derive(Debug, Clone)]
-struct Keeping {
+struct Target {
     cache: Cache,
     file: CacheFile,
 }
 
-/// Saves the changes of a cache, and the last of them when the node shuts down.
+/// Saves the changes of a cache periodically.
 #[derive(Debug)]
-struct Keeper {
-    keeping: Keeping,
+struct Saver {
+    target: Target,
     timeout: Option<Timeout>,
-    /// Wait after a save that failed.
+    /// The time until the next save. It grows while saves fail.
     pause: Duration,
-    /// When it was looked at the file last.
+    /// When the place of the file was last checked.
     looked_at: Instant,
 }
 
 #[actor(crate = starlings_runtime, spawnable = false)]
-impl Keeper {
-    fn init(keeping: Keeping, cx: &mut Cx<Self>) -> Self {
+impl Saver {
+    fn init(target: Target, cx: &mut Cx<Self>) -> Self {
         let timeout = Some(cx.timeout(SAVE_INTERVAL, Elapsed));
-        Self { keeping, timeout, pause: SAVE_INTERVAL, looked_at: Instant::now() }
+        Self { target, timeout, pause: SAVE_INTERVAL, looked_at: Instant::now() }
     }
 
     #[info]
     async fn elapsed(&mut self, _elapsed: Elapsed, cx: &mut Cx<Self>) {
-        let is_any = self.keeping.cache.driver.read(State::has_unsaved);
-        let is_saved = !(is_any || self.is_moved().await) || self.save().await.is_ok();
+        let is_due = self.target.cache.driver.read(State::has_unsaved) || self.is_moved().await;
+        let is_saved = !is_due || self.target.file.save(&self.target.cache).await.is_ok();
         self.pause = if is_saved { SAVE_INTERVAL } else { RETRY_MAX.min(2 * self.pause) };
         self.timeout = Some(cx.timeout(self.pause, Elapsed));
     }
-
-    #[call]
-    async fn save_now(&mut self) -> Result<(), String> {
-        self.save().await.map_err(|error| error.to_string())
-    }
-
-    async fn terminate(&mut self, _reason: &ExitReason) {
-        let _ = self.save().await;
-        let saves = Arc::clone(&self.keeping.file.saves);
-        let _ = tokio::task::spawn_blocking(move || saves.close()).await;
-    }
 }
 
-impl Keeper {
-    /// Looks from time to time whether the file was moved, though nothing has changed.
+impl Saver {
+    /// Checks from time to time whether the file was moved, even though nothing has changed.
     async fn is_moved(&mut self) -> bool {
         if self.looked_at.elapsed() < LOOK_INTERVAL {
             return false;
         }
         self.looked_at = Instant::now();
-        let saves = Arc::clone(&self.keeping.file.saves);
-        tokio::task::spawn_blocking(move || !saves.is_in_place()).await.unwrap_or(true)
-    }
-
-    /// Saves what has changed. If that fails, it is kept for the next time.
-    async fn save(&self) -> Result<(), Failure> {
-        let Keeping { cache, file } = self.keeping.clone();
-        let (name, path) = (cache.name().to_owned(), file.path.clone());
-        let saved = apart(move || file.saves.save(&cache)).await;
-        if let Err(error) = &saved {
-            let (cache, path, error) = (name, Plain(path.display()), Plain(error));
-            tracing::error!(cache, %path, %error, "the changes of a cache are not saved");
-        }
-        saved
+        self.target.file.is_moved(self.target.cache.driver.node()).await
     }
 }
 
-/// Runs what may block, or panic.
-async fn apart<T: Send + 'static>(
-    act: impl FnOnce() -> Result<T, Failure> + Send + 'static,
+/// Runs work that may block or panic.
+async fn blocking<T: Send + 'static>(
+    node: &Node,
+    work: impl FnOnce() -> Result<T, Failure> + Send + 'static,
 ) -> Result<T, Failure> {
-    tokio::task::spawn_blocking(act).await.map_err(Failure::from).flatten()
+    node.program_threads().spawn_blocking(work).await.map_err(Failure::from).flatten()
 }

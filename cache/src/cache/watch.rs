@@ -3,9 +3,10 @@
 use std::sync::Arc;
 
 use starlings_replication::proto::subscriptions::TooMany;
-use starlings_runtime::{AnyPid, Event, Node};
+use starlings_runtime::{AnyPid, Node};
 
-use super::{Cache, CacheError};
+use super::changes::WatchEvent;
+use super::{Cache, CacheEffects, CacheError};
 use crate::proto::entry::Entry;
 use crate::proto::state::{Keys, State};
 use crate::proto::watches::Changes;
@@ -90,13 +91,14 @@ impl Cache {
         bring_in(&mut entries, self.driver.apply(|state, _, _| state.take_held(watch)));
         let (cache, entries) = (self.name().to_owned(), snapshot(entries));
         let lagged = CacheLagged { watch: WatchId(watch), cache, entries };
-        self.driver.apply(|state, _, _| offer(self.driver.node(), state, watch, lagged));
+        let effects = self.driver.effects();
+        self.driver.apply(|state, _, _| offer(self.driver.node(), state, effects, watch, lagged));
         let send_some = |state: &mut State| {
             let changes = state.release(watch, SENT_AT_ONCE);
             let is_all = changes.len() < SENT_AT_ONCE;
             for (key, entry) in changes {
                 let event = changed(watch, self.name(), &key, entry.as_ref());
-                if !offer(self.driver.node(), state, watch, event) {
+                if !offer(self.driver.node(), state, effects, watch, event) {
                     return true;
                 }
             }
@@ -126,8 +128,15 @@ fn changed(watch: u64, cache: &str, key: &Arc<[u8]>, entry: Option<&Entry>) -> C
 }
 
 /// Sends an event to the subscriber of a watch; `false` if it is too slow, or has gone.
-fn offer(node: &Node, state: &mut State, watch: u64, event: impl Event) -> bool {
-    let is_taken = state.watched(watch).is_some_and(|(_, pid)| node.offer(pid, event));
+fn offer(
+    node: &Node,
+    state: &mut State,
+    effects: &CacheEffects,
+    watch: u64,
+    event: impl WatchEvent,
+) -> bool {
+    let is_taken =
+        state.watched(watch).is_some_and(|(_, pid)| effects.streams.offer(node, pid, event));
     if !is_taken {
         state.lag(watch);
     }
@@ -138,23 +147,25 @@ fn offer(node: &Node, state: &mut State, watch: u64, event: impl Event) -> bool 
 pub(super) fn notify(
     node: &Node,
     state: &mut State,
-    cache: &str,
+    effects: &CacheEffects,
     (before, after): (Option<&Entry>, Option<&Entry>),
     watches: Vec<u64>,
 ) {
     let Some(key) = after.or(before).map(|entry| Arc::<[u8]>::from(entry.key())) else { return };
-    let event = changed(0, cache, &key, after);
+    let event = changed(0, &effects.cache, &key, after);
     for watch in watches {
         if !state.keep(watch, &key, after) {
-            offer(node, state, watch, CacheChanged { watch: WatchId(watch), ..event.clone() });
+            let event = CacheChanged { watch: WatchId(watch), ..event.clone() };
+            offer(node, state, effects, watch, event);
         }
     }
 }
 
 /// Has new snapshots made for the subscribers that were too slow, and have room again.
 pub(super) fn catch_up(node: &Node, state: &mut State, cache: &Cache, watches: Vec<u64>) {
+    let streams = &cache.driver.effects().streams;
     for watch in watches {
-        if state.watched(watch).is_some_and(|(_, pid)| node.has_room(pid)) {
+        if state.watched(watch).is_some_and(|(_, pid)| streams.has_room(node, pid)) {
             state.hold(watch);
             let cache = cache.clone();
             // It takes long, and the state is locked here.

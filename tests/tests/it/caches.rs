@@ -1,5 +1,7 @@
 //! Caches across processes.
 
+mod lifecycle;
+
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
@@ -387,6 +389,11 @@ async fn counters_sets_and_maps_keep_the_changes_of_all() {
     same.try_clear().unwrap();
     until(DEADLINE, async || user.fields() == Ok(vec![])).await.unwrap();
     assert_eq!(here.update::<i64>("visits", |visits| Some(visits? * 2)), Ok(Some(40)));
+    // It is still a counter, to which all nodes add.
+    there.count("visits", 1).unwrap();
+    here.count("visits", 1).unwrap();
+    let is_summed = async || [&here, &there].iter().all(|it| it.get("visits") == Ok(Some(42_i64)));
+    until(DEADLINE, is_summed).await.unwrap();
 }
 
 /// Goal: what a bounded cache has no room for is loaded once for all who wait for it too.

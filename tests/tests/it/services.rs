@@ -102,7 +102,7 @@ fn the_caches_supervisor_comes_back() {
 // promise: node.services
 #[test]
 fn a_cache_server_comes_back() {
-    survives_the_death_of("c");
+    survives_the_death_of("server/c");
 }
 
 #[test]

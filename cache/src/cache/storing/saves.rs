@@ -7,7 +7,6 @@ use std::collections::BTreeMap;
 use std::hash::{BuildHasher as _, RandomState};
 use std::sync::atomic::Ordering::Relaxed;
 
-use parking_lot::Mutex;
 use starlings_replication::disc::{self, Failure, Kept};
 
 use super::file::{self, Store};
@@ -17,10 +16,7 @@ use crate::proto::table::PARTS;
 use crate::proto::{Change, with_later};
 
 #[derive(Debug)]
-pub(super) struct Saves(Mutex<Saving>);
-
-#[derive(Debug)]
-struct Saving {
+pub(super) struct Saves {
     file: Kept,
     /// `None` after a save that failed: the database has to be opened again.
     store: Option<Store>,
@@ -34,47 +30,46 @@ struct Saving {
 
 impl Saves {
     pub(super) const fn new(file: Kept, mark: u64) -> Self {
-        Self(Mutex::new(Saving { file, store: None, mark, tried: None, owed: BTreeMap::new() }))
+        Self { file, store: None, mark, tried: None, owed: BTreeMap::new() }
     }
 
     /// Whether the file is still in its place. This blocks.
     pub(super) fn is_in_place(&self) -> bool {
-        matches!(self.0.lock().file.is_in_place(), Ok(Some(true)))
+        matches!(self.file.is_in_place(), Ok(Some(true)))
     }
 
     /// Saves what has changed. If that fails, it is kept for the next time. This blocks.
-    pub(super) fn save(&self, cache: &Cache) -> Result<(), Failure> {
-        let saving = &mut *self.0.lock();
-        saving.find_file(cache)?;
-        let store = match saving.store.take() {
+    pub(super) fn save(&mut self, cache: &Cache) -> Result<(), Failure> {
+        self.find_file(cache)?;
+        let store = match self.store.take() {
             Some(store) => store,
-            None => saving.open()?,
+            None => self.open()?,
         };
         let count = &cache.driver.effects().saving;
-        let owed = std::mem::take(&mut saving.owed);
+        let owed = std::mem::take(&mut self.owed);
         let unsaved = cache.driver.apply(|state, _, _| {
             count.store(owed.len() + state.unsaved(), Relaxed);
             state.take_unsaved()
         });
         let Some(mut unsaved) = unsaved else {
-            saving.store = Some(store);
+            self.store = Some(store);
             return Ok(());
         };
         unsaved.writes = with_later(owed, unsaved.writes);
-        let mark = RandomState::new().hash_one(saving.mark);
+        let mark = RandomState::new().hash_one(self.mark);
         let now = cache.driver.now();
         let saved = disc::caught(|| store.save(cache.name(), now, mark, &unsaved));
         match saved {
-            Ok(()) => (saving.store, saving.mark) = (Some(store), mark),
+            Ok(()) => (self.store, self.mark) = (Some(store), mark),
             Err(_) => {
-                saving.tried = Some(mark);
-                saving.owed = unsaved.writes;
+                self.tried = Some(mark);
+                self.owed = unsaved.writes;
                 Store::close(store);
             }
         }
         cache.driver.apply(|state, _, _| {
-            count.store(saving.owed.len(), Relaxed);
-            if saving.tried.is_some() {
+            count.store(self.owed.len(), Relaxed);
+            if self.tried.is_some() {
                 state.save_again();
             }
         });
@@ -82,12 +77,12 @@ impl Saves {
     }
 
     /// Closes the database in order, so that it is quickly open again. The file stays locked. This blocks.
-    pub(super) fn close(&self) {
-        self.0.lock().store.take().into_iter().for_each(Store::close);
+    pub(super) fn close(&mut self) {
+        if let Some(store) = self.store.take() {
+            store.close();
+        }
     }
-}
 
-impl Saving {
     /// Opens the database, and finds out what has become of the save before.
     fn open(&mut self) -> Result<Store, Failure> {
         let mark = file::mark_of(&self.file)?;
@@ -113,7 +108,7 @@ impl Saving {
         }
         disc::make(self.file.path())?;
         let file = Kept::open(self.file.path())?;
-        self.store.take().into_iter().for_each(Store::close);
+        self.close();
         (self.file, self.mark, self.tried) = (file, 0, None);
         self.owed.clear();
         cache.driver.apply(|state, _, _| state.save_anew());

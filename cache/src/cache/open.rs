@@ -1,0 +1,230 @@
+//! The caches that are open on a node, and the two operations that change this set.
+//!
+//! ```text
+//!   open    load the file ─▶ start the actors ─▶ take writes, tell other nodes ─▶ list
+//!   close   save ─▶ refuse writes, say goodbye ─▶ stop the actors, save ─▶ unlist
+//! ```
+//!
+//! Each operation runs in a task of its own, so a caller that gives up cannot leave it half done. Operations on one name
+//! take turns. A handle refers to one opening of a name, and has no effect on later ones.
+
+use std::collections::BTreeMap;
+use std::hash::{BuildHasher, RandomState};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use starlings_replication::{Cell, Reports, Service, Services, close_service, open_service};
+use starlings_runtime::{ChildSpec, ExitReason, Node};
+
+#[cfg(feature = "durable")]
+use super::storing::CacheFile;
+use super::turns::Turns;
+use super::wall::wall_ms;
+use super::{CACHE_NAME_BYTES_MAX, Cache, CacheError, CacheStats, supervising};
+use crate::proto::Limit;
+use crate::proto::state::{Now, State};
+
+/// How a cache is opened.
+#[derive(Debug, Clone, Default)]
+pub(super) struct Options {
+    pub(super) limit: Option<Limit>,
+    pub(super) idle: Option<Duration>,
+    #[cfg(feature = "durable")]
+    pub(super) file: Option<std::path::PathBuf>,
+}
+
+/// A cache with its file. The node keeps the file, so that a leftover handle does not keep it locked.
+#[derive(Debug, Clone)]
+pub(super) struct OpenCache {
+    pub(super) cache: Cache,
+    #[cfg(feature = "durable")]
+    pub(super) file: Option<CacheFile>,
+}
+
+/// What happens to the lock of a file after its last save.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum FileLock {
+    /// It is held until the node has shut down, and further saves are possible.
+    Keep,
+    /// Another cache can open the file.
+    Release,
+}
+
+/// The caches of one node, kept with it.
+#[derive(Debug, Default)]
+struct Caches {
+    open: Mutex<BTreeMap<String, OpenCache>>,
+    /// How many were opened.
+    starts: AtomicU64,
+    turns: Turns,
+}
+
+/// Adds the report `caches` to a node.
+#[doc(hidden)]
+pub fn add_reports(node: &Node) {
+    let columns = &["cache", "entries", "bytes", "replicas", "behind", "unsaved", "hits", "misses"];
+    Reports::of(node).add_blocking("caches", columns, |node, rows| {
+        let open = node.find_extension::<Caches>().map(|caches| caches.open.lock().clone());
+        for (name, OpenCache { cache, .. }) in open.into_iter().flatten() {
+            let CacheStats { entries, hits, misses, unsaved, replicas, behind } = cache.stats();
+            let behind = behind.iter().map(|(_, lacks)| *lacks).max().unwrap_or(0);
+            let mut row = vec![name.into()];
+            row.extend([entries, cache.table.bytes(), replicas].map(Cell::from));
+            row.extend([behind.into(), unsaved.into(), hits.into(), misses.into()]);
+            rows.push(row);
+        }
+    });
+}
+
+/// The cache that is open under a name.
+pub(super) fn named(node: &Node, name: &str) -> Option<OpenCache> {
+    node.find_extension::<Caches>()?.open.lock().get(name).cloned()
+}
+
+/// The cache of a handle, unless it has been closed.
+pub(super) fn of(cache: &Cache) -> Option<OpenCache> {
+    let open = named(cache.driver.node(), cache.name());
+    open.filter(|open| Arc::ptr_eq(&open.cache.driver, &cache.driver))
+}
+
+/// Opens a cache, or applies the options to the one that is open.
+pub(super) async fn open(node: Node, name: String, options: Options) -> Result<Cache, CacheError> {
+    in_turn(&node.clone(), &name.clone(), async move {
+        if name.is_empty() || name.len() > CACHE_NAME_BYTES_MAX {
+            return Err(CacheError::BadName);
+        }
+        let Some(open) = named(&node, &name) else { return open_new(&node, name, &options).await };
+        #[cfg(feature = "durable")]
+        if let Some(path) = &options.file {
+            open.check_file(path)?;
+        }
+        options.apply(&open.cache);
+        Ok(open.cache)
+    })
+    .await
+}
+
+/// Closes the cache of a handle. If its file does not take the latest changes, it stays open.
+pub(super) async fn close(cache: Cache) -> Result<(), CacheError> {
+    let node = cache.driver.node().clone();
+    let name = cache.name().to_owned();
+    in_turn(&node, &name, async move {
+        let node = cache.driver.node();
+        let open = of(&cache);
+        #[cfg(feature = "durable")]
+        if let Some(OpenCache { file: Some(file), .. }) = &open {
+            file.save(&cache).await?;
+        }
+        // A shutdown closes all caches itself, and its goodbye must not be cut short.
+        if node.is_leaving() && cache.check_open().is_err() {
+            return Err(CacheError::NotStarted(ExitReason::Shutdown));
+        }
+        let Some(open) = open else { return Ok(()) };
+        close_service(node, &cache.service()).await;
+        supervising::stop(node, &open).await;
+        node.extension(Caches::default).open.lock().remove(cache.name());
+        cache.end_streams();
+        Ok(())
+    })
+    .await
+}
+
+/// Runs an operation to its end, after those that were called earlier for the same name.
+async fn in_turn<T: Send + 'static>(
+    node: &Node,
+    name: &str,
+    operation: impl Future<Output = Result<T, CacheError>> + Send + 'static,
+) -> Result<T, CacheError> {
+    let turn = node.extension(Caches::default).turns.join(name);
+    let task = node.run(async move {
+        let _turn = turn.await;
+        operation.await
+    });
+    task.await.unwrap_or_else(|error| Err(CacheError::NotStarted(ExitReason::error(error))))
+}
+
+async fn open_new(node: &Node, name: String, options: &Options) -> Result<Cache, CacheError> {
+    let caches = node.extension(Caches::default);
+    let start = caches.next_start(node);
+    let in_memory = || OpenCache {
+        cache: Cache::new(node, &name, State::new(node.instance().clone(), start)),
+        #[cfg(feature = "durable")]
+        file: None,
+    };
+    #[cfg(feature = "durable")]
+    let open = match &options.file {
+        Some(path) => super::storing::load(node, &name, start, path).await?,
+        None => in_memory(),
+    };
+    #[cfg(not(feature = "durable"))]
+    let open = in_memory();
+    let cache = open.cache.clone();
+    options.apply(&cache);
+    supervising::start(node, &open).await?;
+    open_service(node, &cache.service());
+    caches.open.lock().insert(name, open);
+    // After this, other nodes count this replica, and it counts those that were opened before.
+    Services::of(node).known().await;
+    Ok(cache)
+}
+
+impl Options {
+    fn apply(&self, cache: &Cache) {
+        let wall_ms = wall_ms();
+        cache.driver.apply(|state, at, outbox| {
+            state.note_time(Now { at, wall_ms });
+            if let Some(limit) = self.limit {
+                state.limit(limit, outbox);
+            }
+            if let Some(idle) = self.idle {
+                state.limit_idle(at, idle);
+            }
+        });
+    }
+}
+
+#[cfg_attr(
+    not(feature = "durable"),
+    expect(clippy::unused_self, clippy::unused_async, reason = "no cache has a file")
+)]
+impl OpenCache {
+    /// The actor that saves the cache periodically, if it has a file.
+    pub(super) fn saver(&self) -> Option<ChildSpec> {
+        #[cfg(feature = "durable")]
+        if let Some(file) = &self.file {
+            return Some(file.saver(&self.cache));
+        }
+        None
+    }
+
+    /// Saves the remaining changes, if the cache has a file.
+    pub(super) async fn save_last(&self, then: FileLock) {
+        #[cfg(feature = "durable")]
+        if let Some(file) = &self.file {
+            file.save_last(&self.cache, then).await;
+        }
+        #[cfg(not(feature = "durable"))]
+        let _ = then;
+    }
+}
+
+impl Caches {
+    /// A number above all earlier ones of this incarnation of the node. Its lower half is random, so that the writes of
+    /// another run with the same incarnation are not mistaken for these.
+    fn next_start(&self, node: &Node) -> u64 {
+        let starts = self.starts.fetch_add(1, Ordering::Relaxed) + 1;
+        let random = RandomState::new().hash_one(node.instance());
+        (starts << 32) | (random >> 32)
+    }
+}
+
+/// The node has shut down. If it was cut short, its caches have not said goodbye, and would still take writes.
+impl Drop for Caches {
+    fn drop(&mut self) {
+        for open in self.open.get_mut().values() {
+            open.cache.driver.set_open(false);
+        }
+    }
+}

@@ -1,0 +1,173 @@
+//! Keeps the actors of the open caches running: a server for each cache, and a saver for each file.
+//!
+//! ```text
+//!   caches (one_for_one)
+//!   ├── custodian      restarts the others after a restart of `caches`; saves all files when it stops
+//!   ├── server/NAME
+//!   └── file/NAME
+//! ```
+//!
+//! These actors hold no state, and whether they run does not decide whether a cache is open. Any of them may be killed or
+//! stopped, any number of times: reads and writes continue, and replication and saving catch up afterwards.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use starlings_replication::{Service, detached_child};
+use starlings_runtime::{
+    Backoff, ChildError, ChildSpec, Cx, ExitReason, Node, Pid, Shutdown, StartChildError,
+    Supervisor, SupervisorSpec, actor, spec,
+};
+
+use super::CacheError;
+use super::open::{FileLock, OpenCache};
+use super::turns::Turns;
+
+/// The local name of the supervisor.
+const SUPERVISOR: &str = "starlings.caches";
+
+/// The delay before the first restart of a server or saver.
+const RESTART_DELAY_MIN: Duration = Duration::from_millis(1);
+
+/// The longest delay before a restart. 100 ms: an actor that always fails costs little, and replication pauses only briefly.
+const RESTART_DELAY_MAX: Duration = Duration::from_millis(100);
+
+/// How long to wait for a killed server to exit. It has many await points, so one that takes longer blocks its thread.
+const ENDING_MAX: Duration = Duration::from_secs(5);
+
+/// The caches whose actors should be running, including those that are being opened or closed.
+#[derive(Debug, Default)]
+struct Supervised {
+    caches: Mutex<BTreeMap<String, OpenCache>>,
+    /// Held only while actors start or stop, so that a server can be restarted during the goodbye of its cache.
+    turns: Turns,
+}
+
+/// The supervisor of the servers of open caches, a child of the supervisor of the node's own services.
+#[must_use]
+pub fn children() -> ChildSpec {
+    // The first child stops last. Its saves take as long as the disk does.
+    let custodian = spec::<Custodian>(()).id("custodian").shutdown(Shutdown::Infinity);
+    // Giving up on one cache would stop all others, so delays limit the restarts instead.
+    let supervisor = SupervisorSpec::one_for_one().intensity(usize::MAX, RESTART_DELAY_MAX);
+    supervisor.name(SUPERVISOR).child(custodian).into_child("caches")
+}
+
+/// Starts the actors of a cache, and keeps them running until [`stop`]. After an error, none of them runs.
+pub(super) async fn start(node: &Node, open: &OpenCache) -> Result<(), CacheError> {
+    let supervised = node.extension(Supervised::default);
+    let name = open.cache.name();
+    let turn = supervised.turns.join(name).await;
+    supervised.caches.lock().insert(name.to_owned(), open.clone());
+    let started = start_children(node, open).await;
+    drop(turn);
+    if started.is_err() {
+        stop(node, open).await;
+    }
+    started
+}
+
+/// Stops the actors of a cache that takes no more writes, and saves its file for the last time.
+pub(super) async fn stop(node: &Node, open: &OpenCache) {
+    let supervised = node.extension(Supervised::default);
+    let _turn = supervised.turns.join(open.cache.name()).await;
+    // If the supervisor has exited, or exits meanwhile, its children exit with it.
+    if let Some(supervisor) = supervisor(node) {
+        for role in Role::ALL {
+            let _ = supervisor.terminate_child(role.id(open)).await;
+            let _ = supervisor.delete_child(role.id(open)).await;
+        }
+    }
+    open.save_last(FileLock::Release).await;
+    supervised.caches.lock().remove(open.cache.name());
+}
+
+/// What an actor does for its cache.
+#[derive(Debug, Clone, Copy)]
+enum Role {
+    Server,
+    Saver,
+}
+
+impl Role {
+    const ALL: [Self; 2] = [Self::Server, Self::Saver];
+
+    /// The role comes first, so no name of a cache can produce the id of another child.
+    fn id(self, open: &OpenCache) -> String {
+        let role = match self {
+            Self::Server => "server",
+            Self::Saver => "file",
+        };
+        format!("{role}/{}", open.cache.name())
+    }
+
+    /// `None` if the cache needs no such actor.
+    fn child(self, open: &OpenCache) -> Option<ChildSpec> {
+        let child = match self {
+            Self::Server => detached_child(open.cache.service()),
+            Self::Saver => open.saver()?,
+        };
+        Some(child.id(self.id(open)).backoff(Backoff::new(RESTART_DELAY_MIN, RESTART_DELAY_MAX)))
+    }
+}
+
+fn supervisor(node: &Node) -> Option<Pid<Supervisor>> {
+    Some(node.pid(&node.whereis(SUPERVISOR)?))
+}
+
+/// Starts the actors of a cache that the supervisor does not have yet.
+async fn start_children(node: &Node, open: &OpenCache) -> Result<(), CacheError> {
+    let supervisor = supervisor(node).ok_or(CacheError::NotStarted(ExitReason::NoProc))?;
+    for role in Role::ALL {
+        let Some(child) = role.child(open) else { continue };
+        match supervisor.start_child(child).await {
+            Ok(_) | Err(StartChildError::Refused(ChildError::AlreadyPresent(_))) => {}
+            Err(error) => return Err(CacheError::NotStarted(ExitReason::error(error))),
+        }
+    }
+    Ok(())
+}
+
+/// Gives the actors of a cache to a supervisor that has been restarted.
+async fn restore(node: Node, name: String) {
+    let supervised = node.extension(Supervised::default);
+    let _turn = supervised.turns.join(&name).await;
+    let Some(open) = supervised.caches.lock().get(&name).cloned() else { return };
+    if start_children(&node, &open).await.is_ok() {
+        return;
+    }
+    // The previous server was killed with its supervisor, but holds the local name until it has exited.
+    if let Some(ending) = node.whereis(Service::name(&*open.cache.driver)) {
+        let _ = tokio::time::timeout(ENDING_MAX, node.monitor(&ending)).await;
+    }
+    if let Err(error) = start_children(&node, &open).await {
+        tracing::error!(cache = name, %error, "the actors of a cache were not restarted");
+    }
+}
+
+/// Acts for all caches when their supervisor starts and stops.
+#[derive(Debug)]
+struct Custodian;
+
+#[actor(crate = starlings_runtime, spawnable = false)]
+impl Custodian {
+    fn init(cx: &mut Cx<Self>) -> Self {
+        let node = cx.node();
+        let supervised = node.extension(Supervised::default);
+        let names: Vec<_> = supervised.caches.lock().keys().cloned().collect();
+        for name in names {
+            node.run(restore(node.clone(), name));
+        }
+        Self
+    }
+
+    /// In a shutdown, the caches take no more writes by this time: the first of the node's services to stop has all say goodbye.
+    async fn terminate(&mut self, _reason: &ExitReason, cx: &mut Cx<Self>) {
+        let supervised = cx.node().extension(Supervised::default);
+        let caches: Vec<_> = supervised.caches.lock().values().cloned().collect();
+        for open in caches {
+            open.save_last(FileLock::Keep).await;
+        }
+    }
+}

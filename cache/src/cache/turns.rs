@@ -1,0 +1,90 @@
+//! Runs operations on one cache name in the order of their calls. Operations on different names do not wait for each other.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Weak};
+use std::task::{Context, Poll, Waker};
+
+use parking_lot::Mutex;
+use tokio::sync::OwnedMutexGuard;
+use tokio::task::coop::unconstrained;
+
+/// One queue for each name on which an operation is running or waiting.
+#[derive(Debug, Default, Clone)]
+pub(super) struct Turns(Arc<Mutex<BTreeMap<String, Weak<Queue>>>>);
+
+/// Exclusive access to one name, until it is dropped.
+#[derive(Debug)]
+pub(super) struct Turn {
+    _guard: OwnedMutexGuard<()>,
+    _queue: Arc<Queue>,
+}
+
+#[derive(Debug)]
+struct Queue {
+    name: String,
+    lock: Arc<tokio::sync::Mutex<()>>,
+    turns: Turns,
+}
+
+impl Turns {
+    /// Joins the queue of a name at once; the future waits for the turn. The order therefore holds even if the future moves to
+    /// another task before it is polled.
+    pub(super) fn join(&self, name: &str) -> impl Future<Output = Turn> + Send + use<> {
+        let queue = self.queue(name);
+        let mut locking = Box::pin(unconstrained(Arc::clone(&queue.lock).lock_owned()));
+        let first_poll = locking.as_mut().poll(&mut Context::from_waker(Waker::noop()));
+        async move {
+            let guard = match first_poll {
+                Poll::Ready(guard) => guard,
+                Poll::Pending => locking.await,
+            };
+            Turn { _guard: guard, _queue: queue }
+        }
+    }
+
+    fn queue(&self, name: &str) -> Arc<Queue> {
+        let mut queues = self.0.lock();
+        if let Some(queue) = queues.get(name).and_then(Weak::upgrade) {
+            return queue;
+        }
+        let queue =
+            Arc::new(Queue { name: name.to_owned(), lock: Arc::default(), turns: self.clone() });
+        queues.insert(name.to_owned(), Arc::downgrade(&queue));
+        queue
+    }
+}
+
+impl Drop for Queue {
+    fn drop(&mut self) {
+        let mut queues = self.turns.0.lock();
+        // Another thread may have replaced this queue already.
+        if queues.get(&self.name).is_some_and(|queue| queue.strong_count() == 0) {
+            queues.remove(&self.name);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::pin::{Pin, pin};
+
+    use super::*;
+
+    fn poll(turn: Pin<&mut impl Future<Output = Turn>>) -> Poll<Turn> {
+        turn.poll(&mut Context::from_waker(Waker::noop()))
+    }
+
+    #[test]
+    fn turns_follow_the_order_of_joining_and_leave_nothing_behind() {
+        let turns = Turns::default();
+        {
+            let mut first = pin!(turns.join("a"));
+            let mut second = pin!(turns.join("a"));
+            assert!(poll(second.as_mut()).is_pending());
+            assert!(poll(pin!(turns.join("b"))).is_ready());
+            assert!(poll(first.as_mut()).is_ready());
+            assert!(poll(second.as_mut()).is_ready());
+        }
+        assert!(turns.0.lock().is_empty());
+    }
+}

@@ -1,0 +1,231 @@
+//! Opening and closing caches, and what happens to them when their actors fail.
+
+use std::future::poll_fn;
+use std::path::Path;
+use std::pin::{Pin, pin};
+use std::task::Poll;
+use std::time::Duration;
+
+use starlings::caches::{Cache, CacheChange, Confirm};
+use starlings::pipe::MemoryNetwork;
+use starlings::prelude::*;
+use starlings::{CacheError, until};
+use tokio::time::{Instant, timeout};
+
+use crate::network::cluster;
+use crate::shell::DEADLINE;
+
+async fn alone() -> Node {
+    Node::builder("a@h").start().await.unwrap()
+}
+
+async fn poll_once<F: Future>(mut future: Pin<&mut F>) -> Poll<F::Output> {
+    poll_fn(|cx| Poll::Ready(future.as_mut().poll(cx))).await
+}
+
+/// What a new node finds in the file of a cache.
+async fn stored(name: &str, file: &Path, key: &str) -> Option<u32> {
+    let node = alone().await;
+    let value = node.open_cache(name).stored_in(file).await.unwrap().get(key).unwrap();
+    node.shutdown().await;
+    value
+}
+
+/// Waits until a child of the supervisor of caches runs.
+async fn child(node: &Node, id: &str) -> AnyPid {
+    let find = async || {
+        let supervisor = node.pid::<Supervisor>(&node.whereis("starlings.caches")?);
+        let children = supervisor.which_children().await.ok()?;
+        children.into_iter().find(|child| child.id == id)?.pid.filter(|pid| node.is_alive(pid))
+    };
+    until(DEADLINE, async || find().await.is_some()).await.unwrap();
+    find().await.unwrap()
+}
+
+async fn kill(node: &Node, pid: &AnyPid) {
+    let ended = node.monitor(pid);
+    node.kill(pid);
+    ended.await;
+}
+
+#[tokio::test]
+async fn names_that_look_like_the_actors_of_other_caches_work() {
+    let names = ["c/file", "file/c", "server/c", "custodian", "reopener", "c"];
+    let folder = tempfile::tempdir().unwrap();
+    let file = |index: usize| folder.path().join(index.to_string());
+    let node = alone().await;
+    let mut caches = Vec::new();
+    for (index, name) in names.into_iter().enumerate() {
+        caches.push(node.open_cache(name).stored_in(file(index)).await.unwrap());
+    }
+    // Each one still saves by itself after the later ones have been closed.
+    while let Some(cache) = caches.pop() {
+        cache.put("key", &7_u32).unwrap();
+        until(DEADLINE, async || cache.stats().unsaved == 0).await.unwrap();
+        cache.close().await.unwrap();
+    }
+    for (index, name) in names.into_iter().enumerate() {
+        assert_eq!(stored(name, &file(index), "key").await, Some(7), "{name}");
+    }
+}
+
+#[tokio::test]
+async fn a_leftover_handle_has_no_effect_on_a_later_opening() {
+    let folder = tempfile::tempdir().unwrap();
+    let node = alone().await;
+    let open = || node.open_cache("c").stored_in(folder.path().join("c"));
+    let leftover = open().await.unwrap();
+    leftover.clone().close().await.unwrap();
+    let current = open().await.unwrap();
+    let mut changes = current.changes("").await.unwrap();
+    assert_eq!(leftover.saved().await, Err(CacheError::NotOpen("c".to_owned())));
+    assert_eq!(leftover.close().await, Ok(()));
+    node.cache("c").unwrap().put("key", &1).unwrap();
+    assert_eq!(changes.next().await, Some(CacheChange::Snapshot(Vec::new())));
+    assert!(matches!(changes.next().await, Some(CacheChange::Set { .. })));
+}
+
+#[tokio::test]
+async fn an_opening_that_is_abandoned_completes() {
+    let folder = tempfile::tempdir().unwrap();
+    let file = folder.path().join("c");
+    let node = alone().await;
+    assert!(poll_once(pin!(node.open_cache("c").stored_in(&file))).await.is_pending());
+    let listed = async {
+        while node.cache("c").is_err() {
+            tokio::task::yield_now().await;
+        }
+    };
+    timeout(DEADLINE, listed).await.unwrap();
+    node.cache("c").unwrap().put("key", &7_u32).unwrap();
+    node.shutdown().await;
+    assert_eq!(stored("c", &file, "key").await, Some(7));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_opening_waits_for_a_closing_that_was_called_earlier() {
+    let reopen = async {
+        let node = alone().await;
+        for _ in 0..50 {
+            let first = node.open_cache("c").await.unwrap();
+            let _ = poll_once(pin!(first.clone().close())).await;
+            let second = node.open_cache("c").await.unwrap();
+            assert!(first.put("key", &1).is_err() && second.put("key", &1).is_ok());
+        }
+    };
+    // On a worker thread, the task that was spawned last runs first.
+    tokio::spawn(reopen).await.unwrap();
+}
+
+/// Method: the peer's server is stopped, so the goodbye gets no answer until it is started again.
+#[tokio::test]
+async fn a_slow_closing_delays_no_other_cache_and_survives_kills() {
+    let [a, b] = cluster(&MemoryNetwork::default(), ["a", "b"]).await;
+    let there = b.open_cache("c").await.unwrap();
+    let here = a.open_cache("c").await.unwrap();
+    here.confirm(Confirm::All, DEADLINE).await.unwrap();
+    let peer = b.pid::<Supervisor>(&b.whereis("starlings.caches").unwrap());
+    peer.terminate_child("server/c".to_owned()).await.unwrap().unwrap();
+    here.put("key", &1).unwrap();
+    let closing = tokio::spawn(here.clone().close());
+    until(DEADLINE, async || here.put("key", &1).is_err()).await.unwrap();
+
+    a.open_cache("other").await.unwrap().close().await.unwrap();
+    kill(&a, &child(&a, "server/c").await).await;
+    child(&a, "server/c").await;
+    kill(&a, &a.whereis("starlings.caches").unwrap()).await;
+    child(&a, "server/c").await;
+    assert!(!closing.is_finished() && here.put("late", &1).is_err());
+
+    peer.restart_child("server/c".to_owned()).await.unwrap().unwrap();
+    closing.await.unwrap().unwrap();
+    assert_eq!(there.get("key"), Ok(Some(1)));
+}
+
+#[tokio::test]
+async fn a_cache_stays_open_however_often_its_actors_end() {
+    let folder = tempfile::tempdir().unwrap();
+    let [a, b] = cluster(&MemoryNetwork::default(), ["a", "b"]).await;
+    let there = b.open_cache("c").await.unwrap();
+    let here = a.open_cache("c").stored_in(folder.path().join("c")).await.unwrap();
+    let _other = a.open_cache("other").await.unwrap();
+    let other_server = child(&a, "server/other").await;
+    for round in 0..6 {
+        for id in ["server/c", "file/c", "custodian"] {
+            let actor = child(&a, id).await;
+            if round % 2 == 0 {
+                kill(&a, &actor).await;
+            } else {
+                a.stop_within(&actor, ExitReason::Shutdown, DEADLINE).await;
+            }
+            here.put("key", &round).unwrap();
+            here.saved().await.unwrap();
+        }
+    }
+    assert!(a.is_alive(&other_server));
+    until(DEADLINE, async || there.get("key") == Ok(Some(5))).await.unwrap();
+}
+
+// promise: cache.durable
+#[tokio::test]
+async fn the_last_changes_are_saved_while_the_saver_is_down() {
+    let folder = tempfile::tempdir().unwrap();
+    let file = folder.path().join("c");
+    let node = alone().await;
+    let cache = node.open_cache("c").stored_in(&file).await.unwrap();
+    let supervisor = node.pid::<Supervisor>(&node.whereis("starlings.caches").unwrap());
+    supervisor.terminate_child("file/c".to_owned()).await.unwrap().unwrap();
+    cache.put("key", &7_u32).unwrap();
+    node.shutdown().await;
+    assert_eq!(stored("c", &file, "key").await, Some(7));
+    assert!(matches!(cache.close().await, Err(CacheError::NotStarted(_))));
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_unread_stream_does_not_delay_a_shutdown_and_loses_nothing() {
+    let drain = Duration::from_secs(20);
+    let node = Node::builder("a@h").drain_within(drain).start().await.unwrap();
+    let cache = node.open_cache("c").await.unwrap();
+    let mut changes = cache.changes("").await.unwrap();
+    for number in 0..1000 {
+        cache.put("key", &number).unwrap();
+    }
+    let began = Instant::now();
+    node.shutdown().await;
+    assert!(began.elapsed() < Duration::from_secs(1), "{:?} of virtual time", began.elapsed());
+    let mut items = 0;
+    while changes.next().await.is_some() {
+        items += 1;
+    }
+    assert_eq!(items, 1001);
+}
+
+/// Whether a loop of one operation lets another task of the same thread run.
+async fn yields(operation: impl AsyncFn()) -> bool {
+    let other = tokio::spawn(async {});
+    for _ in 0..1000 {
+        operation().await;
+    }
+    other.is_finished()
+}
+
+async fn all_futures_yield(cache: &Cache) {
+    let load = async || drop(cache.get_or_load("key", async { Ok::<_, ()>(1) }).await);
+    assert!(yields(load).await, "get_or_load");
+    assert!(yields(async || drop(cache.confirm(Confirm::All, DEADLINE).await)).await, "confirm");
+    assert!(yields(async || cache.ready().await).await, "ready");
+    assert!(yields(async || drop(cache.saved().await)).await, "saved");
+    assert!(yields(async || drop(cache.changes("").await)).await, "changes");
+}
+
+#[tokio::test]
+async fn futures_that_are_ready_at_once_let_other_tasks_run() {
+    let node = alone().await;
+    let cache = node.open_cache("c").await.unwrap();
+    all_futures_yield(&cache).await;
+    for name in ["c", ""] {
+        assert!(yields(async || drop(node.open_cache(name).await)).await, "open_cache({name:?})");
+    }
+    assert!(yields(async || drop(cache.clone().close().await)).await, "close");
+    all_futures_yield(&cache).await;
+}
