@@ -56,6 +56,7 @@ impl StartNode for Node {
             pipe: Arc::new(TcpPipe),
             finding: Finding::default(),
             tables: None,
+            has_named_values: false,
             has_own_threads: true,
         }
     }
@@ -89,6 +90,7 @@ pub struct NodeBuilder {
     pipe: Arc<dyn Pipe>,
     finding: Finding,
     tables: Option<TablesConfig>,
+    has_named_values: bool,
     has_own_threads: bool,
 }
 
@@ -326,6 +328,30 @@ impl NodeBuilder {
         self
     }
 
+    /// Stores values with the names of their fields and variants, so that their types can change as they can with JSON:
+    /// add optional fields, remove or reorder fields, insert variants and widen numbers. Renaming needs
+    /// `#[serde(alias)]`. This applies to table rows, saved state, cached values and values that are handed on.
+    ///
+    /// Call it in every new program. Without it, values are stored by position, which is smaller and faster, but a
+    /// value can then be read only as the type that wrote it.
+    ///
+    /// Every node reads both encodings, whatever its own setting is. A node of a release without this method fails with
+    /// `BadValue` on a named value, so upgrade all nodes first. Existing values keep their encoding until they are
+    /// written again; `Table::rewrite` converts the rows of a table.
+    ///
+    /// ```
+    /// use starlings::prelude::*;
+    ///
+    /// # async fn doc() -> Result<(), Box<dyn std::error::Error>> {
+    /// let node = Node::builder("shop@localhost").named_values().start().await?;
+    /// # Ok(()) }
+    /// ```
+    #[doc(alias = "schema evolution", alias = "MessagePack")]
+    pub fn named_values(mut self) -> Self {
+        self.has_named_values = true;
+        self
+    }
+
     /// Runs sessions and services on the program's threads, so that a paused clock is theirs too. For tests.
     #[doc(hidden)]
     pub fn without_own_threads(mut self) -> Self {
@@ -460,6 +486,9 @@ impl NodeBuilder {
         }
         parts.peer_limits(self.peer_limits);
         parts.drain_within(self.drain_time);
+        if self.has_named_values {
+            parts.named_values();
+        }
         let node = parts.start();
         let mut begun = Begun(Some((node.clone(), Handle::current())));
         let started = system::start(&node, connections, self.tables).await;

@@ -10,6 +10,7 @@
 //! | running functions on other nodes | `function`: `run` (the caller), `running` (one run), `registered` |
 //! | links and monitors | `proto::bonds` (decides), `bond` |
 //! | supervision | `proto::supervision` (decides), `supervisor` |
+//! | values in tables, caches and handoffs | `stored`: which encoding a value gets |
 //! | panics of the program's code | `panics` |
 //! | the node | `node`: its tables, names, types, members, timers, counters, `leaving` and `shutdown` |
 //! | actors of ractor | [`interop`] |
@@ -33,6 +34,7 @@ mod plain;
 mod proto;
 mod reason;
 mod remote;
+mod stored;
 mod supervisor;
 #[cfg(test)]
 mod woken;
@@ -120,8 +122,12 @@ pub use remote::route::KEPT_ENVELOPE_BYTES_MAX;
 pub use remote::travels::Travels;
 pub use remote::wire::{CallRef, MethodKey, append, append_bytes, decode};
 #[doc(hidden)]
-pub use remote::wire::{Form, decode_kept, encode_kept, nothing_left, skip_tails, take_tail};
+pub use remote::wire::{
+    Form, NAMED_FORM, decode_kept, encode_kept, nothing_left, skip_tails, take_tail,
+};
 pub use starlings_macros::{actor, remote};
+#[doc(hidden)]
+pub use stored::{ReadBack, StoreError, encode_named};
 pub use supervisor::child::{ChildSpec, spec, spec_on};
 pub use supervisor::placement::{Candidate, Choice, Placement};
 pub use supervisor::{

@@ -77,6 +77,8 @@ pub(crate) struct NodeInner {
     peer_limits: PeerLimits,
     /// How long a shutdown waits for the work that the node has.
     drain_time: Duration,
+    /// Whether the program's values are stored with the names of their fields and variants.
+    has_named_values: bool,
     stage: Progress,
     /// When a shutdown kills the actors that are left.
     kills_at: Mutex<Option<tokio::time::Instant>>,
@@ -105,6 +107,13 @@ impl Node {
     #[must_use]
     pub fn counters(&self) -> &Counters {
         &self.0.counters
+    }
+
+    /// Whether the node was built with `named_values`.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn has_named_values(&self) -> bool {
+        self.0.has_named_values
     }
 
     /// The wire names of the types that other nodes can spawn on this one, in order.

@@ -206,7 +206,7 @@ impl<A: Actor> Cx<A> {
     /// `NoSuccessor`, `TooLarge` and `BadValue`, each of which is logged as well. An earlier value stays.
     pub fn hand_on<T: Serialize + ?Sized>(&self, value: &T) -> Result<(), HandOnError> {
         let handoff = self.handoff().ok_or(HandOnError::NoSuccessor);
-        handoff.and_then(|handoff| handoff.leave(value)).inspect_err(|error| {
+        handoff.and_then(|handoff| handoff.leave(&self.node, value)).inspect_err(|error| {
             let (node, pid, kind) = (self.node.name(), self.me(), self.cell.core().type_name());
             tracing::warn!(%node, %pid, kind, %error, "a value is not handed on");
         })
@@ -219,7 +219,7 @@ impl<A: Actor> Cx<A> {
     ///
     /// # Errors
     /// `Nothing` if there is no value. `BadValue` if it is not a `T`: it stays, and can be asked for as the type that
-    /// an earlier build had. Fields are known by their order and their kinds, not by their names.
+    /// an earlier build had. Without `named_values` on the node builder, fields are matched by position, not by name.
     pub fn handed_on<T: DeserializeOwned>(&self) -> Result<T, HandOnError> {
         self.handoff().ok_or(HandOnError::Nothing)?.read(&self.node)
     }

@@ -23,8 +23,8 @@ use crate::node::Node;
 use crate::plain::Plain;
 use crate::reason::ExitReason;
 use crate::remote::carrier::BoxFuture;
-use crate::remote::decoding::{Source, decode_from};
-use crate::remote::wire::{Form, decode_kept, encode_kept};
+use crate::remote::wire::Form;
+use crate::stored::StoreError;
 
 /// Largest value that an actor hands on. Bytes, encoded; a larger one is refused. 8 MiB: its successor waits for it, and
 /// a network of 100 Mbit/s carries that within a second.
@@ -77,31 +77,25 @@ impl HandedOn {
 /// A value on its way from one life to the next. Cheap to clone. Its fields are sent.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Encoded {
-    /// What kinds its parts are of.
+    /// How the bytes are read.
     pub form: Form,
     /// The value.
     pub bytes: Bytes,
 }
 
 impl Encoded {
-    fn new<T: Serialize + ?Sized>(value: &T) -> Result<Self, HandOnError> {
-        let (bytes, form) = encode_kept(value).map_err(HandOnError::BadValue)?;
-        if bytes.len() > HAND_ON_BYTES_MAX {
-            return Err(HandOnError::TooLarge { bytes: bytes.len(), bytes_max: HAND_ON_BYTES_MAX });
-        }
+    fn new<T: Serialize + ?Sized>(node: &Node, value: &T) -> Result<Self, HandOnError> {
+        let bytes_max = HAND_ON_BYTES_MAX;
+        let (bytes, form) =
+            node.encode_stored(value, bytes_max, &[]).map_err(|error| match error {
+                StoreError::BadValue(why) => HandOnError::BadValue(why),
+                StoreError::TooLarge { bytes } => HandOnError::TooLarge { bytes, bytes_max },
+            })?;
         Ok(Self { form, bytes: bytes.into_boxed_slice().into() })
     }
 
     fn read<T: DeserializeOwned>(&self, node: &Node) -> Result<T, HandOnError> {
         node.read_kept(&self.bytes, self.form).map_err(HandOnError::BadValue)
-    }
-}
-
-impl Node {
-    /// As [`decode_kept`]; the pids in the value are bound to this node.
-    #[doc(hidden)]
-    pub fn read_kept<T: DeserializeOwned>(&self, bytes: &[u8], form: Form) -> Result<T, String> {
-        decode_from(Source { node: self, from: self.own_peer() }, || decode_kept(bytes, form))
     }
 }
 
@@ -218,8 +212,12 @@ impl Handoff {
         self.0.lock().debt = Arc::downgrade(debt);
     }
 
-    pub(crate) fn leave<T: Serialize + ?Sized>(&self, value: &T) -> Result<(), HandOnError> {
-        let value = Encoded::new(value)?;
+    pub(crate) fn leave<T: Serialize + ?Sized>(
+        &self,
+        node: &Node,
+        value: &T,
+    ) -> Result<(), HandOnError> {
+        let value = Encoded::new(node, value)?;
         self.0.lock().left = Some(value);
         Ok(())
     }

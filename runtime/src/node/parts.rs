@@ -29,6 +29,7 @@ pub struct NodeParts {
     types: TypeTable,
     peer_limits: PeerLimits,
     drain_time: Duration,
+    has_named_values: bool,
 }
 
 impl NodeParts {
@@ -36,7 +37,7 @@ impl NodeParts {
     #[must_use]
     pub fn new(instance: NodeInstance) -> Self {
         let (types, peer_limits, drain_time) = Default::default();
-        Self { instance, types, peer_limits, drain_time }
+        Self { instance, types, peer_limits, drain_time, has_named_values: false }
     }
 
     /// Lets other nodes spawn `A` on this one.
@@ -79,6 +80,11 @@ impl NodeParts {
         self.drain_time = time;
     }
 
+    /// Stores the program's values with the names of their fields and variants.
+    pub fn named_values(&mut self) {
+        self.has_named_values = true;
+    }
+
     /// Starts the node, without a transport. Its actors run on the tokio runtime that this is called
     /// in.
     ///
@@ -105,6 +111,7 @@ impl NodeParts {
             journal: Journal::new(),
             peer_limits: self.peer_limits,
             drain_time: self.drain_time,
+            has_named_values: self.has_named_values,
             stage: Progress::default(),
             kills_at: Mutex::default(),
             is_shut_down: watch::Sender::new(false),

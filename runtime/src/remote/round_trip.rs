@@ -185,7 +185,7 @@ fn encoded(value: &dyn Sent) -> Result<Vec<u8>, Refused> {
 }
 
 /// Whether they are the same, but for the order in which a `HashMap` gives what is in it.
-fn are_alike(first: &[u8], second: &[u8]) -> bool {
+pub(crate) fn are_alike(first: &[u8], second: &[u8]) -> bool {
     let sorted = |bytes: &[u8]| {
         let mut bytes = bytes.to_vec();
         bytes.sort_unstable();

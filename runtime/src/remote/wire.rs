@@ -12,8 +12,9 @@ use serde::{Deserialize, Serialize};
 mod arguments;
 mod copy;
 mod encoder;
-mod form;
+pub(crate) mod form;
 mod method;
+pub(crate) mod named;
 mod nesting;
 mod refused;
 mod tails;
@@ -23,7 +24,7 @@ pub(crate) use arguments::{append_argument, append_checked, take_argument};
 pub use copy::append_bytes;
 use encoder::Encoder;
 pub(crate) use encoder::Notes;
-pub use form::{Form, decode_kept, encode_kept};
+pub use form::{Form, NAMED_FORM, decode_kept, encode_kept};
 pub use method::MethodKey;
 pub(crate) use method::MethodRef;
 pub(crate) use refused::Refused;
@@ -352,7 +353,7 @@ pub(crate) fn append_noting<T: Serialize + ?Sized, N: Notes>(
 /// Decodes a value that must take up all of `bytes`.
 ///
 /// # Errors
-/// The bytes are not a `T`, or more follow it; or it is nested so deeply that to decode it takes 1 MiB of the
+/// The bytes are not a `T`, or more follow it; or it is nested so deeply that to decode it takes 512 KiB of the
 /// stack.
 pub fn decode<'a, T: Deserialize<'a>>(bytes: &'a [u8]) -> Result<T, postcard::Error> {
     let (value, rest) = nesting::take(bytes)?;

@@ -1,26 +1,50 @@
-//! The form of an encoded value: what kinds its parts are of, one after the other.
+//! The form of a stored value: which encoding its bytes have and, for postcard, a digest of its structure.
 //!
-//! What is kept, as in a cache, is read by whoever asks for it, as the type that they name, and the bytes of
-//! `7_i32` are those of `14_u32`. So the form of a value is kept beside it, and compared with that in which it is
-//! read. Numbers of all sizes are of one kind, as they are read as what they are. What structs and fields are
-//! called does not count: a program may write a `UserRef<'_>` and read a `User`.
+//! A stored value is read as whatever type the reader names, and in postcard the bytes of `7_i32` are those of
+//! `14_u32`. So the form is stored beside the value, and compared with the way in which the value is read. Integers of
+//! all sizes count as one kind. The names of structs and fields do not count: a program may write a `UserRef<'_>` and
+//! read a `User`. The names of variants do count.
 
 mod reader;
+mod variants;
 
+use postcard::Error::{DeserializeBadEncoding, SerializeBufferFull};
 use reader::Reader;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use xxhash_rust::xxh3::xxh3_64;
+use variants::{Pass, Written};
 
-use super::encoder::Notes;
-use super::{append_noting, decode, encoded, nesting};
+use super::encoder::{Encoder, Notes};
+use super::nesting::{self, BoundedOutput};
+use super::{Append, Refused, decode, named};
+use crate::panics::catch_panic;
 
-/// How the parts of a value are read, and the variant with the greatest index among them: what `#[serde(skip)]`
-/// shifts is that one at least. 24 bits for the kinds, 8 for which of the variants it is, and 16 each for the
-/// name of its enum and its own.
+/// How the bytes of a stored value are read.
 ///
-/// 0 is that of a value which was written as bytes, or by a build that knows of no forms.
+/// | form | bytes |
+/// |---|---|
+/// | 0 | postcard without a check: raw bytes, or a value of a build that knows no forms |
+/// | [`NAMED_FORM`] | MessagePack with the names of fields and variants |
+/// | with bit 40 set | postcard; the upper 24 bits are a digest of the kinds of its parts, the rest one of its variants |
 pub type Form = u64;
+
+/// The form of a value that is stored with its names. Builds that do not know it refuse it, since bit 40 is not set.
+pub const NAMED_FORM: Form = 1;
+
+/// The bits of a form below the digest of the kinds. Count.
+const VARIANT_BITS: u32 = 40;
+
+/// Why a value was refused by the bound on the stack.
+const TOO_DEEP: &str = "it is nested too deeply";
+
+/// A value in postcard.
+pub(crate) struct Positional {
+    pub(crate) bytes: Vec<u8>,
+    /// With this form, every variant has to be read under the name that it was written with.
+    pub(crate) strict_form: Form,
+    /// With this form, one variant is checked, and may be read under another name.
+    pub(crate) lenient_form: Form,
+}
 
 /// What is read in one way.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -39,113 +63,126 @@ pub(crate) enum Kind {
     Variant,
 }
 
-/// What is seen of the parts of a value.
+/// The digest of the kinds of the parts of a value.
 #[derive(Debug, Default)]
-pub(super) struct Parts {
-    kinds: u32,
+struct Kinds {
+    digest: u32,
     last: u8,
-    /// How many variants there were.
-    variants: u8,
-    /// That with the greatest index, and its own bits of the form.
-    greatest: Option<(u32, u64)>,
 }
 
-impl Parts {
+impl Kinds {
     #[inline]
-    pub(super) fn kind(&mut self, kind: Kind) {
+    fn add(&mut self, kind: Kind) {
         let kind = kind as u8;
         // Many of a kind have one form: how many there are is in the bytes.
         if kind != self.last {
             self.last = kind;
-            self.kinds = (self.kinds.rotate_left(5) ^ u32::from(kind)).wrapping_mul(0x9e37_79b1);
+            self.digest = (self.digest.rotate_left(5) ^ u32::from(kind)).wrapping_mul(0x9e37_79b1);
         }
     }
 
-    pub(super) fn bytes(&mut self, bytes: &[u8]) {
+    fn add_bytes(&mut self, bytes: &[u8]) {
         // As a sequence of them, which has the same bytes.
-        self.kind(Kind::Many);
+        self.add(Kind::Many);
         if !bytes.is_empty() {
-            self.kind(Kind::Byte);
+            self.add(Kind::Byte);
         }
     }
 
-    /// Counts a variant; its number, which is 0 for all that are not told apart any more.
-    #[inline]
-    pub(super) fn variant(&mut self) -> u8 {
-        self.kind(Kind::Variant);
-        let number = self.variants.wrapping_add(1);
-        self.variants = self.variants.saturating_add(1);
-        number
-    }
-
-    fn form(&self) -> Form {
-        let kinds = u64::from(self.kinds >> 8 | 1) << 40;
-        self.greatest.map_or(kinds, |(_, variant)| kinds | variant)
+    /// The upper bits of the form.
+    fn bits(&self) -> u64 {
+        u64::from(self.digest >> 8 | 1)
     }
 }
 
-impl Notes for &mut Parts {
+/// What is noted of a value while it is encoded.
+#[derive(Default)]
+struct Structure {
+    kinds: Kinds,
+    variants: Written,
+}
+
+impl Notes for Structure {
     #[inline]
     fn kind(&mut self, kind: Kind) {
-        Parts::kind(self, kind);
+        self.kinds.add(kind);
     }
 
     fn bytes(&mut self, bytes: &[u8]) {
-        Parts::bytes(self, bytes);
+        self.kinds.add_bytes(bytes);
     }
 
     fn variant(&mut self, name: &'static str, index: u32, variant: &'static str) {
-        let number = Parts::variant(self);
-        if number > 0 && self.greatest.is_none_or(|(greatest, _)| index > greatest) {
-            self.greatest = Some((index, variant_bits(number, name, variant)));
-        }
+        self.kinds.add(Kind::Variant);
+        self.variants.add(name, index, variant);
     }
 }
 
-/// The bits of a form that are those of a variant.
-fn variant_bits(number: u8, name: &str, variant: &str) -> u64 {
-    u64::from(number) << 32 | short(name) << 16 | short(variant)
-}
-
-fn short(name: &str) -> u64 {
-    xxh3_64(name.as_bytes()) >> 48
-}
-
-/// Encodes a value that is to be kept, and gives its form.
+/// Encodes a value in postcard, and returns its form. This is for values whose bytes are their identity, and for the
+/// library's own values. Those of the program go through [`Node::encode_stored`](crate::Node::encode_stored).
 ///
 /// # Errors
 /// Why it does not serialize, or would not be read as what it is.
 pub fn encode_kept<T: Serialize + ?Sized>(value: &T) -> Result<(Vec<u8>, Form), String> {
-    let (mut bytes, mut parts, mut why) = (Vec::new(), Parts::default(), None);
-    let outcome = encoded(|| {
-        append_noting(value, &mut bytes, &mut parts).map_err(|refused| {
-            why = Some(refused.to_string());
-            refused.into()
-        })
-    });
-    match outcome {
-        Ok(()) => Ok((bytes, parts.form())),
-        Err(error) => Err(why.unwrap_or_else(|| error.to_string())),
+    encode(value).map(|encoded| (encoded.bytes, encoded.lenient_form))
+}
+
+/// Encodes a value in postcard.
+pub(crate) fn encode<T: Serialize + ?Sized>(value: &T) -> Result<Positional, String> {
+    let mut bytes = Vec::new();
+    let to = postcard::Serializer { output: BoundedOutput::new(Append(&mut bytes)) };
+    let mut encoder = Encoder { to, notes: Structure::default() };
+    match catch_panic(|| value.serialize(&mut encoder)) {
+        Ok(Ok(())) => {}
+        Ok(Err(refused)) if refused.is(&SerializeBufferFull) => return Err(TOO_DEEP.to_owned()),
+        Ok(Err(refused)) => return Err(refused.to_string()),
+        Err(reason) => return Err(format!("its `Serialize` panicked: {reason}")),
+    }
+    let Structure { kinds, variants } = encoder.notes;
+    let kinds = kinds.bits() << VARIANT_BITS;
+    Ok(Positional {
+        bytes,
+        strict_form: kinds | variants.strict_bits(),
+        lenient_form: kinds | variants.lenient_bits(),
+    })
+}
+
+/// Decodes a value that was stored with this form.
+///
+/// # Errors
+/// Why it is not a `T`.
+pub fn decode_kept<T: DeserializeOwned>(bytes: &[u8], form: Form) -> Result<T, String> {
+    let type_name = std::any::type_name::<T>();
+    match form {
+        0 => decode(bytes).map_err(|error| error.to_string()),
+        NAMED_FORM => {
+            named::decode(bytes).map_err(|why| format!("it cannot be read as `{type_name}`: {why}"))
+        }
+        _ => variants::read_checked(form, |pass| read(bytes, form, pass))
+            .map_err(|refused| explain(type_name, &refused)),
     }
 }
 
-/// Decodes a value that was kept with its form.
-///
-/// # Errors
-/// Why it is no `T`.
-pub fn decode_kept<T: DeserializeOwned>(bytes: &[u8], form: Form) -> Result<T, String> {
-    if form == 0 {
-        return decode(bytes).map_err(|error| error.to_string());
-    }
-    let type_name = std::any::type_name::<T>();
-    let mut reader = Reader::new(nesting::deserializer(bytes), form);
-    let read = T::deserialize(&mut reader).and_then(|value| Ok((value, reader.finish()?)));
-    let (value, parts) = read.map_err(|refused| format!("it is no `{type_name}`: {refused}"))?;
-    if parts.form() >> 40 == form >> 40 {
+/// Decodes a value in postcard once.
+fn read<T: DeserializeOwned>(bytes: &[u8], form: Form, pass: &mut Pass) -> Result<T, Refused> {
+    let mut reader = Reader::new(nesting::deserializer(bytes), pass);
+    let value = T::deserialize(&mut reader)?;
+    if reader.finish()?.bits() == form >> VARIANT_BITS {
         Ok(value)
     } else {
-        Err(format!("it is no `{type_name}`: a value of another type was written"))
+        Err(Refused::new("a value of another type was written"))
     }
+}
+
+#[cold]
+fn explain(type_name: &str, refused: &Refused) -> String {
+    if refused.is(&DeserializeBadEncoding) {
+        return format!("it cannot be read as `{type_name}`: {TOO_DEEP}");
+    }
+    format!(
+        "it cannot be read as `{type_name}`: {refused}; it was stored without the names of its fields \
+         and variants, which `named_values()` on the node builder adds to later writes"
+    )
 }
 
 #[cfg(test)]

@@ -1,16 +1,15 @@
-//! Decoding that does not use up the stack of its thread: nothing catches that, and the process would end.
+//! Bounds the stack that postcard may use for one value. A stack overflow cannot be caught, and would end the process.
 //!
-//! A type that holds itself, such as a tree, is decoded level by level on the stack, as deep as the bytes say.
-//! serde does not tell how deep that is, but each level reads a byte of its own at least, and so much of the
-//! stack is used by then can be seen.
+//! A recursive type, such as a tree, is encoded and decoded level by level on the stack. serde does not report the
+//! depth, but each level reads or writes at least one byte, and the stack in use can be measured at that moment.
 
 use postcard::de_flavors::{Flavor, Slice};
-use postcard::{Deserializer, Error, Result};
+use postcard::{Deserializer, Error, Result, ser_flavors};
 use serde::Deserialize;
 
-/// What a value may take of the stack while it is decoded. Bytes. Half of what a thread has by default; to drop
-/// the value takes less.
-const STACK_BYTES_MAX: usize = 1 << 20;
+/// The stack that encoding or decoding one value may use. Bytes. Half of the smallest stack that is common, the 1 MiB
+/// of the main thread on Windows. Dropping the value needs less.
+const STACK_BYTES_MAX: usize = 512 << 10;
 
 /// Decodes a value that `bytes` begin with; and what follows it.
 #[inline]
@@ -23,20 +22,67 @@ pub(super) fn take<'a, T: Deserialize<'a>>(bytes: &'a [u8]) -> Result<(T, &'a [u
 /// What decodes values that `bytes` begin with.
 #[inline]
 pub(super) fn deserializer(bytes: &[u8]) -> Deserializer<'_, Bounded<'_>> {
-    Deserializer::from_flavor(Bounded { bytes: Slice::new(bytes), stack: stack() })
+    Deserializer::from_flavor(Bounded { bytes: Slice::new(bytes), stack: Stack::here() })
 }
 
-/// Where the stack is now.
-#[inline]
-fn stack() -> usize {
-    let here = 0_u8;
-    std::ptr::from_ref(&here).addr()
+/// The position of the stack at which the work on a value began.
+#[derive(Clone, Copy)]
+struct Stack(usize);
+
+impl Stack {
+    #[inline]
+    fn here() -> Self {
+        let here = 0_u8;
+        Self(std::ptr::from_ref(&here).addr())
+    }
+
+    #[inline]
+    fn is_used_up(self) -> bool {
+        self.0.abs_diff(Self::here().0) > STACK_BYTES_MAX
+    }
 }
 
+/// An output that fails with `SerializeBufferFull` if the value is nested too deeply.
+pub(super) struct BoundedOutput<F> {
+    output: F,
+    stack: Stack,
+}
+
+impl<F> BoundedOutput<F> {
+    pub(super) fn new(output: F) -> Self {
+        Self { output, stack: Stack::here() }
+    }
+
+    #[inline]
+    fn check(&self) -> Result<()> {
+        if self.stack.is_used_up() { Err(Error::SerializeBufferFull) } else { Ok(()) }
+    }
+}
+
+impl<F: ser_flavors::Flavor> ser_flavors::Flavor for BoundedOutput<F> {
+    type Output = F::Output;
+
+    #[inline]
+    fn try_push(&mut self, byte: u8) -> Result<()> {
+        self.check()?;
+        self.output.try_push(byte)
+    }
+
+    #[inline]
+    fn try_extend(&mut self, bytes: &[u8]) -> Result<()> {
+        self.check()?;
+        self.output.try_extend(bytes)
+    }
+
+    fn finalize(self) -> Result<F::Output> {
+        self.output.finalize()
+    }
+}
+
+/// An input that fails with `DeserializeBadEncoding` if the value is nested too deeply.
 pub(super) struct Bounded<'a> {
     bytes: Slice<'a>,
-    /// Where the stack was before.
-    stack: usize,
+    stack: Stack,
 }
 
 impl<'a> Flavor<'a> for Bounded<'a> {
@@ -45,7 +91,7 @@ impl<'a> Flavor<'a> for Bounded<'a> {
 
     #[inline]
     fn pop(&mut self) -> Result<u8> {
-        if self.stack.abs_diff(stack()) > STACK_BYTES_MAX {
+        if self.stack.is_used_up() {
             return Err(Error::DeserializeBadEncoding);
         }
         self.bytes.pop()
@@ -93,5 +139,13 @@ mod tests {
     fn value_that_is_nested_too_deeply_is_refused() {
         assert_eq!(chain(100), Ok(100));
         assert_eq!(chain(10_000_000), Err(Error::DeserializeBadEncoding));
+    }
+
+    /// Goal: that also holds on the main thread of Windows, which has 1 MiB of stack.
+    #[test]
+    fn the_bound_fits_a_stack_of_one_mebibyte() {
+        let thread = std::thread::Builder::new().stack_size(1 << 20);
+        let decoded = thread.spawn(|| chain(10_000_000)).unwrap().join().unwrap();
+        assert_eq!(decoded, Err(Error::DeserializeBadEncoding));
     }
 }

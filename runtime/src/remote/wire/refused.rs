@@ -17,6 +17,11 @@ impl Refused {
         Self(Box::new(Why::Said(why.to_string())))
     }
 
+    /// Whether it is this error of postcard.
+    pub(super) fn is(&self, error: &postcard::Error) -> bool {
+        matches!(&*self.0, Why::Postcard(own) if own == error)
+    }
+
     /// Something would only be read from a format that says what follows.
     #[cold]
     pub(crate) fn any() -> Self {

@@ -2,52 +2,34 @@
 
 use postcard::Deserializer as Postcard;
 use serde::Deserialize as _;
-use serde::de::value::U32Deserializer;
 use serde::de::{
-    DeserializeSeed, Deserializer, EnumAccess, IntoDeserializer as _, MapAccess, SeqAccess,
+    DeserializeSeed, Deserializer, EnumAccess, IntoDeserializer, MapAccess, SeqAccess,
     VariantAccess, Visitor,
 };
 
-use super::{Form, Kind, Parts, short};
+use super::variants::{Pass, Place};
+use super::{Kind, Kinds};
 use crate::remote::wire::Refused;
 use crate::remote::wire::nesting::Bounded;
 
 pub(super) struct Reader<'de> {
     from: Postcard<'de, Bounded<'de>>,
-    parts: Parts,
-    /// The form that the value was written with.
-    written: Form,
+    kinds: Kinds,
+    pass: &'de mut Pass,
 }
 
 impl<'de> Reader<'de> {
-    pub(super) fn new(from: Postcard<'de, Bounded<'de>>, written: Form) -> Self {
-        Self { from, parts: Parts::default(), written }
+    pub(super) fn new(from: Postcard<'de, Bounded<'de>>, pass: &'de mut Pass) -> Self {
+        Self { from, kinds: Kinds::default(), pass }
     }
 
     /// All bytes must have been read.
-    pub(super) fn finish(self) -> Result<Parts, Refused> {
-        super::super::nothing_left(self.from.finalize()?)?;
-        Ok(self.parts)
-    }
-
-    /// The variant that was written with the greatest index has to be read as that.
-    fn check(&self, name: &str, variants: &[&str], index: u32) -> Result<(), Refused> {
-        let index = usize::try_from(index).unwrap_or(usize::MAX);
-        let written = |name: &&str| short(name) == self.written & 0xffff;
-        if variants.get(index).is_some_and(written) {
-            return Ok(());
+    pub(super) fn finish(self) -> Result<Kinds, Refused> {
+        if self.from.finalize()?.is_empty() {
+            Ok(self.kinds)
+        } else {
+            Err(Refused::new("the stored value has more parts than this type"))
         }
-        if let Some(shifted) = variants.iter().take(index).find(|name| written(name)) {
-            return Err(Refused::new(format_args!(
-                "`{name}::{shifted}` would be read as another variant: one with `#[serde(skip)]` has to stand \
-                 behind all that are written"
-            )));
-        }
-        // Variants may have one name for writing and another one, or several, for reading.
-        if short(name) == (self.written >> 16) & 0xffff {
-            return Ok(());
-        }
-        Err(Refused::new(format_args!("a value of another type than `{name}` was written")))
     }
 }
 
@@ -55,7 +37,7 @@ macro_rules! plain {
     ($($method:ident $kind:ident;)*) => {$(
         #[inline]
         fn $method<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Refused> {
-            self.parts.kind(Kind::$kind);
+            self.kinds.add(Kind::$kind);
             Ok(self.from.$method(visitor)?)
         }
     )*};
@@ -97,7 +79,7 @@ impl<'de> Deserializer<'de> for &mut Reader<'de> {
 
     fn deserialize_bytes<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Refused> {
         let bytes = <&serde_bytes::Bytes>::deserialize(&mut self.from)?;
-        self.parts.bytes(bytes);
+        self.kinds.add_bytes(bytes);
         visitor.visit_borrowed_bytes(bytes)
     }
 
@@ -106,7 +88,7 @@ impl<'de> Deserializer<'de> for &mut Reader<'de> {
     }
 
     fn deserialize_option<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Refused> {
-        self.parts.kind(Kind::Option);
+        self.kinds.add(Kind::Option);
         if bool::deserialize(&mut self.from)? {
             visitor.visit_some(self)
         } else {
@@ -135,7 +117,7 @@ impl<'de> Deserializer<'de> for &mut Reader<'de> {
     }
 
     fn deserialize_seq<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Refused> {
-        self.parts.kind(Kind::Many);
+        self.kinds.add(Kind::Many);
         let len = usize::deserialize(&mut self.from)?;
         visitor.visit_seq(Items { reader: self, len })
     }
@@ -158,7 +140,7 @@ impl<'de> Deserializer<'de> for &mut Reader<'de> {
     }
 
     fn deserialize_map<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Refused> {
-        self.parts.kind(Kind::Many);
+        self.kinds.add(Kind::Many);
         let len = usize::deserialize(&mut self.from)?;
         visitor.visit_map(Items { reader: self, len })
     }
@@ -178,12 +160,10 @@ impl<'de> Deserializer<'de> for &mut Reader<'de> {
         variants: &'static [&'static str],
         visitor: V,
     ) -> Result<V::Value, Refused> {
-        let number = self.parts.variant();
+        self.kinds.add(Kind::Variant);
         let index = u32::deserialize(&mut self.from)?;
-        if number > 0 && u64::from(number) == (self.written >> 32) & 0xff {
-            self.check(name, variants, index)?;
-        }
-        visitor.visit_enum(Variant { reader: self, index })
+        visitor
+            .visit_enum(Variant { reader: self, place: Place { enum_name: name, variants, index } })
     }
 
     fn is_human_readable(&self) -> bool {
@@ -232,7 +212,7 @@ impl<'de> MapAccess<'de> for Items<'_, 'de> {
 
 struct Variant<'a, 'de> {
     reader: &'a mut Reader<'de>,
-    index: u32,
+    place: Place,
 }
 
 impl<'a, 'de> EnumAccess<'de> for Variant<'a, 'de> {
@@ -243,8 +223,14 @@ impl<'a, 'de> EnumAccess<'de> for Variant<'a, 'de> {
         self,
         seed: S,
     ) -> Result<(S::Value, Self::Variant), Refused> {
-        let index: U32Deserializer<Refused> = self.index.into_deserializer();
-        Ok((seed.deserialize(index)?, self.reader))
+        let variant = match self.reader.pass.name_at(&self.place) {
+            Some(name) => seed.deserialize(IntoDeserializer::<Refused>::into_deserializer(name)),
+            None => {
+                seed.deserialize(IntoDeserializer::<Refused>::into_deserializer(self.place.index))
+            }
+        }?;
+        self.reader.pass.note_selected(&self.place, &std::mem::discriminant(&variant))?;
+        Ok((variant, self.reader))
     }
 }
 

@@ -146,3 +146,13 @@ fn forms_have_golden_values() {
     let (number, user) = (encode_kept(&7).unwrap().1, encode_kept(&user()).unwrap().1);
     assert_eq!((number, user), (0x1715_6100_0000_0000, 0x63a5_ff03_33e5_4c65));
 }
+
+/// Goal: a build that knows no named values refuses one. It reads every form but 0 as `read` does.
+#[test]
+fn a_named_value_is_never_read_as_postcard() {
+    let bytes = named::encode(&7_u8).unwrap().bytes;
+    assert_eq!(decode::<u8>(&bytes), Ok(7), "these bytes are also postcard");
+    let as_postcard = variants::read_checked(0, |pass| super::read::<u8>(&bytes, NAMED_FORM, pass));
+    assert!(as_postcard.is_err());
+    assert_eq!(decode_kept::<u8>(&bytes, NAMED_FORM), Ok(7));
+}

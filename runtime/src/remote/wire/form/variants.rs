@@ -1,0 +1,325 @@
+//! Checks that the variants of a value in postcard are read as the variants that were written.
+//!
+//! postcard stores the index of a variant, which changes when variants are inserted, removed or reordered. So the lower
+//! 40 bits of the form hold a digest of the names:
+//!
+//! | bits 32 to 39 | bits 0 to 31 | meaning |
+//! |---|---|---|
+//! | 0 | 0 | the value has no variant |
+//! | 0 | a digest | *strict*: of the names of all variants, in their order |
+//! | `n` | two hashes | *lenient*: of the enum and the name of the `n`th variant, the one with the greatest index |
+//!
+//! Earlier builds write lenient forms only. They read a value with a strict form without checking its variants.
+//!
+//! serde gives a reader the names of an enum's variants as one list, with the aliases among them. Without aliases, the
+//! name of a variant is the one at its index, and one pass decodes the value and checks it. Otherwise further passes
+//! find out which names select which variant.
+
+use std::collections::BTreeMap;
+use std::hash::{DefaultHasher, Hash, Hasher as _};
+
+use xxhash_rust::xxh3::xxh3_64;
+
+use super::Form;
+use crate::remote::wire::Refused;
+
+/// The combinations of aliases that are tried for one value. Count. A value with more of them is read unchecked. With
+/// this many, a wrong combination matches the digest for one value in 500,000.
+const COMBINATIONS_MAX: usize = 4096;
+
+/// A name that no variant has. Only a variant with `#[serde(other)]` accepts it.
+const UNKNOWN_NAME: &str = "\0";
+
+/// The variants of a value that is being encoded.
+#[derive(Default)]
+pub(super) struct Written {
+    count: u64,
+    sum: u64,
+    greatest: Option<Greatest>,
+}
+
+/// The variant with the greatest index among the first 255 of a value.
+struct Greatest {
+    number: u8,
+    enum_name: &'static str,
+    index: u32,
+    name: &'static str,
+}
+
+impl Written {
+    pub(super) fn add(&mut self, enum_name: &'static str, index: u32, name: &'static str) {
+        self.count += 1;
+        self.sum = self.sum.wrapping_add(term(weight(self.count), name));
+        if let Ok(number) = u8::try_from(self.count)
+            && self.greatest.as_ref().is_none_or(|greatest| index > greatest.index)
+        {
+            self.greatest = Some(Greatest { number, enum_name, index, name });
+        }
+    }
+
+    pub(super) fn strict_bits(&self) -> u64 {
+        if self.count == 0 { 0 } else { digest(self.sum) }
+    }
+
+    pub(super) fn lenient_bits(&self) -> u64 {
+        self.greatest.as_ref().map_or(0, |Greatest { number, enum_name, name, .. }| {
+            u64::from(*number) << 32 | short(term(1, enum_name)) << 16 | short(term(1, name))
+        })
+    }
+}
+
+/// A variant as the reader meets it.
+#[derive(Clone, Copy)]
+pub(super) struct Place {
+    pub(super) enum_name: &'static str,
+    /// The names and aliases of all variants of the reader's enum.
+    pub(super) variants: &'static [&'static str],
+    pub(super) index: u32,
+}
+
+impl Place {
+    /// The names from its index on. Its own names are among them, since each earlier variant has at least one.
+    fn later_names(&self) -> &'static [&'static str] {
+        self.variants.get(self.index as usize..).unwrap_or_default()
+    }
+}
+
+/// One pass of the reader over a value.
+pub(super) struct Pass {
+    stored: Stored,
+    /// The number of the current variant of the value. The first has 1.
+    number: u64,
+    task: Task,
+}
+
+enum Task {
+    /// Selects each variant by the name at its index, and sums up these names.
+    ByName { sum: u64 },
+    /// Selects each variant by its index, and lists the distinct ones by the address of their names and their index.
+    ByIndex(BTreeMap<(usize, u32), Found>),
+    /// Stops at the variant with this number, and finds out what a name selects there.
+    Probe { number: u64, name: &'static str, selected: Option<u64> },
+}
+
+/// A variant that occurs in the value, once or several times.
+struct Found {
+    place: Place,
+    /// The number of its first occurrence.
+    number: u64,
+    /// The sum of the weights of its occurrences.
+    weight: u64,
+    /// Identifies the variant that its index selects.
+    selected: u64,
+}
+
+impl Pass {
+    const fn new(stored: Stored, task: Task) -> Self {
+        Self { stored, number: 0, task }
+    }
+
+    /// Moves on to the next variant of the value. Returns the name to select it by, or `None` to use its index.
+    #[inline]
+    pub(super) fn name_at(&mut self, place: &Place) -> Option<&'static str> {
+        self.number += 1;
+        match &mut self.task {
+            Task::ByName { sum } => {
+                let weight = self.stored.weight(self.number)?;
+                let name = *place.later_names().first()?;
+                *sum = sum.wrapping_add(term(weight, name));
+                Some(name)
+            }
+            Task::ByIndex(_) => None,
+            Task::Probe { number, name, .. } => (*number == self.number).then_some(*name),
+        }
+    }
+
+    /// Notes which variant the type has selected. An error ends the pass.
+    #[inline]
+    pub(super) fn note_selected(
+        &mut self,
+        place: &Place,
+        variant: &impl Hash,
+    ) -> Result<(), Refused> {
+        if matches!(self.task, Task::ByName { .. }) {
+            return Ok(());
+        }
+        let mut hasher = DefaultHasher::new();
+        variant.hash(&mut hasher);
+        self.note_identity(place, hasher.finish())
+    }
+
+    fn note_identity(&mut self, place: &Place, identity: u64) -> Result<(), Refused> {
+        match &mut self.task {
+            Task::ByIndex(found) => {
+                if let Some(weight) = self.stored.weight(self.number) {
+                    let first =
+                        Found { place: *place, number: self.number, weight: 0, selected: identity };
+                    let found =
+                        found.entry((place.variants.as_ptr().addr(), place.index)).or_insert(first);
+                    found.weight = found.weight.wrapping_add(weight);
+                }
+            }
+            Task::Probe { number, selected, .. } if *number == self.number => {
+                *selected = Some(identity);
+                return Err(Refused::new("the probe has ended"));
+            }
+            Task::ByName { .. } | Task::Probe { .. } => {}
+        }
+        Ok(())
+    }
+}
+
+/// What a form says about the variants of its value.
+#[derive(Clone, Copy)]
+enum Stored {
+    Nothing,
+    Strict { digest: u64 },
+    Lenient { number: u64, enum_hash: u64, name_hash: u64 },
+}
+
+impl Stored {
+    const fn of(form: Form) -> Self {
+        match (form >> 32 & 0xff, form & 0xffff_ffff) {
+            (0, 0) => Self::Nothing,
+            (0, digest) => Self::Strict { digest },
+            (number, hashes) => {
+                Self::Lenient { number, enum_hash: hashes >> 16, name_hash: hashes & 0xffff }
+            }
+        }
+    }
+
+    /// The weight of the variant with this number, if the form covers it.
+    #[inline]
+    fn weight(self, variant: u64) -> Option<u64> {
+        match self {
+            Self::Nothing => None,
+            Self::Strict { .. } => Some(weight(variant)),
+            Self::Lenient { number, .. } => (number == variant).then_some(1),
+        }
+    }
+
+    /// Whether the names with this sum are those that were written.
+    #[inline]
+    const fn matches(self, sum: u64) -> bool {
+        match self {
+            Self::Nothing => true,
+            Self::Strict { digest: stored } => digest(sum) == stored,
+            Self::Lenient { name_hash, .. } => short(sum) == name_hash,
+        }
+    }
+}
+
+/// Decodes a value with `read`, and refuses it if a variant would be read as another one.
+#[inline]
+pub(super) fn read_checked<T>(
+    form: Form,
+    read: impl Fn(&mut Pass) -> Result<T, Refused>,
+) -> Result<T, Refused> {
+    let stored = Stored::of(form);
+    let mut by_name = Pass::new(stored, Task::ByName { sum: 0 });
+    let value = read(&mut by_name);
+    if value.is_ok() && matches!(by_name.task, Task::ByName { sum } if stored.matches(sum)) {
+        return value;
+    }
+    drop(value);
+    let mut by_index = Pass::new(stored, Task::ByIndex(BTreeMap::new()));
+    let value = read(&mut by_index)?;
+    check(by_index, &|pass| drop(read(pass)))?;
+    Ok(value)
+}
+
+/// Checks that each variant that a pass has selected by its index has the name that was written, or has it as an alias.
+fn check(pass: Pass, read: &dyn Fn(&mut Pass)) -> Result<(), Refused> {
+    let Pass { stored, task: Task::ByIndex(found), .. } = pass else { return Ok(()) };
+    let found: Vec<_> = found.into_values().collect();
+    let selects = |variant: &Found, name: &'static str| {
+        let mut pass =
+            Pass::new(stored, Task::Probe { number: variant.number, name, selected: None });
+        read(&mut pass);
+        matches!(pass.task, Task::Probe { selected, .. } if selected == Some(variant.selected))
+    };
+    let mut sums = vec![0_u64];
+    for variant in &found {
+        let later = variant.place.later_names().iter();
+        let names = later.skip_while(|name| !selects(variant, name));
+        let terms =
+            names.take_while(|name| selects(variant, name)).map(|name| term(variant.weight, name));
+        let terms: Vec<_> = terms.collect();
+        // A `Deserialize` that is written by hand may take indices only. Its names cannot be checked.
+        if terms.is_empty() || sums.len() * terms.len() > COMBINATIONS_MAX {
+            return Ok(());
+        }
+        sums =
+            sums.iter().flat_map(|sum| terms.iter().map(|term| sum.wrapping_add(*term))).collect();
+    }
+    if sums.iter().any(|sum| stored.matches(*sum)) {
+        return Ok(());
+    }
+    if let Some(moved) = moved_variant(stored, &found) {
+        return Err(moved);
+    }
+    // A variant with `#[serde(other)]` stands for every name that the reader does not know.
+    if found.iter().any(|variant| selects(variant, UNKNOWN_NAME)) {
+        return Ok(());
+    }
+    match (stored, found.first()) {
+        (Stored::Nothing, _) | (Stored::Lenient { .. }, None) => Ok(()),
+        // The variant was renamed or removed: a lenient form cannot tell which.
+        (Stored::Lenient { enum_hash, .. }, Some(Found { place, .. })) => {
+            let name = place.enum_name;
+            if short(term(1, name)) == enum_hash {
+                Ok(())
+            } else {
+                Err(Refused::new(format_args!("a value of another type than `{name}` was written")))
+            }
+        }
+        (Stored::Strict { .. }, _) => Err(Refused::new(
+            "a stored variant would be read as another one, since variants were inserted, removed, \
+             reordered, or renamed without `#[serde(alias)]`",
+        )),
+    }
+}
+
+/// Names the variant that has another index for the reader, if a single one explains the digest.
+fn moved_variant(stored: Stored, found: &[Found]) -> Option<Refused> {
+    let own_term = |variant: &Found| {
+        variant.place.later_names().first().map_or(0, |name| term(variant.weight, name))
+    };
+    let sum = found.iter().map(own_term).fold(0, u64::wrapping_add);
+    found.iter().find_map(|variant| {
+        let others = sum.wrapping_sub(own_term(variant));
+        let mut names = variant.place.variants.iter();
+        let name = names.find(|name| stored.matches(others.wrapping_add(term(variant.weight, name))))?;
+        Some(Refused::new(format_args!(
+            "`{}::{name}` would be read as another variant, since variants were inserted, removed or \
+             reordered, or one with `#[serde(skip)]` comes before it",
+            variant.place.enum_name
+        )))
+    })
+}
+
+/// The factor for the variant with this number, so that the order of the names counts.
+#[inline]
+const fn weight(number: u64) -> u64 {
+    let mixed = number.wrapping_mul(0x9e37_79b9_7f4a_7c15);
+    (mixed ^ mixed >> 32) | 1
+}
+
+/// What a name adds to the sum of a value.
+#[inline]
+fn term(weight: u64, name: &str) -> u64 {
+    weight.wrapping_mul(xxh3_64(name.as_bytes()))
+}
+
+/// The 32 bits of a strict form. They are never 0.
+const fn digest(sum: u64) -> u64 {
+    sum >> 32 | 1
+}
+
+/// The 16 bits that a lenient form has for a name.
+const fn short(hash: u64) -> u64 {
+    hash >> 48
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,154 @@
+use std::fmt::{self, Debug};
+
+use serde::de::{DeserializeOwned, EnumAccess, VariantAccess as _, Visitor};
+use serde::{Deserialize, Deserializer, Serialize};
+
+use crate::remote::wire::form::{decode_kept, encode};
+
+/// Declares a version of the enum `Status` under another name.
+macro_rules! status {
+    ($($version:ident { $($variants:tt)* })*) => {$(
+        #[derive(Debug, Clone, Copy, Serialize, Deserialize)]
+        #[serde(rename = "Status")]
+        enum $version { $($variants)* }
+    )*};
+}
+
+status! {
+    Stored { Open, Paid, Sent }
+    Prepended { Draft, Open, Paid, Sent }
+    Inserted { Open, Cancelled, Paid, Sent }
+    Appended { Open, Paid, Sent, Returned }
+    WithoutFirst { Paid, Sent }
+    WithoutMiddle { Open, Sent }
+    Reordered { Sent, Paid, Open }
+    Aliased { #[serde(alias = "A", alias = "Z")] Open, #[serde(alias = "B")] Paid, Sent }
+    AliasedAndInserted { #[serde(alias = "A")] Open, Cancelled, Paid, Sent }
+    Renamed { Open, #[serde(alias = "Paid")] Settled, Sent }
+    Merged { #[serde(alias = "Paid")] Open, Sent, Returned }
+    Tolerant { Open, #[serde(other)] Unknown }
+}
+
+const ALL: [Stored; 3] = [Stored::Open, Stored::Paid, Stored::Sent];
+
+/// What a value is read as, as text.
+fn read<T: DeserializeOwned + Debug>(value: &impl Serialize) -> Result<String, String> {
+    let value = encode(value).unwrap();
+    decode_kept::<T>(&value.bytes, value.strict_form).map(|read| format!("{read:?}"))
+}
+
+/// The same for a value that an earlier build has stored.
+fn read_lenient<T: DeserializeOwned + Debug>(value: &impl Serialize) -> Result<String, String> {
+    let value = encode(value).unwrap();
+    decode_kept::<T>(&value.bytes, value.lenient_form).map(|read| format!("{read:?}"))
+}
+
+/// Reads every value of up to three variants with `T` in one place or in all. Returns how many were refused.
+fn refusals<T: DeserializeOwned + Debug>() -> usize {
+    let mut refused = 0;
+    let mut note = |written: &dyn Debug, read: Result<String, String>| match read {
+        Ok(read) => assert_eq!(read, format!("{written:?}"), "{}", std::any::type_name::<T>()),
+        Err(_) => refused += 1,
+    };
+    for first in ALL {
+        note(&first, read::<T>(&first));
+        for second in ALL {
+            let pair = (first, second);
+            note(&pair, read::<(T, Stored)>(&pair));
+            note(&pair, read::<(Stored, T)>(&pair));
+            for third in ALL {
+                let list = vec![first, second, third];
+                note(&list, read::<Vec<T>>(&list));
+            }
+        }
+    }
+    refused
+}
+
+// promise: value.variants
+#[test]
+fn no_variant_is_read_as_another_after_the_enum_has_changed() {
+    assert!(refusals::<Prepended>() > 0);
+    assert!(refusals::<Inserted>() > 0);
+    assert!(refusals::<WithoutFirst>() > 0);
+    assert!(refusals::<WithoutMiddle>() > 0);
+    assert!(refusals::<Reordered>() > 0);
+    assert!(refusals::<AliasedAndInserted>() > 0);
+}
+
+#[test]
+fn variants_that_keep_their_index_are_read() {
+    assert_eq!(refusals::<Stored>(), 0);
+    assert_eq!(refusals::<Appended>(), 0);
+    assert_eq!(refusals::<Aliased>(), 0);
+    assert_eq!(read::<Inserted>(&Stored::Open).unwrap(), "Open");
+}
+
+#[test]
+fn an_alias_reads_the_variant_that_was_stored_under_it() {
+    assert_eq!(read::<Vec<Renamed>>(&ALL.to_vec()).unwrap(), "[Open, Settled, Sent]");
+    assert_eq!(read::<Vec<Merged>>(&ALL.to_vec()).unwrap(), "[Open, Open, Sent]");
+}
+
+#[test]
+fn a_variant_for_all_other_names_reads_the_later_ones() {
+    assert_eq!(read::<Vec<Tolerant>>(&ALL.to_vec()).unwrap(), "[Open, Unknown, Unknown]");
+    assert_eq!(read_lenient::<Tolerant>(&Stored::Sent).unwrap(), "Unknown");
+}
+
+#[test]
+fn the_last_of_many_variants_is_checked_too() {
+    let mut many = vec![Stored::Open; 1000];
+    many.push(Stored::Paid);
+    let refused = read::<Vec<Inserted>>(&many).unwrap_err();
+    assert!(refused.contains("`Status::Paid`") && refused.contains("named_values()"), "{refused}");
+}
+
+#[test]
+fn a_value_of_an_earlier_build_is_refused_if_its_variant_has_moved() {
+    assert!(read_lenient::<Inserted>(&Stored::Paid).is_err());
+    assert!(read_lenient::<AliasedAndInserted>(&Stored::Paid).is_err());
+    assert!(read_lenient::<WithoutFirst>(&Stored::Paid).is_err());
+    assert!(read_lenient::<Reordered>(&Stored::Open).is_err());
+    for status in ALL {
+        assert_eq!(read_lenient::<Aliased>(&status), Ok(format!("{status:?}")));
+    }
+}
+
+/// Reads the variant as a number, as a `Deserialize` that is written for postcard may.
+#[derive(Debug)]
+struct Index(#[expect(dead_code, reason = "the test reads it as text")] u32);
+
+impl<'de> Deserialize<'de> for Index {
+    fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
+        from.deserialize_enum("Status", &["Open", "Paid", "Sent"], Self(0))
+    }
+}
+
+impl<'de> Visitor<'de> for Index {
+    type Value = Self;
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("a status")
+    }
+
+    fn visit_enum<A: EnumAccess<'de>>(self, access: A) -> Result<Self, A::Error> {
+        let (index, variant) = access.variant()?;
+        variant.unit_variant().map(|()| Self(index))
+    }
+}
+
+#[test]
+fn a_type_that_takes_only_indices_is_read() {
+    assert_eq!(read::<Index>(&Stored::Sent).unwrap(), "Index(2)");
+}
+
+/// Forms are in files. Earlier builds compare the upper 24 bits, and check no variant if the next 8 bits are 0.
+#[test]
+fn strict_forms_have_golden_values() {
+    let value = encode(&ALL).unwrap();
+    assert_eq!(value.strict_form >> 32, value.lenient_form >> 40 << 8);
+    assert_eq!(value.strict_form, 0xcc62_3b00_9bf6_ecc9);
+    let number = encode(&7).unwrap();
+    assert_eq!(number.strict_form, number.lenient_form);
+}

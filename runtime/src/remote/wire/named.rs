@@ -1,0 +1,56 @@
+//! Stored values with the names of their fields and variants, as MessagePack. The bytes are frozen: files have them.
+//!
+//! Structs are maps, and variants are known by their names. Types are asked for their human-readable representation,
+//! because serde always expects that one inside tagged and untagged enums.
+//!
+//! The codec recurses without a bound, so the depth of a value is checked before it is encoded (`walk`) and before it
+//! is decoded (`scan`).
+
+mod scan;
+mod walk;
+
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
+use crate::panics::catch_panic;
+
+/// How deeply maps, sequences and variants with data may be nested in a value. Count. `serde_json` has the same limit.
+const DEPTH_MAX: usize = 128;
+
+/// A value in MessagePack.
+pub(crate) struct Named {
+    pub(crate) bytes: Vec<u8>,
+    /// Whether it contains a `Some(None)` or `Some(())`, which is read back as `None`.
+    pub(crate) loses_some: bool,
+}
+
+pub(crate) fn encode<T: Serialize + ?Sized>(value: &T) -> Result<Named, String> {
+    let encoded = catch_panic(|| {
+        let loses_some = walk::loses_some(value).map_err(|refused| refused.to_string())?;
+        let bytes = encode_unchecked(value)?;
+        scan::check(&bytes)?;
+        Ok(Named { bytes, loses_some })
+    });
+    encoded.unwrap_or_else(|reason| Err(format!("its `Serialize` panicked: {reason}")))
+}
+
+/// Encodes a value whose depth is known to be within the limit.
+pub(crate) fn encode_unchecked<T: Serialize + ?Sized>(value: &T) -> Result<Vec<u8>, String> {
+    let bytes = Vec::with_capacity(128);
+    let mut to = rmp_serde::Serializer::new(bytes).with_struct_map().with_human_readable();
+    value.serialize(&mut to).map_err(|error| error.to_string())?;
+    Ok(to.into_inner())
+}
+
+pub(super) fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, String> {
+    scan::check(bytes)?;
+    let mut from = rmp_serde::Deserializer::from_read_ref(bytes).with_human_readable();
+    T::deserialize(&mut from).map_err(|error| error.to_string())
+}
+
+fn too_deep() -> String {
+    format!("it is nested too deeply: the limit is {DEPTH_MAX} levels")
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,188 @@
+use std::collections::HashMap;
+use std::fmt::Debug;
+
+use serde::ser::SerializeMap as _;
+use serde::{Deserialize, Deserializer, Serializer};
+use serde_json::{Value, json};
+
+use super::*;
+use crate::{Incarnation, NodeInstance, NodeParts, encode_kept};
+
+const BYTES_MAX: usize = 1 << 20;
+
+fn node(has_named_values: bool) -> Node {
+    let instance = NodeInstance { node: "a@h".parse().unwrap(), incarnation: Incarnation(1) };
+    let mut parts = NodeParts::new(instance);
+    if has_named_values {
+        parts.named_values();
+    }
+    parts.start()
+}
+
+fn store<T: Serialize + DeserializeOwned>(
+    node: &Node,
+    value: &T,
+) -> Result<(Vec<u8>, Form), StoreError> {
+    node.encode_stored(value, BYTES_MAX, &[ReadBack::unchanged::<T>()])
+}
+
+/// Stores a value, checks that it is read as it was, and returns whether it has names.
+fn is_named<T: Serialize + DeserializeOwned + PartialEq + Debug>(node: &Node, value: &T) -> bool {
+    let (bytes, form) = store(node, value).unwrap();
+    assert_eq!(node.read_kept::<T>(&bytes, form).as_ref(), Ok(value));
+    form == NAMED_FORM
+}
+
+fn refusal(outcome: Result<(Vec<u8>, Form), StoreError>) -> String {
+    match outcome {
+        Err(StoreError::BadValue(why)) => why,
+        other => panic!("{other:?}"),
+    }
+}
+
+#[derive(Debug, PartialEq, Serialize, Deserialize)]
+struct Point {
+    x: u32,
+    y: Option<u32>,
+}
+
+#[derive(Debug, PartialEq, Serialize, Deserialize)]
+struct Sparse {
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    note: Option<u8>,
+}
+
+#[derive(Debug, PartialEq, Serialize, Deserialize)]
+#[serde(tag = "kind")]
+enum Tagged {
+    Host { address: std::net::IpAddr },
+}
+
+#[derive(Debug, PartialEq, Serialize, Deserialize)]
+enum Shifted {
+    #[serde(skip)]
+    #[expect(dead_code, reason = "it shifts what follows")]
+    Local,
+    Add,
+    Remove,
+}
+
+#[tokio::test]
+async fn the_setting_chooses_the_encoding() {
+    let point = Point { x: 1, y: Some(2) };
+    assert_eq!(store(&node(false), &point).ok(), encode_kept(&point).ok());
+    assert!(is_named(&node(true), &point));
+    let map: HashMap<u32, u32> = (0..100).map(|it| (it, it)).collect();
+    assert!(is_named(&node(true), &map), "the order of a map is no difference");
+}
+
+#[tokio::test]
+async fn a_value_that_postcard_cannot_return_gets_names_without_the_setting() {
+    let node = node(false);
+    assert!(is_named(&node, &json!({"a": [1, null]})));
+    assert!(is_named(&node, &Tagged::Host { address: [10, 0, 0, 1].into() }));
+    assert!(is_named(&node, &Sparse { note: None }));
+    assert!(is_named(&node, &Shifted::Add));
+}
+
+#[tokio::test]
+async fn a_value_that_names_would_change_stays_positional() {
+    #[derive(Debug, PartialEq, Serialize, Deserialize)]
+    struct TwoNames {
+        #[serde(rename(serialize = "out", deserialize = "in"))]
+        field: Option<u8>,
+    }
+    #[derive(Debug, PartialEq, Serialize, Deserialize)]
+    enum Asymmetric {
+        #[serde(rename(serialize = "out", deserialize = "in"))]
+        Variant,
+    }
+    for node in [node(false), node(true)] {
+        assert!(!is_named(&node, &Some(None::<u8>)));
+        assert!(!is_named(&node, &TwoNames { field: Some(1) }));
+        assert!(!is_named(&node, &Asymmetric::Variant));
+        assert!(!is_named(&node, &vec![200_u8; BYTES_MAX - 3]), "with names it is too large");
+    }
+}
+
+#[tokio::test]
+async fn a_value_that_no_encoding_returns_is_refused() {
+    #[derive(Serialize, Deserialize)]
+    struct Lossy {
+        #[serde(skip_serializing)]
+        #[expect(dead_code, reason = "it is required and never written")]
+        secret: u8,
+    }
+    #[derive(Serialize, Deserialize)]
+    #[serde(untagged)]
+    enum Overlapping {
+        Short { x: u8 },
+        Long { x: u8, y: u8 },
+    }
+    #[derive(Serialize)]
+    struct Panicking;
+    impl<'de> Deserialize<'de> for Panicking {
+        fn deserialize<D: Deserializer<'de>>(_: D) -> Result<Self, D::Error> {
+            panic!("on purpose")
+        }
+    }
+    for node in [node(false), node(true)] {
+        assert!(refusal(store(&node, &Lossy { secret: 1 })).contains("missing field `secret`"));
+        assert!(refusal(store(&node, &Overlapping::Long { x: 1, y: 2 })).contains("another value"));
+        assert!(refusal(store(&node, &Panicking)).contains("panicked"));
+        let too_large = store(&node, &"x".repeat(BYTES_MAX));
+        assert!(matches!(too_large, Err(StoreError::TooLarge { bytes }) if bytes > BYTES_MAX));
+    }
+}
+
+#[tokio::test]
+async fn one_of_several_readers_is_enough() {
+    let readers = [ReadBack::of::<String>(), ReadBack::of::<Point>()];
+    let point = Point { x: 1, y: None };
+    for node in [node(false), node(true)] {
+        assert!(node.encode_stored(&point, BYTES_MAX, &readers).is_ok());
+        assert!(refusal(node.encode_stored(&point, BYTES_MAX, &readers[..1])).contains("String"));
+    }
+}
+
+#[tokio::test]
+async fn without_a_reader_the_error_names_the_setting() {
+    let why = refusal(node(false).encode_stored(&Sparse { note: None }, BYTES_MAX, &[]));
+    assert!(why.contains("`note`") && why.contains("named_values()"), "{why}");
+    let (bytes, form) = node(false).encode_stored(&json!([1]), BYTES_MAX, &[]).unwrap();
+    assert!(decode_kept::<Value>(&bytes, form).unwrap_err().contains("named_values()"));
+    let (bytes, form) = node(true).encode_stored(&json!([1]), BYTES_MAX, &[]).unwrap();
+    assert_eq!(decode_kept(&bytes, form), Ok(json!([1])));
+}
+
+/// Serializes as maps within maps, without being nested in memory.
+struct Nested {
+    depth: usize,
+    /// `None` as for a struct with `#[serde(flatten)]`.
+    len: Option<usize>,
+}
+
+impl Serialize for Nested {
+    fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
+        let Some(depth) = self.depth.checked_sub(1) else { return to.serialize_unit() };
+        let mut map = to.serialize_map(self.len)?;
+        map.serialize_entry("next", &Self { depth, len: self.len })?;
+        map.end()
+    }
+}
+
+#[tokio::test]
+async fn a_value_that_is_nested_too_deeply_is_refused_at_the_write() {
+    for node in [node(false), node(true)] {
+        for len in [Some(1), None] {
+            let readers = [ReadBack::of::<Value>()];
+            assert!(node.encode_stored(&Nested { depth: 128, len }, BYTES_MAX, &readers).is_ok());
+            for depth in [129, 10_000, 100_000] {
+                let why = refusal(node.encode_stored(&Nested { depth, len }, BYTES_MAX, &readers));
+                assert!(why.contains("nested too deeply"), "{why}");
+            }
+            let unread = node.encode_stored(&Nested { depth: 100_000, len }, BYTES_MAX, &[]);
+            assert!(refusal(unread).contains("nested too deeply"));
+        }
+    }
+}
