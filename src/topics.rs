@@ -448,8 +448,8 @@ pub mod tables {
     pub use starlings_tables::{
         Abort, Cause, Halt, Index, KEY_BYTES_MAX, Lock, Locking, Member, ReformError, SaveState,
         TRANSACTION_BYTES_MAX, Table, TableChanged, TableError, TableKey, TableLagged, TableRows,
-        TableSnapshot, TableStats, TableWatch, Tables, TablesConfig, ToKey, Token, Tx, Unsettled,
-        VALUE_BYTES_MAX, Voters, WRITES_MAX,
+        TableSnapshot, TableStats, TableWatch, Tables, TablesConfig, TextKey, ToKey, Token, Tx,
+        Unsettled, VALUE_BYTES_MAX, Voters, WRITES_MAX,
     };
 }
 

@@ -3,28 +3,32 @@
 //! The function of an index is code of the program, so each node that writes has to have it. One that lacks it is refused.
 
 use std::borrow::Borrow;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::marker::PhantomData;
 use std::ops::RangeBounds;
 use std::sync::Arc;
 
-use parking_lot::RwLock;
+use parking_lot::{Mutex, RwLock};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use starlings_runtime::{Form, Node};
 
 use crate::catalog::{CATALOG, Description, IndexDescription, check_keys, check_name, index_table};
 use crate::error::TableError;
-use crate::proto::keys::{Span, TableKey, ToKey, after, bytes_of};
+use crate::proto::keys::{Span, TableKey, TextKey, ToKey, after, bytes_of};
 use crate::proto::row::Row;
 use crate::proto::tree::Item as _;
 use crate::table::{Table, Untyped};
-use crate::transaction::{Encoded, Tx, check_sizes};
+use crate::transaction::{Encoded, KEY_BYTES_MAX, Tx};
 
 /// Rows that one transaction puts into an index that is being built, or takes out of one. Count. A write to any of them
 /// meanwhile has it run again, without that row.
 const BATCH: usize = 128;
+
+/// The rows that a node names as too long for an index. Count. `TooLarge` holds a `&'static str`, so each of these texts
+/// stays in memory until the process ends. Later errors name no row.
+const LONG_ROWS_MAX: usize = 256;
 
 /// A second order of the rows of a table, by a key that is computed from each value. Several rows may have the same.
 pub struct Index<I, K, V> {
@@ -46,6 +50,8 @@ pub(crate) struct Declared {
     pub(crate) catalog: Arc<str>,
     /// By the table of its rows: the kind of its keys, and its function.
     functions: RwLock<BTreeMap<Arc<str>, (String, KeyOf)>>,
+    /// See [`LONG_ROWS_MAX`].
+    long_rows: Mutex<BTreeSet<&'static str>>,
 }
 
 impl<K: TableKey, V: Serialize + DeserializeOwned + 'static> Table<K, V> {
@@ -85,6 +91,7 @@ impl<I: TableKey, K: TableKey, V: Serialize + DeserializeOwned> Index<I, K, V> {
     ///
     /// # Errors
     /// As [`Tables::transaction`](crate::Tables::transaction). What is done stays, and a later call does all again.
+    /// `BadValue` and `TooLarge` name the row that cannot be read, or whose key in the index is too long.
     pub async fn build(&self) -> Result<(), TableError> {
         let tables = &self.table.raw.tables;
         let begin = |tx: &mut Tx<'_>| {
@@ -107,19 +114,40 @@ impl<I: TableKey, K: TableKey, V: Serialize + DeserializeOwned> Index<I, K, V> {
         self.in_batches(
             &self.table.raw.name,
             |tx, row| {
+                let index =
+                    IndexDescription { name: &self.name, keys: &I::kind(), is_built: false };
                 let key = tx.index_key(
+                    &self.table.raw,
+                    &index,
                     &self.rows,
-                    &self.name,
-                    &I::kind(),
                     row.key(),
                     (row.value(), row.form()),
-                )?;
+                );
+                let key = key.map_err(|error| self.name_long_row(error, row))?;
                 tx.write(&self.rows, key, Some((Vec::new(), 0)));
                 Ok(())
             },
             true,
         )
         .await
+    }
+
+    /// Adds the table, the index and the row to a `TooLarge` of a build, whose caller knows none of the rows.
+    fn name_long_row(&self, mut error: TableError, row: &Row) -> TableError {
+        if let TableError::TooLarge { what, .. } = &mut error {
+            let table = &self.table.raw;
+            let text = format!(
+                "bytes of the key in index `{}` for {}",
+                self.name,
+                table.row_text(row.key())
+            );
+            let mut known = table.tables.shared().indexes.long_rows.lock();
+            if !known.contains(text.as_str()) && known.len() < LONG_ROWS_MAX {
+                known.insert(text.clone().leak());
+            }
+            *what = known.get(text.as_str()).copied().unwrap_or(what);
+        }
+        error
     }
 
     /// Removes the index and its rows. The rows of the table stay.
@@ -163,6 +191,23 @@ impl<I: TableKey, K: TableKey, V: Serialize + DeserializeOwned> Index<I, K, V> {
         TableError,
     > {
         self.within(Span::of_first_parts(&keys))
+    }
+
+    /// The rows whose keys in the index start with this text, in the order of those keys.
+    ///
+    /// # Errors
+    /// As [`Index::get`].
+    pub fn starts_with(
+        &self,
+        start: &str,
+    ) -> Result<
+        impl DoubleEndedIterator<Item = Result<(K, V), TableError>> + use<I, K, V>,
+        TableError,
+    >
+    where
+        I: TextKey,
+    {
+        self.within(Span::of_text_start(start))
     }
 
     fn within(
@@ -302,7 +347,7 @@ impl Tx<'_> {
         let before = description.indexes.first().and_then(|_| self.row(&table.name, key.to_vec()));
         for index in &description.indexes {
             let rows: Arc<str> = index_table(&table.name, index.name).into();
-            let key_of = |value| self.index_key(&rows, index.name, index.keys, key, value);
+            let key_of = |value| self.index_key(table, index, &rows, key, value);
             let old = match before.as_ref().map(|row| key_of((row.value(), row.form()))) {
                 // Such a row is not in the index.
                 Some(Err(TableError::TooLarge { .. })) => None,
@@ -323,25 +368,27 @@ impl Tx<'_> {
     /// The key of a row in the table of an index.
     fn index_key(
         &self,
+        table: &Untyped,
+        index: &IndexDescription<'_>,
         rows: &str,
-        name: &str,
-        keys: &str,
         key: &[u8],
         (value, form): (&[u8], Form),
     ) -> Result<Vec<u8>, TableError> {
         let declared = self.tables.shared().indexes.functions.read().get(rows).cloned();
         let (declared, key_of) =
-            declared.ok_or_else(|| TableError::UndeclaredIndex(name.to_owned()))?;
-        check_keys(keys, &declared)?;
-        let first = key_of(self.tables.node(), value, form)?;
-        check_sizes(&first, None)?;
+            declared.ok_or_else(|| TableError::UndeclaredIndex(index.name.to_owned()))?;
+        check_keys(index.keys, &declared)?;
+        let subject = || format!("{}, for index `{}`", table.row_text(key), index.name);
+        let first =
+            key_of(self.tables.node(), value, form).map_err(|error| error.about(subject))?;
+        TableError::check_size("bytes of a key in an index", first.len(), KEY_BYTES_MAX)?;
         Ok([&first, key].concat())
     }
 }
 
 impl Default for Declared {
     fn default() -> Self {
-        Self { catalog: CATALOG.into(), functions: RwLock::default() }
+        Self { catalog: CATALOG.into(), functions: RwLock::default(), long_rows: Mutex::default() }
     }
 }
 

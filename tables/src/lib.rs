@@ -13,6 +13,7 @@
 //! |---|---|
 //! | read and write | `table`, `transaction`, `read_set`, `catalog`, `index`, `watch` |
 //! | exclude others | `lock`, `waiters`, `suspension`, `strong`, `saved` |
+//! | encode values | `value`, `rewrite` |
 //! | run the machine | `config`, `service`, `effects`, `write_window`, `voters`, `reform`, `file` |
 
 pub mod proto;
@@ -27,12 +28,14 @@ mod index;
 mod lock;
 mod read_set;
 mod reform;
+mod rewrite;
 mod saved;
 mod service;
 mod strong;
 mod suspension;
 mod table;
 mod transaction;
+mod value;
 mod voters;
 mod waiters;
 mod watch;
@@ -42,7 +45,7 @@ pub use config::TablesConfig;
 pub use error::{Abort, TableError, Unsettled};
 pub use index::Index;
 pub use lock::{Lock, Locking, Token};
-pub use proto::keys::{TableKey, ToKey};
+pub use proto::keys::{TableKey, TextKey, ToKey};
 pub use proto::{Cause, Halt, ReformError};
 #[doc(hidden)]
 pub use reform::RemoteReformError;

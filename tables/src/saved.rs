@@ -55,6 +55,7 @@ pub trait SaveState {
     ///
     /// # Errors
     /// `Replaced` if another instance has taken the state over: this instance exits after the current handler.
+    /// `BadValue` if the state could not be read back as any type that this instance has passed to `saved`.
     /// `NotTakenOver` before [`SaveState::saved`]. Otherwise the errors of a transaction. An unknown outcome is settled
     /// internally, so `Unknown` and `Forgotten` mean that the outage has lasted for 15 s; it is safe to save again.
     fn save<T: Serialize + ?Sized>(&self, state: &T) -> BoxFuture<'static, Result<(), TableError>>;
@@ -82,7 +83,7 @@ impl<A: Actor> SaveState for Cx<A> {
     fn saved<T: DeserializeOwned + Send + 'static>(
         &self,
     ) -> BoxFuture<'static, Result<Option<T>, TableError>> {
-        let instance = Instance::of(self);
+        let instance = Instance::of(self).inspect(|instance| instance.note_loaded_type::<T>());
         Box::pin(async move { instance?.take_over().await })
     }
 

@@ -9,14 +9,16 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use starlings_runtime::encode_kept;
+use starlings_runtime::ReadBack;
 
 use crate::catalog::{CATALOG, Description, check_name};
 use crate::error::TableError;
 use crate::proto::View;
-use crate::proto::keys::{Span, TableKey, ToKey, bytes_of, key_of};
+use crate::proto::keys::{
+    Span, TableKey, TextKey, ToKey, bytes_of, key_of, key_text, mismatched_prefix,
+};
 use crate::proto::row::Row;
-use crate::proto::rows::Within;
+use crate::proto::rows::{Rows, Within};
 use crate::proto::tree::Item as _;
 use crate::service::Tables;
 use crate::transaction::Encoded;
@@ -52,7 +54,12 @@ pub struct TableSnapshot<K, V> {
 pub struct TableRows<K, V> {
     table: Table<K, V>,
     rows: Within,
+    /// Why there are no rows. It is the only item.
+    error: Option<WrongPrefix>,
 }
+
+/// The kind of a prefix that cannot begin the keys of a table.
+struct WrongPrefix(String);
 
 /// The size of a table.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -64,6 +71,20 @@ pub struct TableStats {
     pub bytes: usize,
     /// The version of its last change.
     pub version: u64,
+    /// The rows whose values are stored by position. Count. Change the type of the values only once this is 0: see
+    /// [`Table::rewrite`].
+    pub rows_without_names: usize,
+}
+
+impl TableStats {
+    pub(crate) fn of(rows: &Rows, table: &str) -> Self {
+        rows.table(table).map_or_else(Self::default, |table| Self {
+            rows: table.rows.len(),
+            bytes: table.bytes,
+            version: table.written,
+            rows_without_names: table.rows.len() - table.named,
+        })
+    }
 }
 
 impl Tables {
@@ -122,6 +143,11 @@ impl Untyped {
         }
         Ok(())
     }
+
+    /// Names a row in an error.
+    pub(crate) fn row_text(&self, key: &[u8]) -> String {
+        format!("row {} of table `{}`", key_text(&self.keys, key), self.name)
+    }
 }
 
 impl<K: TableKey, V: Serialize + DeserializeOwned> Table<K, V> {
@@ -153,6 +179,27 @@ impl<K: TableKey, V: Serialize + DeserializeOwned> Table<K, V> {
         Ok(self.snapshot()?.range(keys))
     }
 
+    /// The rows whose keys start with this text, in this node's copy. Of a tuple, the first part is compared.
+    ///
+    /// ```
+    /// # fn f(pages: &starlings_tables::Table<String, u64>) -> Result<(), starlings_tables::TableError> {
+    /// for row in pages.starts_with("/docs/")? {
+    ///     let (path, visits) = row?;
+    ///     println!("{path}: {visits}");
+    /// }
+    /// # Ok(())
+    /// # }
+    /// ```
+    ///
+    /// # Errors
+    /// As [`Table::snapshot`].
+    pub fn starts_with(&self, start: &str) -> Result<TableRows<K, V>, TableError>
+    where
+        K: TextKey,
+    {
+        Ok(self.snapshot()?.starts_with(start))
+    }
+
     /// This node's copy as it is now. That costs no more than a clone of an `Arc`.
     ///
     /// # Errors
@@ -172,7 +219,7 @@ impl<K: TableKey, V: Serialize + DeserializeOwned> Table<K, V> {
     /// Sets the value of a key.
     ///
     /// # Errors
-    /// As [`Tables::transaction`].
+    /// `BadValue` if the value could not be read back as a `V`, and those of [`Tables::transaction`].
     ///
     /// # Cancel safety
     /// A write that is dropped may still be committed.
@@ -184,9 +231,10 @@ impl<K: TableKey, V: Serialize + DeserializeOwned> Table<K, V> {
     where
         K: Borrow<Q>,
     {
-        let (key, value) = (bytes_of(key), encode_kept(value));
+        let key = bytes_of(key);
+        let value = self.encode(&key, value);
         async move {
-            let value = value.map_err(TableError::BadValue)?;
+            let value = value?;
             self.raw
                 .tables
                 .transaction(|tx| tx.change(&self.raw, key.clone(), Some(value.clone())))
@@ -217,8 +265,14 @@ impl<K: TableKey, V: Serialize + DeserializeOwned> Table<K, V> {
         Ok(TableSnapshot { table: self.clone(), view })
     }
 
+    pub(crate) fn encode(&self, key: &[u8], value: &V) -> Result<Encoded, TableError> {
+        let encoded = self.raw.tables.encode_value(value, &[ReadBack::unchanged::<V>()]);
+        encoded.map_err(|error| error.about(|| self.raw.row_text(key)))
+    }
+
     pub(crate) fn value_of(&self, row: &Row) -> Result<V, TableError> {
-        self.raw.tables.node().read_kept(row.value(), row.form()).map_err(TableError::BadValue)
+        let value = self.raw.tables.decode_value(row);
+        value.map_err(|error| error.about(|| self.raw.row_text(row.key())))
     }
 
     pub(crate) fn key_of(&self, key: &[u8]) -> Result<K, TableError> {
@@ -251,27 +305,51 @@ impl<K: TableKey, V: Serialize + DeserializeOwned> TableSnapshot<K, V> {
         self.within(Span::of(&keys))
     }
 
-    /// Where keys are tuples: the rows whose keys begin with this part, or with these parts.
+    /// Where keys are tuples: the rows whose keys begin with this part, or with these parts. Parts are compared whole;
+    /// [`TableSnapshot::starts_with`] finds texts by their start.
+    ///
+    /// The compiler does not check the type of `first`, so write `&7_u64` instead of `&7`, which is an `i32`. For an
+    /// argument of another type than the first parts, the only item is the error `WrongKey`. As an exception, an
+    /// argument other than an `i32` still finds the rows whose keys happen to begin with its bytes.
     pub fn prefix(&self, first: &(impl ToKey + ?Sized)) -> TableRows<K, V> {
-        self.within(Span::beginning_with(bytes_of(first)))
+        let found = self.within(Span::beginning_with(bytes_of(first)));
+        let Some(kind) = mismatched_prefix(&self.table.raw.keys, first) else { return found };
+        // A `u32` may be meant as the upper half of a `u64`. An `i32` is a literal without a type.
+        if !kind.contains("i32") && found.rows.clone().advance().is_some() {
+            return found;
+        }
+        let nothing = self.within(Span { from: Vec::new(), to: Some(Vec::new()) });
+        TableRows { error: Some(WrongPrefix(kind)), ..nothing }
+    }
+
+    /// The rows whose keys start with this text. Of a tuple, the first part is compared.
+    pub fn starts_with(&self, start: &str) -> TableRows<K, V>
+    where
+        K: TextKey,
+    {
+        self.within(Span::of_text_start(start))
     }
 
     /// The size of the table.
     #[must_use]
     pub fn stats(&self) -> TableStats {
-        let table = self.view.rows.table(self.table.name());
-        table.map_or_else(TableStats::default, |it| TableStats {
-            rows: it.rows.len(),
-            bytes: it.bytes,
-            version: it.written,
-        })
+        TableStats::of(&self.view.rows, self.table.name())
     }
 
     fn within(&self, span: Span) -> TableRows<K, V> {
         TableRows {
             table: self.table.clone(),
             rows: self.view.rows.within(self.table.name(), span),
+            error: None,
         }
+    }
+}
+
+impl<K, V> TableRows<K, V> {
+    fn take_error(&mut self) -> Option<TableError> {
+        let WrongPrefix(kind) = self.error.take()?;
+        let wanted = format!("keys that begin with {kind}");
+        Some(TableError::WrongKey { stored: self.table.raw.keys.clone(), wanted })
     }
 }
 
@@ -279,13 +357,15 @@ impl<K: TableKey, V: Serialize + DeserializeOwned> Iterator for TableRows<K, V> 
     type Item = Result<(K, V), TableError>;
 
     fn next(&mut self) -> Option<Self::Item> {
-        self.rows.advance().map(|row| self.table.pair_of(row))
+        let pair = self.rows.advance().map(|row| self.table.pair_of(row));
+        pair.or_else(|| self.take_error().map(Err))
     }
 }
 
 impl<K: TableKey, V: Serialize + DeserializeOwned> DoubleEndedIterator for TableRows<K, V> {
     fn next_back(&mut self) -> Option<Self::Item> {
-        self.rows.next_back().map(|row| self.table.pair_of(&row))
+        let pair = self.rows.next_back().map(|row| self.table.pair_of(&row));
+        pair.or_else(|| self.take_error().map(Err))
     }
 }
 

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use starlings_runtime::{Form, encode_kept};
+use starlings_runtime::Form;
 
 use crate::catalog::{CATALOG, Description, TABLES_MAX};
 use crate::error::TableError;
@@ -189,11 +189,9 @@ impl Tx<'_> {
         V: Serialize + DeserializeOwned,
         Q: ToKey + ?Sized,
     {
-        self.change(
-            &table.raw,
-            bytes_of(key),
-            Some(encode_kept(value).map_err(TableError::BadValue)?),
-        )
+        let key = bytes_of(key);
+        let value = table.encode(&key, value)?;
+        self.change(&table.raw, key, Some(value))
     }
 
     /// Removes the row of a key; `false` if there was none.

@@ -9,13 +9,24 @@
 //! | array of bytes | as it is |
 //! | tuple | its parts in a row |
 
+mod kinds;
+
 use std::ops::Bound::{Excluded, Included, Unbounded};
 use std::ops::RangeBounds;
+
+pub use kinds::{key_text, mismatched_prefix};
 
 /// What a row is looked up by: a [`TableKey`], or its borrowed form, such as `str`.
 pub trait ToKey {
     /// Appends its bytes. Their order is that of the keys, and those of no key begin with those of another.
     fn append(&self, out: &mut Vec<u8>);
+
+    /// Appends the kinds of its parts, so that a prefix of the wrong type can be reported. `None` stands for bytes that
+    /// may begin any key.
+    #[doc(hidden)]
+    fn append_part_kinds(&self, kinds: &mut Vec<Option<&'static str>>) {
+        kinds.push(None);
+    }
 }
 
 /// The type of the keys of a table: an integer, `bool`, `String`, `Vec<u8>`, an array of bytes, or a tuple of up to
@@ -27,6 +38,19 @@ pub trait TableKey: ToKey + Sized + Send + 'static {
     /// Takes a key off the front of its bytes.
     fn take(bytes: &mut &[u8]) -> Option<Self>;
 }
+
+/// A key that is a text, or a tuple that begins with one. Rows can be found by the start of that text: see
+/// [`Table::starts_with`](crate::Table::starts_with). Implement it for a key type of your own that delegates to `String`.
+#[diagnostic::on_unimplemented(
+    message = "the keys `{Self}` do not begin with a text",
+    note = "`starts_with` needs keys that are a `String`, or tuples that begin with one; `prefix` finds tuples by their first parts"
+)]
+pub trait TextKey: TableKey {}
+
+impl TextKey for String {}
+impl<A: TextKey, B: TableKey> TextKey for (A, B) {}
+impl<A: TextKey, B: TableKey, C: TableKey> TextKey for (A, B, C) {}
+impl<A: TextKey, B: TableKey, C: TableKey, D: TableKey> TextKey for (A, B, C, D) {}
 
 /// The bytes of a key.
 pub fn bytes_of(key: &(impl ToKey + ?Sized)) -> Vec<u8> {
@@ -45,6 +69,10 @@ impl<T: ToKey + ?Sized> ToKey for &T {
     fn append(&self, out: &mut Vec<u8>) {
         (**self).append(out);
     }
+
+    fn append_part_kinds(&self, kinds: &mut Vec<Option<&'static str>>) {
+        (**self).append_part_kinds(kinds);
+    }
 }
 
 macro_rules! integers {
@@ -52,6 +80,10 @@ macro_rules! integers {
         impl ToKey for $integer {
             fn append(&self, out: &mut Vec<u8>) {
                 out.extend((*self ^ Self::MIN).to_be_bytes());
+            }
+
+            fn append_part_kinds(&self, kinds: &mut Vec<Option<&'static str>>) {
+                kinds.push(Some(stringify!($integer)));
             }
         }
 
@@ -72,6 +104,10 @@ integers!(u8, u16, u32, u64, u128, i8, i16, i32, i64, i128);
 impl ToKey for bool {
     fn append(&self, out: &mut Vec<u8>) {
         out.push(u8::from(*self));
+    }
+
+    fn append_part_kinds(&self, kinds: &mut Vec<Option<&'static str>>) {
+        kinds.push(Some("bool"));
     }
 }
 
@@ -111,11 +147,19 @@ impl ToKey for [u8] {
         }
         out.extend([0, 0]);
     }
+
+    fn append_part_kinds(&self, kinds: &mut Vec<Option<&'static str>>) {
+        kinds.push(Some("bytes"));
+    }
 }
 
 impl ToKey for Vec<u8> {
     fn append(&self, out: &mut Vec<u8>) {
         self.as_slice().append(out);
+    }
+
+    fn append_part_kinds(&self, kinds: &mut Vec<Option<&'static str>>) {
+        self.as_slice().append_part_kinds(kinds);
     }
 }
 
@@ -143,11 +187,19 @@ impl ToKey for str {
     fn append(&self, out: &mut Vec<u8>) {
         self.as_bytes().append(out);
     }
+
+    fn append_part_kinds(&self, kinds: &mut Vec<Option<&'static str>>) {
+        kinds.push(Some("text"));
+    }
 }
 
 impl ToKey for String {
     fn append(&self, out: &mut Vec<u8>) {
         self.as_bytes().append(out);
+    }
+
+    fn append_part_kinds(&self, kinds: &mut Vec<Option<&'static str>>) {
+        self.as_str().append_part_kinds(kinds);
     }
 }
 
@@ -166,6 +218,10 @@ macro_rules! tuples {
         impl<$($part: ToKey),*> ToKey for ($($part,)*) {
             fn append(&self, out: &mut Vec<u8>) {
                 $(self.$at.append(out);)*
+            }
+
+            fn append_part_kinds(&self, kinds: &mut Vec<Option<&'static str>>) {
+                $(self.$at.append_part_kinds(kinds);)*
             }
         }
 
@@ -231,6 +287,15 @@ impl Span {
         while to.pop_if(|last| *last == u8::MAX).is_some() {}
         let to = to.pop().map(|last| [to, vec![last + 1]].concat());
         Self { from, to }
+    }
+
+    /// Those that begin with a text which starts with this one.
+    #[must_use]
+    pub fn of_text_start(start: &str) -> Self {
+        let mut bytes = bytes_of(start);
+        // Without the two bytes that end a text.
+        bytes.truncate(bytes.len() - 2);
+        Self::beginning_with(bytes)
     }
 
     /// Whether a key is one of them.

@@ -6,6 +6,8 @@
 
 use std::sync::Arc;
 
+use starlings_runtime::NAMED_FORM;
+
 use super::keys::Span;
 use super::row::Row;
 use super::tree::{Item, Tree};
@@ -24,6 +26,8 @@ pub struct Table {
     pub rows: Tree<Row>,
     /// Their bytes.
     pub bytes: usize,
+    /// How many of them have a value with names.
+    pub named: usize,
     /// The index of the last entry that changed it.
     pub written: u64,
 }
@@ -61,18 +65,26 @@ impl Rows {
     pub fn set(&mut self, index: u64, name: &str, key: &[u8], row: Option<Row>) -> Option<Row> {
         let table = self.written(index, name)?;
         table.bytes += row.as_ref().map_or(0, |row| row.bytes().len());
+        table.named += usize::from(row.as_ref().is_some_and(|row| row.form() == NAMED_FORM));
         let before = match row {
             Some(row) => table.rows.insert(row),
             None => table.rows.remove(key),
         };
         table.bytes -= before.as_ref().map_or(0, |row| row.bytes().len());
+        table.named -= usize::from(before.as_ref().is_some_and(|row| row.form() == NAMED_FORM));
         before
     }
 
     /// Notes that the entry at `index` has changed a table, which is made if it is new.
     pub(super) fn written(&mut self, index: u64, name: &str) -> Option<&mut Table> {
         if self.table(name).is_none() {
-            self.0.insert(Table { name: name.into(), rows: Tree::default(), bytes: 0, written: 0 });
+            self.0.insert(Table {
+                name: name.into(),
+                rows: Tree::default(),
+                bytes: 0,
+                named: 0,
+                written: 0,
+            });
         }
         let table = self.0.get_mut(name.as_bytes())?;
         table.written = table.written.max(index);

@@ -1,5 +1,6 @@
 //! What is kept for one instance of an actor that uses saved state. Its gate and its writer share it.
 
+use std::any::TypeId;
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
@@ -7,7 +8,7 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use starlings_runtime::{Actor, AnyPid, Cx, encode_kept};
+use starlings_runtime::{Actor, AnyPid, Cx, ReadBack};
 use tokio::sync::Notify;
 
 use super::ownership::Ownership;
@@ -17,7 +18,8 @@ use crate::error::TableError;
 use crate::proto::row::Row;
 use crate::service::Tables;
 use crate::suspension::suspended;
-use crate::transaction::{Encoded, check_sizes};
+use crate::transaction::Encoded;
+use crate::value::state_text;
 
 pub(super) struct Instance {
     pub(super) tables: Tables,
@@ -35,6 +37,13 @@ pub(super) struct State {
     pub(super) ownership: Ownership,
     pub(super) writer: Writer,
     pub(super) has_exited: bool,
+    /// The types that were passed to `saved`. The next instance will ask for the same ones.
+    loaded_types: Vec<LoadedType>,
+}
+
+struct LoadedType {
+    id: TypeId,
+    reader: ReadBack,
 }
 
 impl Instance {
@@ -57,16 +66,27 @@ impl Instance {
         cx.gate().ok_or(TableError::NoSuccessor)
     }
 
-    /// Encodes a state for its row.
+    /// Notes that the actor loads its state as a `T`.
+    pub(super) fn note_loaded_type<T: DeserializeOwned + 'static>(&self) {
+        let types = &mut self.state.lock().loaded_types;
+        if types.iter().all(|known| known.id != TypeId::of::<T>()) {
+            types.push(LoadedType { id: TypeId::of::<T>(), reader: ReadBack::of::<T>() });
+        }
+    }
+
+    /// Encodes a state for its row, so that it can be read as one of the types that the actor loads.
     pub(super) fn encode<T: Serialize + ?Sized>(&self, state: &T) -> Result<Encoded, TableError> {
-        let encoded = encode_kept(state).map_err(TableError::BadValue)?;
-        check_sizes(self.rows.key(), Some(&encoded))?;
-        Ok(encoded)
+        let readers: Vec<_> = self.state.lock().loaded_types.iter().map(|it| it.reader).collect();
+        if readers.is_empty() {
+            return Err(TableError::NotTakenOver);
+        }
+        let encoded = self.tables.encode_value(state, &readers);
+        encoded.map_err(|error| error.about(|| state_text(self.rows.key())))
     }
 
     /// Decodes the state in a row.
     pub(super) fn decode<T: DeserializeOwned>(&self, row: &Row) -> Result<T, TableError> {
-        self.tables.node().read_kept(row.value(), row.form()).map_err(TableError::BadValue)
+        self.tables.decode_value(row).map_err(|error| error.about(|| state_text(self.rows.key())))
     }
 
     /// The time for [`Ownership`]. It advances while the machine is suspended.

@@ -52,3 +52,46 @@ fn spans_of_first_parts_hold_the_pairs_that_begin_so() {
         }
     }
 }
+
+#[test]
+fn the_span_of_a_start_holds_the_texts_that_start_so() {
+    let texts = ["", "\0", "\0\0", "a", "a\0", "a\0b", "a\u{1}", "ab", "b", "ä", "\u{10ffff}"];
+    for start in texts {
+        let span = Span::of_text_start(start);
+        for text in texts {
+            assert_eq!(
+                span.contains(&bytes_of(text)),
+                text.starts_with(start),
+                "{text:?}, {start:?}"
+            );
+            assert_eq!(span.contains(&bytes_of(&(text, u8::MAX))), text.starts_with(start));
+        }
+    }
+}
+
+#[test]
+fn a_prefix_is_compared_with_the_first_parts_of_the_key() {
+    let kind = <(u32, (String, bool), i8)>::kind();
+    assert_eq!(mismatched_prefix(&kind, &7_u32), None);
+    assert_eq!(mismatched_prefix(&kind, &(7_u32, "a", true, 1_i8)), None);
+    assert_eq!(
+        mismatched_prefix(&kind, &(7_u32, vec![1_u8])),
+        None,
+        "bytes are encoded as texts are"
+    );
+    assert_eq!(mismatched_prefix(&kind, b"raw"), None);
+    assert_eq!(mismatched_prefix("shelf", &7), None, "a kind of the program's own");
+    assert_eq!(mismatched_prefix(&kind, &7).as_deref(), Some("i32"));
+    assert_eq!(mismatched_prefix(&kind, &(7_u32, 1_u8)).as_deref(), Some("(u32, u8)"));
+    assert!(mismatched_prefix(&kind, &((7_u32, "a"), true, 1_i8, 1_i8)).is_some());
+}
+
+#[test]
+fn keys_are_shown_as_they_are_written_in_code() {
+    let key = (3617_u64, -2_i16, "a\n".to_owned(), (true, vec![0, 255_u8], [1_u8, 2]));
+    let kind = <(u64, i16, String, (bool, Vec<u8>, [u8; 2]))>::kind();
+    assert_eq!(key_text(&kind, &bytes_of(&key)), r#"(3617, -2, "a\n", true, 0x00ff, 0x0102)"#);
+    assert_eq!(key_text("u8", &[7]), "7");
+    assert_eq!(key_text("shelf", &[0, 7]), "0x0007");
+    assert_eq!(key_text("u8", &[0, 7]), "0x0007");
+}

@@ -1,0 +1,196 @@
+//! Converts rows and saved states that are stored by position to the named encoding, so that their type can change.
+
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use starlings_runtime::{NAMED_FORM, ReadBack};
+
+use crate::catalog::STATES;
+use crate::error::TableError;
+use crate::proto::keys::{Span, TableKey, after, bytes_of};
+use crate::proto::row::Row;
+use crate::proto::tree::Item as _;
+use crate::service::Tables;
+use crate::table::{Table, TableStats};
+use crate::transaction::{Encoded, Tx};
+use crate::value::state_text;
+
+/// Rows that one transaction converts. Count. A write to any of them in the meantime makes it run again.
+const BATCH_ROWS_MAX: usize = 128;
+
+/// The size of the old rows after which a transaction takes no further row. Bytes. Other writes wait behind it.
+const BATCH_BYTES_MAX: usize = 256 << 10;
+
+/// Rows that one transaction looks at. Count. This bounds how long it keeps its thread among rows that have names.
+const SCANNED_ROWS_MAX: usize = 4096;
+
+impl<K: TableKey, V: Serialize + DeserializeOwned> Table<K, V> {
+    /// Stores the rows that were written without `named_values` with the names of their fields and variants, and returns
+    /// how many it has converted.
+    ///
+    /// Call it once all nodes run with `named_values`, while `V` is still the type that wrote the rows. When
+    /// [`TableStats::rows_without_names`] is 0, the next release can change `V`.
+    ///
+    /// It works in small transactions, so other writes continue and are never overwritten. Watches see each converted
+    /// row as a change. A value that names would alter, such as `Some(None)`, or make too large is left as it is.
+    ///
+    /// ```
+    /// # async fn f(orders: &starlings_tables::Table<u64, String>) -> Result<(), starlings_tables::TableError> {
+    /// orders.rewrite().await?;
+    /// assert_eq!(orders.fresh().await?.stats().rows_without_names, 0);
+    /// # Ok(())
+    /// # }
+    /// ```
+    ///
+    /// # Errors
+    /// `BadValue` if this node was built without `named_values`. `BadValue` for the first row that is not a `V`, after
+    /// all other rows were converted. The errors of [`Tables::transaction`].
+    ///
+    /// # Cancel safety
+    /// Rows that were converted stay so, and the next call converts the rest.
+    #[doc(alias = "migrate")]
+    pub async fn rewrite(&self) -> Result<usize, TableError> {
+        let rewrite = Rewrite {
+            tables: &self.raw.tables,
+            table: self.name(),
+            encode: &|row| self.encode(row.key(), &self.value_of(row)?),
+            write: &|tx, key, value| tx.change(&self.raw, key, Some(value)),
+        };
+        rewrite.run(Span::default()).await
+    }
+}
+
+impl Tables {
+    /// As [`Table::rewrite`], for the saved states of the keyed actors of one kind. `T` is the type that they pass to
+    /// [`saved`](crate::SaveState::saved). Running actors keep the ownership of their states, and no actor is started.
+    ///
+    /// # Errors
+    /// As [`Table::rewrite`].
+    pub async fn rewrite_keyed_states<T: Serialize + DeserializeOwned>(
+        &self,
+        kind: &str,
+    ) -> Result<usize, TableError> {
+        self.rewrite_states::<T>(bytes_of(kind)).await
+    }
+
+    /// As [`Tables::rewrite_keyed_states`], for the saved state of the actor with this cluster name or strong name.
+    ///
+    /// # Errors
+    /// As [`Table::rewrite`].
+    pub async fn rewrite_singleton_state<T: Serialize + DeserializeOwned>(
+        &self,
+        name: &str,
+    ) -> Result<usize, TableError> {
+        self.rewrite_states::<T>(bytes_of(&("", name))).await
+    }
+
+    /// The number and size of the saved states of all actors, and how many of them are stored without names.
+    ///
+    /// # Errors
+    /// `NoQuorum` until this node's replica has been up to date once.
+    pub fn saved_state_stats(&self) -> Result<TableStats, TableError> {
+        Ok(TableStats::of(&self.view()?.rows, STATES))
+    }
+
+    /// Converts the saved states whose keys begin with these bytes.
+    async fn rewrite_states<T: Serialize + DeserializeOwned>(
+        &self,
+        prefix: Vec<u8>,
+    ) -> Result<usize, TableError> {
+        let rewrite = Rewrite {
+            tables: self,
+            table: STATES,
+            encode: &|row| {
+                let state = self.decode_value::<T>(row);
+                let encoded = state
+                    .and_then(|state| self.encode_value(&state, &[ReadBack::unchanged::<T>()]));
+                encoded.map_err(|error| error.about(|| state_text(row.key())))
+            },
+            write: &|tx, key, value| {
+                tx.write(&STATES.into(), key, Some(value));
+                Ok(())
+            },
+        };
+        rewrite.run(Span::beginning_with(prefix)).await
+    }
+}
+
+type Write<'a> = dyn Fn(&mut Tx<'_>, Vec<u8>, Encoded) -> Result<(), TableError> + Sync + 'a;
+
+/// The conversion of one table.
+struct Rewrite<'a> {
+    tables: &'a Tables,
+    table: &'a str,
+    /// Decodes the value of a row, and encodes it again.
+    encode: &'a (dyn Fn(&Row) -> Result<Encoded, TableError> + Sync),
+    write: &'a Write<'a>,
+}
+
+/// What one transaction has done.
+#[derive(Default)]
+struct Batch {
+    converted: usize,
+    /// Why the first row that could not be converted was skipped.
+    skipped: Option<TableError>,
+    /// The key at which the next batch begins, unless this was the last.
+    next: Option<Vec<u8>>,
+}
+
+impl Rewrite<'_> {
+    async fn run(&self, mut span: Span) -> Result<usize, TableError> {
+        if !self.tables.node().has_named_values() {
+            let why = "rewriting needs `named_values()` on the node builder";
+            return Err(TableError::BadValue(why.to_owned()));
+        }
+        self.tables.fresh_view().await?;
+        let mut converted = 0;
+        let mut skipped = None;
+        let mut rows_max = BATCH_ROWS_MAX;
+        loop {
+            let batch = match self.tables.transaction(|tx| self.batch(tx, &span, rows_max)).await {
+                // Fewer rows meet fewer conflicts, and write fewer rows of indexes.
+                Err(TableError::Contended | TableError::TooLarge { .. }) if rows_max > 1 => {
+                    rows_max /= 2;
+                    continue;
+                }
+                batch => batch?,
+            };
+            converted += batch.converted;
+            skipped = skipped.or(batch.skipped);
+            let Some(next) = batch.next else { return skipped.map_or(Ok(converted), Err) };
+            span.from = next;
+            rows_max = BATCH_ROWS_MAX.min(2 * rows_max);
+            // A batch without writes has not waited for anything.
+            tokio::task::yield_now().await;
+        }
+    }
+
+    /// Converts the first rows of a span that have no names.
+    fn batch(&self, tx: &mut Tx<'_>, span: &Span, rows_max: usize) -> Result<Batch, TableError> {
+        let table = self.table.into();
+        let mut batch = Batch::default();
+        let mut bytes = 0;
+        for (scanned, row) in (1..).zip(tx.view.rows.within(self.table, span.clone())) {
+            if row.form() != NAMED_FORM {
+                bytes += row.bytes().len();
+                match (self.encode)(&row) {
+                    Ok(value @ (_, NAMED_FORM)) => {
+                        // The read makes a write to this row in the meantime a conflict.
+                        tx.row(&table, row.key().to_vec());
+                        (self.write)(tx, row.key().to_vec(), value)?;
+                        batch.converted += 1;
+                    }
+                    Ok(_) => {}
+                    Err(error) => batch.skipped = batch.skipped.or(Some(error)),
+                }
+            }
+            if batch.converted == rows_max
+                || bytes >= BATCH_BYTES_MAX
+                || scanned == SCANNED_ROWS_MAX
+            {
+                batch.next = Some(after(row.key().to_vec()));
+                break;
+            }
+        }
+        Ok(batch)
+    }
+}
