@@ -31,13 +31,17 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use starlings_replication::proto::subscriptions::TooMany;
 use starlings_replication::{Closed, Driver, Effects, KeyError, Service, Services, until_ready};
-use starlings_runtime::{AnyPid, ExitReason, Form, Node, NodeId, Plain, decode_kept, encode_kept};
+use starlings_runtime::{
+    AnyPid, ExitReason, Form, NAMED_FORM, Node, NodeId, Plain, StoreError, decode_kept,
+    encode_named,
+};
 use tokio::sync::Notify;
 use tokio::task::coop::consume_budget;
 
 use crate::proto::entry::Entry;
 use crate::proto::state::{
-    Event, KEYS_MAX, Keys, Now, Outbox, Put, PutError, State, check_sizes, key_behind,
+    Event, KEYS_MAX, Keys, Now, Outbox, Put, PutError, State, VALUE_BYTES_MAX, check_sizes,
+    key_behind,
 };
 use crate::proto::table::Table;
 use changes::Streams;
@@ -333,13 +337,33 @@ impl Cache {
         self.put_value(key, value, ttl)
     }
 
+    /// Puts a value with its names, whatever the setting of this node is. The shell replaces a named value with this.
+    #[doc(hidden)]
+    pub fn put_named(
+        &self,
+        key: &str,
+        value: &impl Serialize,
+        ttl: Option<Duration>,
+    ) -> Result<(), CacheError> {
+        let value = encode_named(value).map_err(CacheError::BadValue)?;
+        self.write(key.as_bytes(), &value, NAMED_FORM, ttl)
+    }
+
+    /// Encodes a value as the node's `named_values` says.
+    fn encode<T: Serialize + ?Sized>(&self, value: &T) -> Result<(Vec<u8>, Form), CacheError> {
+        self.driver.node().encode_stored(value, VALUE_BYTES_MAX, &[]).map_err(|error| match error {
+            StoreError::BadValue(why) => CacheError::BadValue(why),
+            StoreError::TooLarge { bytes } => PutError::ValueTooLong(bytes).into(),
+        })
+    }
+
     fn put_value<T: Serialize + ?Sized>(
         &self,
         key: &str,
         value: &T,
         ttl: Option<Duration>,
     ) -> Result<(), CacheError> {
-        let (value, form) = encode_kept(value).map_err(CacheError::BadValue)?;
+        let (value, form) = self.encode(value)?;
         self.write(key.as_bytes(), &value, form, ttl)
     }
 
@@ -351,11 +375,8 @@ impl Cache {
         &self,
         entries: impl IntoIterator<Item = (K, T)>,
     ) -> Result<(), CacheError> {
-        let encode = |(key, value): (K, T)| {
-            encode_kept(&value)
-                .map(|(value, form)| (key, value, form))
-                .map_err(CacheError::BadValue)
-        };
+        let encode =
+            |(key, value): (K, T)| self.encode(&value).map(|(value, form)| (key, value, form));
         let entries: Vec<_> = entries.into_iter().map(encode).collect::<Result<_, _>>()?;
         entries
             .iter()
@@ -448,7 +469,7 @@ impl Cache {
         key: &str,
         value: &T,
     ) -> Result<bool, CacheError> {
-        let (value, form) = encode_kept(value).map_err(CacheError::BadValue)?;
+        let (value, form) = self.encode(value)?;
         self.write_new(key.as_bytes(), &Put { value: &value, form, ttl: None })
     }
 
@@ -472,7 +493,7 @@ impl Cache {
         value: &T,
         ttl: Duration,
     ) -> Result<bool, CacheError> {
-        let (value, form) = encode_kept(value).map_err(CacheError::BadValue)?;
+        let (value, form) = self.encode(value)?;
         self.write_new(key.as_bytes(), &Put { value: &value, form, ttl: Some(ttl) })
     }
 
@@ -511,7 +532,7 @@ impl Cache {
             let after = change(entry.map(|entry| entry.read()).transpose()?);
             let is_done = match &after {
                 Some(value) => {
-                    let (value, form) = encode_kept(value).map_err(CacheError::BadValue)?;
+                    let (value, form) = self.encode(value)?;
                     match &before {
                         Some(counter) if counter.is_share() => {
                             let sum = decode_kept(&value, form).map_err(CacheError::BadValue)?;

@@ -147,7 +147,7 @@ impl<V: Serialize + DeserializeOwned> CacheMap<V> {
     /// # Errors
     /// As [`Cache::put`].
     pub fn put(&self, field: &str, value: &V) -> Result<(), CacheError> {
-        let (value, form) = encode_kept(value).map_err(CacheError::BadValue)?;
+        let (value, form) = self.cache.encode(value)?;
         self.cache.write(&self.key(field), &value, form, None)
     }
 
@@ -156,7 +156,7 @@ impl<V: Serialize + DeserializeOwned> CacheMap<V> {
     /// # Errors
     /// As [`Cache::put`].
     pub fn put_for(&self, field: &str, value: &V, ttl: Duration) -> Result<(), CacheError> {
-        let (value, form) = encode_kept(value).map_err(CacheError::BadValue)?;
+        let (value, form) = self.cache.encode(value)?;
         self.cache.write(&self.key(field), &value, form, Some(ttl))
     }
 

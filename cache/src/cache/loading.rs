@@ -14,7 +14,7 @@ use serde::de::DeserializeOwned;
 use tokio::sync::watch;
 use tokio::task::coop::consume_budget;
 
-use starlings_runtime::{Plain, encode_kept};
+use starlings_runtime::Plain;
 
 use super::{Cache, CacheEntry, CacheError};
 use crate::proto::Load;
@@ -230,7 +230,7 @@ impl Cache {
     {
         match load.await {
             Ok(value) => {
-                let (bytes, form) = encode_kept(&value).map_err(CacheError::BadValue)?;
+                let (bytes, form) = self.encode(&value)?;
                 let key = loading.key.as_bytes();
                 loading.end(Some(&Put { value: &bytes, form, ttl }))?;
                 // It may not have been put, or not be kept. Those who wait get it all the same.

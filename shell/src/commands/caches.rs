@@ -61,6 +61,19 @@ fn write(cache: &Cache, key: &str, value: &Value, ttl: Option<Duration>) -> Resu
     let Some(typed) = cache.entry(key.as_bytes()).filter(CacheEntry::has_type) else {
         return Ok(cache.put_bytes(key.as_bytes(), value.to_string().as_bytes(), ttl)?);
     };
+    let other_type = || {
+        let why = "a service has put a value of another type there: remove it first";
+        Failure::new("BadValue", why)
+    };
+    // Only a value with names can be read without its type. It stays one, since it does not say which integer type it has.
+    if let Ok(named) = typed.read::<Value>() {
+        let is_integer = |value: &Value| value.is_i64() || value.is_u64();
+        let kinds: [fn(&Value) -> bool; 3] = [is_integer, Value::is_string, Value::is_boolean];
+        if !kinds.iter().any(|is_kind| is_kind(&named) && is_kind(value)) {
+            return Err(other_type());
+        }
+        return Ok(cache.put_named(key, value, ttl)?);
+    }
     let (signed, unsigned) = (typed.read::<i64>().ok(), typed.read::<u64>().ok());
     let text = typed.read::<String>().ok().and(value.as_str());
     let truth = typed.read::<bool>().ok().and(value.as_bool());
@@ -77,8 +90,7 @@ fn write(cache: &Cache, key: &str, value: &Value, ttl: Option<Duration>) -> Resu
     } else if let Some(wanted) = truth {
         put_typed(cache, key, &wanted, ttl)?;
     } else {
-        let why = "a service has put a value of another type there: remove it first";
-        return Err(Failure::new("BadValue", why));
+        return Err(other_type());
     }
     Ok(())
 }
@@ -162,10 +174,13 @@ pub(super) fn get(session: &mut Session, mut words: Words<'_>) -> Outcome {
     Ok(entry.map_or(Value::Null, |entry| shown(&entry)).into())
 }
 
-/// The value of an entry: a counter, a text, or what the shell has put.
+/// The value of an entry: a counter, a text, a value with names, or what the shell has put.
 fn shown(entry: &CacheEntry) -> Value {
     if !entry.has_type() {
         return to_json(entry.bytes());
+    }
+    if let Ok(named) = entry.read() {
+        return named;
     }
     let number = entry.read::<i64>().map(Value::from);
     let other =
