@@ -63,5 +63,6 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
 }
 
 async fn start(name: &str) -> Result<Node, starlings::StartNodeError> {
-    Node::builder(name).listen("127.0.0.1:0").cookie("example cookie").start().await
+    let builder = Node::builder(name).listen("127.0.0.1:0").cookie("example cookie");
+    builder.named_values().start().await
 }

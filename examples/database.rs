@@ -78,7 +78,8 @@ async fn ask(socket: &Path, command: &str) -> std::io::Result<String> {
 }
 
 async fn start(name: &str) -> Result<Node, starlings::StartNodeError> {
-    Node::builder(name).listen("127.0.0.1:0").cookie("example cookie").start().await
+    let builder = Node::builder(name).listen("127.0.0.1:0").cookie("example cookie");
+    builder.named_values().start().await
 }
 
 /// A Redis of its own, which ends with this value.

@@ -38,7 +38,7 @@ async fn main() -> Result<(), Box<dyn Error>> {
         return Err("usage: NAME ADDRESS OTHER_NAME OTHER_ADDRESS".into());
     };
     let builder = Node::builder(name).listen(address).cookie(std::env::var("COOKIE")?);
-    let builder = builder.keep_connected(other, other_address);
+    let builder = builder.named_values().keep_connected(other, other_address);
     let node = builder.drain_within(Duration::from_secs(5)).start().await?;
 
     // After this, the names of the other node are known, if it runs.

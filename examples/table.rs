@@ -5,7 +5,8 @@ use starlings::prelude::*;
 #[tokio::main]
 async fn main() -> Result<(), Box<dyn std::error::Error>> {
     let file = std::env::temp_dir().join(format!("stock-{}.tables", std::process::id()));
-    let start = || Node::builder("shop@h").tables(TablesConfig::alone().stored_in(&file)).start();
+    let config = || TablesConfig::alone().stored_in(&file);
+    let start = || Node::builder("shop@h").named_values().tables(config()).start();
 
     let node = start().await?;
     let stock = node.open_table::<String, u32>("stock").await?;

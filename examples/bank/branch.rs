@@ -17,7 +17,7 @@ pub(crate) type Answer = (u64, bool);
 
 pub(crate) fn builder(name: &str) -> NodeBuilder {
     let builder = Node::builder(name).listen("127.0.0.1:0").cookie("example cookie");
-    builder.port_mapper(None).full_mesh(false)
+    builder.named_values().port_mapper(None).full_mesh(false)
 }
 
 /// Prints its name and address, and then each answer. Ends with its input.

@@ -42,7 +42,8 @@ impl Cart {
 }
 
 pub(crate) fn builder(name: &str) -> NodeBuilder {
-    Node::builder(name).listen("127.0.0.1:0").cookie("example cookie").port_mapper(None)
+    let builder = Node::builder(name).listen("127.0.0.1:0").cookie("example cookie");
+    builder.named_values().port_mapper(None)
 }
 
 /// Joins these nodes, prints its address, and serves until its input ends.

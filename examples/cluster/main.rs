@@ -19,7 +19,7 @@ async fn main() -> Result<(), Error> {
     let name = std::env::args().nth(1);
     let builder = Node::builder(name.as_deref().unwrap_or("one@localhost"));
     let builder = builder.listen("127.0.0.1:0").cookie("cluster example");
-    let node = builder.spawnable::<Worker>().start().await?;
+    let node = builder.named_values().spawnable::<Worker>().start().await?;
     if name.is_some() {
         // One of the other two processes: it says where it listens, and is used from outside.
         println!("{}", node.address().ok_or("no address")?);

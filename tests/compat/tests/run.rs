@@ -29,6 +29,7 @@ programs! {
     groups
     hello
     interop
+    named_values
     names
     observer
     remote_spawn
