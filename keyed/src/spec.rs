@@ -114,7 +114,8 @@ impl<A: Remote> Keyed<A> {
         self
     }
 
-    /// Limits the time that `init` may take: 5 s by default.
+    /// Limits the time that `init` may take: 5 s by default. The time for which `saved` queues behind the loads and saves
+    /// of other actors does not count.
     #[must_use]
     pub fn start_timeout(mut self, time: Duration) -> Self {
         self.rules.start_timeout = time.min(TIME_MAX);

@@ -58,6 +58,8 @@ pub use function::{FunctionTrips, function_key_of};
 pub use function::{RemoteFunction, function_key};
 pub use identity::{Incarnation, NODE_NAME_BYTES_MAX, NodeId, NodeIdError, NodeInstance};
 #[doc(hidden)]
+pub use life::ending::QueuedStart;
+#[doc(hidden)]
 pub use life::gate::{Admission, AskGate, Gate};
 #[doc(hidden)]
 pub use life::handoff::{Encoded, Handoff};

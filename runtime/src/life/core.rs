@@ -52,6 +52,16 @@ struct Life {
     is_torn_down: bool,
     /// See [`End::is_listed`].
     is_listed: bool,
+    start_wait: StartWait,
+}
+
+/// Whether `init` waits in a queue of the node, which does not count towards its timeout.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum StartWait {
+    None,
+    Queued,
+    /// It has left the queue since its timeout began.
+    Over,
 }
 
 /// Whether an actor goes on.
@@ -92,6 +102,7 @@ impl Core {
             lingering: None,
             is_torn_down: false,
             is_listed: false,
+            start_wait: StartWait::None,
         };
         Self {
             pid,
@@ -193,6 +204,20 @@ impl Core {
 
     pub(crate) fn ended(&self) -> Option<ExitReason> {
         self.life.lock().ended().cloned()
+    }
+
+    pub(crate) fn set_start_wait(&self, wait: StartWait) {
+        self.life.lock().start_wait = wait;
+    }
+
+    /// The timeout of `init` has expired. Returns whether it begins again, because `init` has spent some of it in a queue.
+    pub(crate) fn take_start_wait(&self) -> bool {
+        let wait = &mut self.life.lock().start_wait;
+        let has_waited = *wait != StartWait::None;
+        if *wait == StartWait::Over {
+            *wait = StartWait::None;
+        }
+        has_waited
     }
 
     /// The reason for which the actor was killed, while it has not ended yet.

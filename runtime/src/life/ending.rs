@@ -7,11 +7,13 @@ use std::task::{Context, Poll};
 
 use crate::error::SpawnError;
 use crate::life::cell::AnyCell;
+use crate::life::core::StartWait;
 use crate::life::spawn::SPAWN_TIMEOUT_DEFAULT;
 use crate::life::spawn_reply::{Answer, Born, SpawnReply};
 use crate::node::Node;
 use crate::node::registry::SpawnName;
 use crate::node::timers::Timed;
+use crate::pid::AnyPid;
 use crate::reason::ExitReason;
 use crate::remote::limits::{ACTOR, Permit};
 
@@ -66,7 +68,14 @@ impl Ending {
         timeout: &mut Timed<Pending<()>>,
         cx: &mut Context<'_>,
     ) -> Poll<()> {
-        if Pin::new(timeout).poll(cx).is_ready() { Poll::Ready(()) } else { self.poll_given_up(cx) }
+        if Pin::new(&mut *timeout).poll(cx).is_ready() {
+            if !self.cell.core().take_start_wait() {
+                return Poll::Ready(());
+            }
+            *timeout = self.timeout();
+            cx.waker().wake_by_ref();
+        }
+        self.poll_given_up(cx)
     }
 
     /// Ready when a spawner on this node has given up.
@@ -123,6 +132,28 @@ impl Ending {
             gone.recv().await;
             drop(grave);
         });
+    }
+}
+
+/// While this exists, the `init` of an actor does not time out on its node.
+#[derive(Debug)]
+pub struct QueuedStart(Arc<dyn AnyCell>);
+
+impl Node {
+    /// Notes that a local actor waits in a queue that makes progress. If it is starting, it has at least its whole timeout
+    /// once the result is dropped. So a burst of starts takes longer, and does not fail.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn queue_start(&self, pid: &AnyPid) -> Option<QueuedStart> {
+        let cell = self.cell_of(pid)?;
+        cell.core().set_start_wait(StartWait::Queued);
+        Some(QueuedStart(cell))
+    }
+}
+
+impl Drop for QueuedStart {
+    fn drop(&mut self) {
+        self.0.core().set_start_wait(StartWait::Over);
     }
 }
 

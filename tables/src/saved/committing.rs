@@ -8,10 +8,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
+use starlings_runtime::AnyPid;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::{Instant, timeout_at};
 
 use crate::error::{TableError, Unsettled};
+use crate::proto::Cause;
 use crate::service::Tables;
 use crate::transaction::Tx;
 
@@ -21,7 +23,7 @@ const SAVES_MAX: usize = 512;
 /// A write counts once more for each of these. Bytes. So all in flight have at most 8 MiB, half of the node's limit.
 const PERMIT_BYTES: usize = 16 << 10;
 
-/// How long a write of saved state tries to settle an unknown outcome, and how long it waits for room while no other one
+/// How long a write of saved state waits for slow voters or an unknown outcome, and how long it waits for room while no other one
 /// is committed. 15 s: that outlasts the election after a leader has fallen silent.
 const OUTAGE_MAX: Duration = Duration::from_secs(15);
 
@@ -39,13 +41,20 @@ pub(super) struct Room<'a> {
 }
 
 impl<'a> Room<'a> {
-    /// Waits behind earlier writes for as long as they make progress.
-    pub(super) async fn wait(tables: &'a Tables, bytes: usize) -> Result<Self, TableError> {
+    /// Waits behind earlier writes for as long as they make progress. If the actor is starting, the wait does not count
+    /// towards its timeout.
+    pub(super) async fn wait(
+        tables: &'a Tables,
+        actor: &AnyPid,
+        bytes: usize,
+    ) -> Result<Self, TableError> {
         let mut progress_at = Instant::now();
         let queue = tables.node().extension(|| Queue {
             permits: Arc::new(Semaphore::new(SAVES_MAX)),
             committed_at: Mutex::new(progress_at),
         });
+        let is_full = queue.permits.available_permits() == 0;
+        let _queued = is_full.then(|| tables.node().queue_start(actor));
         let count = (1 + bytes / PERMIT_BYTES).min(SAVES_MAX) as u32;
         let mut permit = pin!(Arc::clone(&queue.permits).acquire_many_owned(count));
         loop {
@@ -73,6 +82,8 @@ impl<'a> Room<'a> {
             let is_committed = match transaction.await {
                 Ok(()) => true,
                 Err(TableError::Unknown(unsettled)) => settle(unsettled, deadline).await?,
+                // The voters are connected, and may only be slow with a burst or with their disks.
+                Err(TableError::NoQuorum(Cause::Electing | Cause::Stuck(_))) => false,
                 Err(error) => return Err(error),
             };
             if let Some(value) = value.filter(|_| is_committed) {

@@ -50,7 +50,7 @@ impl Instance {
     pub(super) async fn take_over<T: DeserializeOwned>(&self) -> Result<Option<T>, TableError> {
         self.flushed().await;
         let _turn = self.turn.lock().await;
-        let room = Room::wait(&self.tables, 0).await?;
+        let room = Room::wait(&self.tables, &self.pid, 0).await?;
         if self.state.lock().has_exited {
             return Err(TableError::NoProc);
         }
@@ -99,7 +99,7 @@ impl Instance {
         self.flushed().await;
         let _turn = self.turn.lock().await;
         if self.tables.view().is_ok_and(|view| self.rows.is_unused_in(&view))
-            && let Ok(room) = Room::wait(&self.tables, 0).await
+            && let Ok(room) = Room::wait(&self.tables, &self.pid, 0).await
         {
             let removal = room.commit(|tx| {
                 self.rows.remove_if_unused(tx);
@@ -112,7 +112,7 @@ impl Instance {
     async fn drive_writer(self: Arc<Self>) {
         while let Some(bytes) = self.bytes_to_write() {
             let _turn = self.turn.lock().await;
-            let room = Room::wait(&self.tables, bytes).await;
+            let room = Room::wait(&self.tables, &self.pid, bytes).await;
             // Taken only here, so that changes are also coalesced during the wait for room.
             let waiting = self.state.lock().writer.waiting.take();
             let Some(Waiting { change, callers }) = waiting else { continue };

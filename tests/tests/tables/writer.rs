@@ -135,6 +135,29 @@ async fn saves_that_wait_for_room_fail_in_a_long_outage() {
     }
 }
 
+/// Sequence: saves that wait for a silent leader take all the room for three times the start timeout.
+// promise: state.burst
+#[tokio::test(start_paused = true)]
+async fn the_wait_for_room_does_not_count_towards_the_start_timeout() {
+    let group = Group::of_three().await;
+    let [_, node, _] = group.by_role();
+    let child = Keyed::<Ledger>::by(|_| None).start_timeout(SECOND).into_child("ledgers");
+    supervise(&node, child).await;
+    let key = |key: u32| node.keyed::<Ledger>("ledgers").via(key.to_string());
+    let loads: JoinSet<_> = (1..600).map(key).map(|key| async move { key.pid().await }).collect();
+    let ledgers = loads.join_all().await;
+    group.silence(&node);
+    for ledger in ledgers {
+        ledger.unwrap().push(1).unwrap();
+    }
+    sleep(SECOND / 10).await;
+    let late = key(0);
+    let starting = tokio::spawn(async move { late.pid().await });
+    sleep(3 * SECOND).await;
+    group.heal(&node).await;
+    starting.await.unwrap().unwrap();
+}
+
 /// Keeps its count in memory, and saves it only when it exits.
 #[derive(Debug)]
 struct Visits(u64);
