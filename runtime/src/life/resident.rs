@@ -114,11 +114,16 @@ impl<A: Actor> Resident<A> {
                 Ok(Ok(never)) => match never {},
             };
             note_exit(cx, &mut reason);
-            if let Err(panic) = caught(async { actor.terminate(&reason, cx).await }).await {
+            // One await point: a value that lives across two shares no memory with the loop, and the task would grow.
+            let finishing = async {
+                let terminated = caught(async { actor.terminate(&reason, cx).await }).await;
+                if cx.gated().is_some() {
+                    on_gate(cx, Gate::close).await;
+                }
+                terminated
+            };
+            if let Err(panic) = finishing.await {
                 reason = panic;
-            }
-            if cx.gated().is_some() {
-                on_gate(cx, Gate::close).await;
             }
             if let Err(panic) = this.drop_state() {
                 reason = panic;
