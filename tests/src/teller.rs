@@ -62,6 +62,10 @@ pub enum Ask {
     Inspect,
     /// Returns all rows of the table of lists, and the watcher's copy of them.
     Audit,
+    /// Converts the rows of that table, and the saved states, to the encoding with names.
+    Rewrite,
+    /// Counts how the rows and the saved states are stored.
+    Census,
 }
 
 /// One step of a transaction.
@@ -129,10 +133,27 @@ pub enum Answer {
         /// From the watcher.
         watched: Rows,
     },
+    /// The conversion has finished.
+    Rewritten,
+    /// How the rows and the saved states are stored.
+    Census(Census),
     /// The request had no effect, for this reason.
     Refused(String),
     /// The request may have had an effect.
     Unknown,
+}
+
+/// Counts of the rows of the table of lists, and of the saved states.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Census {
+    /// All rows.
+    pub rows: usize,
+    /// The rows that are stored by position.
+    pub rows_without_names: usize,
+    /// The saved states that are stored by position.
+    pub states_without_names: usize,
+    /// The rows that have a value in the field that `teller-node-next` adds.
+    pub rows_with_added_field: usize,
 }
 
 impl From<Answer> for Outcome {

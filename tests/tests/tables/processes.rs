@@ -14,6 +14,7 @@ mod relay;
 mod run;
 mod serializable;
 mod tellers;
+mod upgrade;
 
 use porcupine_rs::CheckResult;
 use starlings_tests::teller::{Answer, Ask, Source, Step};

@@ -9,6 +9,8 @@ use crate::List;
 use crate::commit::commit;
 use crate::watcher::{MarkedRead, Watcher, WatcherMethods as _, rows_of};
 
+pub(crate) const TABLE: &str = "lists";
+
 /// The first key of the marker rows, above the keys of all lists.
 const MARKERS: i64 = 1 << 62;
 
@@ -20,7 +22,7 @@ pub(crate) struct Lists {
 
 impl Lists {
     pub(crate) async fn open(node: &Node) -> Result<Self, TableError> {
-        let table: Table<i64, List> = node.open_table("lists").await?;
+        let table: Table<i64, List> = node.open_table(TABLE).await?;
         table.fresh().await?;
         let watcher = node.spawn::<Watcher>(table.clone()).await.map_err(Abort)?;
         Ok(Self { node: node.clone(), table, watcher })

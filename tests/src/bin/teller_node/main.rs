@@ -1,9 +1,13 @@
 //! A voter with a file, which the process tests of tables kill, pause, partition and restart.
 //!
-//! Usage: `teller-node NAME FILE PEER ADDRESS`. It prints its own address, and then serves the requests on its standard
-//! input concurrently. It shuts down gracefully on SIGTERM.
+//! Usage: `teller-node NAME FILE PEER ADDRESS [--named-values]`. It prints its own address, and then serves the requests
+//! on its standard input concurrently. It shuts down gracefully on SIGTERM.
+//!
+//! `.ci/upgrade` also builds it against the previous release, so newer API belongs behind the feature `named-values`.
 
 mod commit;
+#[cfg(feature = "named-values")]
+mod conversion;
 mod ledger;
 mod lists;
 mod locking;
@@ -21,6 +25,11 @@ struct List {
 impl List {
     fn push(&mut self, element: i64) {
         self.elements.push(element);
+    }
+
+    #[cfg(feature = "named-values")]
+    const fn has_added_field(&self) -> bool {
+        false
     }
 }
 

@@ -41,8 +41,8 @@ pub(crate) async fn run() -> Result<(), Box<dyn Error>> {
 
 async fn start() -> Result<Node, Box<dyn Error>> {
     let args: Vec<String> = std::env::args().skip(1).collect();
-    let [name, file, peer, address] = &args[..] else {
-        return Err("usage: teller-node NAME FILE PEER ADDRESS".into());
+    let [name, file, peer, address, flags @ ..] = &args[..] else {
+        return Err("usage: teller-node NAME FILE PEER ADDRESS [--named-values]".into());
     };
     let builder = Node::builder(name)
         .cookie("the cookie of the tellers")
@@ -51,6 +51,12 @@ async fn start() -> Result<Node, Box<dyn Error>> {
         .full_mesh(false)
         .keep_connected(peer, address)
         .tables(TablesConfig::voters(TELLERS).stored_in(file));
+    let builder = match flags {
+        [] => builder,
+        #[cfg(feature = "named-values")]
+        [flag] if flag == "--named-values" => builder.named_values(),
+        _ => return Err(format!("unknown flags: {flags:?}").into()),
+    };
     let node = builder.start().await?;
     Supervisor::one_for_one().child(ledger::child()).start(&node).await?;
     Ok(node)
@@ -84,6 +90,12 @@ impl Server {
             Ask::Sign(token) => return locking.sign(node, Some(token)).await,
             Ask::SignUnfenced(_) => return locking.sign(node, None).await,
             Ask::Unlock(token) => locking.unlock(token).await?,
+            #[cfg(feature = "named-values")]
+            Ask::Rewrite => crate::conversion::rewrite(node).await?,
+            #[cfg(feature = "named-values")]
+            Ask::Census => crate::conversion::census(node).await?,
+            #[cfg(not(feature = "named-values"))]
+            Ask::Rewrite | Ask::Census => Answer::Refused("NoNamedValues".to_owned()),
             Ask::Inspect => {
                 let leader = node.tables().voters().leader;
                 Answer::Status { leader: leader.map(|leader| leader.to_string()) }

@@ -55,6 +55,8 @@ struct Shared {
     ledger_entries: AtomicI64,
     /// The node that was granted the lock last.
     holder: AtomicUsize,
+    /// How often the lock was granted.
+    grants: AtomicUsize,
     /// How many requests of each workload have succeeded, by node.
     successes: Mutex<[BTreeMap<Workload, usize>; 3]>,
 }
@@ -74,6 +76,7 @@ impl Clients {
             transactions: Mutex::new(Gen::new(GenOpts::default(), seed)),
             ledger_entries: AtomicI64::new(0),
             holder: AtomicUsize::new(0),
+            grants: AtomicUsize::new(0),
             successes: Mutex::default(),
         });
         let mut seeds = Rng::new(seed);
@@ -156,12 +159,19 @@ impl Client {
     async fn use_lock(&mut self) {
         let Answer::Locked(token) = self.ask(Ask::Lock).await else { return };
         self.shared.holder.store(self.node, SeqCst);
+        let grant = self.shared.grants.fetch_add(1, SeqCst);
         for _ in 0..PROGRESS {
             self.ask(Ask::Sign(token)).await;
             self.ask(Ask::IsHeld(token)).await;
         }
         self.ask(Ask::Unlock(token)).await;
         self.ask(Ask::Sign(token)).await;
+        // Waiters on different nodes are served in no order, so two fast nodes could starve the third.
+        if self.random.chance(0.5) {
+            let shared = Arc::clone(&self.shared);
+            let others_had_it = async move || shared.grants.load(SeqCst) >= grant + 3;
+            let _ = until(Duration::from_secs(2), others_had_it).await;
+        }
     }
 
     /// Eight actors are in use at a time. They are replaced after 256 entries, so that the lists stay short.

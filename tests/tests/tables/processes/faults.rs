@@ -3,14 +3,13 @@
 use std::time::Duration;
 
 use adya::r#gen::Rng;
-use starlings_tests::teller::{Answer, Ask, TELLERS};
-use tokio::time::{Instant, sleep, sleep_until};
+use starlings_tests::teller::TELLERS;
+use tokio::time::{Instant, sleep_until};
 
 use super::clients::Workload;
 use super::relay::Link;
 use super::run::Run;
 use super::tellers::ALL;
-use crate::group::DEADLINE;
 
 /// Longer than the 5 s after which a write fails with `Unknown`.
 const BEYOND_WRITE_TIMEOUT: Duration = Duration::from_secs(6);
@@ -99,8 +98,8 @@ impl Fault {
     pub(super) async fn inject(self, run: &Run) {
         let Run { tellers, clients, .. } = run;
         let victim = match self.victim {
-            Victim::Leader => leader(run).await,
-            Victim::Follower => (leader(run).await + 1) % 3,
+            Victim::Leader => tellers.leader().await,
+            Victim::Follower => (tellers.leader().await + 1) % 3,
             Victim::LockHolder => clients.lock_holder(),
         };
         let others = [(victim + 1) % 3, (victim + 2) % 3];
@@ -152,16 +151,4 @@ impl Kind {
 
 fn pick<T: Copy>(random: &mut Rng, choices: &[T]) -> T {
     choices[usize::try_from(random.below(choices.len() as u64)).unwrap()]
-}
-
-/// Waits until the first node knows a leader.
-async fn leader(run: &Run) -> usize {
-    let deadline = Instant::now() + DEADLINE;
-    loop {
-        if let Answer::Status { leader: Some(leader) } = run.tellers.query(0, Ask::Inspect).await {
-            return TELLERS.iter().position(|name| *name == leader).unwrap();
-        }
-        assert!(Instant::now() < deadline, "no leader was elected");
-        sleep(Duration::from_millis(50)).await;
-    }
 }

@@ -42,7 +42,6 @@ impl Run {
         self.clients.stop().await;
         self.note("the clients have stopped");
         self.read_back().await;
-        self.compare_watchers().await;
         let history = &self.tellers.history;
         let answered = until(DEADLINE, async || history.pending().is_empty()).await;
         assert!(answered.is_ok(), "never answered: {:?}", history.pending());
@@ -54,6 +53,7 @@ impl Run {
         }
         assert_eq!(report.valid, adya::Valid::True, "lists: {:?}", report.anomaly_types);
         assert_eq!(linearizable::check(&operations), CheckResult::Ok, "lock");
+        self.compare_watchers().await;
         self.note(format_args!("both checkers accept the {} operations", operations.len()));
     }
 

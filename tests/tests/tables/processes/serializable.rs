@@ -61,7 +61,9 @@ pub(super) fn steps_of(ask: &Ask) -> Vec<Step> {
         | Ask::SignUnfenced(_)
         | Ask::Unlock(_)
         | Ask::Inspect
-        | Ask::Audit => Vec::new(),
+        | Ask::Audit
+        | Ask::Rewrite
+        | Ask::Census => Vec::new(),
     }
 }
 

@@ -28,6 +28,7 @@ const PATIENCE: Duration = Duration::from_secs(2);
 #[derive(Debug, Clone)]
 pub(super) struct Program {
     pub(super) path: PathBuf,
+    pub(super) has_named_values: bool,
 }
 
 pub(super) struct Tellers {
@@ -55,7 +56,7 @@ struct Pending {
 
 impl Program {
     pub(super) fn current() -> Self {
-        Self { path: env!("CARGO_BIN_EXE_teller-node").into() }
+        Self { path: env!("CARGO_BIN_EXE_teller-node").into(), has_named_values: false }
     }
 }
 
@@ -91,6 +92,7 @@ impl Tellers {
                 .arg(name)
                 .arg(self.folder.join(format!("{name}.tables")))
                 .args([TELLERS[(node + 1) % 3], &self.relays[node]])
+                .args(program.has_named_values.then_some("--named-values"))
                 .stdin(Stdio::piped())
                 .stdout(Stdio::piped())
                 .stderr(File::options().create(true).append(true).open(&log).unwrap())
@@ -125,6 +127,25 @@ impl Tellers {
         timeout(DEADLINE, requests.closed()).await.expect("the node did not shut down");
         let status = self.take_child(node).wait().await.unwrap();
         assert!(status.success(), "{} exited with {status}", TELLERS[node]);
+    }
+
+    /// Shuts a node down gracefully, and starts it again with this program.
+    pub(super) async fn replace(&self, node: usize, program: &Program) {
+        self.shut_down(node).await;
+        self.programs.lock().unwrap()[node] = program.clone();
+        self.start_again(&[node]).await;
+    }
+
+    /// Waits until the first node knows a leader.
+    pub(super) async fn leader(&self) -> usize {
+        let deadline = Instant::now() + DEADLINE;
+        loop {
+            if let Answer::Status { leader: Some(leader) } = self.query(0, Ask::Inspect).await {
+                return TELLERS.iter().position(|name| *name == leader).unwrap();
+            }
+            assert!(Instant::now() < deadline, "no leader was elected");
+            sleep(Duration::from_millis(50)).await;
+        }
     }
 
     pub(super) fn is_running(&self, node: usize) -> bool {
