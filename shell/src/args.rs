@@ -7,42 +7,43 @@ use starlings::tables::TablesConfig;
 
 /// What `starlings --help` prints.
 pub(crate) const HELP: &str = "\
-Starlings: a node with a prompt.
+An interactive shell and tools for Starlings clusters.
 
 usage: starlings shell --name NAME@HOST [options]
+                                         starts a node with a prompt
        starlings attach NODE[=ADDRESS] [options]
-                                         a prompt whose commands are about a node that runs
+                                         opens a prompt on a running node
        starlings observe --connect NODE[=ADDRESS] [options]
-                                         shows a cluster in the browser
-       starlings names [HOST[:PORT]]     lists the nodes of a machine
+                                         serves a web page that shows a cluster
+       starlings names [HOST[:PORT]]     lists the nodes on a machine
 
-options:
-  --name NAME@HOST          the name of the node; required for shell
-  --listen HOST:PORT        where other nodes find it [127.0.0.1:0: any free port]
-  --connect NODE[=ADDRESS]  connects to a node at the start, and stays connected if its
-                            address is given, also if it starts later; may be repeated
-  --discover URL            looks for other nodes, and connects with them; may be repeated:
+options, with their defaults in brackets:
+  --name NAME@HOST          the name of this node; required for shell
+  --listen HOST:PORT        the address to listen on [127.0.0.1:0, any free port]
+  --connect NODE[=ADDRESS]  connects to a node; with an address, keeps retrying and
+                            reconnecting; can be repeated
+  --discover URL            finds other nodes and connects to them; can be repeated:
                             hosts:ADDRESS,…  hosts:/FILE  dns:NAME:PORT  multicast:  machine:
                             [the variable STARLINGS_DISCOVER]
-  --cookie-file FILE        the secret that the nodes of a cluster share
-                            [the variable STARLINGS_COOKIE, else ~/.starlings.cookie,
-                            which is made on first use]
-  --tables NODE,NODE,NODE   the nodes that agree on tables, locks and strong names, the
+  --cookie-file FILE        the file with the cluster's shared secret
+                            [the variable STARLINGS_COOKIE, or else ~/.starlings.cookie,
+                            which is created on first use]
+  --tables NODE,NODE,NODE   the voters for tables, locks and strong names; must be the
                             same on all nodes [this node alone]
-  --tables-file FILE        keeps the tables in this file [in memory]
-  --observer HOST:PORT      serves the page, metrics and probes there; the token is random,
-                            or STARLINGS_OBSERVER_TOKEN [for observe 127.0.0.1:9911]
-  --hidden                  has groups, names and caches of its own alone
-  --json                    no prompt: one JSON object a line for each command
+  --tables-file FILE        stores the tables in this file [in memory]
+  --observer HOST:PORT      serves the web page, metrics and health probes; the token is
+                            STARLINGS_OBSERVER_TOKEN or random [127.0.0.1:9911 for observe]
+  --hidden                  connects without sharing groups, names or caches
+  --json                    prints one JSON object per command, and no prompt
   --eval 'COMMAND; …'       runs these commands first
 
-  -h, --help                prints this
+  -h, --help                prints this help
   -V, --version             prints the version
 
-The commands of the shell: `starlings shell --help`, or `help` at its prompt.
-RUST_LOG sets what is logged to standard error [error].
-The status is 2 for wrong options, and 1 if the node does not start. With --eval and no
-prompt, it is 1 too if a command fails.
+For the shell's commands, run `starlings shell --help`, or type `help` at the prompt.
+RUST_LOG sets the level of the log on standard error [error].
+The exit status is 2 for invalid options, and 1 if the node does not start. With --eval
+and no prompt, it is also 1 if a command fails.
 ";
 
 /// What the command line asks for.
@@ -94,10 +95,12 @@ pub(crate) fn parse(args: impl IntoIterator<Item = String>) -> Result<Action, St
         Some("names") => Ok(Action::Names(args.next().unwrap_or_else(|| "localhost".to_owned()))),
         Some("-h" | "--help" | "help") => Ok(Action::Help),
         Some("-V" | "--version" | "version") => Ok(Action::Version),
-        Some(other) => {
-            Err(format!("{other:?} is none of `shell`, `attach`, `observe` and `names`"))
+        Some(other) => Err(format!(
+            "unknown subcommand {other:?}: use `shell`, `attach`, `observe` or `names`"
+        )),
+        None => {
+            Err("a subcommand is missing: use `shell`, `attach`, `observe` or `names`".to_owned())
         }
-        None => Err("what to do is missing: `shell`".to_owned()),
     }
 }
 
@@ -130,15 +133,15 @@ fn shell(mode: &str, args: impl Iterator<Item = String>) -> Result<Action, Strin
                 parsed.connect.insert(0, peer(node));
                 parsed.is_attached = true;
             }
-            _ => return Err(format!("{word:?} is not an option")),
+            _ => return Err(format!("unknown option {word:?}")),
         }
     }
     if mode == "attach" && !parsed.is_attached {
-        return Err("the node is missing, as in `starlings attach shop@h1=h1:4040`".to_owned());
+        return Err("`attach` needs a node, as in `starlings attach shop@h1=h1:4040`".to_owned());
     }
     if mode == "observe" && parsed.connect.is_empty() && parsed.discover.is_empty() {
         return Err(
-            "--connect or --discover is missing, as in --connect shop@h1=h1:4040".to_owned()
+            "`observe` needs --connect or --discover, as in --connect shop@h1=h1:4040".to_owned()
         );
     }
     if parsed.name.is_empty() && mode != "shell" {
@@ -146,10 +149,10 @@ fn shell(mode: &str, args: impl Iterator<Item = String>) -> Result<Action, Strin
         parsed.name = format!("{mode}-{:08x}@localhost", RandomState::new().hash_one(()) >> 32);
     }
     if parsed.name.is_empty() {
-        return Err("--name is missing, as in --name node1@localhost".to_owned());
+        return Err("`shell` needs --name, as in --name node1@localhost".to_owned());
     }
     if parsed.hidden && parsed.tables.is_some() {
-        return Err("a hidden shell shares no tables: leave out --hidden or --tables".to_owned());
+        return Err("a hidden shell cannot share tables: remove --hidden or --tables".to_owned());
     }
     Ok(if mode == "observe" { Action::Observe(parsed) } else { Action::Shell(parsed) })
 }

@@ -28,6 +28,8 @@ pub(crate) use table::COMMANDS;
 /// One command.
 #[derive(Debug)]
 pub(crate) struct Command {
+    /// The heading under which `help` lists the command.
+    pub(crate) topic: &'static str,
     /// The name, of one or two words.
     pub(crate) name: &'static str,
     pub(crate) args: &'static str,
@@ -81,10 +83,10 @@ pub(crate) fn find(line: &str) -> Result<(&'static Command, Words<'_>), Failure>
     let family: Vec<_> = family(&first).map(|command| command.name).collect();
     if family.is_empty() {
         let first: String = first.chars().take(32).collect();
-        let message = format!("{first:?} is no command; `help` lists them");
+        let message = format!("unknown command {first:?}; `help` lists the commands");
         return Err(Failure::bad_command(message));
     }
-    Err(Failure::bad_command(format!("there is {}", family.join(", "))))
+    Err(Failure::bad_command(format!("`{first}` needs a subcommand: {}", family.join(", "))))
 }
 
 fn named(name: &str) -> Option<&'static Command> {

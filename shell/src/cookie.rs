@@ -26,19 +26,23 @@ pub(crate) enum CookieError {
     #[error("the cookie file {path} cannot be read: {why}")]
     Unreadable { path: PathBuf, why: io::Error },
     /// Others can read the file.
-    #[error("the cookie file {path} is open to others (mode {mode:03o}): chmod 600 {path}")]
+    #[error(
+        "the cookie file {path} is accessible to other users (mode {mode:03o}): run chmod 600 {path}"
+    )]
     OpenToOthers { path: PathBuf, mode: u32 },
     /// The file or the variable is empty.
-    #[error("{0} is empty: a cookie has at least one byte")]
+    #[error("{0} is empty: a cookie must have at least one byte")]
     Empty(String),
     /// The file is too long for a cookie.
     #[error("the cookie file {0} has more than {COOKIE_BYTES_MAX} bytes")]
     TooLong(PathBuf),
     /// The file cannot be made.
-    #[error("the cookie file {path} cannot be made: {why}")]
+    #[error("the cookie file {path} cannot be created: {why}")]
     NotMade { path: PathBuf, why: io::Error },
     /// The home directory is not known.
-    #[error("HOME is not set: give --cookie-file or STARLINGS_COOKIE")]
+    #[error(
+        "cannot find the default cookie file, because HOME is not set: pass --cookie-file or set STARLINGS_COOKIE"
+    )]
     NoHome,
 }
 

@@ -110,7 +110,9 @@ fn names(host: &str) -> ExitCode {
             print(&lines.collect::<String>()).map_or(ExitCode::FAILURE, |()| ExitCode::SUCCESS)
         }
         Err(error) => {
-            complain(format_args!("no node serves names at {place}: {error}"));
+            complain(format_args!(
+                "cannot reach a port mapper at {place}; is a node running there? ({error})"
+            ));
             ExitCode::FAILURE
         }
     }
@@ -277,7 +279,7 @@ impl Shell {
                 if !is_terminal {
                     return Ok(None);
                 }
-                Err(Failure::new("Interrupted", "the command was given up"))
+                Err(Failure::new("Interrupted", "the command was interrupted"))
             }
             outcome = running => outcome,
         };

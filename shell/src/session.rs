@@ -51,7 +51,7 @@ pub(crate) struct Session {
 }
 
 /// What a hidden shell says with answers that would be others with the nodes that it looks at.
-const HIDDEN: &str = "this shell is hidden: its caches, groups, global names and keyed actors are its own alone. \
+const HIDDEN: &str = "this shell is hidden, so it does not share the cluster's caches, groups, global names or keyed actors. \
     `holdings NODE` counts those of a node, and a shell without --hidden sees them";
 
 impl Session {

@@ -24,14 +24,19 @@ pub(crate) const TYPES: &[TypeHelp] = &[
     TypeHelp {
         name: "burner",
         args: "",
-        about: "blocks its thread: what a careless handler does",
+        about: "blocks its thread, like a careless handler",
         methods: &["burn MS"],
     },
-    TypeHelp { name: "counter", args: "START", about: "counts", methods: &["add N", "get"] },
+    TypeHelp {
+        name: "counter",
+        args: "START",
+        about: "keeps a number",
+        methods: &["add N", "get"],
+    },
     TypeHelp {
         name: "crasher",
         args: "",
-        about: "ends: by a panic, by an error, or in order",
+        about: "exits with a panic, with an error, or normally",
         methods: &["crash TEXT", "fail TEXT", "stop"],
     },
     TypeHelp {
@@ -43,16 +48,16 @@ pub(crate) const TYPES: &[TypeHelp] = &[
     TypeHelp {
         name: "leader",
         args: "NAME",
-        about: "a supervisor whose child, a counter, has that cluster name and hands on its value",
+        about: "supervises a singleton counter with this cluster name, which hands its value to its successor",
         methods: &[],
     },
     TypeHelp {
         name: "relay",
         args: "",
-        about: "keeps what it is sent; `take` gives and forgets it",
+        about: "stores the texts that it receives; `take` returns and clears them",
         methods: &["text TEXT", "take"],
     },
-    TypeHelp { name: "sleeper", args: "", about: "replies after so long", methods: &["sleep MS"] },
+    TypeHelp { name: "sleeper", args: "", about: "replies after a delay", methods: &["sleep MS"] },
 ];
 
 /// Makes all of these types spawnable.

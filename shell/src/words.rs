@@ -43,7 +43,7 @@ impl<'a> Words<'a> {
         let word = self.need(what)?;
         word.parse().map_err(|error: T::Err| {
             let why = error.to_string();
-            Failure::bad_command(format!("{what}: {word:?}: {why}"))
+            Failure::bad_command(format!("invalid {what} {word:?}: {why}"))
         })
     }
 
@@ -122,7 +122,7 @@ impl<'a> Words<'a> {
             return Ok(());
         }
         let rest: String = self.0.chars().take(64).collect();
-        Err(Failure::bad_command(format!("too much: {rest:?}")))
+        Err(Failure::bad_command(format!("unexpected text after the command: {rest:?}")))
     }
 
     /// Removes `timeout MS` from the end of the line.

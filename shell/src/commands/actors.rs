@@ -46,7 +46,7 @@ pub(super) async fn demonitor(session: &mut Session, mut words: Words<'_>) -> Ou
     let monitor = words.need("REF")?;
     words.end()?;
     let Ok(number) = monitor.trim_start_matches('#').parse() else {
-        let message = format!("REF: {monitor:?} is not what `monitor` answered");
+        let message = format!("invalid REF {monitor:?}: use the reference that `monitor` printed");
         return Err(Failure::bad_command(message));
     };
     let was_there = session.as_actor(move |_, cx| cx.demonitor(MonitorRef(number))).await?;

@@ -87,7 +87,7 @@ pub(crate) async fn run(session: &mut Session, there: &NodeId, line: &str) -> Ou
         name if SHARED.contains(&name) => command.call(session, words).await,
         name => run_own(session, there, line).await.map_err(|failure| match &*failure.kind {
             "BadCommand" => Failure::bad_command(format!(
-                "`{name}` would be about the shell's own node, not {there}: it is for `starlings shell`"
+                "`{name}` is not available in an attached shell, where it would act on the shell's own node instead of {there}: use `starlings shell`"
             )),
             _ => failure,
         }),
@@ -101,7 +101,7 @@ async fn with_certain_pid(session: &Session, mut words: Words<'_>) -> Result<Str
     let pid = session.pid_or_name(&mut words).await?;
     if typed.starts_with('<') && !typed.contains('#') && !session.pids.has_shown(&pid) {
         let why = format!(
-            "if its node has restarted, {pid} is another actor now: look at it first, with `info {pid}`"
+            "{pid} may be a different actor if its node has restarted: check it with `info {pid}` first"
         );
         return Err(Failure::new("NotSeen", why));
     }
@@ -118,7 +118,7 @@ async fn server(session: &Session, on: &NodeId) -> Result<Option<Pid<CommandServ
 
 async fn run_own(session: &Session, there: &NodeId, line: &str) -> Outcome {
     let Some(server) = server(session, there).await? else {
-        return Err(Failure::bad_command("no such command; `help` lists them"));
+        return Err(Failure::bad_command("unknown command; `help` lists the commands"));
     };
     let mut line = Words::new(line);
     let ms = line.take_if("timeout").then(|| line.parse("MS")).transpose()?;
@@ -148,13 +148,14 @@ fn outcome(answer: Result<String, Refusal>) -> Outcome {
 
 async fn help(session: &Session, there: &NodeId) -> Answer {
     let mut text = super::control::help_of(SHARED);
+    text += "\nShortcuts for reports:\n";
     for (name, report) in REPORTS {
-        text += &two_columns(name, &format!("as `report {report}`"));
+        text += &two_columns(name, &format!("the same as `report {report}`"));
     }
     let listed = async { server(session, there).await.ok()??.list().await.ok() };
     match tokio::time::timeout(MARGIN, listed).await {
         Ok(Some(Listed { commands, types })) => {
-            text += &format!("\nOf {there}:\n");
+            text += &format!("\nOffered by {there}:\n");
             for (name, args, about) in commands {
                 text += &two_columns(
                     &Plain(usage(&name, &args)).to_string(),
@@ -168,7 +169,9 @@ async fn help(session: &Session, there: &NodeId) -> Answer {
         }
         Ok(None) => text += &format!("\n{there} offers no commands of its own.\n"),
         Err(_) => {
-            text += &format!("\n{there} does not list its own commands: its program may block.\n");
+            text += &format!(
+                "\n{there} did not list its own commands in time: its threads may be blocked.\n"
+            );
         }
     }
     Answer { value: text.clone().into(), text: Some(text) }

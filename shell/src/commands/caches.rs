@@ -31,7 +31,12 @@ pub(super) async fn open(session: &mut Session, mut words: Words<'_>) -> Outcome
 pub(super) async fn ready(session: &mut Session, mut words: Words<'_>) -> Outcome {
     let cache = session.node.cache(&words.need("CACHE")?)?;
     let within = words.millis_or(WAIT_MAX)?;
-    let late = |_| Failure::new("Timeout", "entries of other replicas are still on their way");
+    let late = |_| {
+        Failure::new(
+            "Timeout",
+            "the entries of other replicas have not all arrived: try again, or wait longer",
+        )
+    };
     timeout(within, cache.ready()).await.map_err(late)?;
     Ok(true.into())
 }
@@ -62,7 +67,7 @@ fn write(cache: &Cache, key: &str, value: &Value, ttl: Option<Duration>) -> Resu
         return Ok(cache.put_bytes(key.as_bytes(), value.to_string().as_bytes(), ttl)?);
     };
     let other_type = || {
-        let why = "a service has put a value of another type there: remove it first";
+        let why = "the key has a value of another type, written by a program: remove it first";
         Failure::new("BadValue", why)
     };
     // Only a value with names can be read without its type. It stays one, since it does not say which integer type it has.
@@ -114,9 +119,9 @@ fn level(word: &str) -> Result<Option<Confirm>, Failure> {
         "majority" => Some(Confirm::Majority),
         "all" => Some(Confirm::All),
         count => {
-            let count = count
-                .parse()
-                .map_err(|_| Failure::bad_command("LEVEL is local, majority, all or a number"));
+            let count = count.parse().map_err(|_| {
+                Failure::bad_command("LEVEL must be local, majority, all or a number")
+            });
             Some(Confirm::Nodes(count?))
         }
     })

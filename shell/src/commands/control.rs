@@ -29,7 +29,7 @@ pub(crate) fn help_text(name: &str) -> Result<String, Failure> {
     let Some(command) = named(&name) else {
         let family: Vec<_> = family(&name).collect();
         if family.is_empty() {
-            let message = format!("{name:?} is no command; `help` lists them");
+            let message = format!("unknown command {name:?}; `help` lists the commands");
             return Err(Failure::bad_command(message));
         }
         return Ok(listing(family));
@@ -51,8 +51,14 @@ pub(super) fn help_of(names: &[&str]) -> String {
     listing(COMMANDS.iter().filter(|command| names.contains(&command.name)))
 }
 
+/// One line for each command, with a heading before each topic.
 fn listing<'a>(commands: impl IntoIterator<Item = &'a Command>) -> String {
-    commands.into_iter().map(|c| two_columns(&usage(c.name, c.args), c.about)).collect()
+    let commands: Vec<&Command> = commands.into_iter().collect();
+    let section = |topic: &[&Command]| {
+        let lines = topic.iter().map(|c| two_columns(&usage(c.name, c.args), c.about));
+        format!("{}:\n{}", topic[0].topic, lines.collect::<String>())
+    };
+    commands.chunk_by(|a, b| a.topic == b.topic).map(section).collect::<Vec<_>>().join("\n")
 }
 
 pub(super) fn usage(name: &str, args: &str) -> String {
@@ -88,7 +94,7 @@ pub(super) async fn wait(session: &mut Session, mut words: Words<'_>) -> Outcome
     if let Ok((found, _)) = super::find(command)
         && ["await", "quit"].contains(&found.name)
     {
-        let message = format!("{} cannot be awaited", found.name);
+        let message = format!("`await` cannot repeat the command `{}`", found.name);
         return Err(Failure::bad_command(message));
     }
     let deadline = Instant::now() + time;
@@ -126,7 +132,7 @@ fn split(text: &str) -> Result<(&str, Value), Failure> {
             return Ok((command.trim(), wanted));
         }
     }
-    Err(Failure::bad_command("it ends with == and the JSON to wait for"))
+    Err(Failure::bad_command("`await` must end with == and the JSON value to wait for"))
 }
 
 #[cfg(test)]
@@ -140,6 +146,16 @@ mod tests {
         assert_eq!(split("size == 3").unwrap().1, 3);
         assert!(split("size = 3").is_err());
         assert!(split("size == three").is_err());
+    }
+
+    #[test]
+    fn help_lists_each_topic_once() {
+        let help = help_text("").unwrap();
+        for command in COMMANDS {
+            let heading = format!("{}:", command.topic);
+            assert_eq!(help.lines().filter(|line| *line == heading).count(), 1, "{heading}");
+        }
+        assert!(help_text("cache").unwrap().starts_with("Caches:\n  cache open"));
     }
 
     #[test]

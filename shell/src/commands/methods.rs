@@ -170,7 +170,9 @@ impl<'a> Request<'a> {
         match TYPES.iter().find(|known| known.name == like) {
             Some(known) => {
                 let methods = known.methods.join(", ");
-                let message = format!("a {type_name} has no such {method:?}; it has: {methods}");
+                let message = format!(
+                    "a {type_name} has no method {method:?} for this command; it has: {methods}"
+                );
                 Failure::new("UnknownMethod", message)
             }
             None => {

@@ -58,7 +58,7 @@ pub(super) fn nodes(session: &mut Session, mut words: Words<'_>) -> Outcome {
         Some("hidden") => node.hidden_nodes(),
         Some("all") => [node.nodes(), node.hidden_nodes()].concat(),
         Some(other) => {
-            let message = format!("{other:?} is neither hidden nor all");
+            let message = format!("unknown option {other:?}: use hidden or all");
             return Err(Failure::bad_command(message));
         }
     };
@@ -108,7 +108,7 @@ pub(super) async fn ready(session: &mut Session, mut words: Words<'_>) -> Outcom
     let time = words.millis_or(READY_WAIT)?;
     let ready = tokio::time::timeout(time, session.node.ready()).await;
     ready.map_err(|_| {
-        Failure::new("Timeout", "names, groups or entries of a node are still missing")
+        Failure::new("Timeout", "the names, groups or cache entries of a node have not arrived: try again, or wait longer")
     })?;
     Ok(true.into())
 }

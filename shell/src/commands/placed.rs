@@ -89,7 +89,10 @@ pub(super) async fn spread(session: &mut Session, mut words: Words<'_>) -> Outco
     if let Some(wanted) = wanted {
         kinds.retain(|kind| *kind == wanted);
         if kinds.is_empty() {
-            return Err(Failure::new("Unavailable", format!("no node has the kind {wanted:?}")));
+            return Err(Failure::new(
+                "Unavailable",
+                format!("no connected node runs keyed actors of the kind {wanted:?}"),
+            ));
         }
     }
     for kind in &kinds {
@@ -148,5 +151,8 @@ fn one_number(mut words: Words<'_>) -> Result<i64, Failure> {
 }
 
 fn unknown(method: &str, known: &str) -> Failure {
-    Failure::new("UnknownMethod", format!("a counter has no such {method:?}; it has: {known}"))
+    Failure::new(
+        "UnknownMethod",
+        format!("a counter has no method {method:?} for this command; it has: {known}"),
+    )
 }

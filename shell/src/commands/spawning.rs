@@ -43,16 +43,18 @@ impl<'a> Options<'a> {
     fn no_args(&self) -> Result<(), Failure> {
         match self.args.first() {
             None => Ok(()),
-            Some(arg) => Err(Failure::bad_arguments(format!("it takes none: {arg:?}"))),
+            Some(arg) => {
+                Err(Failure::bad_arguments(format!("this type takes no argument, but got {arg:?}")))
+            }
         }
     }
 
     fn one_arg<T: FromStr<Err: ToString>>(&self, what: &str) -> Result<T, Failure> {
         let [arg] = &*self.args else {
-            return Err(Failure::bad_arguments(format!("it takes one: {what}")));
+            return Err(Failure::bad_arguments(format!("this type takes one argument: {what}")));
         };
         arg.parse().map_err(|error: T::Err| {
-            Failure::bad_arguments(format!("{what}: {arg:?}: {}", error.to_string()))
+            Failure::bad_arguments(format!("invalid {what} {arg:?}: {}", error.to_string()))
         })
     }
 }
@@ -136,7 +138,9 @@ async fn unknown(session: &Session, name: &str, options: Options<'_>) -> Failure
     let known = session.node.types_of(&node).unwrap_or_default();
     let name = name.to_owned();
     if known.contains(&name) {
-        let message = format!("{node} knows {name:?}, but this shell does not know its arguments");
+        let message = format!(
+            "{node} can spawn {name:?}, but this shell does not know its arguments: spawn it from a program"
+        );
         return Failure::new("UnknownType", message);
     }
     SpawnError::NotSpawnable { node, name, known }.into()

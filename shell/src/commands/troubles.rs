@@ -57,7 +57,9 @@ pub(super) async fn why(session: &mut Session, mut words: Words<'_>) -> Outcome 
         let (node, about) = (session.node.clone(), about.clone());
         asked.spawn(async move {
             let said = tokio::time::timeout(WHY_WAIT_MAX, said(&node, &witness, address, &about));
-            let said = said.await.unwrap_or_else(|_| Err(Failure::new("Timeout", "no answer")));
+            let said = said.await.unwrap_or_else(|_| {
+                Err(Failure::new("Timeout", "the node did not answer in time"))
+            });
             let name = witness.as_str();
             said.unwrap_or_else(|it| {
                 vec![vec![
@@ -74,7 +76,10 @@ pub(super) async fn why(session: &mut Session, mut words: Words<'_>) -> Outcome 
     let asked_len = asked.len();
     why.rows = asked.join_all().await.concat();
     if why.column("kind").filter(|kind| **kind == "NotAsked".into()).count() == asked_len {
-        return Err(Failure::new("NoConnection", "no node could be asked"));
+        return Err(Failure::new(
+            "NoConnection",
+            "no node could be queried: connect to a node of the cluster first",
+        ));
     }
     why.rows.sort_by_key(|row| Reverse(row.first().cloned()));
     why.total = why.rows.len() as u64;
