@@ -140,7 +140,7 @@ impl Finder {
             if is_news {
                 let strategy = self.discovery.urls.get(strategy);
                 tracing::warn!(node = %cx.node().name(), strategy, why,
-                    "cannot look for nodes, and keeps trying");
+                    "a discovery strategy failed and will be retried; existing sessions are not affected");
             }
         }
         self.handle(input, cx);
@@ -154,7 +154,7 @@ impl Finder {
         let Some(address) = self.asks.remove(&done.task) else { return };
         let node = done.result.map_err(|reason| reason.to_string()).flatten();
         if let Err(why) = &node {
-            tracing::debug!(node = %cx.node().name(), address, why, "no node there");
+            tracing::debug!(node = %cx.node().name(), address, why, "no node answered at a discovered address");
         }
         self.handle(Input::Answered { address, node: node.ok() }, cx);
     }
@@ -228,8 +228,9 @@ impl Finder {
         // All code of a strategy runs in the task, which may panic.
         let look = async move {
             let found = tokio::time::timeout(LOOK_MAX, used.look(&here)).await;
-            let mut found =
-                found.map_err(|_| DiscoveryError(format!("no answer within {LOOK_MAX:?}")))??;
+            let mut found = found.map_err(|_| {
+                DiscoveryError(format!("the strategy gave no answer within {LOOK_MAX:?}"))
+            })??;
             let mut refused = None;
             found.retain(|Place { address, .. }| {
                 let checked = transport.check(address);

@@ -222,7 +222,7 @@ impl Mapper {
             let is_full = strangers.len() >= STRANGERS_MAX;
             if !proven.contains_key(&peer) && !is_full && strangers.insert(peer.clone()) {
                 tracing::warn!(node = %self.node.node, %peer, why = self.doubt(entry),
-                    "a node of this machine is not connected with");
+                    "ignoring a node on this machine that cannot be authenticated");
             }
         }
         Ok(proven)
@@ -231,7 +231,7 @@ impl Mapper {
     /// Why this node does not dial where an entry leads that its cluster has not sealed.
     fn doubt(&self, entry: &Entry) -> &'static str {
         if entry.named.cluster == self.cluster {
-            "its name is not sealed with the cookie: see docs/upgrades.md"
+            "its name is not authenticated with this node's cookie: if it is older than 0.1.2, connect to it by address"
         } else {
             "the cookies differ"
         }
@@ -240,7 +240,7 @@ impl Mapper {
     async fn explain(self: Arc<Self>, node: NodeId) -> Option<String> {
         let entries = self.entries(None).await.ok()?;
         let same = entries.iter().find(|entry| entry.named.node == node.as_str())?;
-        Some(format!("a process of this machine has this name, and {}", self.doubt(same)))
+        Some(format!("a process on this machine has this name, but {}", self.doubt(same)))
     }
 
     async fn drive(self: Arc<Self>) {
@@ -256,7 +256,7 @@ impl Mapper {
         loop {
             let start = Instant::now();
             if let Err(error) = self.serve_or_register(point, is_reserve, me).await {
-                tracing::debug!(%error, place = %point.place, "no port mapper");
+                tracing::debug!(%error, place = %point.place, "cannot reach the port mapper");
             }
             *point.known_since.lock() = None;
             pause = if start.elapsed() > RETRY_MAX { RETRY_MIN } else { RETRY_MAX.min(2 * pause) };
@@ -320,7 +320,7 @@ impl Mapper {
                 && life.is_some_and(|life| life != self.node.incarnation)
         };
         if entries.iter().any(is_namesake) && self.strangers.lock().insert(node.clone()) {
-            tracing::warn!(%node, "another process has the name of this node");
+            tracing::warn!(%node, "another process on this machine has the name of this node: rename one");
         }
     }
 }

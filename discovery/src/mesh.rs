@@ -99,7 +99,7 @@ impl Effects<State> for Dialler {
             Wish::SeenAt(address) if is_local(address.ip()) => {}
             Wish::SeenAt(address) => {
                 tracing::warn!(node = %node.name(), %address,
-                    "peers see this node behind another address: if it cannot be dialled there, set `advertise`");
+                    "peers see this node at an address that is not on its machine: if they cannot dial it there, set `advertise`");
             }
         }
     }

@@ -44,7 +44,9 @@ pub(crate) async fn receive(connection: &mut Connection, expect: Expect) -> io::
     let length = connection.read.read_u32_le().await?;
     let length = usize::try_from(length).unwrap_or(usize::MAX);
     if length > expect.bytes_max() {
-        let why = format!("a message of {length} bytes in a handshake");
+        let why = format!(
+            "a handshake message of {length} bytes is too large: the other end may not be a Starlings node"
+        );
         return Err(io::Error::new(io::ErrorKind::InvalidData, why));
     }
     let mut bytes = vec![0; length];
@@ -57,7 +59,10 @@ pub(crate) async fn send(connection: &mut Connection, message: &impl Serialize) 
     let invalid = |why: String| io::Error::new(io::ErrorKind::InvalidInput, why);
     let body = postcard::to_allocvec(message).map_err(|error| invalid(error.to_string()))?;
     if body.len() > Expect::Greeting.bytes_max() {
-        return Err(invalid(format!("our greeting makes {} bytes", body.len())));
+        return Err(invalid(format!(
+            "this node's handshake message is too large, at {} bytes",
+            body.len()
+        )));
     }
     let length = u32::try_from(body.len()).map_err(|error| invalid(error.to_string()))?;
     let bytes = [&length.to_le_bytes()[..], &body].concat();

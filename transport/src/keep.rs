@@ -62,7 +62,7 @@ pub(crate) async fn keep<R: Receiver>(hub: Arc<Hub<R>>, node: NodeId, backoff: B
                 {
                     let address = hub.book(|book| book.addresses(&node)).join(", ");
                     tracing::warn!(node = %me, peer = %node, address, %error, remedy,
-                        "cannot connect, and keeps trying");
+                        "cannot connect to a peer; retrying");
                 }
                 let is_hopeless =
                     matches!(error, ConnectError::NoAddress(_) | ConnectError::NotAllowed(_));
@@ -100,7 +100,7 @@ impl Told {
             ConnectError::HandshakeFailed { why, .. } => {
                 ("compare the cookies, names, certificates and versions of both nodes", &**why)
             }
-            ConnectError::NotAllowed(_) => ("let `allow_peers` allow it", ""),
+            ConnectError::NotAllowed(_) => ("allow that node in `allow_peers`", ""),
             // This node ends, or does not want the connection.
             ConnectError::NoAddress(_)
             | ConnectError::SelfConnect(_)

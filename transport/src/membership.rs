@@ -67,24 +67,28 @@ impl MembershipConfig {
 #[non_exhaustive]
 pub enum MembershipError {
     /// The node does not listen, so no member could answer it.
-    #[error("a member listens")]
+    #[error("gossip needs a listening address: call `listen` on the node builder")]
     NotListening,
     /// The pipe of the node has no UDP port for gossip, which works over TCP and TLS.
-    #[error("gossip works over TCP and TLS, and not over the pipe that listens at {0:?}")]
+    #[error(
+        "gossip works only over TCP and TLS, but this node listens at {0:?}: remove `gossip`, or change `pipe`"
+    )]
     NoDatagrams(String),
     /// The node listens on all addresses of its host, and advertises none.
-    #[error("a member that listens on {0:?} has to advertise an address")]
+    #[error(
+        "gossip needs an address to advertise when the node listens on {0:?}: call `advertise` on the node builder"
+    )]
     NoAddress(String),
     /// An interval is zero, so the node would do nothing else; or suspicions take no time.
     #[error(
-        "the intervals of a member are 1 ms and more, the factors of its suspicions 1 and more"
+        "invalid gossip timings: intervals must be at least 1 ms, and suspicion factors at least 1"
     )]
     BadTimings,
     /// A text that is not an address.
-    #[error("{0:?} is not an address: host:port of 1 to 255 bytes")]
+    #[error("{0:?} is not an address for gossip: it must be host:port, in 1 to 255 bytes")]
     BadAddress(String),
     /// The UDP port of this address cannot be bound.
-    #[error("cannot bind {address:?}: {why}")]
+    #[error("cannot bind the UDP port for gossip at {address:?}: {why}")]
     Bind {
         /// The address.
         address: String,
@@ -195,7 +199,7 @@ impl<R: Receiver> Membership<R> {
                 }
                 Output::Down { member, reason } => self.lose(&member, &reason),
                 Output::Superseded { by } => {
-                    tracing::warn!(%by, "another life of this node's name is a member");
+                    tracing::warn!(%by, "another process with this node's name has joined the gossip: if both are running, rename one");
                 }
                 Output::Left => {
                     self.left.send_replace(true);
@@ -250,7 +254,7 @@ pub(crate) async fn drive_membership<R: Receiver>(membership: Arc<Membership<R>>
             received = membership.socket.recv_from(&mut buffer) => match received {
                 Ok((len, _)) => membership.receive(&mut buffer, len, &mut outbox),
                 Err(error) => {
-                    tracing::warn!(%error, "receiving failed");
+                    tracing::warn!(%error, "cannot receive a gossip datagram");
                     sleep(RECEIVE_PAUSE).await;
                 }
             },

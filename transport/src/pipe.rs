@@ -91,7 +91,8 @@ pub trait Pipe: Send + Sync + fmt::Debug + 'static {
         address: &str,
         others: &[String],
     ) -> BoxFuture<'static, Result<Connection, DialError>> {
-        let why = format!("{address} leads to no other place than {}", others.join(", "));
+        let why =
+            format!("{address} resolves only to {}, which was already tried", others.join(", "));
         Box::pin(std::future::ready(Err(DialError::BadAddress(why))))
     }
 
@@ -208,7 +209,7 @@ impl Connection {
     /// Why the other end cannot be this node; `None` if it can.
     pub(crate) fn mismatch(&self, node: &NodeId) -> Option<String> {
         let identity = self.identity.as_ref().filter(|identity| !identity.allows(node))?;
-        Some(format!("it proved to be {:?}, not {node}", identity.names()))
+        Some(format!("the peer's certificate identifies it as {:?}, not {node}", identity.names()))
     }
 }
 
@@ -249,7 +250,7 @@ impl fmt::Debug for Connection {
 #[derive(Debug, thiserror::Error)]
 pub enum DialError {
     /// The text is not an address, or its host is not known.
-    #[error("it cannot be resolved: {}", Plain(.0))]
+    #[error("the address cannot be resolved: {}", Plain(.0))]
     BadAddress(String),
     /// Nothing answers at the address.
     #[error(transparent)]

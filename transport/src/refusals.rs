@@ -18,7 +18,7 @@ pub(crate) const ROUND: Duration = Duration::from_secs(60);
 const KINDS_MAX: usize = 32;
 
 /// The kind of those that had to go because they did not prove themselves in time.
-pub(crate) const SILENT: &str = "it did not prove itself in time";
+pub(crate) const SILENT: &str = "it did not authenticate in time";
 
 /// Whether the other end has closed the connection.
 pub(crate) fn has_left(error: &io::Error) -> bool {
@@ -54,9 +54,9 @@ impl Refusals {
         self.add_silently();
         let failure = Plain(why);
         if self.is_first(kind) {
-            tracing::warn!(remote, %failure, "dialler not let in");
+            tracing::warn!(remote, %failure, "rejected an incoming connection");
         } else {
-            tracing::debug!(remote, %failure, "dialler not let in");
+            tracing::debug!(remote, %failure, "rejected an incoming connection");
         }
     }
 
@@ -85,7 +85,7 @@ impl Refusals {
     /// A round is over.
     pub(crate) fn report(&self) {
         for (kind, count) in self.take_untold() {
-            tracing::warn!(count, failure = %Plain(kind), "more diallers not let in");
+            tracing::warn!(count, failure = %Plain(kind), "rejected more incoming connections");
         }
     }
 

@@ -376,7 +376,7 @@ pub(crate) async fn drive_session<R: Receiver>(
         }
         Err(violation) => {
             let peer = &delivery.peer.node;
-            tracing::warn!(%peer, %violation, "greeting refused");
+            tracing::warn!(%peer, %violation, "closing the session: the peer's greeting is invalid");
             return delivery.hub.refuse(peer, &violation.to_string());
         }
     }
@@ -405,7 +405,7 @@ pub(crate) async fn drive_session<R: Receiver>(
                 tasks.spawn_on(writer::drive_writer(session.clone(), lane, write), place);
             }
             Err(error) => {
-                tracing::warn!(lane, %error, "a connection could not be moved");
+                tracing::warn!(lane, %error, "closing the session: cannot move a connection to its network thread");
                 session.handle(Input::LaneEnded { lane });
             }
         }

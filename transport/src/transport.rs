@@ -42,16 +42,20 @@ use config::{CLOSE_IDLE_MIN, CONNECT_TIMEOUT_MAX, USER_LANES_MAX, pulse};
 #[non_exhaustive]
 pub enum StartError {
     /// The cookie is empty.
-    #[error("the cookie is empty")]
+    #[error("the cookie is empty: give all nodes the same secret, of at least 16 random bytes")]
     EmptyCookie,
     /// The highest version to speak is not one that this code speaks.
-    #[error("version {0} of the protocol is none of {VERSION_MIN} to {VERSION_MAX}")]
+    #[error(
+        "protocol version {0} is not supported: `protocol_max` must be {VERSION_MIN} to {VERSION_MAX}"
+    )]
     BadVersion(u16),
     /// The heartbeat, or the silent period that follows from it, is zero or too long.
-    #[error("the heartbeat and the silent period are between 1 ms and 49 days")]
+    #[error(
+        "invalid `heartbeat`: the interval, and the time of all missed heartbeats, must be between 1 ms and 49 days"
+    )]
     BadHeartbeat,
     /// The system does not start threads.
-    #[error("cannot start threads: {0}")]
+    #[error("cannot start the network threads: {0}")]
     Threads(io::Error),
     /// The address cannot be listened on.
     #[error("cannot listen on {address:?}: {why}")]
@@ -130,7 +134,7 @@ impl Transport {
                     }
                     None => {
                         hub.stop();
-                        let ended = io::Error::other("the membership panicked");
+                        let ended = io::Error::other("the gossip task panicked");
                         return Err(StartError::Threads(ended));
                     }
                 }
@@ -454,7 +458,7 @@ pub(crate) async fn open<R: Receiver>(
     }
     if config.cookie.is_short() {
         tracing::warn!(node = %receiver.local().node,
-            "the cookie has fewer than 16 bytes, and can be guessed: `openssl rand -hex 32` makes a good one");
+            "the cookie has fewer than 16 bytes, and can be guessed: generate one with `openssl rand -hex 32`");
     }
     let threads = Threads::start(config.threads).map_err(StartError::Threads)?;
     let listener = match config.listen {
@@ -498,7 +502,7 @@ pub(crate) async fn shut_down<R: Receiver>(hub: Arc<Hub<R>>) {
     let idle = until(&hub.ended, || hub.is_idle());
     // Each session takes the grace time at most.
     if timeout(2 * GRACE, idle).await.is_err() {
-        tracing::warn!("sessions are left after shutdown");
+        tracing::warn!("some sessions did not close in time during the shutdown");
     }
 }
 

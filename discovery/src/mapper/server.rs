@@ -80,7 +80,7 @@ impl Server {
                         });
                     }
                     Err(error) => {
-                        tracing::debug!(%error, "the port mapper accepts nothing");
+                        tracing::debug!(%error, "the port mapper cannot accept a connection");
                         sleep(ACCEPT_PAUSE).await;
                     }
                 },

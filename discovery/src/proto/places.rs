@@ -226,7 +226,7 @@ impl State {
         let Some(source) = self.sources.get_mut(strategy) else { return };
         let found = places.len();
         places.truncate(PLACES_MAX);
-        let why = || format!("it finds {found} places, of which {PLACES_MAX} count");
+        let why = || format!("found {found} addresses, and uses only {PLACES_MAX}");
         source.error = refused.or_else(|| (found > PLACES_MAX).then(why));
         (source.failures, source.has_looked) = (0, true);
         source.next = Some(now + again_after.max(AGAIN_MIN));

@@ -27,10 +27,14 @@ impl Dns {
 
     pub(super) fn parse(text: &str) -> Result<Self, String> {
         if text.contains('?') {
-            return Err("it has options".to_owned());
+            return Err("the system resolver takes no options".to_owned());
         }
         let (name, port) = with_port(text)?;
-        if name.is_empty() { Err("the name is missing".into()) } else { Ok(Self::new(name, port)) }
+        if name.is_empty() {
+            Err("the DNS name is missing".into())
+        } else {
+            Ok(Self::new(name, port))
+        }
     }
 }
 

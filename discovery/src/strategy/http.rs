@@ -155,14 +155,16 @@ impl Answer {
     pub(super) async fn json<T: DeserializeOwned>(self) -> Result<T, DiscoveryError> {
         let bytes = self.whole().await?;
         serde_json::from_slice(&bytes)
-            .map_err(|error| DiscoveryError(format!("not understood: {error}")))
+            .map_err(|error| DiscoveryError(format!("cannot parse the response: {error}")))
     }
 
     async fn more(&mut self) -> Result<bool, DiscoveryError> {
         let Some(frame) = self.body.frame().await else { return Ok(false) };
         if let Ok(data) = frame.map_err(|error| DiscoveryError(causes(&error)))?.into_data() {
             if self.read.len() + data.len() > BYTES_MAX {
-                return Err(DiscoveryError(format!("the answer has more than {BYTES_MAX} bytes")));
+                return Err(DiscoveryError(format!(
+                    "the response has more than {BYTES_MAX} bytes"
+                )));
             }
             self.read.extend_from_slice(&data);
         }

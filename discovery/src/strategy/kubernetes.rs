@@ -147,7 +147,7 @@ impl Kubernetes {
             _ if is_service(name) => Self::service(name),
             _ => {
                 return Err(format!(
-                    "{name:?} is neither a service, such as shop, nor labels, such as app=shop"
+                    "{name:?} must be a service name, such as shop, or labels, such as app=shop"
                 ));
             }
         };
@@ -179,7 +179,7 @@ impl Query {
                 is_watching.store(true, Ordering::Relaxed);
                 return known.objects.places(self.port);
             };
-            tracing::debug!(why = %error, "a watch has failed: pods are listed");
+            tracing::debug!(why = %error, "cannot watch the pods; polling instead");
             // The next look begins with the list, if there is no time left for it now.
             *followed = None;
         }
@@ -217,8 +217,9 @@ impl Query {
                     WATCH.as_secs()
                 );
                 let asked = timeout_at(end, self.ask(&query)).await;
-                let answer =
-                    asked.map_err(|_| DiscoveryError("no answer to a watch".to_owned()))??;
+                let answer = asked.map_err(|_| {
+                    DiscoveryError("the API server did not answer a watch".to_owned())
+                })??;
                 none.insert((answer, Instant::now()))
             }
         };
@@ -232,7 +233,9 @@ impl Query {
                     continue;
                 }
                 Err(_) if since.elapsed() < WATCH + ROUND => return Ok(()),
-                Err(_) | Ok(Ok(None)) => DiscoveryError("the watch has ended at once".to_owned()),
+                Err(_) | Ok(Ok(None)) => {
+                    DiscoveryError("the API server closed the watch immediately".to_owned())
+                }
                 Ok(Err(error)) => error,
             };
             if since.elapsed() < WATCH_MIN {
@@ -290,12 +293,14 @@ impl Strategy for Kubernetes {
 /// Where pods are told that the API server is.
 fn told_server() -> Result<(String, u16), DiscoveryError> {
     let variable = |name: &str| {
-        std::env::var(name)
-            .map_err(|_| DiscoveryError(format!("{name} is not set: this process is in no pod")))
+        std::env::var(name).map_err(|_| {
+            DiscoveryError(format!("{name} is not set: `kubernetes:` works only inside a pod"))
+        })
     };
     let port = variable("KUBERNETES_SERVICE_PORT")?;
-    let port =
-        port.parse().map_err(|_| DiscoveryError(format!("KUBERNETES_SERVICE_PORT is {port:?}")))?;
+    let port = port.parse().map_err(|_| {
+        DiscoveryError(format!("KUBERNETES_SERVICE_PORT must be a port number, but is {port:?}"))
+    })?;
     Ok((variable("KUBERNETES_SERVICE_HOST")?, port))
 }
 
@@ -306,7 +311,7 @@ fn trusting(authorities: &str) -> Result<ClientConfig, DiscoveryError> {
         roots.add(authority.map_err(DiscoveryError::of)?).map_err(DiscoveryError::of)?;
     }
     if roots.is_empty() {
-        return Err(DiscoveryError("there is no certificate in ca.crt".to_owned()));
+        return Err(DiscoveryError("the service account has no certificate in ca.crt".to_owned()));
     }
     let config = ClientConfig::builder_with_provider(provider());
     let config = config.with_safe_default_protocol_versions().map_err(DiscoveryError::of)?;

@@ -20,7 +20,7 @@ impl Strategy for Machine {
         let mapper = here.mapper.clone();
         Box::pin(async move {
             let mapper =
-                mapper.ok_or_else(|| DiscoveryError("this node has no port mapper".to_owned()))?;
+                mapper.ok_or_else(|| DiscoveryError("`machine:` needs the port mapper, which is off: check `port_mapper` and STARLINGS_NAMES".to_owned()))?;
             let named = mapper.look().await.map_err(DiscoveryError::of)?;
             let place = |(node, address): (NodeId, String)| Place { address, node: Some(node) };
             Ok(named.into_iter().map(place).collect())

@@ -78,7 +78,9 @@ impl Multicast {
             return Ok(Self::default());
         }
         let group = text.parse().ok().and_then(Self::new);
-        group.ok_or_else(|| "it is no group such as 239.192.83.84:4367".to_owned())
+        group.ok_or_else(|| {
+            "expected an IPv4 multicast group and port, such as 239.192.83.84:4367".to_owned()
+        })
     }
 }
 
@@ -197,7 +199,9 @@ impl Listening {
             *joined = v6.into_iter().filter(join).collect();
         }
         if self.v4.1.is_empty() && self.v6.as_ref().is_none_or(|(_, joined)| joined.is_empty()) {
-            return Err(io::Error::other("no interface of this machine has multicast"));
+            return Err(io::Error::other(
+                "no network interface on this machine supports multicast: use another strategy",
+            ));
         }
         Ok(())
     }

@@ -105,5 +105,5 @@ async fn containers_of_rancher_are_found() {
     let found: Vec<_> = found.into_iter().map(|place| place.address).collect();
     assert_eq!(found, ["10.42.0.1:4040", "10.42.0.2:4040"]);
     let why = strategy.look(&here()).await.unwrap_err().to_string();
-    assert!(why.contains("not understood"), "{why}");
+    assert!(why.contains("cannot parse"), "{why}");
 }

@@ -11,11 +11,11 @@ use super::{Dns, Hosts, Machine, Multicast, Strategy};
 pub enum UrlError {
     /// It does not begin with a known one.
     #[error(
-        "{0:?} does not begin with hosts:, dns:, multicast:, machine:, kubernetes: or rancher:"
+        "unknown discovery strategy {0:?}: it must begin with hosts:, dns:, multicast:, machine:, kubernetes: or rancher:"
     )]
     Unknown(String),
     /// What follows is not right.
-    #[error("{url:?}: {why}")]
+    #[error("invalid discovery strategy {url:?}: {why}")]
     Bad {
         /// The text.
         url: String,
@@ -78,7 +78,7 @@ fn rancher(text: &str) -> Parsed {
 
 #[cfg(not(feature = "kubernetes"))]
 fn kubernetes(_: &str) -> Parsed {
-    Err("the program is built without the feature `kubernetes`".to_owned())
+    Err("this strategy needs a build with the feature `kubernetes`".to_owned())
 }
 
 #[cfg(not(feature = "kubernetes"))]
@@ -98,7 +98,7 @@ pub(super) fn options<'a>(
     for option in all.split('&').filter(|option| !option.is_empty()) {
         let (name, value) = option.split_once('=').unwrap_or((option, ""));
         if !known.contains(&name) {
-            return Err(format!("{name:?} is no option; there are: {}", known.join(", ")));
+            return Err(format!("unknown option {name:?}; the options are: {}", known.join(", ")));
         }
         if value.is_empty() {
             return Err(format!("the value of {name} is missing"));
@@ -112,5 +112,5 @@ pub(super) fn options<'a>(
 pub(super) fn with_port(text: &str) -> Result<(&str, u16), String> {
     let (host, port) = text.rsplit_once(':').ok_or("the port is missing")?;
     let port = port.parse().ok().filter(|port| *port != 0);
-    Ok((host.trim_matches(['[', ']']), port.ok_or("the port is no number from 1 to 65535")?))
+    Ok((host.trim_matches(['[', ']']), port.ok_or("the port must be a number from 1 to 65535")?))
 }

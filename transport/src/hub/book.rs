@@ -31,7 +31,7 @@ impl<R: Receiver> Hub<R> {
     /// Another node names the address of a node.
     pub(crate) fn hear(&self, node: &NodeId, address: String) {
         if !self.board.lock().book.hear(node, address) {
-            tracing::warn!(peer = %node, "address book full");
+            tracing::warn!(peer = %node, "the address book is full, so this peer's address was not stored");
         }
     }
 

@@ -21,7 +21,7 @@ impl<R: Receiver> Hub<R> {
         if let Some(before) = before {
             let node = &self.settings.party.me.node;
             tracing::warn!(%node, %peer, before, remote,
-                "a process takes the place of an earlier one with its node name: if both run, rename one");
+                "a new process has replaced a connected peer with the same node name: if both are running, rename one");
         }
     }
 

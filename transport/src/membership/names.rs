@@ -65,7 +65,7 @@ impl Names {
             }
             *until = now + AGAIN_AFTER;
         } else if !has_room {
-            return tracing::debug!(%to, "a datagram is lost to too many lookups");
+            return tracing::debug!(%to, "dropped a gossip datagram: too many DNS lookups are pending");
         }
         let is_ipv4 = socket.local_addr().is_ok_and(|address| address.is_ipv4());
         self.lookups.spawn(async move {

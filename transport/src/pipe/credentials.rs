@@ -254,7 +254,7 @@ fn certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, Credentials
 }
 
 fn no_certificate(path: &Path) -> CredentialsError {
-    file(path, "there is no certificate in it, as PEM".to_owned())
+    file(path, "the file contains no certificate in PEM format".to_owned())
 }
 
 /// The first private key of a file, which may have certificates too.
@@ -262,14 +262,14 @@ fn private_key(path: &Path) -> Result<PrivateKeyDer<'static>, CredentialsError> 
     let text = read(path)?;
     if is_public(path) {
         tracing::warn!(path = %Plain(path.display()),
-            "everybody on this machine can read the private key: `chmod 600` on the file, or a new key");
+            "every user on this machine can read the private key: run `chmod 600` on the file, and consider replacing the key");
     }
     PrivateKeyDer::from_pem_slice(&text).map_err(|error| {
         let is_encrypted = String::from_utf8_lossy(&text).contains("ENCRYPTED");
         let is_missing = matches!(error, pem::Error::NoItemsFound);
         let why = match (is_encrypted, is_missing) {
-            (true, _) => "the private key in it is encrypted".to_owned(),
-            (false, true) => "there is no private key in it, as PEM".to_owned(),
+            (true, _) => "the private key is encrypted: provide an unencrypted key".to_owned(),
+            (false, true) => "the file contains no private key in PEM format".to_owned(),
             (false, false) => error.to_string(),
         };
         file(path, why)

@@ -89,7 +89,7 @@ async fn bounded(
         Ok(Ok(connection)) => return Some(connection),
         Ok(Err(error)) if has_left(&error) => refusals.add_silently(),
         Ok(Err(error)) => {
-            let failed = "the pipe's handshake failed";
+            let failed = "the transport's handshake failed";
             refusals.add(failed, &remote, &format_args!("{failed}: {error}"));
         }
         Err(_) => refusals.add(SILENT, &remote, &SILENT),

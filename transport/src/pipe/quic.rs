@@ -268,7 +268,9 @@ async fn admit(credentials: &Credentials, incoming: Incoming) -> io::Result<Conn
     let read_it = read.read_exact(&mut greeting).await;
     read_it.map_err(|error| invalid(error.to_string()))?;
     if greeting != [GREETING] {
-        return Err(invalid("it greets in another way".to_owned()));
+        return Err(invalid(
+            "the other end does not speak the Starlings protocol over QUIC".to_owned(),
+        ));
     }
     made(credentials, &connection, write, read)
 }
@@ -296,7 +298,7 @@ fn peer(
     let certificates = certificates.and_then(|it| it.downcast::<Vec<CertificateDer<'_>>>().ok());
     match certificates.as_ref().and_then(|certificates| certificates.first()) {
         Some(certificate) => identity(credentials.binding(), certificate).map_err(invalid),
-        None => Err(invalid("it showed no certificate".to_owned())),
+        None => Err(invalid("the other end presented no certificate".to_owned())),
     }
 }
 

@@ -122,15 +122,15 @@ fn range(address: &str) -> Option<&'static str> {
     let is_number = |text: &str| text.parse::<u16>().is_ok();
     let is_range = |(first, last)| is_number(first) && is_number(last);
     if port.split_once('-').is_some_and(is_range) {
-        return Some("it is a range of ports, and a node has one");
+        return Some("a range of ports is not supported: give a single port");
     }
-    host.contains('/').then_some("it is a range of hosts, and a node has one")
+    host.contains('/').then_some("a range of hosts is not supported: give a single host")
 }
 
 /// Whether an address has the form `host:port`.
 pub(crate) fn check(address: &str) -> Result<(), String> {
     let Some((host, port)) = address.rsplit_once(':') else {
-        return Err("it has the form host:port".to_owned());
+        return Err("it must have the form host:port".to_owned());
     };
     if let Some(why) = range(address) {
         return Err(why.to_owned());
@@ -139,10 +139,10 @@ pub(crate) fn check(address: &str) -> Result<(), String> {
         return Err("the host is missing".to_owned());
     }
     if let Some(wrong) = host.chars().find(|at| at.is_whitespace() || "=/,@".contains(*at)) {
-        return Err(format!("no host has {wrong:?} in its name"));
+        return Err(format!("a host name cannot contain {wrong:?}"));
     }
     match port.parse::<u16>() {
-        Ok(0) | Err(_) => Err("the port is a number from 1 to 65535".to_owned()),
+        Ok(0) | Err(_) => Err("the port must be a number from 1 to 65535".to_owned()),
         Ok(_) => Ok(()),
     }
 }

@@ -169,7 +169,7 @@ fn peer(
     let invalid = |why| io::Error::new(io::ErrorKind::InvalidData, why);
     match certificates.and_then(<[_]>::first) {
         Some(certificate) => identity(credentials.binding(), certificate).map_err(invalid),
-        None => Err(invalid("it showed no certificate".to_owned())),
+        None => Err(invalid("the other end presented no certificate".to_owned())),
     }
 }
 

@@ -72,7 +72,7 @@ fn path(address: &str) -> Result<PathBuf, String> {
             Err(format!("the path is longer than {PATH_BYTES_MAX} bytes"))
         }
         Some(path) if !path.is_empty() && !path.contains('\0') => Ok(path.into()),
-        Some(_) | None => Err("it has the form unix:PATH".to_owned()),
+        Some(_) | None => Err("it must have the form unix:PATH".to_owned()),
     }
 }
 
@@ -91,9 +91,10 @@ fn lock(path: &Path) -> io::Result<File> {
 /// Removes a socket at which nothing answers. One that answers belongs to a program without the lock.
 async fn remove_stale(path: &Path) -> io::Result<()> {
     match fs::symlink_metadata(path) {
-        Ok(there) if !there.file_type().is_socket() => {
-            Err(io::Error::new(io::ErrorKind::AlreadyExists, "there is a file that is no socket"))
-        }
+        Ok(there) if !there.file_type().is_socket() => Err(io::Error::new(
+            io::ErrorKind::AlreadyExists,
+            "the path is taken by a file that is not a socket",
+        )),
         Ok(_) => match UnixStream::connect(path).await {
             Err(error) if error.kind() == io::ErrorKind::ConnectionRefused => fs::remove_file(path),
             Ok(_) | Err(_) => Err(io::ErrorKind::AddrInUse.into()),

@@ -109,11 +109,13 @@ impl WebSocketPipe {
         #[cfg(feature = "tls")]
         match (&self.credentials, url.is_secure) {
             (Some(_), true) => return server_name(&url.place).map(|_| url),
-            (Some(_), false) => return Err("with credentials, it has to be wss://".to_owned()),
+            (Some(_), false) => {
+                return Err("a pipe with credentials can dial only wss:// addresses".to_owned());
+            }
             (None, _) => {}
         }
         if url.is_secure {
-            return Err("wss:// needs credentials".to_owned());
+            return Err("wss:// needs credentials: use `WebSocketPipe::secure`".to_owned());
         }
         Ok(url)
     }
@@ -125,12 +127,12 @@ impl WebSocketPipe {
         match self.credentials.as_ref().map(Credentials::binding) {
             Some(_) if url.is_secure => return Ok(url),
             Some(Binding::Host | Binding::Node) => {
-                return Err("certificates bound to nodes need wss://".to_owned());
+                return Err("`Binding::Host` and `Binding::Node` need a wss:// address".to_owned());
             }
             Some(Binding::Authority | Binding::Address) | None => {}
         }
         if url.is_secure {
-            return Err("wss:// needs credentials".to_owned());
+            return Err("wss:// needs credentials: use `WebSocketPipe::secure`".to_owned());
         }
         Ok(url)
     }
@@ -291,12 +293,15 @@ impl Callback for Entrance {
         mut response: Response,
     ) -> Result<Response, ErrorResponse> {
         if !self.0.admits(request.uri()) {
-            return Err(refusal(StatusCode::NOT_FOUND, "nothing is here"));
+            return Err(refusal(StatusCode::NOT_FOUND, "no Starlings node listens at this path"));
         }
         let offered = request.headers().get_all(SEC_WEBSOCKET_PROTOCOL);
         let mut offered = offered.iter().filter_map(|value| value.to_str().ok());
         if !offered.any(|list| list.split(',').any(|name| name.trim() == SUBPROTOCOL)) {
-            return Err(refusal(StatusCode::BAD_REQUEST, "this is for nodes of Starlings"));
+            return Err(refusal(
+                StatusCode::BAD_REQUEST,
+                "expected the WebSocket subprotocol `starlings`",
+            ));
         }
         let chosen = HeaderValue::from_static(SUBPROTOCOL);
         response.headers_mut().insert(SEC_WEBSOCKET_PROTOCOL, chosen);

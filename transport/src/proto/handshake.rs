@@ -111,13 +111,13 @@ pub enum Failure {
     #[error("refused: {0}")]
     Refused(Refusal),
     /// This end refused the dialler, and told it the reason.
-    #[error("refused it: {0}")]
+    #[error("this node refused the connection: {0}")]
     Refusing(Refusal),
     /// Another node than the one wanted answered.
     #[error("the node there is {0}")]
     OtherNode(NodeId),
     /// The listener chose a version that was not offered.
-    #[error("it answers in version {0} of the protocol, which was not offered")]
+    #[error("the peer chose protocol version {0}, which this node did not offer")]
     OtherVersion(u16),
     /// The listener does not know the cookie.
     #[error("the cookies differ")]

@@ -75,11 +75,11 @@ impl DnsQuery {
             with_port(text).map(|(name, port)| Self::addresses(name, port))?
         };
         if query.question.name.is_empty() {
-            return Err("the name is missing".to_owned());
+            return Err("the DNS name is missing".to_owned());
         }
         let Some(server) = options.get("server") else { return Ok(query) };
         let server = server.parse().map_err(|_| {
-            format!("the server {server:?} is no IP address and port, such as 127.0.0.1:8600")
+            format!("the server {server:?} must be an IP address and port, such as 127.0.0.1:8600")
         })?;
         Ok(query.server(server))
     }

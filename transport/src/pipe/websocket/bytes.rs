@@ -116,7 +116,7 @@ impl AsyncRead for Bytes {
                 // Pings are answered by the layer below.
                 Some(Ok(Message::Ping(_) | Message::Pong(_))) => {}
                 Some(Ok(Message::Text(_) | Message::Frame(_))) => {
-                    let why = "a message that is not binary";
+                    let why = "received a WebSocket message that is not binary";
                     return Poll::Ready(Err(io::Error::new(io::ErrorKind::InvalidData, why)));
                 }
                 Some(Ok(Message::Close(_))) | None => {

@@ -91,7 +91,7 @@ pub(super) async fn answer(stream: &mut (impl AsyncRead + Unpin)) -> io::Result<
     let mut answer = Vec::new();
     while !answer.ends_with(b"\r\n\r\n") {
         if answer.len() == PROXY_ANSWER_BYTES_MAX {
-            return Err(io::Error::new(io::ErrorKind::InvalidData, "its answer does not end"));
+            return Err(io::Error::new(io::ErrorKind::InvalidData, "its response is too long"));
         }
         answer.push(stream.read_u8().await?);
     }

@@ -35,7 +35,7 @@ pub struct Address(Arc<str>);
 
 /// A text that is not an address: empty, or longer than [`ADDRESS_BYTES_MAX`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-#[error("an address has 1 to {ADDRESS_BYTES_MAX} bytes")]
+#[error("an address must have 1 to {ADDRESS_BYTES_MAX} bytes")]
 pub struct BadAddress;
 
 impl Address {
