@@ -57,7 +57,8 @@ fn parse(parameters: &str) -> Result<(Query, Option<String>), &'static str> {
         let mut pairs = form_urlencoded::parse(parameters.as_bytes());
         pairs.find(|(name, _)| name == wanted).map(|(_, value)| value.into_owned())
     };
-    let mut query = Query::new(find("name").ok_or("name is missing")?);
+    let mut query =
+        Query::new(find("name").ok_or("the parameter `name` is missing: it names the report")?);
     if let Some(column) = find("sort") {
         query = query.sort_by(column);
     }
@@ -65,8 +66,12 @@ fn parse(parameters: &str) -> Result<(Query, Option<String>), &'static str> {
         query = query.filter(text);
     }
     if let Some(limit) = find("limit") {
-        query =
-            query.limit(limit.parse::<usize>().map_err(|_| "limit is no number")?.min(ROWS_MAX));
+        query = query.limit(
+            limit
+                .parse::<usize>()
+                .map_err(|_| "the parameter `limit` must be a number")?
+                .min(ROWS_MAX),
+        );
     }
     Ok((query, find("node")))
 }

@@ -67,9 +67,9 @@ impl Check {
         async move {
             let why = match outcome.await {
                 Ok(Ok(Ok(true))) => return Ok(()),
-                Ok(Ok(Ok(false))) => "does not hold",
+                Ok(Ok(Ok(false))) => "has failed",
                 Ok(Ok(Err(_))) | Err(_) => "has panicked",
-                Ok(Err(_)) => "does not answer",
+                Ok(Err(_)) => "did not finish in time",
             };
             Err(format!("the check \"{}\" {why}", Plain(&self.name)))
         }
@@ -132,7 +132,7 @@ impl Health {
 
     pub(crate) async fn ready(&self) -> Result<(), String> {
         if self.is_withdrawn.load(Ordering::Relaxed) || self.node.is_leaving() {
-            return Err("the node shuts down".to_owned());
+            return Err("the node is shutting down".to_owned());
         }
         self.live()?;
         self.startup().await?;

@@ -60,38 +60,38 @@ macro_rules! metrics {
 const METRICS: &[Metric] = metrics! {
     "starlings_actors" = "types" "actors" By("type"), "Actors that are alive.";
     "starlings_actors_spawned_total" = "node" "spawned" Sum, "Actors that were started.";
-    "starlings_actors_ended_total" = "node" "exited" Sum, "Actors that have ended, for any reason.";
-    "starlings_actors_failed_total" = "totals" "count" Topic("failures"), "Actors that have ended, but not in order.";
-    "starlings_actor_busy_seconds" = "types" "busy" Greatest, "The longest time for which an actor is seen at one message.";
+    "starlings_actors_ended_total" = "node" "exited" Sum, "Actors that have exited, for any reason.";
+    "starlings_actors_failed_total" = "totals" "count" Topic("failures"), "Actors that have exited abnormally.";
+    "starlings_actor_busy_seconds" = "types" "busy" Greatest, "The longest time that an actor has been busy with its current message.";
     "starlings_child_events_total" = "totals" "count" Topic("children"), "Failures and restarts of children, and supervisors that gave up.";
     "starlings_messages_handled_total" = "node" "messages" Sum, "Messages that actors have handled, counted in steps of 64.";
-    "starlings_messages_refused_total" = "node" "refused" Sum, "Casts of other nodes that did not decode or met a full mailbox.";
-    "starlings_messages_undeliverable_total" = "node" "undeliverable" Sum, "Casts of other nodes to actors that had ended.";
-    "starlings_mailbox_overflows_total" = "node" "overflows" Sum, "Messages that met a full mailbox.";
-    "starlings_calls_given_up_total" = "node" "given_up" Sum, "Calls that were not begun, since their callers had given up.";
-    "starlings_mailbox_messages" = "types" "mailbox" By("type"), "Messages that wait in mailboxes.";
-    "starlings_mailbox_bytes" = "types" "bytes" Sum, "What they take, without what local messages point to.";
+    "starlings_messages_refused_total" = "node" "refused" Sum, "Casts from other nodes that could not be decoded or found a full mailbox.";
+    "starlings_messages_undeliverable_total" = "node" "undeliverable" Sum, "Casts from other nodes to actors that had exited.";
+    "starlings_mailbox_overflows_total" = "node" "overflows" Sum, "Messages that found a full mailbox.";
+    "starlings_calls_given_up_total" = "node" "given_up" Sum, "Calls that were skipped because their callers had given up.";
+    "starlings_mailbox_messages" = "types" "mailbox" By("type"), "Messages waiting in mailboxes.";
+    "starlings_mailbox_bytes" = "types" "bytes" Sum, "Size of the messages waiting in mailboxes, without the heap data of local messages.";
     "starlings_mailbox_oldest_seconds" = "types" "oldest" Greatest, "How long the oldest message has waited.";
     "starlings_peers" = "node" "peers" Sum, "Connected nodes that are not hidden.";
-    "starlings_session_events_total" = "totals" "count" Topic("sessions"), "Sessions that began, and that ended by their reason.";
-    "starlings_connections_refused_total" = "node" "refused_connections" Sum, "Connections that were not let in.";
+    "starlings_session_events_total" = "totals" "count" Topic("sessions"), "Sessions that were opened, and sessions that ended, by reason.";
+    "starlings_connections_refused_total" = "node" "refused_connections" Sum, "Incoming connections that were rejected.";
     "starlings_sent_bytes_total" = "lanes" "sent" By("lane"), "Bytes that were written to other nodes.";
     "starlings_received_bytes_total" = "lanes" "received" By("lane"), "Bytes that were read from other nodes.";
-    "starlings_sent_messages_total" = "lanes" "messages" By("lane"), "Messages, replies and signals for other nodes.";
-    "starlings_queued_bytes" = "lanes" "queued" By("lane"), "Bytes that wait to be written to other nodes.";
-    "starlings_answers_awaited" = "node" "awaited" Sum, "Calls, spawns and runs that other nodes have yet to answer.";
+    "starlings_sent_messages_total" = "lanes" "messages" By("lane"), "Messages, replies and signals sent to other nodes.";
+    "starlings_queued_bytes" = "lanes" "queued" By("lane"), "Bytes waiting to be written to other nodes.";
+    "starlings_answers_awaited" = "node" "awaited" Sum, "Calls, spawns and remote function calls that other nodes have not answered yet.";
     "starlings_timers" = "node" "timers" Sum, "Timers that are set.";
     "starlings_name_events_total" = "totals" "count" Topic("names"), "Cluster names that were taken, moved, or lost in a conflict.";
-    "starlings_service_facts" = "services" "own" By("service"), "Names, memberships and entries that this node has made.";
+    "starlings_service_facts" = "services" "own" By("service"), "Names, group memberships and cache entries that originate from this node.";
     "starlings_cache_entries" = "caches" "entries" By("cache"), "Entries of a cache on this node.";
-    "starlings_cache_bytes" = "caches" "bytes" By("cache"), "Their keys and values, and 64 bytes for each.";
+    "starlings_cache_bytes" = "caches" "bytes" By("cache"), "Size of a cache's keys and values on this node, plus 64 bytes per entry.";
     "starlings_table_rows" = "tables" "rows" By("table"), "Rows of a table on this node.";
-    "starlings_table_bytes" = "tables" "bytes" By("table"), "Their keys and values.";
+    "starlings_table_bytes" = "tables" "bytes" By("table"), "Size of a table's keys and values on this node.";
     "starlings_tables_leaders" = "voters" "leads" Sum, "1 while this node knows a leader of the tables, else 0.";
-    "starlings_tables_voters_down" = "voters" "votes" Unless("is_up"), "Voters of the tables that are not connected, or take no part.";
-    "starlings_tables_voters_missing" = "voters" "is_listed" Unless("votes"), "Replicas on the list of voters that do not vote.";
+    "starlings_tables_voters_down" = "voters" "votes" Unless("is_up"), "Voters of the tables that are disconnected or not participating.";
+    "starlings_tables_voters_missing" = "voters" "is_listed" Unless("votes"), "Nodes on the list of voters that do not vote.";
     "starlings_process_resident_memory_bytes" = "node" "resident" Sum, "Resident memory of the process.";
-    "starlings_process_cpu_seconds_total" = "node" "cpu" Sum, "Processor time of the process.";
+    "starlings_process_cpu_seconds_total" = "node" "cpu" Sum, "CPU time used by the process.";
     "starlings_uptime_seconds" = "node" "uptime" Sum, "Time since the node started.";
 };
 
@@ -133,7 +133,7 @@ pub(crate) async fn text(answers: &Answers, health: &Health) -> String {
     }
     let mut registry =
         Registry::with_labels([(Cow::from("node"), me.to_string().into())].into_iter());
-    let help = "How long a task has waited for a thread of the program, tried each second";
+    let help = "How long a new task waits for one of the program's threads, sampled every second";
     registry.register("starlings_lag_seconds", help, health.lags().clone());
     registry.register_collector(Box::new(Scrape {
         reports,
@@ -148,10 +148,10 @@ pub(crate) async fn text(answers: &Answers, health: &Health) -> String {
 
 impl Collector for Scrape {
     fn encode(&self, mut encoder: DescriptorEncoder<'_>) -> fmt::Result {
-        let help = "For how long the program has blocked all its threads.";
+        let help = "How long all of the program's threads have been blocked.";
         let blocked = [(None, self.blocked.as_secs_f64())];
         put(&mut encoder, ("starlings_blocked_seconds", help), &blocked)?;
-        let help = "Reports that this scrape did not get: their metrics are missing.";
+        let help = "Reports that failed during this scrape, whose metrics are therefore missing.";
         put(&mut encoder, ("starlings_reports_failed", help), &[(None, self.failed.into())])?;
         let build = [(Some(("version", env!("CARGO_PKG_VERSION"))), 1.0)];
         put(&mut encoder, ("starlings_build_info", "The release of Starlings."), &build)?;

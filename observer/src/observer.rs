@@ -51,7 +51,7 @@ pub enum ObserverError {
     },
     /// The token is short enough to be guessed, or does not fit into a header.
     #[error(
-        "the observer's token, also that of {TOKEN_VARIABLE}, needs {TOKEN_BYTES_MIN} to 1024 characters of ASCII, without spaces"
+        "invalid observer token: `token` or {TOKEN_VARIABLE} must have {TOKEN_BYTES_MIN} to 1024 ASCII characters, without spaces"
     )]
     BadToken,
     /// The system has refused a thread, or random numbers.

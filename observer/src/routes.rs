@@ -20,8 +20,8 @@ type Response = hyper::Response<Full<Bytes>>;
 
 const TEXT: &str = "text/plain; charset=utf-8";
 
-const FOREIGN_HOST: &str = "this Host is not known here: use localhost or an IP address, or give it to Observer::allow_host";
-const OTHER_MACHINE: &str = "the page is for callers of this machine: forward the port with ssh -L or \
+const FOREIGN_HOST: &str = "this Host header is not allowed: use localhost or an IP address, or add the host with Observer::allow_host";
+const OTHER_MACHINE: &str = "the page is served only to this machine: forward the port with ssh -L or \
     kubectl port-forward, or set STARLINGS_OBSERVER_TOKEN";
 
 /// What all requests share.
@@ -38,7 +38,8 @@ impl Site {
     pub(crate) async fn answer(&self, caller: IpAddr, request: &Parts) -> Response {
         let head = |name: HeaderName| request.headers.get(name).map(HeaderValue::as_bytes);
         if request.method != Method::GET && request.method != Method::HEAD {
-            let refusal = text(StatusCode::METHOD_NOT_ALLOWED, "nothing can be changed here");
+            let refusal =
+                text(StatusCode::METHOD_NOT_ALLOWED, "the observer is read-only: use GET or HEAD");
             return with(refusal, header::ALLOW, "GET, HEAD");
         }
         match request.uri.path() {
@@ -63,7 +64,10 @@ impl Site {
                 Err(error) => text(StatusCode::INTERNAL_SERVER_ERROR, &error.to_string()),
             },
             "/api/report" if !self.access.allows_bearer(head(header::AUTHORIZATION)) => {
-                let refusal = text(StatusCode::UNAUTHORIZED, "the token is missing or wrong");
+                let refusal = text(
+                    StatusCode::UNAUTHORIZED,
+                    "the token is missing or wrong: send it as `Authorization: Bearer TOKEN`",
+                );
                 with(refusal, header::WWW_AUTHENTICATE, "Bearer")
             }
             "/api/report" => {
@@ -74,7 +78,7 @@ impl Site {
             }
             _ => text(
                 StatusCode::NOT_FOUND,
-                "there are /, /metrics, /health/startup, /health/live and /health/ready",
+                "unknown path; the observer serves /, /metrics, /health/startup, /health/live and /health/ready",
             ),
         }
     }

@@ -8,18 +8,18 @@ const NEWS_FOR = 10 * 6e4, MISSED_FOR = 60 * 6e4;
 const FINDINGS_MAX = 3;
 
 const LOSSES = {
-  overflows: 'met a full mailbox',
-  refused: 'came from other nodes and did not decode, or met a full mailbox',
-  undeliverable: 'came from other nodes for actors that had ended',
+  overflows: 'found a full mailbox',
+  refused: 'came from other nodes, and could not be decoded or found a full mailbox',
+  undeliverable: 'came from other nodes for actors that had exited',
   given_up: 'were calls whose callers had given up',
 };
 
 const REASONS = {
   Closed: 'the other end or the network closed the connection, as when a process is killed',
-  HeartbeatTimeout: 'nothing came from the other end: a cut network, or a machine that stands still',
+  HeartbeatTimeout: 'no heartbeat arrived: the network is cut, or the machine is frozen',
   Disconnected: 'its program asked to disconnect',
   Overflow: 'the other end did not read what was sent',
-  Shutdown: 'a shutdown in order',
+  Shutdown: 'a graceful shutdown',
 };
 
 const isOfSession = event => event.topic === 'sessions';
@@ -72,7 +72,7 @@ function survey({ node, types, sessions, events, ends: ofSessions, voters }) {
   for (const one of nodes.values()) {
     const own = cluster.findings.flat().filter(finding => finding.nodes?.includes(one.name));
     const worst = own.find(finding => finding.level === 'bad') ?? own.find(finding => finding.level === 'warn');
-    Object.assign(one, { level: worst?.level ?? 'good', state: worst?.state ?? (one.is_leaving ? 'shuts down' : 'well') });
+    Object.assign(one, { level: worst?.level ?? 'good', state: worst?.state ?? (one.is_leaving ? 'shutting down' : 'healthy') });
   }
   return cluster;
 }
@@ -91,24 +91,24 @@ function gone({ nodes, cuts }) {
   // Many at once are one partition, and one finding.
   return (missing.length > FINDINGS_MAX ? [missing] : missing.map(name => [name])).map(names => {
     const said = cuts.filter(event => names.includes(event.about));
-    const title = `${some(names)} ${names.length > 1 ? 'are' : 'is'} gone since ${clock(said[0].at, now())}`;
+    const title = `${some(names)} ${names.length > 1 ? 'have' : 'has'} been gone since ${clock(said[0].at, now())}`;
     return { level: 'bad', state: 'gone', nodes: names, title, detail: says(said), place: { view: 'events', q: names.length > 1 ? 'sessions' : names[0] } };
   });
 }
 
 function unseen({ nodes, observer }) {
   const far = [...nodes.values()].filter(node => node.isFar), names = far.map(node => node.name), isMissed = far.some(node => node.isMissed);
-  if (!nodes.size) return [{ level: 'bad', title: `${observer} has reached no node`, detail: 'Its standard error says why: a wrong address, name or cookie.', place: {} }];
+  if (!nodes.size) return [{ level: 'bad', title: `${observer} cannot reach any node`, detail: 'Check the address, node name and cookie. The cause is printed on its standard error.', place: {} }];
   return far.length ? [{
-    level: isMissed ? 'bad' : 'warn', state: 'out of reach', nodes: names, title: `${some(names)} cannot be asked from here`, place: { view: 'sessions' },
-    detail: `${isMissed ? '' : 'Other nodes have a session. '}${observer} has none${far[0].trouble ? `: ${far[0].trouble}` : ''}.`,
+    level: isMissed ? 'bad' : 'warn', state: 'unreachable', nodes: names, title: `${some(names)} cannot be reached from this observer`, place: { view: 'sessions' },
+    detail: `${isMissed ? '' : 'Other nodes are connected to it. '}${observer} has no session${far[0].trouble ? `: ${far[0].trouble}` : ''}.`,
   }] : [];
 }
 
 /** No finding is no good news about a node that has not given the reports. */
 const blind = ({ unchecked }) => unchecked.length ? [{
   level: 'warn', state: 'not checked', nodes: unchecked, title: `The actors, sessions and events of ${some(unchecked)} are not checked`, place: { view: 'more' },
-  detail: 'A node of an earlier release has no such reports, and a very large one takes a while. The peers that only it knows are not shown.',
+  detail: 'A node older than 0.1.2 does not have these reports, and a very large node is slow to produce them. Peers that only this node knows are not shown.',
 }] : [];
 
 /** Parts that have started apart have lost no session. With gossip, nodes have sessions only while they need them. */
@@ -122,8 +122,8 @@ function apart({ nodes, links, cuts, unchecked }) {
   }
   const parts = [...new Set(heard.map(node => partOf.get(node.name)))];
   return parts.length < 2 ? [] : [{
-    level: 'bad', state: 'apart', nodes: parts.flat(), title: `The nodes are in ${parts.length} parts, with no session between them`, place: { view: 'sessions' },
-    detail: `${parts.slice(0, 4).map(part => some(part.sort(byName))).join(' | ')}. Each part has its own owners of names.`,
+    level: 'bad', state: 'partitioned', nodes: parts.flat(), title: `The cluster is split into ${parts.length} parts, with no session between them`, place: { view: 'sessions' },
+    detail: `${parts.slice(0, 4).map(part => some(part.sort(byName))).join(' | ')}. A cluster name can have a different owner in each part.`,
   }];
 }
 
@@ -133,27 +133,27 @@ function cut({ nodes, cuts }) {
   if (pairs.size > FINDINGS_MAX) {
     const parties = [...groupBy(all.flatMap(event => [event.from, event.about]), name => name)].sort(([, one], [, other]) => other.length - one.length);
     const worst = parties.filter(([, cut]) => cut.length === parties[0][1].length).map(([name]) => name).sort(byName);
-    return [{ level: 'bad', state: 'cut off', nodes: worst, title: `${count(pairs.size)} pairs of nodes have lost their session, most of all ${some(worst)}`, detail: says(all), place }];
+    return [{ level: 'bad', state: 'cut off', nodes: worst, title: `${count(pairs.size)} pairs of nodes have lost their session; most affected: ${some(worst)}`, detail: says(all), place }];
   }
-  const each = ([names, said]) => ({ level: 'bad', state: 'lacks a peer', nodes: [said[0].from, said[0].about], title: `${names} have no session since ${clock(said[0].at, now())}`, detail: says(said), place });
+  const each = ([names, said]) => ({ level: 'bad', state: 'peer lost', nodes: [said[0].from, said[0].about], title: `${names} have had no session since ${clock(said[0].at, now())}`, detail: says(said), place });
   return [...pairs].map(each);
 }
 
 const silent = ({ nodes }) => [...nodes.values()].filter(node => node.isSilent).map(node => ({
-  level: 'bad', state: 'silent', nodes: [node.name], title: `${node.name} does not answer`, place: { view: 'sessions', q: node.name },
-  detail: `Its session is still up: its process stands still, or the network does.${node.error ? ` Last error: ${node.error}.` : ''}`,
+  level: 'bad', state: 'not answering', nodes: [node.name], title: `${node.name} does not answer`, place: { view: 'sessions', q: node.name },
+  detail: `Its session is still open, so its process is frozen or the network has stalled.${node.error ? ` Last error: ${node.error}.` : ''}`,
 }));
 
 const lagging = ({ nodes }) => [...nodes.values()].filter(node => node.lag >= LIMITS.lag).sort(descending('lag')).map(node => ({
-  level: node.lag >= 4 * LIMITS.lag ? 'bad' : 'warn', state: 'lags', nodes: [node.name], title: `${node.name} lags by ${span(node.lag)}`,
-  detail: 'Work waits for a thread: handlers block all threads of the program, or there is too much to do.', place: { view: 'actors', node: node.name, sort: 'busy' },
+  level: node.lag >= 4 * LIMITS.lag ? 'bad' : 'warn', state: 'lagging', nodes: [node.name], title: `${node.name} lags by ${span(node.lag)}`,
+  detail: 'Tasks are waiting for a thread: handlers are blocking all of the program\'s threads, or the node is overloaded.', place: { view: 'actors', node: node.name, sort: 'busy' },
 }));
 
 const slow = ({ types }) => types.filter(type => type.busy >= LIMITS.busy || type.oldest >= LIMITS.oldest).sort(descending('oldest')).map(type => {
-  const isStuck = type.busy >= LIMITS.busy, waiting = type.mailbox ? `${counted(type.mailbox, 'message')} in mailboxes of this type, the oldest for ${span(type.oldest ?? 0)}.` : 'No message waits behind it.';
+  const isStuck = type.busy >= LIMITS.busy, waiting = type.mailbox ? `${counted(type.mailbox, 'message')} waiting for actors of this type, the oldest for ${span(type.oldest ?? 0)}.` : 'No other message is waiting.';
   return {
     level: 'warn', state: isStuck ? 'stuck actor' : 'backlog', nodes: [type.from], detail: waiting,
-    title: isStuck ? `${type.type} on ${type.from} is stuck at one message for ${span(type.busy)}` : `${type.type} on ${type.from} does not keep up`,
+    title: isStuck ? `${type.type} on ${type.from} has been stuck on one message for ${span(type.busy)}` : `${type.type} on ${type.from} is falling behind`,
     place: { view: 'actors', node: type.from, q: type.type, sort: isStuck ? 'busy' : 'oldest' },
   };
 });
@@ -174,7 +174,7 @@ function failing({ events }) {
   const supervised = new Set(recent.filter(event => event.kind === 'Failed').map(event => event.why));
   const failures = recent.filter(event => ['Panic', 'Error'].includes(event.kind) && !supervised.has(event.why));
   return [...groupBy(failures, event => `${event.from} ${event.about}`).values()].filter(all => all.length >= 3).map(all => ({
-    level: 'warn', state: 'failures', nodes: [all[0].from], title: `${count(all.length)} actors of the type ${all[0].about} have failed on ${all[0].from} since ${clock(all.at(-1).at, now())}`,
+    level: 'warn', state: 'failures', nodes: [all[0].from], title: `${count(all.length)} actors of type ${all[0].about} have failed on ${all[0].from} since ${clock(all.at(-1).at, now())}`,
     detail: `Last at ${clock(all[0].at, now())}: ${all[0].why}`, place: { view: 'events', node: all[0].from, q: 'failures' },
   }));
 }
@@ -183,19 +183,19 @@ const isBackedUp = session => session.queued >= LIMITS.queued || session.paused 
 
 const backedUp = ({ links }) => [...links.values()].filter(isBackedUp).sort(descending('queued')).map(({ from, peer, queued, paused }) => ({
   level: 'warn', state: 'backed up', nodes: [from], title: `The session from ${from} to ${peer} is backed up`, place: { view: 'sessions', node: from },
-  detail: paused ? `Senders are held back by ${counted(paused, 'full actor')} there.` : `${bytes(queued)} wait to be written: the peer or the network is too slow.`,
+  detail: paused ? `Backpressure: the receiving node has ${counted(paused, 'actor')} with a full mailbox.` : `${bytes(queued)} are waiting to be sent: the peer or the network is too slow.`,
 }));
 
 const losing = ({ nodes }) => [...nodes.values()].filter(node => node.lost).sort(descending('losing')).map(node => ({
-  level: node.losing ? 'warn' : 'soft', state: 'loses messages', nodes: [node.name], place: { view: 'losses', node: node.name },
-  title: node.losing ? `${node.name} loses ${counted(Math.ceil(node.losing), 'message')} a second` : `${node.name} has lost ${counted(node.lost, 'message')} since it started`,
+  level: node.losing ? 'warn' : 'soft', state: 'losing messages', nodes: [node.name], place: { view: 'losses', node: node.name },
+  title: node.losing ? `${node.name} is losing ${counted(Math.ceil(node.losing), 'message')} per second` : `${node.name} has lost ${counted(node.lost, 'message')} since it started`,
   detail: `${Object.entries(LOSSES).filter(([column]) => node[column]).map(([column, why]) => `${count(node[column])} ${why}`).join('; ')}.`,
 }));
 
 function leaderless({ voters, events }) {
   return [...groupBy(voters, row => row.from)].filter(([, all]) => !all.some(row => row.leads)).map(([from]) => ({
-    level: 'bad', state: 'no leader', nodes: [from], title: `The tables of ${from} have no leader`, place: { view: 'more', report: 'voters' },
-    detail: `No write or lock goes through there. ${events.find(event => event.from === from && event.topic === 'tables')?.why ?? ''}`,
+    level: 'bad', state: 'no leader', nodes: [from], title: `The tables on ${from} have no leader`, place: { view: 'more', report: 'voters' },
+    detail: `Writes and locks fail on that node. ${events.find(event => event.from === from && event.topic === 'tables')?.why ?? ''}`,
   }));
 }
 
@@ -203,7 +203,7 @@ function leaderless({ voters, events }) {
 function votersDown({ voters }) {
   const down = voters.filter(row => row.votes && !row.is_up), names = [...new Set(down.map(row => row.node ?? 'a node that was replaced'))].sort(byName);
   return down.length ? [{
-    level: 'bad', state: 'voter down', nodes: names, title: `Not all voters of the tables take part: ${some(names)}`, place: { view: 'more', report: 'voters' },
+    level: 'bad', state: 'voter down', nodes: names, title: `Some voters of the tables are down: ${some(names)}`, place: { view: 'more', report: 'voters' },
     detail: `Seen on ${some([...new Set(down.map(row => row.from))])}. Writes and locks need a majority of the voters.`,
   }] : [];
 }
@@ -213,20 +213,20 @@ const conflicts = ({ events }) => events.filter(event => event.kind === 'Conflic
 }));
 
 const left = ({ downs, nodes }) => [...groupBy(downs, event => event.about)].filter(([name, [last]]) => !nodes.has(name) && last.kind === 'Shutdown' && now() - last.at < NEWS_FOR).map(([name, said]) => ({
-  level: 'soft', title: `${name} has left at ${clock(said[0].at, now())}`, detail: says(said), place: { view: 'events', q: name },
+  level: 'soft', title: `${name} left at ${clock(said[0].at, now())}`, detail: says(said), place: { view: 'events', q: name },
 }));
 
 const FINDERS = [gone, cut, apart, silent, unseen, blind, lagging, leaderless, votersDown, slow, restarting, failing, backedUp, losing, conflicts, left];
 
-/** Whether the cluster is whole, as a level and a sentence. */
+/** The health of the cluster, as a level and a sentence. */
 function verdict({ nodes, cuts, findings, unasked, unchecked }) {
   const all = [...nodes.values()], absent = all.filter(node => node.isGone || node.isSilent || node.isMissed).length;
   if (!all.length) return ['bad', 'No node is connected'];
-  if (absent) return ['bad', `Not whole: ${count(absent)} of ${counted(all.length + unasked, 'node')} ${absent > 1 ? 'are' : 'is'} gone or silent`];
-  if (cuts.length) return ['bad', 'Not whole: nodes have lost their sessions'];
-  if (findings.flat().some(finding => finding.state === 'apart')) return ['bad', 'Not whole: the nodes are in several parts'];
-  if (findings.flat().some(finding => finding.state === 'voter down')) return ['bad', 'Not whole: a voter of the tables is missing'];
-  if (unchecked.length) return ['warn', `Not known: ${counted(unchecked.length, 'node')} cannot be checked`];
+  if (absent) return ['bad', `Degraded: ${count(absent)} of ${counted(all.length + unasked, 'node')} ${absent > 1 ? 'are' : 'is'} gone or not answering`];
+  if (cuts.length) return ['bad', 'Degraded: nodes have lost their sessions'];
+  if (findings.flat().some(finding => finding.state === 'partitioned')) return ['bad', 'Degraded: the cluster is partitioned'];
+  if (findings.flat().some(finding => finding.state === 'voter down')) return ['bad', 'Degraded: a voter of the tables is down'];
+  if (unchecked.length) return ['warn', `Unknown: ${counted(unchecked.length, 'node')} cannot be checked`];
   const faults = findings.flat().filter(finding => finding.level !== 'soft').length;
-  return faults ? ['warn', `Whole, with ${counted(faults, 'thing')} to look at`] : ['good', 'Whole and well'];
+  return faults ? ['warn', `Connected, with ${counted(faults, 'warning')}`] : ['good', 'Connected and healthy'];
 }

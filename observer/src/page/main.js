@@ -51,7 +51,7 @@ async function refresh(isNew) {
     forgetOld();
   } catch (error) {
     if (mine !== turn) return;
-    tell(error instanceof Refused ? error.message : `The observer does not answer, and what is shown is old. (${error.message})`);
+    tell(error instanceof Refused ? error.message : `The observer does not answer, so this data is out of date. (${error.message})`);
   }
   if (!saved) timer = setTimeout(refresh, POLL_MS);
 }
@@ -89,7 +89,7 @@ async function save(event) {
     el('a', { href: file, download: `starlings-${new Date().toISOString().slice(0, 19).replaceAll(':', '')}.html` }).click();
     setTimeout(() => URL.revokeObjectURL(file), 6e4);
   } catch (error) {
-    tell(`Nothing was saved. (${error.message})`);
+    tell(`The page could not be saved. (${error.message})`);
   }
 }
 

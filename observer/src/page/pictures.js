@@ -56,7 +56,7 @@ function matrix({ nodes, links, cuts }) {
   }));
   const step = Math.ceil(15 / size);
   const labels = names.map((name, row) => row % step === 0 && el('text', { x: -8, y: row * size + Math.max(8, size / 2 + 3), class: 'soft', 'text-anchor': 'end' }, short(name, 16)));
-  return picture('matrix', '-112 -4 516 408', 'Which nodes have a session with which', el('rect', { width: 400, height: 400 }),
+  return picture('matrix', '-112 -4 516 408', 'Which pairs of nodes have a session', el('rect', { width: 400, height: 400 }),
     Object.entries(paths).map(([kind, d]) => el('path', { d, class: kind })), labels);
 }
 

@@ -15,7 +15,7 @@ async function fetchReport(query, token) {
   const parameters = new URLSearchParams(Object.entries(query).filter(([, value]) => value));
   const options = { headers: { Authorization: `Bearer ${token}` }, signal: AbortSignal.timeout(10e3) };
   const response = await fetch(`api/report?${parameters}`, options);
-  if (response.status === 401) throw new Refused('The token is missing or wrong. Open the link that the program gave, with #token=… at its end.');
+  if (response.status === 401) throw new Refused('The token is missing or wrong. Open the link that the program printed, which ends in #token=….');
   if (!response.ok) throw new Refused(await response.text());
   return { ...await response.json(), at: Date.now() };
 }

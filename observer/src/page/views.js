@@ -9,7 +9,7 @@ const PID = { key: 'pid', title: 'Pid', show: row => row.pid ? link({ view: 'act
 const MAILBOX = [
   { key: 'mailbox', title: 'Mailbox', as: 'count' },
   { key: 'oldest', title: 'Oldest', as: 'span', warn: LIMITS.oldest, hint: 'How long the oldest message has waited' },
-  { key: 'busy', title: 'At one message', as: 'span', warn: LIMITS.busy, hint: 'Since the first look that found it there' },
+  { key: 'busy', title: 'Busy for', as: 'span', warn: LIMITS.busy, hint: 'Time on the current message, since the first poll that saw it' },
   { key: 'rate', title: 'Messages/s', as: 'count' },
   { key: 'dropped', title: 'Dropped', as: 'count', warn: 1 },
 ];
@@ -26,10 +26,10 @@ function listing(columns, report, rows = report.rows, empty) {
   const late = report.heads.filter(head => head.late != null || head.error).map(head => head.node), age = most(report.heads, 'age');
   const old = report.heads.filter(head => head.age != null && !head.error && !head.isKnown).map(head => head.node);
   return [table(columns, shown, empty),
-    total > shown.length && note(`${count(shown.length)} of ${count(total)} rows. Search, or choose a node, for others.`),
+    total > shown.length && note(`${count(shown.length)} of ${count(total)} rows. Search or choose a node to see the others.`),
     late.length > 0 && el('p', { class: 'warn' }, mark('warn'), `No answer from ${some(late)}: rows are missing or old.`),
     old.length > 0 && note(`No such report on ${some(old)}.`),
-    age > 5e3 && note(`Up to ${span(age)} old: a large node is asked less often.`)];
+    age > 5e3 && note(`Up to ${span(age)} old, because large nodes are polled less often.`)];
 }
 
 function summary(cluster) {
@@ -44,8 +44,8 @@ function findingsOf({ findings }) {
   const cutDown = all => all.length <= FINDINGS_MAX + 1 ? all : [...all.slice(0, FINDINGS_MAX),
     { level: all[FINDINGS_MAX].level, title: `And ${count(all.length - FINDINGS_MAX)} more like these`, place: { view: all[0].place.view, report: all[0].place.report } }];
   const all = findings.flatMap(cutDown), ordered = ['bad', 'warn', 'soft'].flatMap(level => all.filter(finding => finding.level === level));
-  const checked = ['Each node answers, and none has lost a session', 'No program lags', 'No actor is stuck, and no message has waited for a second',
-    'No child fails again and again', 'No session is backed up', 'No message was lost'];
+  const checked = ['Each node answers, and none has lost a session', 'No node is lagging', 'No actor is stuck, and no message has waited for a second',
+    'No supervised child keeps failing', 'No session is backed up', 'No message was lost'];
   return el('ul', null, all.length ? ordered.map(item) : checked.map(text => el('li', null, mark('good'), text)));
 }
 
@@ -57,9 +57,9 @@ function nodeTable({ nodes, unasked }) {
     { key: 'state', title: 'State' }, { key: 'peers', title: 'Peers', as: 'count' }, { key: 'actors', title: 'Actors', as: 'count' },
     { key: 'messages', title: 'Messages/s', as: 'count' }, { key: 'trend', title: '', show: node => sparkline(node.trend) },
     MAILBOX[1], { key: 'lag', title: 'Lag', as: 'span', warn: LIMITS.lag, hint: 'How long a new task waits for a thread of the program' },
-    { key: 'took', title: 'Round trip', as: 'span' }, { key: 'load', title: 'Processor', as: 'percent', hint: 'Of one core' },
-    { key: 'resident', title: 'Memory', as: 'bytes' }, { key: 'lost', title: 'Lost', as: 'count', warn: 1 }, { key: 'uptime', title: 'Up', as: 'span' },
-  ], rows, 'No node is connected.'), unasked > 0 && note(`${counted(unasked, 'more node')} are not asked. Choose one in another tab to see it.`)];
+    { key: 'took', title: 'Round trip', as: 'span' }, { key: 'load', title: 'CPU', as: 'percent', hint: 'As a share of one core' },
+    { key: 'resident', title: 'Memory', as: 'bytes' }, { key: 'lost', title: 'Lost messages', as: 'count', warn: 1 }, { key: 'uptime', title: 'Uptime', as: 'span' },
+  ], rows, 'No node is connected.'), unasked > 0 && note(`${counted(unasked, 'more node')} not polled. Choose one in another tab to see it.`)];
 }
 
 const cluster = {
@@ -72,7 +72,7 @@ const cluster = {
     return [summary(state),
       card('map', 'Sessions', isRing ? 'thick: traffic · dotted: lost' : 'square: up · triangle: lost', isRing ? ring(state) : matrix(state)),
       card('findings', 'Findings', null, findingsOf(state)),
-      card('lanes', 'Lately', '● up · ◆ failure · ▼ lost', lanes([...state.nodes.keys()].sort(byName), state.events)),
+      card('lanes', 'Recent events', '● up · ◆ failure · ▼ lost', lanes([...state.nodes.keys()].sort(byName), state.events)),
       card('nodes', 'Nodes', null, nodeTable(state))];
   },
 };
@@ -87,9 +87,9 @@ const actors = {
       ...Object.fromEntries(['actors', 'mailbox', 'rate', 'dropped'].map(column => [column, sum(all, column)])) }));
     const isOwn = row => +!/^starlings[._:]/.test(row.type), first = column => (one, other) => descending(column)(one, other) || isOwn(other) - isOwn(one);
     const kinds = merged.filter(isOwn).sort(descending('actors'));
-    return [!place.q && card('types', 'Types', 'of the program', listing([TYPE, { key: 'actors', title: 'Actors', as: 'count' }, ...MAILBOX], types, kinds)),
-      card('actors', 'Actors', 'a heading sorts', listing([PID, TYPE, { key: 'names', title: 'Local names', long: true }, ...[...MAILBOX, { key: 'handled', title: 'Handled', as: 'count' }].map(sortable)],
-        actors, actors.rows.sort(first(place.sort ?? 'oldest')), 'No actor fits.'))];
+    return [!place.q && card('types', 'Types', "the program's actor types", listing([TYPE, { key: 'actors', title: 'Actors', as: 'count' }, ...MAILBOX], types, kinds)),
+      card('actors', 'Actors', 'click a column heading to sort', listing([PID, TYPE, { key: 'names', title: 'Local names', long: true }, ...[...MAILBOX, { key: 'handled', title: 'Handled', as: 'count' }].map(sortable)],
+        actors, actors.rows.sort(first(place.sort ?? 'oldest')), 'No actor matches.'))];
   },
 };
 
@@ -106,11 +106,11 @@ const supervision = {
       row.isService = above[0]?.id === 'starlings.node';
     }
     const branch = row => el('span', { style: { paddingLeft: `${20 * Math.min(row.depth, 16)}px` } }, row.depth > 0 && el('span', { class: 'soft' }, '└ '),
-      row.count > 1 ? [el('b', null, `${count(row.count)} ×`), ' worst: '] : '', row.id, !row.pid && el('span', { class: 'soft' }, ' does not run here'), row.is_silent && el('b', { class: 'bad' }, ' does not answer'));
+      row.count > 1 ? [el('b', null, `${count(row.count)} ×`), ' worst: '] : '', row.id, !row.pid && el('span', { class: 'soft' }, ' not running here'), row.is_silent && el('b', { class: 'bad' }, ' does not answer'));
     const columns = [{ key: 'id', title: 'Child', show: branch }, { key: 'type', title: 'Type', long: true }, PID, { key: 'restarts', title: 'Restarts', as: 'count', warn: 1 }, MAILBOX[0],
       { key: 'failure', title: 'Last failure', long: true, show: ({ failure }) => failure ? `${clock(failure.at, now())} ${failure.why}` : '' }];
     const rows = outline.rows.filter(row => node || !row.isService || row.restarts).sort((one, other) => one.isService - other.isService);
-    return [card('tree', 'Supervision trees', node ? "the program's, then the node's own" : "of the program; choose a node for its own services too",
+    return [card('tree', 'Supervision trees', node ? "the program's trees, then the node's internal services" : "the program's trees; choose a node to see its internal services too",
       listing([...node ? [] : [{ ...NODE, show: row => row.depth && !row.isService ? '' : row.from }], ...columns], outline, rows, 'The program has no supervisor.'))];
   },
 };
@@ -123,15 +123,15 @@ const names = {
     // Each node tells what it knows: equal rows are one, and rows that differ show that the nodes disagree.
     const merged = (report, keyOf) => [...groupBy(report.rows, keyOf).values()].map(all => ({ ...all[0], seen: all.length === report.heads.length && all.length > 1 ? 'all nodes' : some(all.map(row => row.from)) }));
     const distinct = (report, rows) => [{ ...report, total: report.rows.length }, rows], SEEN = { key: 'seen', title: 'Known on', long: true };
-    const isCut = report => report.total > report.rows.length && note('There are more: search for a part of the name.');
+    const isCut = report => report.total > report.rows.length && note('More rows exist: search for part of the name.');
     const held = merged(names, row => `${row.scope} ${row.name} ${row.pid}`).filter(row => place.q || !row.name.startsWith('starlings.'));
     held.sort((one, other) => !one.scope - !other.scope || byName(one.name, other.name));
     const keys = merged(locks, row => `${row.key} ${row.node}`);
-    return [card('names', 'Names', null, listing([{ key: 'name', title: 'Name', long: true }, { ...PID, title: 'Held by' }, { key: 'scope', title: 'Scope', show: row => row.scope ? `cluster: ${row.scope}` : 'its node' }, SEEN], ...distinct(names, held), 'No name fits.'), isCut(names)),
+    return [card('names', 'Names', null, listing([{ key: 'name', title: 'Name', long: true }, { ...PID, title: 'Held by' }, { key: 'scope', title: 'Scope', show: row => row.scope ? `cluster: ${row.scope}` : 'local' }, SEEN], ...distinct(names, held), 'No name matches.'), isCut(names)),
       card('groups', 'Groups', null, listing([{ key: 'group', title: 'Group', long: true }, { key: 'scope', title: 'Scope' }, { key: 'members', title: 'Members', as: 'count' }, { key: 'nodes', title: 'On nodes', as: 'count' }, SEEN],
         ...distinct(groups, merged(groups, row => `${row.scope} ${row.group} ${row.members}`))), isCut(groups)),
       keys.length > 0 && card('locks', 'Locks and strong names', null, table([{ key: 'key', title: 'Key', long: true }, { key: 'is_name', title: 'Strong name' }, { key: 'node', title: 'Held on' }, SEEN], keys), isCut(locks)),
-      actors && card('actors', 'Actors', null, listing([PID, { key: 'type', title: 'Type', long: true }, ...MAILBOX], actors, actors.rows, 'No actor fits.'))];
+      actors && card('actors', 'Actors', null, listing([PID, { key: 'type', title: 'Type', long: true }, ...MAILBOX], actors, actors.rows, 'No actor matches.'))];
   },
 };
 
@@ -144,7 +144,7 @@ const memory = {
       types.rows.map(row => ({ ...row, part: 0, name: row.type, held: counted(row.mailbox, 'message') })),
       caches.rows.map(row => ({ ...row, part: 1, name: row.cache, held: `${count(row.entries)} ${row.entries === 1 ? 'entry' : 'entries'}${row.behind ? `; a replica lacks ${count(row.behind)}` : ''}` })),
       tables.rows.map(row => ({ ...row, part: 2, name: row.table, held: counted(row.rows, 'row') })),
-      lanes.rows.map(row => ({ ...row, part: 3, name: `${row.lane} lanes`, bytes: row.queued, held: 'not yet written' })),
+      lanes.rows.map(row => ({ ...row, part: 3, name: `${row.lane} lanes`, bytes: row.queued, held: 'send queue' })),
     ].flat().filter(row => row.bytes >= (row.part === 3 ? 4096 : 1)).sort(descending('bytes'));
     const rows = node.rows.map(row => {
       const sizes = [0, 1, 2, 3].map(part => sum(parts.filter(one => one.from === row.from && one.part === part), 'bytes')), known = sizes.reduce((one, other) => one + other);
@@ -152,9 +152,9 @@ const memory = {
     }).sort(descending('whole'));
     const bar = row => el('div', { class: 'bar' }, PARTS.map((_, part) => row[part] > 0 && el('i', { class: `part${part}`, title: PARTS[part], style: { width: `${100 * row[part] / rows[0].whole}%` } })));
     const key = part => el('span', { class: 'key' }, el('i', { class: `part${part}` }), PARTS[part]);
-    return [card('memory', 'Memory of each node', 'the rest is the state of actors, what local messages point to, code, and what the allocator keeps',
+    return [card('memory', 'Memory of each node', '"Rest" is actor state, the heap data of local messages, code, and memory kept by the allocator',
       listing([NODE, { key: 'bar', title: '', show: bar }, { key: 'resident', title: 'Resident', as: 'bytes' }, ...PARTS.map((_, part) => ({ key: part, title: key(part), as: 'bytes' })), { key: 'actors', title: 'Actors', as: 'count' }], node, rows)),
-    card('largest', 'The largest parts', null, table([{ key: 'name', title: 'Name', long: true }, { key: 'part', title: 'Kind', show: row => key(row.part) }, NODE, { key: 'held', title: 'Holds' }, { key: 'bytes', title: 'Size', as: 'bytes' }], parts.slice(0, 50), 'No mailbox, cache, table or session holds anything.'))];
+    card('largest', 'Largest consumers', null, table([{ key: 'name', title: 'Name', long: true }, { key: 'part', title: 'Kind', show: row => key(row.part) }, NODE, { key: 'held', title: 'Holds' }, { key: 'bytes', title: 'Size', as: 'bytes' }], parts.slice(0, 50), 'No mailbox, cache, table or session holds anything.'))];
   },
 };
 
@@ -162,13 +162,13 @@ const losses = {
   title: 'Losses',
   queries: ({ node }) => ({ node: { name: 'node', node }, actors: { name: 'actors', node, sort: 'dropped', limit: 50 }, fullest: { name: 'types', node, sort: 'oldest', limit: 200 } }),
   draw({ node, actors, fullest }) {
-    const titles = { overflows: 'Mailbox full', refused: 'Refused', undeliverable: 'Actor had ended', given_up: 'Caller gave up', over_limit: 'Over a peer limit', refused_connections: 'Connections refused' };
+    const titles = { overflows: 'Mailbox full', refused: 'Refused', undeliverable: 'Actor had exited', given_up: 'Caller gave up', over_limit: 'Over a peer limit', refused_connections: 'Connections refused' };
     const TYPE = { key: 'type', title: 'Type', long: true };
-    return [card('losses', 'Messages that were not handled', 'on the node of the receiver, since it started',
+    return [card('losses', 'Messages that were not handled', 'counted on the receiving node, since it started',
       listing([NODE, ...Object.entries(titles).map(([key, title]) => ({ key, title, as: 'count', warn: 1, hint: LOSSES[key] }))], node, node.rows.sort(descending('overflows'))),
-      note('A sender that meets a full mailbox gets an error, unless the actor drops messages by its own choice. What is on its way when a session ends is not counted.')),
+      note('A sender that finds a full mailbox gets an error, unless the actor is configured to drop messages. Messages in flight when a session ends are not counted.')),
     card('dropping', 'Actors that drop messages', null, table([PID, TYPE, ...MAILBOX], actors.rows.filter(row => row.dropped))),
-    card('fullest', 'Mailboxes in which messages wait', null, table([TYPE, NODE, ...MAILBOX], fullest.rows.filter(row => row.mailbox).sort(descending('mailbox')).slice(0, 50)))];
+    card('fullest', 'Mailboxes with waiting messages', null, table([TYPE, NODE, ...MAILBOX], fullest.rows.filter(row => row.mailbox).sort(descending('mailbox')).slice(0, 50)))];
   },
 };
 
@@ -177,10 +177,10 @@ const sessions = {
   queries: ({ node, q }) => ({ sessions: { name: 'sessions', node, filter: q, limit: 500 } }),
   draw({ sessions }) {
     const rows = sessions.rows.map(withFlow).sort((one, other) => isBackedUp(other) - isBackedUp(one) || byName(pairOf(one.from, one.peer), pairOf(other.from, other.peer)));
-    return [card('sessions', 'Sessions', 'each from both ends; those that are backed up come first', listing([
+    return [card('sessions', 'Sessions', 'each is listed from both ends; backed-up sessions come first', listing([
       { ...NODE, title: 'From', show: row => [mark(isBackedUp(row) ? 'warn' : 'good'), row.from] }, { key: 'peer', title: 'To', show: row => row.peer + (row.is_hidden ? ' (hidden)' : '') }, { key: 'address', title: 'Address' },
       { key: 'out', title: 'Out', as: 'flow' }, { key: 'in', title: 'In', as: 'flow' }, { key: 'messageRate', title: 'Messages/s out', as: 'count' },
-      { key: 'queued', title: 'Not yet written', as: 'bytes', warn: LIMITS.queued }, { key: 'paused', title: 'Full actors there', as: 'count', warn: 1 }, { key: 'age', title: 'Up', as: 'span' },
+      { key: 'queued', title: 'Send queue', as: 'bytes', warn: LIMITS.queued }, { key: 'paused', title: 'Full mailboxes on peer', as: 'count', warn: 1 }, { key: 'age', title: 'Age', as: 'span' },
     ], sessions, rows, 'No session.'))];
   },
 };
@@ -193,10 +193,10 @@ const events = {
     const isAbout = event => !place.q?.includes('@') || event.about?.includes(place.q) || event.from.includes(place.q);
     const all = withTime(events.rows).filter(isAbout), asked = events.heads.map(head => head.node);
     const topics = ['', 'sessions', 'failures', 'children', 'names', 'tables'].map(q => el('a', { href: href({ ...place, q }), 'aria-current': q === (place.q ?? '') && 'true' }, q || 'all topics'));
-    return [el('div', { class: 'chips' }, topics), card('lanes', 'Lately', '● up · ◆ failure · ▼ lost', lanes(asked, all)),
-      card('events', 'Events', 'each node keeps the last 256 of each topic', listing([{ key: 'at', title: 'Time', show: row => [mark(levelOf(row)), clock(row.at, now())] }, { ...NODE, title: 'Seen on' },
+    return [el('div', { class: 'chips' }, topics), card('lanes', 'Recent events', '● up · ◆ failure · ▼ lost', lanes(asked, all)),
+      card('events', 'Events', 'each node keeps its last 256 events per topic', listing([{ key: 'at', title: 'Time', show: row => [mark(levelOf(row)), clock(row.at, now())] }, { ...NODE, title: 'Seen on' },
         { key: 'topic', title: 'Topic' }, { key: 'kind', title: 'What' }, { key: 'about', title: 'About', long: true }, { key: 'pid', title: 'Pid', show: row => el('code', null, row.pid ?? '') },
-        { key: 'why', title: 'Why', long: true, show: row => [row.why, row.topic === 'sessions' && REASONS[row.kind] && el('span', { class: 'soft' }, ` – ${REASONS[row.kind]}`)] }], events, all, 'Nothing has happened.'))];
+        { key: 'why', title: 'Why', long: true, show: row => [row.why, row.topic === 'sessions' && REASONS[row.kind] && el('span', { class: 'soft' }, ` – ${REASONS[row.kind]}`)] }], events, all, 'No events.'))];
   },
 };
 
@@ -208,7 +208,7 @@ const more = {
     const chosen = place.report ?? 'services', isNumber = key => shown.rows.some(row => typeof row[key] === 'number');
     const columns = shown.columns.map(key => isNumber(key) ? { key, as: shown.times.has(key) ? 'span' : 'count', sort: { ...place, sort: key }, isSorted: key === place.sort } : { key, long: true });
     const chips = [...list.known].sort().map(report => el('a', { href: href({ view: 'more', node: place.node, report }), 'aria-current': report === chosen && 'true' }, report));
-    return [el('div', { class: 'chips' }, chips), card('report', chosen, "as the nodes give it; a program can add its own", listing([{ ...NODE, title: 'from' }, ...columns], shown))];
+    return [el('div', { class: 'chips' }, chips), card('report', chosen, "the raw rows; a program can add its own reports", listing([{ ...NODE, title: 'from' }, ...columns], shown))];
   },
 };
 

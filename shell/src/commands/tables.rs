@@ -40,7 +40,7 @@ pub(super) async fn check_shared(session: &Session) -> Result<(), Failure> {
             voters => voters.map_err(|why| {
                 Failure::new(
                     "NotShared",
-                    format!("{peer} may share tables, and does not say: {why}"),
+                    format!("cannot tell whether {peer} has replicated tables: {why}"),
                 )
             })?,
         };
@@ -52,7 +52,7 @@ pub(super) async fn check_shared(session: &Session) -> Result<(), Failure> {
                 format!("start this shell with --tables {}, and without --hidden", list.join(","));
             return Err(Failure::new(
                 "NotShared",
-                format!("{peer} shares tables, and this shell has its own: {advice}"),
+                format!("{peer} has replicated tables, but this shell's are local: {advice}"),
             ));
         }
     }
@@ -110,8 +110,8 @@ pub(super) async fn add(session: &mut Session, mut words: Words<'_>) -> Outcome 
     let added = session.node.transaction(|tx| {
         let before = tx.get(&table, &*key)?.map_or(Ok(0), |text| text.parse::<i64>());
         let before =
-            before.map_err(|_| TableError::BadValue("it is no whole number".to_owned()))?;
-        let sum = before.checked_add(change).ok_or(Abort("the sum has more than 64 bits"))?;
+            before.map_err(|_| TableError::BadValue("the row is not an integer".to_owned()))?;
+        let sum = before.checked_add(change).ok_or(Abort("the sum does not fit in 64 bits"))?;
         tx.put(&table, &*key, &sum.to_string()).map(|()| sum)
     });
     Ok(added.await?.into())

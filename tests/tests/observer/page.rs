@@ -66,14 +66,14 @@ fn a_name_that_is_a_script_stays_text_also_in_the_saved_file() {
 fn a_node_that_stands_still_is_silent_and_holds_up_no_other() {
     let [a, b, _c] = Shop::three();
     let Some(page) = Browser::open(&a.url) else { return };
-    page.shows("#summary", &["Whole and well"]);
+    page.shows("#summary", &["Connected and healthy"]);
     b.process.signal("-STOP");
     page.shows("#findings", &["shop@b does not answer"]);
     page.click("Actors");
     page.shows("#actors", &["<shop@c.", "No answer from shop@b"]);
     b.process.signal("-CONT");
     page.click("Cluster");
-    page.shows("#summary", &["Whole"]);
+    page.shows("#summary", &["Connected"]);
     drop(a);
     page.shows("#notice", &["The observer does not answer"]);
 }
@@ -86,7 +86,7 @@ fn a_wrong_token_is_told_and_a_hidden_tab_asks_nothing() {
     };
     page.shows("#notice", &["The token is missing or wrong"]);
     page.go(&shop.url);
-    page.shows("#summary", &["Whole and well"]);
+    page.shows("#summary", &["Connected and healthy"]);
     // Hidden for three of its intervals, by its own clock.
     let script = "const done = arguments[0], asked = () => performance.getEntriesByType('resource').filter(it => it.startTime > since).length;
         const hide = value => { Object.defineProperty(document, 'hidden', { value, configurable: true }); document.dispatchEvent(new Event('visibilitychange')); };
@@ -95,7 +95,7 @@ fn a_wrong_token_is_told_and_a_hidden_tab_asks_nothing() {
         setTimeout(() => { done(asked()); hide(false); }, 3 * POLL_MS);";
     assert_eq!(page.post("/execute/async", &json!({"script": script, "args": []})), 0);
     shop.ok("make drops");
-    page.shows("#findings", &["met a full mailbox"]);
+    page.shows("#findings", &["found a full mailbox"]);
 }
 
 #[test]
@@ -103,14 +103,14 @@ fn observe_finds_all_nodes_by_one_and_sees_both_sides_of_a_partition() {
     let [a, b, c] = Shop::three();
     let (_observe, url) = observe(&[&a]);
     let Some(page) = Browser::open(&url) else { return };
-    page.shows("#summary", &["Whole and well", "3\nnodes"]);
+    page.shows("#summary", &["Connected and healthy", "3\nnodes"]);
     assert_eq!(b.ok("report node")["rows"][0]["peers"], 2, "the cluster does not count it");
     c.ok("make cut shop@a; make cut shop@b");
     page.shows(
         "#findings",
         &[
-            "shop@a and shop@c have no session",
-            "shop@b and shop@c have no session",
+            "shop@a and shop@c have had no session",
+            "shop@b and shop@c have had no session",
             "shop@c says Disconnected",
         ],
     );
@@ -125,8 +125,8 @@ fn parts_that_have_started_apart_are_not_whole() {
     page.shows("#findings", &["in 2 parts", "shop@a, shop@b | shop@x"]);
     // It has no peer that could miss it.
     drop(x);
-    page.shows("#findings", &["shop@x cannot be asked from here"]);
-    page.shows("#summary", &["Not whole: 1 of 3"]);
+    page.shows("#findings", &["shop@x cannot be reached from this observer"]);
+    page.shows("#summary", &["Degraded: 1 of 3"]);
 }
 
 #[test]
@@ -134,7 +134,7 @@ fn observe_finds_the_others_again_without_the_node_that_it_was_given() {
     let [a, b, c] = Shop::three();
     let (_observe, url) = observe(&[&a]);
     let Some(page) = Browser::open(&url) else { return };
-    page.shows("#summary", &["Whole and well", "3\nnodes"]);
+    page.shows("#summary", &["Connected and healthy", "3\nnodes"]);
     drop(a);
     for shop in [&b, &c] {
         assert_eq!(shop.ok("make cut observe@localhost"), true);
@@ -142,7 +142,7 @@ fn observe_finds_the_others_again_without_the_node_that_it_was_given() {
     for shop in [&b, &c] {
         until(|| shop.ok("nodes filter observe@")["total"].take(), |total| *total == 1);
     }
-    page.shows("#findings", &["shop@a is gone"]);
+    page.shows("#findings", &["shop@a has been gone"]);
 }
 
 /// `starlings observe` with these nodes, and its link.
@@ -159,12 +159,12 @@ fn observe(shops: &[&Shop]) -> (Process, String) {
 fn a_shop_at_work_has_its_picture_taken() {
     let [a, b, c] = Shop::three();
     let Some(page) = Browser::open(&a.url) else { return };
-    page.shows("#summary", &["Whole and well"]);
+    page.shows("#summary", &["Connected and healthy"]);
     a.ok("make load shop@b 400; make load shop@c 20; make crowd 1200");
     b.ok("make load shop@c 100; make cache 1500");
     (0..5).for_each(|_| b.fail_prices("no rate for CHF"));
     c.ok("make backlog 8000; make drops");
-    page.shows("#findings", &["does not keep up", "has failed 5 times", "has lost"]);
+    page.shows("#findings", &["is falling behind", "has failed 5 times", "has lost"]);
     until(
         || page.run("return document.querySelector('.spark polyline').points.length"),
         |it| it.as_u64() > Some(4),
@@ -199,7 +199,7 @@ fn many_nodes_are_a_matrix_in_which_a_partition_shows() {
         (nodes, url)
     });
     let Some(page) = Browser::open(&url) else { return };
-    page.shows("#summary", &["Whole", &format!("{len}\nnodes")]);
+    page.shows("#summary", &["Connected", &format!("{len}\nnodes")]);
     // The node of the page stays connected with both sides.
     let (few, many): (Vec<_>, Vec<_>) =
         nodes.iter().enumerate().skip(1).partition(|(at, _)| at % 4 == 0);
@@ -213,7 +213,7 @@ fn many_nodes_are_a_matrix_in_which_a_partition_shows() {
         "#findings",
         &[
             &format!("{} pairs of nodes", &pairs[pairs.len().saturating_sub(3)..]),
-            "most of all shop@n4, shop@n8",
+            "most affected: shop@n4, shop@n8",
         ],
     );
     page.picture("many");
@@ -271,8 +271,8 @@ fn keyed_actors_that_panic_and_a_voter_that_has_left_are_findings_and_idle_ones_
     let Some(page) = Browser::open(&observing.url()) else { return };
     page.shows(
         "#findings",
-        &["3 actors of the type page.cart have failed", "no such article", "take part: c@h"],
+        &["3 actors of type page.cart have failed", "no such article", "are down: c@h"],
     );
-    page.shows("#summary", &["Not whole"]);
+    page.shows("#summary", &["Degraded"]);
     drop(node);
 }

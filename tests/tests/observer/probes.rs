@@ -33,9 +33,9 @@ async fn checks_of_the_program_decide_also_if_they_panic_or_hang() {
     assert_eq!(statuses(&address), [503, 200, 503]);
     for (next, said) in [
         (1, "ok"),
-        (2, "\"database\" does not hold"),
+        (2, "\"database\" has failed"),
         (3, "has panicked"),
-        (4, "does not answer"),
+        (4, "did not finish in time"),
         (5, "ok"),
     ] {
         stage.store(next, Ordering::Relaxed);

@@ -9,7 +9,7 @@ use crate::until;
 fn asked(test: impl FnOnce(&Browser, [Shop; 3])) {
     let shops = Shop::three();
     let Some(browser) = Browser::open(&shops[0].url) else { return };
-    browser.shows("#summary", &["Whole and well", "3\nnodes"]);
+    browser.shows("#summary", &["Connected and healthy", "3\nnodes"]);
     test(&browser, shops);
 }
 
@@ -17,7 +17,7 @@ fn asked(test: impl FnOnce(&Browser, [Shop; 3])) {
 fn which_mailbox_is_longest_and_which_message_oldest() {
     asked(|page, [_a, b, _c]| {
         b.ok("make backlog 5000");
-        page.click("shop.prices on shop@b does not keep up");
+        page.click("shop.prices on shop@b is falling behind");
         let pid = b.ok("whereis prices");
         page.shows("#actors tbody tr", &[pid.as_str().unwrap(), "shop.prices", "4,"]);
         page.shows("#actors td.warn[data-key=oldest]", &[" s"]);
@@ -29,7 +29,7 @@ fn which_mailbox_is_longest_and_which_message_oldest() {
 fn who_is_stuck() {
     asked(|page, [_a, _b, c]| {
         c.ok("cast prices work 600000");
-        page.click("shop.prices on shop@c is stuck at one message");
+        page.click("shop.prices on shop@c has been stuck on one message");
         page.shows("#actors tbody tr", &[c.ok("whereis prices").as_str().unwrap()]);
         page.shows("#actors td.warn[data-key=busy]", &[" s"]);
     });
@@ -85,8 +85,8 @@ fn why_did_the_node_leave() {
             .join("; ")
             .replace("cast prices fail again", "await 9000 cast prices fail again == true"));
         page.shows("#findings", &["shop@a, shop@b say Closed", "a process is killed"]);
-        page.shows("#summary", &["Not whole: 1 of 3 nodes"]);
-        page.click("shop@c is gone since");
+        page.shows("#summary", &["Degraded: 1 of 3 nodes"]);
+        page.click("shop@c has been gone since");
         page.shows("#events tbody tr", &["Closed", "shop@c"]);
         page.picture("events");
     });
@@ -110,7 +110,7 @@ fn who_holds_this_name() {
 fn where_are_messages_lost() {
     asked(|page, [_a, _b, c]| {
         c.ok("make drops");
-        page.shows("#findings", &["met a full mailbox"]);
+        page.shows("#findings", &["found a full mailbox"]);
         page.click("shop@c has lost 9");
         page.shows("#dropping tbody tr", &["shop.ticker", "<shop@c."]);
         page.picture("losses");
@@ -121,7 +121,7 @@ fn where_are_messages_lost() {
 fn which_session_is_backed_up() {
     asked(|page, [_a, b, _c]| {
         b.ok("make flood shop@c");
-        page.shows("#findings", &["held back by 1 full actor"]);
+        page.shows("#findings", &["1 actor with a full mailbox"]);
         page.click("The session from shop@b to shop@c is backed up");
         page.shows("#sessions tbody tr:has(td.warn[data-key=paused])", &["shop@b\tshop@c"]);
         page.picture("sessions");
@@ -132,10 +132,10 @@ fn which_session_is_backed_up() {
 fn is_the_cluster_whole() {
     asked(|page, [_a, b, _c]| {
         b.ok("make cut shop@c");
-        page.shows("#summary", &["Not whole"]);
+        page.shows("#summary", &["Degraded"]);
         page.shows(
             "#findings",
-            &["shop@b and shop@c have no session", "shop@b says Disconnected", "shop@c says "],
+            &["shop@b and shop@c have had no session", "shop@b says Disconnected", "shop@c says "],
         );
         assert_eq!(page.run("return document.querySelectorAll('.ring line.bad').length"), 1);
     });
