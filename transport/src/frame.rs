@@ -56,11 +56,11 @@ pub(crate) struct Frame<'a> {
 /// Bytes that are not a valid frame. Nothing after them can be read.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum FrameError {
-    #[error("a frame of {0} bytes is larger than a frame may be")]
+    #[error("a frame of {0} bytes exceeds the size limit")]
     TooLarge(usize),
     #[error("a frame of {0} bytes is shorter than its header")]
     TooShort(usize),
-    #[error("frames of kind {0} are not known")]
+    #[error("unknown frame kind {0}")]
     UnknownKind(u8),
 }
 

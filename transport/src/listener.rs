@@ -46,7 +46,7 @@ pub(crate) async fn drive_listener<R: Receiver>(hub: Arc<Hub<R>>) {
                     handshakes.spawn(&remote, |place| accept(hub, connection, place));
                 }
                 Err(error) => {
-                    tracing::warn!(%error, "accepting failed");
+                    tracing::warn!(%error, "cannot accept an incoming connection; retrying");
                     sleep(ACCEPT_PAUSE).await;
                 }
             },
@@ -84,7 +84,7 @@ async fn accept<R: Receiver>(hub: Arc<Hub<R>>, connection: Connection, place: Ar
             let is_passing = matches!(&failure, Failure::Refusing(refusal)
                 if refusal.is_passing() || matches!(refusal, Refusal::NotThisNode(_)));
             if is_passing {
-                tracing::debug!(remote, %failure, "dialler not let in");
+                tracing::debug!(remote, %failure, "rejected an incoming connection");
             } else {
                 hub.refusals.add(&failure.to_string(), &remote, &failure);
             }
@@ -93,11 +93,11 @@ async fn accept<R: Receiver>(hub: Arc<Hub<R>>, connection: Connection, place: Ar
             let _ = timeout_at(deadline, connection.write.shutdown()).await;
         }
         Ok(Err(error)) if error.kind() == io::ErrorKind::PermissionDenied => {
-            hub.refusals.add("its certificate is of another node", &remote, &error);
+            hub.refusals.add("its certificate belongs to another node", &remote, &error);
         }
         Ok(Err(error)) if has_left(&error) => {
             hub.refusals.add_silently();
-            tracing::debug!(remote, error = %Plain(&error), "dialler left");
+            tracing::debug!(remote, error = %Plain(&error), "an incoming connection closed during the handshake");
         }
         Ok(Err(error)) => hub.refusals.add("it does not follow the protocol", &remote, &error),
         Err(_) => hub.refusals.add(SILENT, &remote, &SILENT),

@@ -39,11 +39,11 @@ const SIZE_BYTES: usize = 4;
 /// A packed body that cannot be unpacked. The session has to end.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum UnpackError {
-    #[error("packed frames were not agreed on")]
+    #[error("received a compressed frame, but compression was not negotiated")]
     NotAgreed,
-    #[error("a packed frame would have {0} bytes")]
+    #[error("a compressed frame has an invalid size of {0} bytes when decompressed")]
     TooLarge(usize),
-    #[error("a packed frame that does not unpack")]
+    #[error("a compressed frame cannot be decompressed")]
     Malformed,
 }
 

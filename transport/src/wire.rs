@@ -220,7 +220,7 @@ pub enum Handshake {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 pub enum Refusal {
     /// The listener speaks other versions.
-    #[error("it speaks versions {version_min} to {version_max} of the protocol only")]
+    #[error("it supports only protocol versions {version_min} to {version_max}")]
     Version {
         /// The lowest version that it speaks.
         version_min: u16,
@@ -238,16 +238,16 @@ pub enum Refusal {
     Malformed,
     /// The listener has a session with this very incarnation. Worth another try: that session may be about to
     /// end.
-    #[error("there is a session already")]
+    #[error("the two nodes already have a session")]
     AlreadyConnected,
     /// Both nodes dialled at the same moment, and the dial of the listener counts.
-    #[error("both dialled at the same moment, and its dial counts")]
+    #[error("both nodes dialled at the same moment, and the other connection is used")]
     SimultaneousDial,
     /// The listener knows a later incarnation of the dialler.
     #[error("it knows a later process with the name of this node")]
     OlderIncarnation,
     /// The lane belongs to no session that is being made.
-    #[error("it is not making the session that the lane belongs to")]
+    #[error("the connection belongs to no session that is being opened")]
     UnknownSession,
     /// The listener is shutting down.
     #[error("it is shutting down")]
@@ -256,7 +256,7 @@ pub enum Refusal {
     #[error("this node is not allowed there")]
     NotAllowed,
     /// The listener has as many peers as it may have. An earlier release takes this for a broken message.
-    #[error("it is connected with as many nodes as it may be")]
+    #[error("it has reached its limit of connected nodes")]
     Full,
 }
 

@@ -351,11 +351,11 @@ pub struct Whole {
 /// Why a fragment is invalid. The session has to end.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum FragmentError {
-    /// The message is larger than a message may be.
-    #[error("a message of {0} bytes is larger than a message may be")]
+    /// The message exceeds the size limit.
+    #[error("a message of {0} bytes exceeds the size limit")]
     TooLarge(usize),
     /// More or larger messages are begun at once than the limits allow.
-    #[error("too many messages, or too large ones, are sent at once")]
+    #[error("the peer is sending too many large messages at once")]
     TooMany,
     /// A fragment of a message that has not begun, or begins again.
     #[error("a fragment of message {0} is out of order")]

@@ -297,19 +297,22 @@ impl State {
                 self.phase = Phase::Closing { reason: DownReason::Idle, until };
                 outbox.push(Output::Goodbye(Goodbye::Idle));
             }
-            Next::Violated => self.violated("it is not its turn to close the session", outbox),
+            Next::Violated => {
+                self.violated("the peer tried to close the session out of turn", outbox)
+            }
         }
     }
 
     fn on_goodbye(&mut self, now: Duration, lane: u8, goodbye: Goodbye, outbox: &mut Vec<Output>) {
         if goodbye.since() > self.version {
-            return self.violated("a goodbye of a later version", outbox);
+            return self.violated("the peer sent a goodbye from a later protocol version", outbox);
         }
         self.on_lane(lane, |lane| lane.has_ended = true);
         if matches!(self.phase, Phase::Open) {
             let has_agreed = self.idling.as_ref().is_some_and(Idling::has_agreed);
             if goodbye == Goodbye::Idle && !has_agreed {
-                return self.violated("it closes a session that is needed", outbox);
+                return self
+                    .violated("the peer closed a session as idle while it was in use", outbox);
             }
             let until = now.saturating_add(GRACE);
             self.is_by_hand = goodbye == Goodbye::Disconnect;
@@ -464,7 +467,7 @@ impl Sequence {
 
 /// A frame that does not follow the one before it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-#[error("frame {seq} came where {expected} was due")]
+#[error("received frame {seq}, but expected frame {expected}")]
 pub struct SequenceGap {
     expected: u32,
     seq: u32,

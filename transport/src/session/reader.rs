@@ -88,7 +88,7 @@ impl<R: Receiver> Reader<R> {
                 Ok(ControlFlow::Break(())) => return,
                 Ok(ControlFlow::Continue(())) => {}
                 Err(why) => {
-                    tracing::warn!(peer = %self.peer, lane, why, "protocol violated");
+                    tracing::warn!(peer = %self.peer, lane, why, "closing the session: the peer violated the protocol");
                     return self.session.handle(Input::Violated(why));
                 }
             }
@@ -303,20 +303,22 @@ impl<R: Receiver> Delivery<R> {
 fn hear(session: &Session, kind: FrameKind, body: &[u8]) -> Result<(), String> {
     match kind {
         FrameKind::Delivered => {
-            let message = wire::decode(body).ok_or("a number that does not decode")?;
+            let message = wire::decode(body).ok_or("a message number that cannot be decoded")?;
             if !session.bulk.on_delivered(message) {
                 return Err(format!("message {message} was never sent"));
             }
         }
         FrameKind::Pulse => {
-            let new: NewPulse = wire::decode(body).ok_or("times that do not decode")?;
+            let new: NewPulse =
+                wire::decode(body).ok_or("heartbeat settings that cannot be decoded")?;
             if !new.pulse.is_possible() {
-                return Err("times that cannot be".to_owned());
+                return Err("invalid heartbeat settings".to_owned());
             }
             session.handle(Input::PulseHeard(new));
         }
         FrameKind::Idle => {
-            let said = wire::decode(body).ok_or("a word about its end that does not decode")?;
+            let said = wire::decode(body)
+                .ok_or("a request to close the session that cannot be decoded")?;
             session.hear_idle(said);
         }
         FrameKind::Envelopes | FrameKind::Heartbeat | FrameKind::Goodbye | FrameKind::Fragment => {}
@@ -325,7 +327,7 @@ fn hear(session: &Session, kind: FrameKind, body: &[u8]) -> Result<(), String> {
 }
 
 fn on_goodbye(session: &Session, lane: u8, body: &[u8]) -> Result<Next, String> {
-    let goodbye = wire::decode(body).ok_or("a goodbye that does not decode")?;
+    let goodbye = wire::decode(body).ok_or("a goodbye that cannot be decoded")?;
     session.handle(Input::GoodbyeHeard { lane, goodbye });
     Ok(Next::End)
 }

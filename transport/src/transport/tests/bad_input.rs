@@ -61,23 +61,29 @@ async fn bytes_that_break_the_protocol_end_their_session_only() {
         bytes
     };
     let bomb = [&u32::MAX.to_le_bytes()[..], &[0; 64]].concat();
-    let packs = |why| if CAN_PACK { why } else { "packed frames were not agreed on" };
+    let packs = |why| {
+        if CAN_PACK {
+            why
+        } else {
+            "received a compressed frame, but compression was not negotiated"
+        }
+    };
     // Why the session ends, the lane, and what the peer sends on it.
     let cases: [(&str, u8, Vec<u8>); 26] = [
-        (packs("a packed frame that does not unpack"), 1, packed(&[1, 0, 0, 0, 0xff])),
-        (packs("a packed frame would have 4294967295 bytes"), 1, packed(&bomb)),
+        (packs("a compressed frame cannot be decompressed"), 1, packed(&[1, 0, 0, 0, 0xff])),
         (
-            "a frame of 131078 bytes is larger than a frame may be",
+            packs("a compressed frame has an invalid size of 4294967295 bytes when decompressed"),
             1,
-            too_large.to_le_bytes().to_vec(),
+            packed(&bomb),
         ),
-        ("a frame of 4294967295 bytes is larger than a frame may be", 0, vec![0xff; 4]),
-        ("a frame of 4294967295 bytes is larger than a frame may be", 1, vec![0xff; 4]),
-        ("a frame of 4294967295 bytes is larger than a frame may be", 2, vec![0xff; 4]),
+        ("a frame of 131078 bytes exceeds the size limit", 1, too_large.to_le_bytes().to_vec()),
+        ("a frame of 4294967295 bytes exceeds the size limit", 0, vec![0xff; 4]),
+        ("a frame of 4294967295 bytes exceeds the size limit", 1, vec![0xff; 4]),
+        ("a frame of 4294967295 bytes exceeds the size limit", 2, vec![0xff; 4]),
         ("a frame of 0 bytes is shorter than its header", 1, vec![0; 4]),
-        ("frames of kind 77 are not known", 1, unknown),
-        ("frame 1 came where 0 was due", 1, envelopes(1, &[b"x"])),
-        ("frame 0 came where 1 was due", 1, envelope().repeat(2)),
+        ("unknown frame kind 77", 1, unknown),
+        ("received frame 1, but expected frame 0", 1, envelopes(1, &[b"x"])),
+        ("received frame 0, but expected frame 1", 1, envelope().repeat(2)),
         ("an envelope that ends outside of its frame", 1, frame(0, FrameKind::Envelopes, &[2, 7])),
         (
             "an envelope that ends outside of its frame",
@@ -90,7 +96,7 @@ async fn bytes_that_break_the_protocol_end_their_session_only() {
         ("Hit the end of buffer, expected more data", 2, frame(0, FrameKind::Fragment, b"")),
         ("a fragment of message 0 is out of order", 2, fragment(0, 0, None, b"x")),
         (
-            "a message of 4294967295 bytes is larger than a message may be",
+            "a message of 4294967295 bytes exceeds the size limit",
             2,
             fragment(0, 0, Some(u32::MAX), b"x"),
         ),
@@ -99,9 +105,13 @@ async fn bytes_that_break_the_protocol_end_their_session_only() {
         ("message 0 was never sent", 0, frame(0, FrameKind::Delivered, &[0])),
         ("a heartbeat with a body", 0, frame(0, FrameKind::Heartbeat, b"x")),
         ("Idle on lane 1", 1, frame(0, FrameKind::Idle, &[2])),
-        ("it is not its turn to close the session", 0, frame(0, FrameKind::Idle, &[2])),
-        ("it closes a session that is needed", 0, frame(0, FrameKind::Goodbye, &[2])),
-        ("a goodbye that does not decode", 0, frame(0, FrameKind::Goodbye, b"\xff")),
+        ("the peer tried to close the session out of turn", 0, frame(0, FrameKind::Idle, &[2])),
+        (
+            "the peer closed a session as idle while it was in use",
+            0,
+            frame(0, FrameKind::Goodbye, &[2]),
+        ),
+        ("a goodbye that cannot be decoded", 0, frame(0, FrameKind::Goodbye, b"\xff")),
     ];
     for net in Net::all() {
         let (a, b) = bystanders(&net).await;
