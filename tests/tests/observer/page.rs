@@ -122,7 +122,7 @@ fn parts_that_have_started_apart_are_not_whole() {
     let _b = Shop::start("shop@b", Some(&a));
     let (_observe, url) = observe(&[&a, &x]);
     let Some(page) = Browser::open(&url) else { return };
-    page.shows("#findings", &["in 2 parts", "shop@a, shop@b | shop@x"]);
+    page.shows("#findings", &["split into 2 parts", "shop@a, shop@b | shop@x"]);
     // It has no peer that could miss it.
     drop(x);
     page.shows("#findings", &["shop@x cannot be reached from this observer"]);
