@@ -196,22 +196,20 @@ async fn the_timeout_of_a_lock_covers_an_outage() {
     }
 }
 
-/// Sequence: the node has an earlier write in flight, so its release is sent only after the claim has read the row.
+/// Sequence: all nodes keep writing, so a release waits behind other writes, and the read of the next claim overtakes it.
 // promise: lock.release
 #[tokio::test(start_paused = true)]
 async fn a_single_try_waits_for_the_release_of_its_own_node() {
     let group = Group::of_three().await;
     let [_, node, _] = group.by_role();
-    let table = numbers(&node).await;
-    for _ in 0..3 {
-        let lock = node.lock(["x", "y"]).timeout(Duration::ZERO).await.unwrap();
+    let mut writers = JoinSet::new();
+    for node in &group.nodes {
+        let table = numbers(node).await;
+        writers.spawn(async move { while table.put(&1, &1).await.is_ok() {} });
+    }
+    for _ in 0..50 {
+        drop(node.lock(["x", "y"]).await.unwrap());
+        let _held = node.lock(["z", "y"]).timeout(Duration::ZERO).await.unwrap();
         assert_fails!(node.lock(["y"]).timeout(Duration::ZERO).await, TableError::Busy { .. });
-        group.silence(&node);
-        assert!(timeout(SECOND / 10, table.put(&1, &1)).await.is_err());
-        drop(lock);
-        let next = tokio::spawn(node.lock(["z", "y"]).timeout(Duration::ZERO).into_future());
-        sleep(SECOND / 10).await;
-        group.heal(&node).await;
-        drop(next.await.unwrap().unwrap());
     }
 }

@@ -7,7 +7,8 @@ use std::time::Duration;
 use starlings::inspection::InspectorMethods as _;
 use starlings::prelude::*;
 use starlings::until;
-use tokio::time::{sleep, timeout};
+use tokio::task::JoinSet;
+use tokio::time::sleep;
 
 use crate::group::{DEADLINE, Group, Idle, IdleMethods as _, alone, assert_fails, numbers};
 
@@ -152,22 +153,50 @@ impl Claimant {
     }
 }
 
-/// Sequence: the node has an earlier write in flight, so the name is released only after the next instance has asked.
+/// Sequence: all nodes keep writing, so the name is still being released when the next instance asks for it.
 // promise: lock.release
 #[tokio::test(start_paused = true)]
 async fn an_actor_that_is_restarted_after_a_crash_gets_its_strong_name_again() {
+    const CRASHES: usize = 50;
     let group = Group::of_three().await;
     let [_, node, _] = group.by_role();
-    let one_restart = Supervisor::one_for_one().intensity(1, DEADLINE);
-    let supervisor = one_restart.child(spec::<Claimant>(())).start(&node).await.unwrap();
+    let mut writers = JoinSet::new();
+    for node in &group.nodes {
+        let table = numbers(node).await;
+        writers.spawn(async move { while table.put(&1, &1).await.is_ok() {} });
+    }
+    let no_failed_start = Supervisor::one_for_one().intensity(CRASHES, DEADLINE);
+    let supervisor = no_failed_start.child(spec::<Claimant>(())).start(&node).await.unwrap();
     let owner = async || node.tables().whereis_strong("claimed").await.unwrap();
-    let first = owner().await.unwrap();
     let table = numbers(&node).await;
-    group.silence(&node);
-    assert!(timeout(Duration::from_millis(100), table.put(&1, &1)).await.is_err());
-    node.kill(&first);
-    sleep(Duration::from_millis(100)).await;
-    group.heal(&node).await;
-    until(DEADLINE, async || owner().await.is_some_and(|pid| pid != first)).await.unwrap();
-    assert!(node.is_alive(supervisor.any()));
+    for _ in 0..CRASHES {
+        let last = owner().await.unwrap();
+        node.kill(&last);
+        // The writers keep the paused clock from advancing, so this cannot sleep.
+        while owner().await.is_none_or(|pid| pid == last) {
+            assert!(node.is_alive(supervisor.any()));
+            table.put(&2, &2).await.unwrap();
+        }
+    }
+}
+
+/// Sequence: a task learns of the exit before the task that releases the name does.
+// promise: lock.release
+#[tokio::test(start_paused = true)]
+async fn a_strong_name_can_be_claimed_as_soon_as_its_owner_is_down() {
+    let node = alone().await;
+    let first = node.spawn::<Idle>(()).await.unwrap();
+    let second = node.spawn::<Idle>(()).await.unwrap();
+    let down = node.monitor(&first);
+    let _ = node.register_strong("billing", &first).await.unwrap();
+    let claiming = node.run({
+        let node = node.clone();
+        async move {
+            down.await;
+            node.register_strong("billing", &second).await.map(drop)
+        }
+    });
+    sleep(Duration::from_secs(1)).await;
+    first.quit().unwrap();
+    claiming.await.unwrap().unwrap();
 }

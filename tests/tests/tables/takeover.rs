@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use starlings::prelude::*;
 use starlings::{OnConflict, until};
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout};
 
 use crate::group::{DEADLINE, Group, LIST, alone, assert_fails};
 use crate::ledger::{
@@ -90,7 +90,7 @@ async fn an_instance_whose_save_is_refused_exits_and_is_started_again() {
     sleep(SECOND / 2).await;
     rival_adds(&node, 2).await;
     assert_eq!(refused.await.unwrap(), Err("Replaced".to_owned()));
-    assert_eq!(exit.await.reason.kind(), ExitReason::REPLACED);
+    assert_eq!(timeout(DEADLINE, exit).await.unwrap().reason.kind(), ExitReason::REPLACED);
     assert_eq!(entries(&node).await, [2]);
     assert!(node.is_alive(supervisor.any()));
 }
