@@ -17,7 +17,7 @@ use dashmap::DashMap;
 use starlings_replication::proto::Output;
 use starlings_replication::{Closed, Driver, Effects, Scoped};
 use starlings_runtime::{
-    Actor, AnyPid, Call, CallError, CastError, ChildSpec, Node, PendingCall, Pid, Remote,
+    Actor, AnyPid, Call, CallError, CastError, ChildSpec, Node, PendingCall, Pid, Remote, check_of,
     encode_cast,
 };
 
@@ -321,10 +321,13 @@ impl Groups {
         message: &A::Message,
     ) -> Result<usize, CastError> {
         let key = Key::new(group).map_err(|error| CastError::BadMessage(error.to_string()))?;
+        let (method, payload) = encode_cast::<A>(message)?;
         let cast = fanout::Cast {
             scope: &self.0.effects().scope,
             group: &key,
-            cast: encode_cast::<A>(message)?,
+            method,
+            check: check_of::<A>(message),
+            payload: &payload,
         };
         let members = self.look(group);
         let sent = members.nodes().filter(|node| cast.send(self.0.node(), node).is_ok());

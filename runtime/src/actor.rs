@@ -21,9 +21,10 @@ use crate::message::mailbox::{self, Overflow};
 use crate::message::reply::ReplyTo;
 use crate::reason::ExitReason;
 use crate::remote::envelope::Envelope;
+use crate::remote::fingerprint::Checks;
 use crate::remote::invoking::Invoker;
 use crate::remote::round_trip::RoundTrip;
-use crate::remote::wire::MethodKey;
+use crate::remote::wire::{MethodId, MethodKey};
 
 /// The result of `init` and of handlers. An error ends the actor, and is its exit reason.
 pub type Result<T, E = ExitReason> = std::result::Result<T, E>;
@@ -173,6 +174,13 @@ pub trait Remote: Actor {
         None
     }
 
+    /// The checks of its methods and of `init`. Without them, messages are compared by their keys alone.
+    #[doc(hidden)]
+    #[must_use]
+    fn checks() -> Option<&'static Checks> {
+        None
+    }
+
     /// Has the invoker make and send a message of a method; `None` if nothing was sent.
     #[doc(hidden)]
     fn invoke(method: usize, invoker: &mut impl Invoker<Self>) -> Option<()> {
@@ -226,6 +234,7 @@ pub struct Method {
 pub struct Wire<A: Actor> {
     pub(crate) name: &'static str,
     pub(crate) methods: fn() -> &'static [Method],
+    pub(crate) checks: fn() -> Option<&'static Checks>,
     pub(crate) method: fn(&A::Message) -> usize,
     pub(crate) encode: fn(&A::Message, &mut Envelope) -> std::result::Result<(), postcard::Error>,
     pub(crate) decode: DecodeMessage<A>,
@@ -241,6 +250,7 @@ impl<A: Remote> Wire<A> {
         Self {
             name: A::NAME,
             methods: A::methods,
+            checks: A::checks,
             method: A::method,
             encode: A::encode,
             decode: A::decode,
@@ -249,9 +259,12 @@ impl<A: Remote> Wire<A> {
 }
 
 impl<A: Actor> Wire<A> {
-    /// The key of the method that `message` is for.
-    pub(crate) fn key(&self, message: &A::Message) -> Option<MethodKey> {
-        (self.methods)().get((self.method)(message)).map(|method| method.key)
+    /// The method that `message` is for.
+    #[inline]
+    pub(crate) fn identify(&self, message: &A::Message) -> Option<MethodId> {
+        let index = (self.method)(message);
+        let key = (self.methods)().get(index)?.key;
+        Some(MethodId { type_name: self.name, key, check: Checks::method((self.checks)(), index) })
     }
 }
 

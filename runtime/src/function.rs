@@ -25,7 +25,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use crate::node::Node;
-use crate::remote::fingerprint::{self, Shape};
+use crate::remote::fingerprint::{self, Checks, Shape};
 use crate::remote::round_trip::RoundTrip;
 use crate::remote::wire::MethodKey;
 
@@ -57,6 +57,13 @@ pub trait RemoteFunction: Send + Sync + 'static {
     #[doc(hidden)]
     #[must_use]
     fn trips() -> Option<&'static FunctionTrips> {
+        None
+    }
+
+    /// The checks of its arguments and output. Without them, requests are compared by their keys alone.
+    #[doc(hidden)]
+    #[must_use]
+    fn checks() -> Option<&'static Checks> {
         None
     }
 

@@ -108,12 +108,14 @@ pub use remote::carrier::{
 pub use remote::decoding::Origin;
 pub use remote::envelope::Envelope;
 #[doc(hidden)]
-pub use remote::fingerprint::{Shape, method_key_of};
+pub use remote::fingerprint::{Checks, Shape, method_key_of};
 pub use remote::fingerprint::{method_key, shape};
 pub use remote::ingress::{Ingress, ProtocolViolation, SessionIngress};
 #[doc(hidden)]
 pub use remote::invoking::Invoker;
 pub use remote::limits::PeerLimits;
+#[doc(hidden)]
+pub use remote::lookup::check_of;
 pub use remote::lookup::encode_cast;
 pub use remote::needs::Hold;
 pub use remote::on::On;
@@ -122,6 +124,8 @@ pub use remote::round_trip::RoundTrip;
 pub use remote::route::KEPT_ENVELOPE_BYTES_MAX;
 #[doc(hidden)]
 pub use remote::travels::Travels;
+#[doc(hidden)]
+pub use remote::wire::Check;
 pub use remote::wire::{CallRef, MethodKey, append, append_bytes, decode};
 #[doc(hidden)]
 pub use remote::wire::{

@@ -42,7 +42,7 @@ use crate::node::leaving::Progress;
 use crate::node::membership::Membership;
 use crate::node::names::{NameTable, RegisterError};
 use crate::node::registry::RegistryPort;
-use crate::node::types::{Schemas, SpawnableType, TypeTable};
+use crate::node::types::{SpawnableType, TypeTable};
 use crate::pid::{AnyPid, Pid, PidParseError, PidText};
 use crate::reason::ExitReason;
 use crate::remote::carrier::{Carrier, LaneKey};
@@ -273,10 +273,6 @@ impl Node {
 
     pub(crate) fn followers(&self) -> &RwLock<Arc<Vec<Arc<dyn Follower>>>> {
         &self.0.followers
-    }
-
-    pub(crate) fn schemas(&self) -> Schemas {
-        self.0.types.schemas()
     }
 
     pub(crate) fn types(&self) -> &TypeTable {

@@ -95,6 +95,12 @@ impl<R: Receiver> Hub<R> {
         &self.receiver
     }
 
+    /// The runtime's greeting for a lane whose version is chosen. Only the control lane has one.
+    pub(crate) fn greeting(&self, lane: u8, version: Option<u16>) -> Vec<u8> {
+        let version = version.filter(|_| lane == CONTROL_LANE);
+        version.map(|version| self.receiver.greeting(version)).unwrap_or_default()
+    }
+
     pub(crate) fn listener(&self) -> Option<Arc<dyn PipeListener>> {
         self.board.lock().listener.clone()
     }

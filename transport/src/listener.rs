@@ -17,7 +17,7 @@ use crate::proto::peers::{Input, SessionKey, Side};
 use crate::proto::places::Room;
 use crate::receiver::Receiver;
 use crate::refusals::{ROUND, SILENT, has_left};
-use crate::wire::{self, CONTROL_LANE, Opening, Refusal};
+use crate::wire::{self, Opening, Refusal};
 
 /// Handshakes of accepted connections that run at once. Count. A further connection takes the place of one
 /// that takes long: see [`crate::proto::places`]. A quarter of the descriptors that a process usually may
@@ -136,7 +136,7 @@ async fn handshake<R: Receiver>(
                     }
                     let verdict = hub.admit(claim.clone(), &connection.remote_address);
                     answer = Some(match verdict {
-                        Ok(()) => admit(hub, claim, &mut admitted),
+                        Ok(()) => admit(hub, claim, listener.version(), &mut admitted),
                         Err(refusal) => ListenerInput::Refused(refusal),
                     });
                 }
@@ -165,12 +165,10 @@ async fn handshake<R: Receiver>(
 fn admit<'a, R: Receiver>(
     hub: &'a Arc<Hub<R>>,
     claim: Claim,
+    version: Option<u16>,
     admitted: &mut Option<Admitted<'a, R>>,
 ) -> ListenerInput {
-    let greeting = match claim.lane {
-        CONTROL_LANE => hub.receiver().greeting(),
-        _ => Vec::new(),
-    };
+    let greeting = hub.greeting(claim.lane, version);
     *admitted = Some(Admitted { hub, claim, is_joined: false });
     ListenerInput::Admitted { greeting }
 }

@@ -7,6 +7,7 @@ use starlings_runtime::{
 };
 
 use crate::frame::Envelopes;
+use crate::wire::CHECKS_SINCE;
 
 /// The runtime of one node. See [`Ingress`].
 pub(crate) trait Receiver: Send + Sync + 'static {
@@ -14,7 +15,8 @@ pub(crate) trait Receiver: Send + Sync + 'static {
 
     fn local(&self) -> &NodeInstance;
 
-    fn greeting(&self) -> Vec<u8>;
+    /// The greeting for a session of this version.
+    fn greeting(&self, version: u16) -> Vec<u8>;
 
     fn session_up(
         &self,
@@ -52,8 +54,8 @@ impl Receiver for Ingress {
         self.local()
     }
 
-    fn greeting(&self) -> Vec<u8> {
-        self.greeting()
+    fn greeting(&self, version: u16) -> Vec<u8> {
+        if version >= CHECKS_SINCE { self.greeting_with_checks() } else { self.greeting() }
     }
 
     fn session_up(

@@ -85,7 +85,7 @@ impl Receiver for FakeRuntime {
         &self.local
     }
 
-    fn greeting(&self) -> Vec<u8> {
+    fn greeting(&self, _: u16) -> Vec<u8> {
         self.greeting.clone()
     }
 

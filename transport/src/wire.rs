@@ -16,8 +16,11 @@ pub const VERSION_MIN: u16 = 3;
 
 /// The highest version of the protocol that this code speaks. New in 4: both ends can agree to close an idle
 /// session. New in 5: a proof holds for one encrypted channel only. New in 6: a process is told that a later one
-/// has taken its place. New in 7: the service lane.
-pub const VERSION_MAX: u16 = 7;
+/// has taken its place. New in 7: the service lane. New in 8: the checks of methods.
+pub const VERSION_MAX: u16 = 8;
+
+/// The version from which on greetings and envelopes carry the checks of methods.
+pub const CHECKS_SINCE: u16 = 8;
 
 /// The version from which on a session has a service lane, before its bulk lane. It is a user lane that threads of the
 /// transport read and write. The count of lanes in a handshake leaves it out.
@@ -116,7 +119,7 @@ impl Versions {
     }
 }
 
-/// Opens one lane of a session. Its layout is that of the lowest version that the dialler speaks; 3 to 7 have
+/// Opens one lane of a session. Its layout is that of the lowest version that the dialler speaks; 3 to 8 have
 /// the same.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Hello {

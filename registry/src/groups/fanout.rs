@@ -5,11 +5,12 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use serde_bytes::Bytes;
-use starlings_replication::proto::batch::{Batch, Need};
+use serde::Deserialize;
+use serde_bytes::{ByteBuf, Bytes};
+use starlings_replication::proto::batch::{Batch, Message, Need};
 use starlings_replication::proto::{Input, Machine, Output};
 use starlings_replication::{Driver, Effects, Service, cast, child};
-use starlings_runtime::{CastError, ChildSpec, MethodKey, Node, NodeInstance};
+use starlings_runtime::{CastError, Check, ChildSpec, MethodKey, Node, NodeInstance};
 
 use super::Groups;
 use crate::key::Key;
@@ -24,26 +25,30 @@ const CAST: u32 = 1;
 pub(super) struct Cast<'a> {
     pub(super) scope: &'a str,
     pub(super) group: &'a Key,
-    pub(super) cast: (MethodKey, Vec<u8>),
+    pub(super) method: MethodKey,
+    pub(super) check: Check<'a>,
+    pub(super) payload: &'a [u8],
 }
 
 impl Cast<'_> {
     /// Sends the cast to the members on one node.
     pub(super) fn send(&self, node: &Node, to: &NodeInstance) -> Result<(), CastError> {
-        let (method, payload) = &self.cast;
         if to == node.instance() {
-            deliver(node, self.scope, self.group, *method, payload);
+            self.deliver(node);
             return Ok(());
         }
-        let body = (self.scope, self.group, method, Bytes::new(payload));
+        let body = (self.scope, self.group, self.method, Bytes::new(self.payload));
+        // The check comes last, where earlier builds skip it.
+        let body = (body, Bytes::new(self.check.0));
         cast(node, &to.node, FANOUT, Batch::of(CAST, Need::Required, &body))
     }
-}
 
-fn deliver(node: &Node, scope: &str, group: &Key, method: MethodKey, payload: &[u8]) {
-    let groups = Groups::find(node, scope);
-    for pid in groups.map(|groups| groups.local_members(group.as_str())).unwrap_or_default() {
-        node.deliver_encoded(&pid, method, payload);
+    /// Delivers the cast to the members on this node.
+    fn deliver(&self, node: &Node) {
+        let Some(groups) = Groups::find(node, self.scope) else { return };
+        for pid in groups.local_members(self.group.as_str()) {
+            node.deliver_encoded(&pid, self.method, self.check, self.payload);
+        }
     }
 }
 
@@ -60,22 +65,38 @@ pub fn fanout() -> ChildSpec {
 #[derive(Debug)]
 struct Receiver;
 
-/// A cast that came in: scope, group, method, payload.
-type Received = (String, Key, MethodKey, Vec<u8>);
+/// A cast that came in.
+#[derive(Debug, Deserialize)]
+struct Received {
+    scope: String,
+    group: Key,
+    method: MethodKey,
+    payload: ByteBuf,
+    /// Follows the other fields, unless the sender is an earlier build.
+    #[serde(skip)]
+    check: ByteBuf,
+}
+
+impl Received {
+    fn read(message: &Message<'_>) -> Option<Self> {
+        let (mut cast, rest) = message.read::<Self>()?;
+        if !rest.is_empty() {
+            cast.check = Message { body: rest, ..*message }.read()?.0;
+        }
+        Some(cast)
+    }
+}
 
 impl Machine for Receiver {
     type Event = Received;
 
     fn handle(&mut self, _: Duration, input: Input<'_>, outbox: &mut Vec<Output<Received>>) {
         if let Input::Received { from, message } = input {
-            let cast = (message.number == CAST)
-                .then(|| message.read::<(String, Key, MethodKey, serde_bytes::ByteBuf)>());
+            let cast = (message.number == CAST).then(|| Received::read(&message));
             outbox.extend(match cast {
                 None => Output::unknown(from, &message),
                 Some(None) => Some(Output::refusal(from, &message, "the cast is malformed")),
-                Some(Some(((scope, group, method, payload), _))) => {
-                    Some(Output::Event((scope, group, method, payload.into_vec())))
-                }
+                Some(Some(cast)) => Some(Output::Event(cast)),
             });
         }
     }
@@ -91,7 +112,7 @@ struct Deliver;
 
 impl Effects<Receiver> for Deliver {
     fn on_event(&self, node: &Node, _: &mut Receiver, event: Received) {
-        let (scope, group, method, payload) = event;
-        deliver(node, &scope, &group, method, &payload);
+        let Received { scope, group, method, payload, check } = &event;
+        Cast { scope, group, method: *method, check: Check(check), payload }.deliver(node);
     }
 }

@@ -6,7 +6,7 @@ mod remote;
 use calling::{context, invoke, outcome};
 use proc_macro2::TokenStream;
 use quote::{format_ident, quote};
-pub(crate) use remote::travels;
+pub(crate) use remote::{checks_function, travels};
 use syn::Ident;
 
 use crate::parse::{Actor, Function, Kind, Method};

@@ -10,7 +10,7 @@ use syn::{
     parse_quote, parse2,
 };
 
-use crate::expand::travels;
+use crate::expand::{checks_function, travels};
 use crate::parse::wire_name;
 
 /// The options in `#[remote(…)]`.
@@ -152,8 +152,12 @@ fn expand(options: &Options, function: &ItemFn, params: &[Param], output: &Type)
         .filter_map(|it| if it.is_node() { Some(&node) } else { given.next() })
         .collect();
     let wait = function.sig.asyncness.map(|_| quote!(.await));
-    let shapes = types.iter().map(|ty| travels(rt, ty, &quote!(shape())));
+    let shapes: Vec<_> = types.iter().map(|ty| travels(rt, ty, &quote!(shape()))).collect();
     let output_shape = travels(rt, output, &quote!(shape()));
+    let checks = quote! {
+        #rt::Checks::new(#name, &[#(#shapes),*]).with_method("run", &[#(#shapes),*], &#output_shape, &[])
+    };
+    let checks = checks_function(rt, &checks);
     let run = quote! {
         async fn run(#args_pat: #args_ty, #node: &#rt::Node) -> #output {
             Self::here(#(#passed),*) #wait
@@ -191,6 +195,7 @@ fn expand(options: &Options, function: &ItemFn, params: &[Param], output: &Type)
             }
 
             #run
+            #checks
         }
     }
 }

@@ -10,19 +10,20 @@ use crate::life::spawn_reply::SpawnReply;
 use crate::node::Node;
 use crate::node::types::{SpawnableType, TypeOf};
 use crate::remote::decoding::{self, Source};
-use crate::remote::wire::{self, CallRef, MethodKey, RunRequest};
+use crate::remote::fingerprint::Checks;
+use crate::remote::wire::{self, CallRef, Check, MethodId, MethodKey, RunRequest};
 
 /// A function that can be run with encoded arguments.
 pub(crate) trait RunnableFunction: Send + Sync {
-    /// The key of its arguments and output.
-    fn run_key(&self) -> MethodKey;
+    /// Whether its arguments and output have the schema that a request was encoded with.
+    fn has_schema(&self, key: MethodKey, check: Check<'_>) -> bool;
 
     /// Decodes the arguments and runs the function. The output answers `call`.
     fn run(&self, source: Source<'_>, args: &[u8], call: CallRef);
 }
 
 /// Handles a request of another node to run a function.
-pub(crate) fn on_run(source: Source<'_>, request: RunRequest, args: &[u8]) {
+pub(crate) fn on_run(source: Source<'_>, request: RunRequest, check: Check<'_>, args: &[u8]) {
     let RunRequest { call, name, key } = request;
     let node = source.node;
     let spawnable = node.spawnable(&name);
@@ -30,7 +31,9 @@ pub(crate) fn on_run(source: Source<'_>, request: RunRequest, args: &[u8]) {
     let error = match spawnable.as_ref().and_then(|spawnable| spawnable.function()) {
         Some(_) if !allowed => RunError::NotAllowed(node.name().clone()),
         Some(_) if node.is_leaving() => RunError::ShuttingDown,
-        Some(function) if function.run_key() == key => return function.run(source, args, call),
+        Some(function) if function.has_schema(key, check) => {
+            return function.run(source, args, call);
+        }
         Some(_) => RunError::BadArguments("the function has another schema here".to_owned()),
         None => {
             let (node, known) = (node.name().clone(), node.function_names());
@@ -53,8 +56,8 @@ impl<F: RemoteFunction> Registered<F> {
 }
 
 impl<F: RemoteFunction> RunnableFunction for Registered<F> {
-    fn run_key(&self) -> MethodKey {
-        self.run_key
+    fn has_schema(&self, key: MethodKey, check: Check<'_>) -> bool {
+        self.run_key == key && Checks::method(F::checks(), 0).agrees_with(check)
     }
 
     fn run(&self, source: Source<'_>, args: &[u8], call: CallRef) {
@@ -81,12 +84,12 @@ impl<F: RemoteFunction> SpawnableType for Registered<F> {
         std::any::type_name::<F>()
     }
 
-    fn args_key(&self) -> MethodKey {
-        self.actor.args_key()
+    fn init(&self) -> MethodId {
+        self.actor.init()
     }
 
-    fn keys(&self) -> Vec<MethodKey> {
-        vec![self.run_key]
+    fn methods(&self) -> Vec<MethodId> {
+        self.actor.methods()
     }
 
     fn start(&self, source: Source<'_>, args: &[u8], spawn_reply: SpawnReply) {

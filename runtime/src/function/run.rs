@@ -18,6 +18,7 @@ use crate::node::Node;
 use crate::panics::hand_over;
 use crate::remote::carrier::BoxFuture;
 use crate::remote::decoding::{self, Source};
+use crate::remote::fingerprint::Checks;
 use crate::remote::on::On;
 use crate::remote::round_trip;
 use crate::remote::route::copied;
@@ -164,7 +165,7 @@ async fn run_there<F: RemoteFunction>(
     let _forget = peer.forget_later(call);
     let request = RunRequest { call, name: F::NAME.to_owned(), key: F::key() };
     let header = Header::Run(request);
-    peer.request(&header, &mut copied(args))
+    peer.request(&header, Checks::method(F::checks(), 0), &mut copied(args))
         .map_err(|error| RunError::from_unsent(error, place))?;
     answer.await.map_err(|_closed| no_connection())?
 }

@@ -25,6 +25,7 @@ use crate::pid::Place;
 use crate::reason::ExitReason;
 use crate::remote::carrier::LaneKey;
 use crate::remote::envelope::Envelope;
+use crate::remote::fingerprint::Checks;
 use crate::remote::limits::{Permit, RUN};
 use crate::remote::peer::Peer;
 use crate::remote::round_trip::RoundTrip;
@@ -100,6 +101,10 @@ impl<F: RemoteFunction> Remote for Running<F> {
 
     fn args_trip() -> Option<&'static RoundTrip> {
         F::trips().map(|trips| &trips.args)
+    }
+
+    fn checks() -> Option<&'static Checks> {
+        F::checks()
     }
 
     fn method(message: &Infallible) -> usize {

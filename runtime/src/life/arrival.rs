@@ -10,11 +10,18 @@ use crate::message::queue::Queue;
 use crate::message::reply::{CallBack, RemoteReply, ReplyTo};
 use crate::pid::AnyPid;
 use crate::remote::decoding::{self, Source};
+use crate::remote::fingerprint::Checks;
 use crate::remote::pause::ReceiverKey;
-use crate::remote::wire::MethodKey;
+use crate::remote::wire::{Check, MethodKey};
 
 /// An encoded message: its method and its arguments.
-pub(crate) type Cast<'a> = (MethodKey, &'a [u8]);
+#[derive(Clone, Copy)]
+pub(crate) struct Cast<'a> {
+    pub(crate) key: MethodKey,
+    /// Empty if the sender has compared it with this node's greeting.
+    pub(crate) check: Check<'a>,
+    pub(crate) payload: &'a [u8],
+}
 
 impl<A: Actor> ActorCell<A> {
     /// Decodes and enqueues casts, in order. Casts that do not decode are counted and dropped.
@@ -33,7 +40,7 @@ impl<A: Actor> ActorCell<A> {
             for cast in casts {
                 let take = |message| messages.push(Item::new(message, self.trace()));
                 match self.decode(*cast, None, take) {
-                    Ok(()) => bytes += cast.1.len(),
+                    Ok(()) => bytes += cast.payload.len(),
                     Err(error) => self.note_refused(source, &error),
                 }
             }
@@ -58,7 +65,7 @@ impl<A: Actor> ActorCell<A> {
         back: &Arc<CallBack>,
     ) -> Verdict {
         // Counted for a call without arguments too, since its answer needs memory.
-        let bytes = call.1.len() + size_of::<CallBack>();
+        let bytes = call.payload.len() + size_of::<CallBack>();
         let take = |message| {
             if drops::<A>() {
                 self.push_sized(message, bytes)?;
@@ -87,7 +94,7 @@ impl<A: Actor> ActorCell<A> {
     /// Decodes and enqueues a cast. A cast that does not decode, or that meets a full mailbox, is counted and
     /// dropped.
     pub(super) fn take_here(&self, source: Source<'_>, cast: Cast<'_>) {
-        let take = |message| self.push_sized(message, cast.1.len());
+        let take = |message| self.push_sized(message, cast.payload.len());
         let outcome = decoding::decode_from(source, || Ok(self.decode(cast, None, take)??));
         if let Err(error) = outcome {
             self.note_refused(source, &error);
@@ -102,13 +109,16 @@ impl<A: Actor> ActorCell<A> {
     #[inline]
     fn decode<T>(
         &self,
-        (key, payload): Cast<'_>,
+        Cast { key, check, payload }: Cast<'_>,
         back: Option<RemoteReply>,
         take: impl FnOnce(A::Message) -> T,
     ) -> Result<T, CallError> {
         let wire: Wire<A> = A::wire().ok_or(CallError::NoProc)?;
         let method = (wire.methods)().iter().position(|method| method.key == key);
-        let Some(method) = method else {
+        let agrees = |method: &usize| {
+            check.0.is_empty() || check.agrees_with(Checks::method((wire.checks)(), *method))
+        };
+        let Some(method) = method.filter(agrees) else {
             return Err(CallError::BadMessage(format!(
                 "{} has no method with this schema here",
                 wire.name

@@ -141,7 +141,7 @@ fn send_remote<A: Actor, R: Send + 'static>(
         return Err(CastError::NoProc);
     }
     let (wire, decode) = A::wire().zip(decode).ok_or_else(local_only::<A>)?;
-    let key = wire.key(message).ok_or_else(local_only::<A>)?;
+    let method = wire.identify(message).ok_or_else(local_only::<A>)?;
     let no_connection = || CastError::NoConnection(peer.instance().node.clone());
     let node = peer.owner().ok_or_else(no_connection)?;
     let is_apart = peer.apart.load(Ordering::Relaxed) == to;
@@ -153,7 +153,7 @@ fn send_remote<A: Actor, R: Send + 'static>(
     let header = |method| Header::Call { to, method, call, deadline_ms };
     let mut payload = |out: &mut Envelope| (wire.encode)(message, out);
     let receiver = ReceiverKey::of_actor(to);
-    if let Err(error) = peer.send_method(lane, receiver, (wire.name, key), header, &mut payload) {
+    if let Err(error) = peer.send_method(lane, receiver, method, header, &mut payload) {
         // No answer comes to a call that was not sent, and its slot would keep the session open.
         drop(peer.take_slot(call));
         return Err(error);

@@ -8,7 +8,7 @@ use crate::pid::{Pid, Place};
 use crate::remote::carrier::LaneKey;
 use crate::remote::envelope::Envelope;
 use crate::remote::pause::ReceiverKey;
-use crate::remote::wire::{Header, MethodKey};
+use crate::remote::wire::{Header, MethodId};
 
 impl<A: Actor> Pid<A> {
     /// Sends a message and does not wait.
@@ -46,7 +46,7 @@ impl<A: Actor> Pid<A> {
                 match self.cast_remote(&message) {
                     Err(CastError::Overloaded) => {
                         let (_, method) = method::<A>(&message)?;
-                        any.home().ready(ReceiverKey::of_actor(any.serial()), method).await;
+                        any.home().ready(ReceiverKey::of_actor(any.serial()), method.key).await;
                     }
                     sent => return sent,
                 }
@@ -66,21 +66,21 @@ impl<A: Actor> Pid<A> {
         if any.is_local() {
             return Err(CastError::NoProc);
         }
-        let (wire, key) = method::<A>(message)?;
+        let (wire, method) = method::<A>(message)?;
         let to = any.serial();
         let header = |method| Header::Cast { to, method };
         let mut payload = |out: &mut Envelope| (wire.encode)(message, out);
         let receiver = ReceiverKey::of_actor(to);
         let lane = LaneKey::of_sender().to::<A>();
-        any.home().send_method(lane, receiver, (wire.name, key), header, &mut payload)
+        any.home().send_method(lane, receiver, method, header, &mut payload)
     }
 }
 
-/// The wire functions of the actor, and the key of the method that a message is for.
-fn method<A: Actor>(message: &A::Message) -> Result<(Wire<A>, MethodKey), CastError> {
+/// The wire functions of the actor, and the method that a message is for.
+fn method<A: Actor>(message: &A::Message) -> Result<(Wire<A>, MethodId), CastError> {
     let wire = A::wire().ok_or_else(local_only::<A>)?;
-    let key = wire.key(message).ok_or_else(local_only::<A>)?;
-    Ok((wire, key))
+    let method = wire.identify(message).ok_or_else(local_only::<A>)?;
+    Ok((wire, method))
 }
 
 pub(crate) fn local_only<A: Actor>() -> CastError {

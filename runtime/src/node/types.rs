@@ -16,8 +16,8 @@ use crate::identity::NodeId;
 use crate::life::spawn_reply::SpawnReply;
 use crate::panics::catch_panic;
 use crate::remote::decoding::{self, Source};
-use crate::remote::fingerprint;
-use crate::remote::wire::{self, MethodKey, MethodRef};
+use crate::remote::fingerprint::{self, Checks};
+use crate::remote::wire::{self, Check, MethodId, MethodKey, MethodRef};
 
 /// The spawnable types and the functions of a node, by wire name.
 #[derive(Debug, Clone, Default)]
@@ -25,8 +25,8 @@ pub(crate) struct TypeTable {
     rule: SpawnRule,
     types: BTreeMap<&'static str, Arc<dyn SpawnableType>>,
     /// The methods of the node's own services, which no node can spawn.
-    services: BTreeSet<MethodKey>,
-    /// The keys of [`TypeTable::schemas`], in order: other nodes refer to them by position.
+    services: Vec<MethodId>,
+    /// The keys of [`TypeTable::announced`], in order: other nodes refer to them by position.
     listed: Vec<MethodKey>,
 }
 
@@ -69,7 +69,7 @@ impl TypeTable {
     }
 
     pub(crate) fn announce<A: Remote>(&mut self) {
-        self.services.extend(A::methods().iter().map(|method| method.key));
+        self.services.extend(methods_of::<A>());
     }
 
     fn add_named(
@@ -125,7 +125,7 @@ impl TypeTable {
 
     /// Completes the table: from here on, the schemas for other nodes are fixed.
     pub(crate) fn sealed(mut self) -> Self {
-        self.listed = self.schemas().keys.into_iter().collect();
+        self.listed = self.announced().into_keys().collect();
         self
     }
 
@@ -137,18 +137,27 @@ impl TypeTable {
         }
     }
 
-    /// The schemas that this node sends when a session opens. Functions are left out: each has one schema,
-    /// which is compared on the node that runs it.
+    /// The schemas that this node sends when a session opens.
     pub(crate) fn schemas(&self) -> Schemas {
-        let mut schemas = Schemas::default();
-        schemas.types.extend([NOTICES, TRACED_REQUESTS, WIDE_TRACES].map(ToOwned::to_owned));
-        schemas.keys.extend(&self.services);
-        let types = self.types.iter().filter(|(_, spawnable)| spawnable.function().is_none());
-        for (name, spawnable) in types {
-            schemas.types.insert((*name).to_owned());
-            schemas.keys.extend(spawnable.keys());
+        let marks = [NOTICES, TRACED_REQUESTS, WIDE_TRACES].map(ToOwned::to_owned);
+        let types = marks.into_iter().chain(self.names()).collect();
+        Schemas { types, keys: self.listed.iter().copied().collect() }
+    }
+
+    /// The checks that belong to the keys of [`TypeTable::schemas`], in their order.
+    pub(crate) fn checks(&self) -> Vec<&'static [u8]> {
+        self.announced().into_values().map(|check| check.0).collect()
+    }
+
+    /// The methods that a greeting lists. Functions are left out: each has one schema, which is compared on the node
+    /// that runs it.
+    fn announced(&self) -> BTreeMap<MethodKey, Check<'static>> {
+        let mut methods = self.services.clone();
+        for spawnable in self.types.values().filter(|spawnable| spawnable.function().is_none()) {
+            methods.extend(spawnable.methods());
+            methods.push(spawnable.init());
         }
-        schemas
+        methods.into_iter().map(|method| (method.key, method.check)).collect()
     }
 }
 
@@ -180,50 +189,107 @@ pub(crate) struct PeerSchemas {
     pub(crate) takes_wide_traces: bool,
     /// See [`NOTICES`].
     pub(crate) takes_notices: bool,
-    /// The position of each key in the order of all keys.
-    places: HashMap<MethodKey, u32, foldhash::fast::RandomState>,
+    /// Whether the peer accepts envelopes that begin with a check.
+    takes_checks: bool,
+    methods: HashMap<MethodKey, Listed, foldhash::fast::RandomState>,
 }
 
-impl From<Schemas> for PeerSchemas {
-    fn from(Schemas { mut types, keys }: Schemas) -> Self {
-        let takes_traced_requests = types.remove(TRACED_REQUESTS);
-        let takes_wide_traces = types.remove(WIDE_TRACES);
-        let takes_notices = types.remove(NOTICES);
-        let places = keys.into_iter().zip(0..).collect();
-        Self { types, takes_traced_requests, takes_wide_traces, takes_notices, places }
-    }
+/// A method in the greeting of a peer.
+#[derive(Debug)]
+struct Listed {
+    /// The position of its key in the order of all keys.
+    place: u32,
+    check: Box<[u8]>,
 }
 
 impl PeerSchemas {
+    /// Reads a greeting: [`Schemas`], and from version 8 of the session protocol on, a check for each key.
+    pub(crate) fn decode(greeting: &[u8]) -> Result<Self, postcard::Error> {
+        let (schemas, rest) = postcard::take_from_bytes::<Schemas>(greeting)?;
+        let checks: Option<Vec<&[u8]>> =
+            (!rest.is_empty()).then(|| wire::decode(rest)).transpose()?;
+        if checks.as_ref().is_some_and(|checks| checks.len() != schemas.keys.len()) {
+            return Err(postcard::Error::DeserializeBadEncoding);
+        }
+        Ok(Self::new(schemas, checks))
+    }
+
+    pub(crate) fn new(Schemas { mut types, keys }: Schemas, checks: Option<Vec<&[u8]>>) -> Self {
+        let takes_traced_requests = types.remove(TRACED_REQUESTS);
+        let takes_wide_traces = types.remove(WIDE_TRACES);
+        let takes_notices = types.remove(NOTICES);
+        let takes_checks = checks.is_some();
+        let mut checks = checks.into_iter().flatten();
+        let listed = |place| Listed { place, check: checks.next().unwrap_or_default().into() };
+        let methods = keys.into_iter().zip((0..).map(listed)).collect();
+        Self {
+            types,
+            takes_traced_requests,
+            takes_wide_traces,
+            takes_notices,
+            takes_checks,
+            methods,
+        }
+    }
+
     /// Whether the peer has this method, as it announced.
     pub(crate) fn has(&self, key: MethodKey) -> bool {
-        self.places.contains_key(&key)
+        self.methods.contains_key(&key)
+    }
+
+    /// Whether the peer has announced no other check for this key.
+    pub(crate) fn agrees(&self, key: MethodKey, check: Check<'_>) -> bool {
+        self.methods.get(&key).is_none_or(|listed| check.agrees_with(Check(&listed.check)))
     }
 
     /// How to refer to a method on that peer; `None` if the peer does not have it. A type that is not
     /// listed may exist without being spawnable; then the receiver checks.
     #[inline]
-    pub(crate) fn find(&self, type_name: &str, key: MethodKey) -> Option<MethodRef> {
-        match self.places.get(&key) {
-            Some(place) => Some(MethodRef::Listed(*place)),
+    pub(crate) fn find(&self, MethodId { type_name, key, check }: MethodId) -> Option<MethodRef> {
+        match self.methods.get(&key) {
+            Some(listed) => {
+                check.agrees_with(Check(&listed.check)).then_some(MethodRef::Listed(listed.place))
+            }
             None => (!self.types.contains(type_name)).then_some(MethodRef::Keyed(key)),
         }
     }
+
+    /// The check to send to that peer: none if it is an earlier build.
+    #[inline]
+    pub(crate) fn sendable<'a>(&self, check: Check<'a>) -> Check<'a> {
+        if self.takes_checks { check } else { Check::default() }
+    }
+
+    /// Adapts an envelope that was encoded before the peer's greeting was known.
+    pub(crate) fn adapt<'a>(&self, envelope: &'a [u8]) -> &'a [u8] {
+        if self.takes_checks { envelope } else { Check::split(envelope).1 }
+    }
 }
 
-/// The key of a type's arguments.
-pub(crate) fn args_key<A: Spawnable>() -> MethodKey {
+/// The methods of a type.
+fn methods_of<A: Remote>() -> impl Iterator<Item = MethodId> {
+    A::methods().iter().enumerate().map(|(index, method)| MethodId {
+        type_name: A::NAME,
+        key: method.key,
+        check: Checks::method(A::checks(), index),
+    })
+}
+
+/// The fingerprints of a type's arguments.
+pub(crate) fn init_of<A: Spawnable>() -> MethodId {
     let key = || fingerprint::method_key::<A::Args, ()>(A::NAME, "init");
-    A::args_key().map_or_else(key, |kept| *kept.get_or_init(key))
+    let key = A::args_key().map_or_else(key, |kept| *kept.get_or_init(key));
+    MethodId { type_name: A::NAME, key, check: Checks::init(A::checks()) }
 }
 
 /// A type that can be spawned from its encoded arguments.
 pub(crate) trait SpawnableType: Send + Sync + fmt::Debug {
     fn rust_name(&self) -> &'static str;
 
-    fn args_key(&self) -> MethodKey;
+    /// The fingerprints of its arguments.
+    fn init(&self) -> MethodId;
 
-    fn keys(&self) -> Vec<MethodKey>;
+    fn methods(&self) -> Vec<MethodId>;
 
     /// Decodes the arguments and starts the actor; `spawn_reply` gets the outcome.
     fn start(&self, source: Source<'_>, args: &[u8], spawn_reply: SpawnReply);
@@ -236,13 +302,13 @@ pub(crate) trait SpawnableType: Send + Sync + fmt::Debug {
 
 pub(crate) struct TypeOf<A> {
     /// Computed once, as every spawn needs it.
-    args_key: MethodKey,
+    init: MethodId,
     actor: PhantomData<fn() -> A>,
 }
 
 impl<A: Spawnable> TypeOf<A> {
     pub(crate) fn new() -> Self {
-        Self { args_key: args_key::<A>(), actor: PhantomData }
+        Self { init: init_of::<A>(), actor: PhantomData }
     }
 }
 
@@ -251,14 +317,12 @@ impl<A: Spawnable> SpawnableType for TypeOf<A> {
         std::any::type_name::<A>()
     }
 
-    fn args_key(&self) -> MethodKey {
-        self.args_key
+    fn init(&self) -> MethodId {
+        self.init
     }
 
-    fn keys(&self) -> Vec<MethodKey> {
-        let mut keys: Vec<_> = A::methods().iter().map(|method| method.key).collect();
-        keys.push(self.args_key);
-        keys
+    fn methods(&self) -> Vec<MethodId> {
+        methods_of::<A>().collect()
     }
 
     fn start(&self, source: Source<'_>, args: &[u8], spawn_reply: SpawnReply) {

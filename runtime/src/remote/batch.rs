@@ -8,7 +8,7 @@ use crate::remote::answer::Askers;
 use crate::remote::decoding::{self, Decoding};
 use crate::remote::ingress::{ProtocolViolation, SessionIngress};
 use crate::remote::pause::ReceiverKey;
-use crate::remote::wire::{self, Header};
+use crate::remote::wire::{self, Check, Header};
 
 impl SessionIngress {
     /// Delivers one envelope to its receiver: see [`Batch::deliver_all`].
@@ -71,16 +71,17 @@ impl Batch<'_> {
     ) -> Result<(), ProtocolViolation> {
         let mut together = Together::default();
         let outcome = envelopes.into_iter().try_for_each(|envelope| {
+            let (check, envelope) = Check::split(envelope);
             let Some((to, method, payload)) = wire::split_cast(envelope) else {
                 self.hand_over(&mut together);
-                return self.deliver_one(envelope);
+                return self.deliver_one(check, envelope);
             };
             self.askers.part();
             if to != together.to || together.casts.len() >= TOGETHER_MAX {
                 self.hand_over(&mut together);
                 together.to = to;
             }
-            together.casts.push((self.session.method(method)?, payload));
+            together.casts.push(Cast { key: self.session.method(method)?, check, payload });
             Ok(())
         });
         self.hand_over(&mut together);
@@ -96,7 +97,7 @@ impl Batch<'_> {
         }
     }
 
-    fn deliver_one(&mut self, envelope: &[u8]) -> Result<(), ProtocolViolation> {
+    fn deliver_one(&mut self, check: Check<'_>, envelope: &[u8]) -> Result<(), ProtocolViolation> {
         let (header, tail) = split(envelope)?;
         if !matches!(
             header,
@@ -105,14 +106,19 @@ impl Batch<'_> {
             self.askers.part();
         }
         let Some(context) = header.context() else {
-            return self.session.on_header(header, tail, &mut self.askers);
+            if !check.0.is_empty() && !header.has_trace() {
+                return Err(ProtocolViolation(
+                    "a check of an envelope without a method".to_owned(),
+                ));
+            }
+            return self.session.on_header(header, check, tail, &mut self.askers);
         };
         let _delivers = trace::is_wanted().then(|| trace::deliver(context));
         let (header, tail) = split(tail)?;
         if !header.has_trace() {
             return Err(ProtocolViolation("a trace of what has none".to_owned()));
         }
-        self.session.on_header(header, tail, &mut self.askers)
+        self.session.on_header(header, check, tail, &mut self.askers)
     }
 }
 

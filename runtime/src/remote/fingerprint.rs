@@ -5,9 +5,14 @@
 //! shapes of its arguments and reply: struct and variant names, fields in order, primitive types.
 //! The shape is read by running the type's own `Deserialize` against a deserializer that makes up
 //! values and notes what it is asked for. A type that refuses the made-up values is described as far
-//! as it went, which still tells it apart from others and is the same in every build.
+//! as it went, which is the same in every build. The fields after that point are covered by a second
+//! hash: see `checks`.
 
+mod checks;
+mod digest;
+mod samples;
 mod survey;
+mod tracer;
 
 use std::fmt;
 
@@ -17,7 +22,10 @@ use serde::de::{
 };
 use xxhash_rust::xxh3::xxh3_64;
 
+pub use checks::Checks;
+use samples::Samples;
 pub(crate) use survey::Survey;
+use tracer::Tracer;
 
 use crate::remote::wire::MethodKey;
 
@@ -45,13 +53,13 @@ pub fn method_key_of(actor: &str, method: &str, args: &[Shape], reply: &Shape) -
         let depth = probe.depth + 1;
         // As serde reads a tuple, it ends with the first that is refused.
         probe.note(&what).is_ok()
-            && args.iter().all(|Shape(look)| look(Probe { notes: &mut *probe.notes, depth }))
+            && args.iter().all(|shape| (shape.probe)(Probe { notes: &mut *probe.notes, depth }))
     });
-    hashed(actor, method, &args, &described(&reply.0))
+    hashed(actor, method, &args, &described(&reply.probe))
 }
 
 pub(crate) fn key_of(actor: &str, method: &str, args: &Shape, reply: &Shape) -> MethodKey {
-    hashed(actor, method, &described(&args.0), &described(&reply.0))
+    hashed(actor, method, &described(&args.probe), &described(&reply.probe))
 }
 
 fn hashed(actor: &str, method: &str, args: &str, reply: &str) -> MethodKey {
@@ -59,12 +67,22 @@ fn hashed(actor: &str, method: &str, args: &str, reply: &str) -> MethodKey {
     MethodKey(xxh3_64(text.as_bytes()).to_le_bytes())
 }
 
-/// How a type is looked at: whether it takes what is made up for it.
-pub struct Shape(fn(Probe<'_>) -> bool);
+/// Runs the `Deserialize` of a type, to learn its schema.
+pub struct Shape {
+    /// For keys: returns whether the type accepts the made-up values.
+    probe: fn(Probe<'_>) -> bool,
+    /// For checks.
+    trace: fn(Tracer<'_>),
+    type_name: &'static str,
+}
 
 impl Shape {
     pub(crate) fn of<T: DeserializeOwned>() -> Self {
-        Self(|probe| T::deserialize(probe).is_ok())
+        Self {
+            probe: |probe| T::deserialize(probe).is_ok(),
+            trace: |tracer| drop(T::deserialize(tracer)),
+            type_name: std::any::type_name::<T>(),
+        }
     }
 }
 
@@ -77,7 +95,7 @@ impl fmt::Debug for Shape {
 /// The shape of a type as text.
 #[must_use]
 pub fn shape<T: DeserializeOwned>() -> String {
-    described(&Shape::of::<T>().0)
+    described(&Shape::of::<T>().probe)
 }
 
 /// What is noted of a type, or of several, as `look` asks for made-up values of it.
@@ -108,6 +126,8 @@ struct Notes {
     again: bool,
     /// Where the values count that are made up, and not their description.
     survey: Option<Survey>,
+    /// Where any value will do that the type accepts.
+    samples: Option<Samples>,
 }
 
 /// Asked for a value, it makes one up and notes what it was asked for.
@@ -143,15 +163,24 @@ impl Probe<'_> {
 
     /// The made-up text. That of a description never changes: keys of methods depend on it.
     fn text(&mut self) -> &'static str {
+        if let Some(samples) = &mut self.notes.samples {
+            return samples.text();
+        }
         self.notes.survey.as_mut().map_or("a@a", Survey::text)
     }
 
     fn bytes(&mut self) -> &'static [u8] {
+        if let Some(samples) = &mut self.notes.samples {
+            return samples.bytes();
+        }
         self.notes.survey.as_mut().map_or(b"a", Survey::bytes)
     }
 
     /// How many elements there are where any number could be.
-    fn len(&self) -> usize {
+    fn len(&mut self) -> usize {
+        if let Some(samples) = &mut self.notes.samples {
+            return samples.choose(2);
+        }
         if self.notes.survey.is_some() { Survey::len_at(self.depth) } else { 1 }
     }
 
@@ -305,9 +334,10 @@ impl<'de> Deserializer<'de> for Probe<'_> {
     ) -> Result<V::Value, Stop> {
         self.note(&format!("{name}<{}>", variants.join(",")))?;
         self.notes.again |= self.notes.pass + 1 < variants.len();
-        let index = match &mut self.notes.survey {
-            Some(survey) => survey.choose::<V>(name, variants, self.depth),
-            None => self.notes.pass.min(variants.len().saturating_sub(1)),
+        let index = match (&mut self.notes.survey, &mut self.notes.samples) {
+            (Some(survey), _) => survey.choose::<V>(name, variants, self.depth),
+            (None, Some(samples)) => samples.choose(variants.len()),
+            (None, None) => self.notes.pass.min(variants.len().saturating_sub(1)),
         };
         visitor.visit_enum(Variant { index, notes: self.notes, depth: self.depth + 1 })
     }

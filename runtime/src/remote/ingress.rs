@@ -5,6 +5,7 @@ use std::task::Waker;
 use std::time::Duration;
 
 use parking_lot::Mutex;
+use serde::Serialize;
 
 use crate::bond::signal::Signal;
 use crate::error::{CallError, SpawnError};
@@ -20,7 +21,7 @@ use crate::message::mailbox::Verdict;
 use crate::message::reply::CallBack;
 use crate::node::Node;
 use crate::node::registry::SpawnName;
-use crate::node::types::Schemas;
+use crate::node::types::PeerSchemas;
 use crate::pid::AnyPid;
 use crate::reason::{DownReason, ExitReason};
 use crate::remote::answer::Askers;
@@ -30,7 +31,7 @@ use crate::remote::envelope::Envelope;
 use crate::remote::limits::is_too_many_bonds;
 use crate::remote::pause::ReceiverKey;
 use crate::remote::peer::{Peer, Session};
-use crate::remote::wire::{self, CallRef, Header, MethodKey, MethodRef, SpawnRequest};
+use crate::remote::wire::{self, CallRef, Check, Header, MethodKey, MethodRef, SpawnRequest};
 use crate::supervisor::tell_drained;
 
 /// The runtime's side of the port to other nodes. A transport hands it sessions and envelopes.
@@ -56,11 +57,23 @@ impl Ingress {
         self.node.instance()
     }
 
-    /// Opaque bytes that the transport gives to the other side when a session opens.
+    /// Opaque bytes that the transport gives to the other side when a session opens. Every build reads them.
     #[must_use]
     pub fn greeting(&self) -> Vec<u8> {
+        self.encoded(&self.node.types().schemas())
+    }
+
+    /// Like [`Ingress::greeting`], for a peer that is known to read checks, as each does that speaks version 8 of
+    /// the session protocol. If both nodes greet like this, they compare all fields of their messages.
+    #[must_use]
+    pub fn greeting_with_checks(&self) -> Vec<u8> {
+        let types = self.node.types();
+        self.encoded(&(types.schemas(), types.checks()))
+    }
+
+    fn encoded(&self, greeting: &impl Serialize) -> Vec<u8> {
         let mut bytes = Vec::new();
-        if let Err(error) = wire::append(&self.node.schemas(), &mut bytes) {
+        if let Err(error) = wire::append(greeting, &mut bytes) {
             tracing::error!(node = %self.node.name(), %error, "the greeting does not encode");
         }
         bytes
@@ -76,10 +89,10 @@ impl Ingress {
         info: SessionInfo,
         outlet: Arc<dyn Outlet>,
     ) -> Result<SessionIngress, ProtocolViolation> {
-        let schemas: Schemas = wire::decode(&info.greeting)
+        let schemas = PeerSchemas::decode(&info.greeting)
             .map_err(|error| ProtocolViolation(format!("bad greeting: {error}")))?;
         let peer = self.node.peer(&info.peer);
-        let session = Session::new(outlet, schemas.into());
+        let session = Session::new(outlet, schemas);
         self.node.session_up(&peer, info.hidden, session);
         let open = Mutex::new(true);
         Ok(SessionIngress { node: self.node.clone(), peer, hidden: info.hidden, open })
@@ -140,29 +153,30 @@ impl SessionIngress {
     pub(super) fn on_header(
         &self,
         header: Header,
+        check: Check<'_>,
         tail: &[u8],
         askers: &mut Askers<'_>,
     ) -> Result<(), ProtocolViolation> {
         match header {
             Header::Cast { to, method } => {
-                let cast = [(self.method(method)?, tail)];
+                let cast = [Cast { key: self.method(method)?, check, payload: tail }];
                 let receiver = ReceiverKey::of_actor(to);
                 self.on_casts(receiver, self.node.cell(to).as_ref(), &cast);
             }
             Header::CastNamed { to, method } => {
-                let cast = [(self.method(method)?, tail)];
+                let cast = [Cast { key: self.method(method)?, check, payload: tail }];
                 let receiver = ReceiverKey::of_name(&to);
                 self.on_casts(receiver, self.named(&to).as_ref(), &cast);
             }
             Header::Call { to, method, call, deadline_ms } => {
-                let key = self.method(method)?;
+                let cast = Cast { key: self.method(method)?, check, payload: tail };
                 match self.node.cell(to).filter(|cell| self.node.takes_calls(cell)) {
                     Some(cell) => {
                         let time_left = Duration::from_millis(deadline_ms.into());
                         let peer = Arc::clone(&self.peer);
                         let back = CallBack::new(peer, call, Arc::clone(&cell), time_left);
                         let to = ReceiverKey::of_actor(to);
-                        let verdict = cell.deliver_call(self.source(), to, (key, tail), back);
+                        let verdict = cell.deliver_call(self.source(), to, cast, back);
                         self.on_verdict(&*cell, verdict);
                     }
                     None => self.node.refuse_call(&self.peer, to, call),
@@ -176,7 +190,7 @@ impl SessionIngress {
             Header::Resume { key } => self.peer.pauses.resume(ReceiverKey(key)),
             Header::Reply { call } => askers.add(self.answer(call, Ok(tail))),
             Header::ReplyError { call, error } => askers.add(self.answer(call, Err(error))),
-            Header::Spawn(request) => self.on_spawn(*request, tail),
+            Header::Spawn(request) => self.on_spawn(*request, check, tail),
             Header::Spawned { call, serial } => match self.on_spawned(call, Ok(serial)) {
                 // An actor may have been woken for it.
                 None => askers.part(),
@@ -184,7 +198,7 @@ impl SessionIngress {
             },
             Header::SpawnFailed { call, error } => askers.add(self.on_spawned(call, Err(error))),
             Header::WhereIs { call, name } => self.on_where_is(call, &name),
-            Header::Run(request) => registered::on_run(self.source(), request, tail),
+            Header::Run(request) => registered::on_run(self.source(), request, check, tail),
             Header::RunFailed { call, error } => self.on_run_failed(call, error),
             Header::Leaving => self.node.on_leaving(&self.peer),
             Header::Drained { from, to } => {
@@ -202,6 +216,7 @@ impl SessionIngress {
             | Header::Down { .. } => self.on_signal(header),
             // `Batch` has unwrapped it.
             Header::Traced(_) | Header::TracedWide(_) => {}
+            Header::Checked => return Err(ProtocolViolation("a check is missing".to_owned())),
         }
         Ok(())
     }
@@ -270,6 +285,7 @@ impl SessionIngress {
             | Header::Resume { .. }
             | Header::Drained { .. }
             | Header::Leaving
+            | Header::Checked
             | Header::Traced(_)
             | Header::TracedWide(_) => return,
         };
@@ -317,7 +333,7 @@ impl SessionIngress {
         None
     }
 
-    fn on_spawn(&self, request: SpawnRequest, args: &[u8]) {
+    fn on_spawn(&self, request: SpawnRequest, check: Check<'_>, args: &[u8]) {
         let parent = request.parent.map(|serial| AnyPid::new(Arc::clone(&self.peer), serial));
         let options = Options {
             parent,
@@ -348,7 +364,8 @@ impl SessionIngress {
             self.peer.note_over_limit(&self.node, "actors");
             return spawn_reply.fail(SpawnError::Overloaded);
         }
-        start_encoded(self.source(), &request.type_name, request.args, args, spawn_reply);
+        let args = Cast { key: request.args, check, payload: args };
+        start_encoded(self.source(), &request.type_name, args, spawn_reply);
     }
 
     fn on_where_is(&self, call: CallRef, name: &str) {

@@ -8,6 +8,8 @@ use tokio::sync::oneshot;
 use crate::actor::{Remote, Wire};
 use crate::error::{CallError, CastError};
 use crate::identity::NodeId;
+use crate::life::arrival::Cast;
+use crate::message::sending::local_only;
 use crate::node::Node;
 use crate::panics::hand_over;
 use crate::pid::AnyPid;
@@ -17,7 +19,7 @@ use crate::remote::envelope::Envelope;
 use crate::remote::pause::ReceiverKey;
 use crate::remote::route::SendOptions;
 use crate::remote::slots::ReplySlot;
-use crate::remote::wire::{self, Header, MethodKey};
+use crate::remote::wire::{self, Check, Header, MethodKey};
 
 /// Asks a node which actor holds a name, for as long as the caller waits.
 pub(crate) async fn whereis(
@@ -76,12 +78,10 @@ pub(super) fn cast_named<A: Remote>(
         Purpose::Upkeep => node.connected_peer(place),
     };
     let peer = peer.ok_or_else(|| CastError::NoConnection(place.clone()))?;
-    let wire = Wire::<A>::of();
-    let key = wire.key(&message).ok_or_else(crate::message::sending::local_only::<A>)?;
+    let method = Wire::<A>::of().identify(&message).ok_or_else(local_only::<A>)?;
     let to = name.to_owned();
     let mut payload = |out: &mut Envelope| A::encode(&message, out);
     let header = |method| Header::CastNamed { to, method };
-    let method = (A::NAME, key);
     match purpose {
         Purpose::Message => {
             let lane = LaneKey::of_sender().to::<A>();
@@ -103,20 +103,32 @@ pub(super) fn cast_named<A: Remote>(
 /// # Errors
 /// [`CastError::BadMessage`]: the message does not serialize.
 pub fn encode_cast<A: Remote>(message: &A::Message) -> Result<(MethodKey, Vec<u8>), CastError> {
-    let key = Wire::<A>::of().key(message).ok_or_else(crate::message::sending::local_only::<A>)?;
+    let key = Wire::<A>::of().identify(message).ok_or_else(local_only::<A>)?.key;
     let mut payload = Envelope::default();
     A::encode(message, &mut payload)
         .map_err(|error| CastError::BadMessage(payload.take_refusal(&error)))?;
     Ok((key, payload.into()))
 }
 
+/// The check that goes with the key of [`encode_cast`].
+#[must_use]
+pub fn check_of<A: Remote>(message: &A::Message) -> Check<'static> {
+    Wire::<A>::of().identify(message).map(|method| method.check).unwrap_or_default()
+}
+
 impl Node {
     /// Delivers an encoded cast to a local actor; `false` if the actor does not exist. A cast that does not
     /// decode, or meets a full mailbox, is counted and dropped.
     #[doc(hidden)]
-    pub fn deliver_encoded(&self, pid: &AnyPid, key: MethodKey, payload: &[u8]) -> bool {
+    pub fn deliver_encoded(
+        &self,
+        pid: &AnyPid,
+        key: MethodKey,
+        check: Check<'_>,
+        payload: &[u8],
+    ) -> bool {
         let cell = self.cell_of(pid);
         let source = Source { node: self, from: pid.home() };
-        cell.map(|cell| cell.deliver_here(source, (key, payload))).is_some()
+        cell.map(|cell| cell.deliver_here(source, Cast { key, check, payload })).is_some()
     }
 }

@@ -25,7 +25,7 @@ use crate::remote::pause::{Pauses, ReceiverKey};
 pub(crate) use crate::remote::route::Session;
 use crate::remote::route::{CurrentRoute, Kept, Route, SendOptions, copied};
 use crate::remote::slots::Slots;
-use crate::remote::wire::{self, Header, MethodKey, MethodRef};
+use crate::remote::wire::{self, Check, Header, MethodId, MethodKey, MethodRef};
 
 /// Writes the payload of an envelope.
 pub(crate) type PutPayload<'a> = &'a mut dyn FnMut(&mut Envelope) -> Result<(), postcard::Error>;
@@ -139,7 +139,7 @@ impl Peer {
         self: &Arc<Self>,
         lane: LaneKey,
         to: ReceiverKey,
-        method: (&str, MethodKey),
+        method: MethodId,
         header: impl FnOnce(MethodRef) -> Header,
         payload: PutPayload<'_>,
     ) -> Result<(), CastError> {
@@ -153,7 +153,7 @@ impl Peer {
         self: &Arc<Self>,
         lane: LaneKey,
         name: &str,
-        method: (&str, MethodKey),
+        method: MethodId,
         header: impl FnOnce(MethodRef) -> Header,
         payload: PutPayload<'_>,
     ) -> Result<(), CastError> {
@@ -166,41 +166,52 @@ impl Peer {
         self: &Arc<Self>,
         options: SendOptions,
         to: ReceiverKey,
-        (type_name, key): (&str, MethodKey),
+        method: MethodId,
         header: impl FnOnce(MethodRef) -> Header,
         payload: PutPayload<'_>,
     ) -> Result<(), CastError> {
-        if self.pauses.is_paused(to, key) {
+        if self.pauses.is_paused(to, method.key) {
             return Err(CastError::Overloaded);
         }
         let open = self.route.open();
         let found = match &*open {
-            Some(session) => session.schemas.find(type_name, key),
+            Some(session) => session.schemas.find(method),
             // A session on hold takes nothing for the moment, but its schemas are known.
             None => match self.session() {
-                Some(session) => session.schemas.find(type_name, key),
-                None => Some(MethodRef::Keyed(key)),
+                Some(session) => session.schemas.find(method),
+                None => Some(MethodRef::Keyed(method.key)),
             },
         };
-        let method = found.ok_or_else(|| {
+        let found = found.ok_or_else(|| {
             let node = &self.instance.node;
-            CastError::BadMessage(format!("{type_name} has another schema on {node}"))
+            CastError::BadMessage(format!("{} has another schema on {node}", method.type_name))
         })?;
-        self.send_traced(open.as_deref(), options, &header(method), payload)
+        let check = match found {
+            MethodRef::Listed(_) => Check::default(),
+            MethodRef::Keyed(_) => method.check,
+        };
+        self.send_traced(open.as_deref(), options, check, &header(found), payload)
     }
 
     /// Sends a request to spawn an actor or to run a function.
     pub(crate) fn request(
         self: &Arc<Self>,
         header: &Header,
+        check: Check<'_>,
         payload: PutPayload<'_>,
     ) -> Result<(), CastError> {
         self.note_used();
         let open = self.route.open();
         if open.as_ref().is_some_and(|session| session.schemas.takes_traced_requests) {
-            return self.send_traced(open.as_deref(), SendOptions::message(), header, payload);
+            return self.send_traced(
+                open.as_deref(),
+                SendOptions::message(),
+                check,
+                header,
+                payload,
+            );
         }
-        self.send_by(open.as_deref(), SendOptions::message(), header, payload).map(drop)
+        self.send_by(open.as_deref(), SendOptions::message(), check, header, payload).map(drop)
     }
 
     /// Sends an envelope that may be refused, with its trace if a subscriber wants traces.
@@ -209,17 +220,18 @@ impl Peer {
         self: &Arc<Self>,
         open: Option<&Session>,
         options: SendOptions,
+        check: Check<'_>,
         header: &Header,
         payload: PutPayload<'_>,
     ) -> Result<(), CastError> {
         let traced = trace::is_wanted().then(|| self.owner()).flatten();
         let Some(node) = traced else {
-            return self.send_by(open, options, header, payload).map(drop);
+            return self.send_by(open, options, check, header, payload).map(drop);
         };
         let takes_wide = open.is_some_and(|session| session.schemas.takes_wide_traces);
         let traced = trace::outgoing(&node).into_header(takes_wide);
         let mut inner = |out: &mut Envelope| put_envelope(header, payload, out);
-        self.send_by(open, options, &traced, &mut inner).map(drop)
+        self.send_by(open, options, check, &traced, &mut inner).map(drop)
     }
 
     /// Sends one envelope, and returns the [epoch](Peer::epoch) that it belongs to.
@@ -231,7 +243,7 @@ impl Peer {
     ) -> Result<u64, CastError> {
         self.note_used();
         let open = self.route.open();
-        self.send_by(open.as_deref(), options, header, payload)
+        self.send_by(open.as_deref(), options, Check::default(), header, payload)
     }
 
     /// Sends an envelope that matters only while the other node is connected: an answer, or a pause of its
@@ -285,11 +297,14 @@ impl Peer {
         self: &Arc<Self>,
         open: Option<&Session>,
         options: SendOptions,
+        check: Check<'_>,
         header: &Header,
         payload: PutPayload<'_>,
     ) -> Result<u64, CastError> {
+        let check = open.map_or(check, |session| session.schemas.sendable(check));
         let mut refusal = None;
         let mut encode = |out: &mut Envelope| {
+            check.put(out.end());
             put_envelope(header, payload, out)
                 .inspect_err(|error| refusal = Some(out.take_refusal(error)))
         };
@@ -329,8 +344,8 @@ impl Peer {
                     let session = Arc::clone(session);
                     // Under the lock of the route: if the outlet refuses, `resumed` runs after the envelope
                     // is kept.
-                    match session.outlet.send(options.lane, options.urgency, &mut copied(&envelope))
-                    {
+                    let adapted = session.schemas.adapt(&envelope);
+                    match session.outlet.send(options.lane, options.urgency, &mut copied(adapted)) {
                         Ok(()) => return Ok(session.epoch),
                         Err(OutletError::Closed) if options.makes_bond() => {
                             return Ok(session.epoch);
@@ -399,7 +414,7 @@ impl Peer {
     }
 
     fn flushed(session: Arc<Session>, kept: Kept) -> Route {
-        match kept.flush(&*session.outlet) {
+        match kept.flush(&*session.outlet, &session.schemas) {
             Some(left) => Route::Holding(session, left),
             None => Route::Up(session),
         }

@@ -185,7 +185,7 @@ impl Kept {
     }
 
     /// Sends all envelopes in order. Returns those that are left if the outlet takes no more.
-    pub(super) fn flush(self, outlet: &dyn Outlet) -> Option<Self> {
+    pub(super) fn flush(self, outlet: &dyn Outlet, schemas: &PeerSchemas) -> Option<Self> {
         if self.has_gap {
             // The refused signal may have revoked one that is kept.
             outlet.close(DownReason::Overflow);
@@ -195,7 +195,11 @@ impl Kept {
         for (options, mut envelope, since) in self.envelopes {
             shorten_call(&mut envelope, since.elapsed());
             let sent = match left.is_empty() {
-                true => outlet.send(options.lane, Urgency::Forced, &mut copied(&envelope)),
+                true => outlet.send(
+                    options.lane,
+                    Urgency::Forced,
+                    &mut copied(schemas.adapt(&envelope)),
+                ),
                 false => Err(OutletError::Idle),
             };
             match sent {
@@ -275,6 +279,7 @@ mod tests {
     use std::sync::OnceLock;
 
     use super::*;
+    use crate::node::types::Schemas;
     use crate::remote::carrier::BoxFuture;
 
     /// The reason that it was closed for, if it was.
@@ -312,7 +317,7 @@ mod tests {
             let mut keep = |bytes| kept.keep(options(Urgency::Forced), vec![0; bytes]);
             assert_eq!(keep(KEPT_BYTES_HARD - 1), Ok(()));
             assert_eq!(keep(if has_room { 1 } else { 2 }).is_ok(), has_room);
-            assert!(kept.flush(&outlet).is_none());
+            assert!(kept.flush(&outlet, &PeerSchemas::new(Schemas::default(), None)).is_none());
             assert_eq!(outlet.0.get(), (!has_room).then_some(&DownReason::Overflow));
         }
     }

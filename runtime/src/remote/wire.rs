@@ -10,6 +10,7 @@ use postcard::ser_flavors::Flavor;
 use serde::{Deserialize, Serialize};
 
 mod arguments;
+mod check;
 mod copy;
 mod encoder;
 pub(crate) mod form;
@@ -21,12 +22,13 @@ mod tails;
 
 pub use arguments::nothing_left;
 pub(crate) use arguments::{append_argument, append_checked, take_argument};
+pub use check::Check;
 pub use copy::append_bytes;
 use encoder::Encoder;
 pub(crate) use encoder::Notes;
 pub use form::{Form, NAMED_FORM, decode_kept, encode_kept};
 pub use method::MethodKey;
-pub(crate) use method::MethodRef;
+pub(crate) use method::{MethodId, MethodRef};
 pub(crate) use refused::Refused;
 pub(crate) use tails::{append_tail, tail_key, take_fixed};
 pub use tails::{skip_tails, take_tail};
@@ -157,6 +159,9 @@ pub(crate) enum Header {
     },
     /// The sending node drains, and will shut down. Only for peers that take it.
     Leaving,
+    /// Tail: a [`Check`] as bytes, then the envelope that it belongs to. Only for peers that take it. It is written
+    /// and read by [`Check::put`] and [`Check::split`].
+    Checked,
 }
 
 impl Header {
@@ -168,7 +173,7 @@ impl Header {
         if let Self::TracedWide(context) = self { Some(*context) } else { None }
     }
 
-    /// Whether user code runs because of it, which may belong to a trace.
+    /// Whether user code runs because of it, which may belong to a trace and have a check.
     pub(crate) fn has_trace(&self) -> bool {
         matches!(
             self,
@@ -285,8 +290,9 @@ pub(crate) fn split(envelope: &[u8]) -> Result<(Header, &[u8]), postcard::Error>
 
 /// Takes the time that an envelope has waited off its deadline, if it is a call.
 pub(crate) fn shorten_call(envelope: &mut Vec<u8>, waited: Duration) {
-    let traced = split(envelope).ok().filter(|(header, _)| header.context().is_some());
-    let inner = traced.map_or(envelope.as_slice(), |(_, tail)| tail);
+    let (_, unchecked) = Check::split(envelope);
+    let traced = split(unchecked).ok().filter(|(header, _)| header.context().is_some());
+    let inner = traced.map_or(unchecked, |(_, tail)| tail);
     let Ok((Header::Call { to, method, call, deadline_ms }, tail)) = split(inner) else { return };
     let place = envelope.len() - inner.len()..envelope.len() - tail.len();
     let waited_ms = u32::try_from(waited.as_millis()).unwrap_or(u32::MAX);

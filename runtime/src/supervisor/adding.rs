@@ -108,7 +108,9 @@ impl Pid<Supervisor> {
     async fn start_child_there(&self, spec: &ChildSpec) -> Result<AnyPid, StartChildError> {
         let within = spec.start_timeout.saturating_add(CALL_TIMEOUT_DEFAULT);
         let node = self.any().home().owner().ok_or(StartChildError::NoSupervisor)?;
-        let added = self.add_child(spec.sent()?, Origin::of(&node)).timeout(within).await;
+        let sent = spec.sent()?;
+        sent.child.check_with(self.any().home()).map_err(StartChildError::Failed)?;
+        let added = self.add_child(sent, Origin::of(&node)).timeout(within).await;
         added.unwrap_or_else(|error| {
             let is_gone = matches!(error, CallError::NoProc | CallError::Down(_));
             let unanswered = StartChildError::Unanswered(error);

@@ -26,7 +26,7 @@ pub struct SentSpec {
     start_timeout: Duration,
     name: Option<String>,
     group: Option<(Option<String>, String)>,
-    child: EncodedArgs,
+    pub(super) child: EncodedArgs,
 }
 
 #[derive(Debug, Clone, Serialize, Deserialize)]

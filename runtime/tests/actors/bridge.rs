@@ -152,7 +152,7 @@ impl Bridge {
         // Envelopes kept for the session are sent at once, and there is no other end yet.
         ways.iter().for_each(|way| way.permit(Some(0)));
         let up = |here: &Node, there: &Node, way: &Arc<Way>| {
-            let greeting = there.ingress().greeting();
+            let greeting = there.ingress().greeting_with_checks();
             let info = SessionInfo { peer: there.instance().clone(), hidden: false, greeting };
             Arc::new(here.ingress().session_up(info, Arc::clone(way) as Arc<dyn Outlet>).unwrap())
         };

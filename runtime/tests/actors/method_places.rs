@@ -235,7 +235,8 @@ async fn the_greeting_of_a_node_has_golden_bytes() {
     let instance = NodeInstance { node: "a@h".parse().unwrap(), incarnation: Incarnation(1) };
     let mut parts = NodeParts::new(instance);
     parts.add_spawnable::<Golden>().unwrap();
-    let greeting = parts.start().ingress().greeting();
+    let ingress = parts.start().ingress();
+    let greeting = ingress.greeting();
     let keys: [u64; 4] = [
         0x4cc6_1fef_4b6a_73b6,
         0x5201_9be7_eb76_1edd,
@@ -247,4 +248,20 @@ async fn the_greeting_of_a_node_has_golden_bytes() {
         [&[4, 8], &b".notices"[..], &[16], b".traced-requests", &[12], b".wide-traces"].concat();
     let types = [&marks[..], &[12], b"fuzz.counter"].concat();
     assert_eq!(greeting, [&types, &[4][..], &keys].concat());
+    assert_eq!(ingress.greeting_with_checks(), [&greeting[..], &[4, 0, 0, 0, 0]].concat());
+}
+
+#[tokio::test]
+async fn a_check_in_the_wrong_place_is_a_violation() {
+    let (a, b) = (node("a@h"), node("b@h"));
+    // One key and no check; no key and one check.
+    for greeting in [[&[0, 1][..], &[7; 8], &[0]].concat(), vec![0, 0, 1, 0]] {
+        let info = SessionInfo { peer: b.instance().clone(), hidden: false, greeting };
+        assert!(a.ingress().session_up(info, Arc::<Kept>::default()).is_err());
+    }
+    let (session, _) = session_with(&a, &b, b.ingress().greeting_with_checks());
+    // Alone, before a kill, and twice before a cast.
+    for envelope in [&[27][..], &[27, 1, 7, 12, 9], &[27, 1, 7, 27, 1, 7, 0, 9, 1]] {
+        assert!(session.deliver(envelope).is_err(), "{envelope:?}");
+    }
 }

@@ -48,6 +48,7 @@ mod placed;
 mod released;
 mod reports;
 mod rolling;
+mod schemas;
 mod scopes;
 mod scripts;
 mod seed;

@@ -141,16 +141,12 @@ impl<'a, R: Receiver> Attempt<'a, R> {
         connection: &mut Connection,
     ) -> io::Result<Result<Agreement, Failure>> {
         let settings = &self.hub.settings;
-        let greeting = match claim.lane {
-            CONTROL_LANE => self.hub.receiver().greeting(),
-            _ => Vec::new(),
-        };
         let mut dialler = Dialler::new(
             settings.party(),
             settings.cookie.clone(),
             self.node.clone(),
             claim,
-            greeting,
+            Vec::new(),
             greet::nonce()?,
         )
         .by(connection.channel);
@@ -163,6 +159,7 @@ impl<'a, R: Receiver> Attempt<'a, R> {
                 match output {
                     Output::Send(message) => greet::send(connection, &message).await?,
                     Output::Challenged => {
+                        dialler.set_greeting(self.hub.greeting(claim.lane, dialler.version()));
                         self.hub.book(|book| book.on_answer(self.node));
                         let node = self.node.clone();
                         let verdict = self.hub.handle(Input::Challenged { node, key: self.key });

@@ -20,14 +20,11 @@ pub(super) fn remote(actor: &Actor) -> TokenStream {
         let shapes = fixed(method).into_iter().map(|(_, ty)| travels(rt, ty, &quote!(shape())));
         // A method with `#[evolve]` is not the same method as one without.
         let evolves = if method.evolves.is_some() { " evolves" } else { "" };
-        let (key_name, reply) = match &method.kind {
-            Kind::Cast => {
-                (format!("cast {name}{evolves}"), travels(rt, &parse_quote!(()), &quote!(shape())))
-            }
-            Kind::Call(reply) => {
-                (format!("call {name}{evolves}"), travels(rt, reply, &quote!(shape())))
-            }
+        let key_name = match &method.kind {
+            Kind::Cast => format!("cast {name}{evolves}"),
+            Kind::Call(_) => format!("call {name}{evolves}"),
         };
+        let reply = reply_shape(rt, method);
         quote! {
             #rt::Method {
                 name: #name,
@@ -37,6 +34,7 @@ pub(super) fn remote(actor: &Actor) -> TokenStream {
     });
     let (indices, encodes, decodes) = (indices(actor), encodes(actor), decodes(actor));
     let args = actor.options.spawnable.then(|| args(actor));
+    let checks = checks(actor);
     let (out, payload, invoke) = (hidden("out"), hidden("payload"), invoke(actor));
     quote! {
         #[automatically_derived]
@@ -75,7 +73,46 @@ pub(super) fn remote(actor: &Actor) -> TokenStream {
                     _ => ::core::result::Result::Err(#rt::WireError::DeserializeBadEncoding),
                 }
             }
+
+            #checks
         }
+    }
+}
+
+/// The checks of `init` and of the methods.
+fn checks(actor: &Actor) -> TokenStream {
+    let rt = &actor.options.runtime;
+    let shape = |(_, ty)| travels(rt, ty, &quote!(shape()));
+    let init = actor.init.arguments().filter(|_| actor.options.spawnable).map(shape);
+    let methods = actor.methods.iter().map(|method| {
+        let name = method.function.ident.to_string();
+        let args = fixed(method).into_iter().map(shape);
+        let tails = tails(method).into_iter().map(shape);
+        let reply = reply_shape(rt, method);
+        quote!(.with_method(#name, &[#(#args),*], &#reply, &[#(#tails),*]))
+    });
+    checks_function(
+        rt,
+        &quote!(#rt::Checks::new(<Self as #rt::Remote>::NAME, &[#(#init),*]) #(#methods)*),
+    )
+}
+
+/// The function `checks` of an actor or a remote function, which evaluates `checks` once.
+pub(crate) fn checks_function(rt: &Path, checks: &TokenStream) -> TokenStream {
+    quote! {
+        fn checks() -> ::core::option::Option<&'static #rt::Checks> {
+            // A pure function of the types, computed once.
+            static CHECKS: ::std::sync::OnceLock<#rt::Checks> = ::std::sync::OnceLock::new();
+            ::core::option::Option::Some(CHECKS.get_or_init(|| #checks))
+        }
+    }
+}
+
+/// The shape of a method's reply. That of a cast is the unit type's.
+fn reply_shape(rt: &Path, method: &Method) -> TokenStream {
+    match &method.kind {
+        Kind::Cast => travels(rt, &parse_quote!(()), &quote!(shape())),
+        Kind::Call(reply) => travels(rt, reply, &quote!(shape())),
     }
 }
 

@@ -11,6 +11,7 @@ use super::Options;
 use crate::actor::Spawnable;
 use crate::error::{CallError, SpawnError};
 use crate::identity::NodeId;
+use crate::life::arrival::Cast;
 use crate::life::spawn_reply::{PendingChild, SpawnReply, tell_parent};
 use crate::node::registry::{OnConflict, SpawnName};
 use crate::node::{Node, types};
@@ -23,7 +24,7 @@ use crate::remote::peer::Peer;
 use crate::remote::round_trip;
 use crate::remote::route::copied;
 use crate::remote::slots::ReplySlot;
-use crate::remote::wire::{Header, MethodKey, SpawnRequest};
+use crate::remote::wire::{Check, Header, MethodId, MethodKey, SpawnRequest};
 
 /// A registered type and its arguments, ready for the wire.
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -31,12 +32,25 @@ pub(crate) struct EncodedArgs {
     pub(crate) type_name: Cow<'static, str>,
     key: MethodKey,
     bytes: Vec<u8>,
+    /// Not sent to a supervisor on another node: the key of that request depends on the fields of this struct.
+    #[serde(skip)]
+    check: Check<'static>,
 }
 
 impl EncodedArgs {
     pub(crate) fn of<A: Spawnable>(args: A::Args) -> Result<Self, SpawnError> {
         let bytes = round_trip::encode(A::args_trip(), &args).map_err(SpawnError::BadArguments)?;
-        Ok(Self { type_name: A::NAME.into(), key: types::args_key::<A>(), bytes })
+        let MethodId { type_name, key, check } = types::init_of::<A>();
+        Ok(Self { type_name: type_name.into(), key, bytes, check })
+    }
+
+    /// Refuses arguments for which a peer has announced another check.
+    pub(crate) fn check_with(&self, peer: &Peer) -> Result<(), SpawnError> {
+        let agrees = peer.session().is_none_or(|it| it.schemas.agrees(self.key, self.check));
+        agrees.then_some(()).ok_or_else(|| {
+            let node = &peer.instance().node;
+            SpawnError::BadArguments(format!("the arguments have another schema on {node}"))
+        })
     }
 }
 
@@ -76,7 +90,7 @@ async fn spawn_encoded(
     let slot = SpawnSlot { peer: Arc::clone(&peer), options, answer: Arc::clone(&answer) };
     peer.wait_for(call, Box::new(slot));
     let _forget = peer.forget_later(call);
-    peer.request(&Header::Spawn(Box::new(request)), &mut copied(&args.bytes))?;
+    peer.request(&Header::Spawn(Box::new(request)), args.check, &mut copied(&args.bytes))?;
     poll_fn(|cx| answer.poll(cx)).await.map(PendingChild::claim)
 }
 
@@ -84,14 +98,14 @@ async fn spawn_encoded(
 pub(crate) fn start_encoded(
     source: Source<'_>,
     type_name: &str,
-    key: MethodKey,
-    args: &[u8],
+    args: Cast<'_>,
     spawn_reply: SpawnReply,
 ) {
     let node = source.node;
+    let fits = |init: MethodId| init.key == args.key && init.check.agrees_with(args.check);
     match node.spawnable(type_name) {
-        Some(spawnable) if spawnable.args_key() == key => {
-            spawnable.start(source, args, spawn_reply);
+        Some(spawnable) if fits(spawnable.init()) => {
+            spawnable.start(source, args.payload, spawn_reply);
         }
         Some(_) => spawn_reply
             .fail(SpawnError::BadArguments("the arguments have another schema here".to_owned())),
@@ -116,7 +130,8 @@ pub(crate) async fn spawn_encoded_on(
             return spawn_encoded(node, on, args, options).await;
         }
         let (spawn_reply, answer) = SpawnReply::with_channel(options);
-        start_encoded(Source { node, from }, &args.type_name, args.key, &args.bytes, spawn_reply);
+        let encoded = Cast { key: args.key, check: args.check, payload: &args.bytes };
+        start_encoded(Source { node, from }, &args.type_name, encoded, spawn_reply);
         answer.await.unwrap_or(Err(SpawnError::ShuttingDown)).map(PendingChild::claim)
     };
     node.timeout(within, spawned).await.unwrap_or(Err(SpawnError::Timeout))

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use super::sync::Mutex;
 use crate::identity::{Incarnation, NodeInstance};
-use crate::node::types::Schemas;
+use crate::node::types::{PeerSchemas, Schemas};
 use crate::reason::DownReason;
 use crate::remote::carrier::{BoxFuture, LaneKey, Outlet, OutletError, Urgency};
 use crate::remote::envelope::Envelope;
@@ -23,7 +23,7 @@ impl Recorder {
         let (peer, recorder) =
             (Arc::new(Peer::unbound(instance)), Arc::new(Self(Mutex::new(Vec::new()))));
         let outlet = Arc::clone(&recorder) as Arc<dyn Outlet>;
-        peer.set_up(Session::new(outlet, Schemas::default().into()));
+        peer.set_up(Session::new(outlet, PeerSchemas::new(Schemas::default(), None)));
         (peer, recorder)
     }
 

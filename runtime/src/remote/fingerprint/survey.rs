@@ -8,7 +8,8 @@ use super::{Notes, Probe};
 const VALUES_MAX: usize = 512;
 
 /// Texts that are tried, as many types take only their own: dates, times, addresses, numbers, versions, ids.
-const TEXTS: [&str; 12] = [
+/// Checks depend on this list, so it does not change.
+pub(super) const TEXTS: [&str; 12] = [
     "a@a",
     "2000-01-01T00:00:00Z",
     "2000-01-01T00:00:00",
@@ -26,7 +27,7 @@ const TEXTS: [&str; 12] = [
 /// Lengths of bytes that are tried, as those of ids and hashes. Bytes.
 const LENGTHS: [usize; 6] = [1, 16, 12, 20, 32, 64];
 
-const BYTES: &[u8] = &[b'a'; 64];
+pub(super) const BYTES: &[u8] = &[b'a'; 64];
 
 /// How deep a value goes where it could end: types that hold themselves have no others. Count.
 const DEPTH_MAX: usize = 6;

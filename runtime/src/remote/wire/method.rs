@@ -7,6 +7,8 @@ use serde::de::{self, SeqAccess, Visitor};
 use serde::ser::SerializeTuple;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
+use super::Check;
+
 /// Identifies a method of an actor type with its whole schema: see `fingerprint`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct MethodKey(pub [u8; 8]);
@@ -16,6 +18,14 @@ impl Hash for MethodKey {
     fn hash<H: Hasher>(&self, state: &mut H) {
         state.write_u64(u64::from_le_bytes(self.0));
     }
+}
+
+/// A method as its sender knows it.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct MethodId {
+    pub(crate) type_name: &'static str,
+    pub(crate) key: MethodKey,
+    pub(crate) check: Check<'static>,
 }
 
 /// A method as an envelope names it.

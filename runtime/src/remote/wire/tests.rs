@@ -85,6 +85,29 @@ fn header_of_a_long_trace_id_has_golden_bytes() {
     has_bytes(Header::Leaving, &[26]);
 }
 
+#[test]
+fn a_check_has_golden_bytes_and_survives_a_shortened_deadline() {
+    let (check, mut envelope) = (Check(&[1, 2, 3, 4, 5, 6, 7, 8]), Vec::new());
+    Check::default().put(&mut envelope);
+    check.put(&mut envelope);
+    assert_eq!(envelope, [27, 8, 1, 2, 3, 4, 5, 6, 7, 8]);
+    has_bytes(Header::Checked, &[27]);
+    let call = |deadline_ms| Header::Call {
+        to: 1,
+        method: MethodRef::Listed(0),
+        call: CallRef(1),
+        deadline_ms,
+    };
+    put(&call(5000), &mut envelope).unwrap();
+    shorten_call(&mut envelope, Duration::from_secs(2));
+    let (found, rest) = Check::split(&envelope);
+    assert_eq!((found, split(rest).unwrap().0), (check, call(3000)));
+    for malformed in [&[27, 0, 12, 2][..], &[27, 9, 1, 2], &[27, 255]] {
+        assert_eq!(Check::split(malformed), (Check::default(), malformed));
+        assert!(split(malformed).is_err());
+    }
+}
+
 /// Goal: what is written and read without the general encoder has the same bytes.
 #[test]
 fn calls_and_replies_are_as_the_general_encoder_has_them() {

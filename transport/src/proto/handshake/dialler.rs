@@ -68,6 +68,17 @@ impl Dialler {
         &self.hello
     }
 
+    /// The version that the listener has chosen, between its challenge and its welcome.
+    #[must_use]
+    pub fn version(&self) -> Option<u16> {
+        if let Step::Proved(challenge) = &self.step { Some(challenge.version) } else { None }
+    }
+
+    /// Replaces the greeting, which is sent after the listener's welcome.
+    pub fn set_greeting(&mut self, greeting: Vec<u8>) {
+        self.greeting = greeting;
+    }
+
     /// Handles a message of the listener; `None` if it does not decode.
     pub fn handle(&mut self, message: Option<Handshake>, outbox: &mut Vec<Output>) {
         match (std::mem::replace(&mut self.step, Step::Over), message) {

@@ -58,6 +58,12 @@ impl Listener {
         self
     }
 
+    /// The chosen version, while a proven dialler waits to be admitted.
+    #[must_use]
+    pub fn version(&self) -> Option<u16> {
+        if let Step::Deciding(_, challenge) = &self.step { Some(challenge.version) } else { None }
+    }
+
     /// Handles an input, and appends what the driver has to do to `outbox`.
     pub fn handle(&mut self, input: ListenerInput, outbox: &mut Vec<Output>) {
         match (std::mem::replace(&mut self.step, Step::Over), input) {

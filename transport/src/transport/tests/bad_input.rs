@@ -177,7 +177,8 @@ async fn unknown_version_is_told_ours() {
         let (a, b) = bystanders(&net).await;
         let mut connection = raw(&net, &a).await;
         let mut hello = dialler(b"secret", 1, None, 0, true).hello().clone();
-        (hello.preamble.version_min, hello.preamble.version_max) = (8, 9);
+        (hello.preamble.version_min, hello.preamble.version_max) =
+            (VERSION_MAX + 1, VERSION_MAX + 2);
         greet::send(&mut connection, &hello).await.unwrap();
         let bytes = greet::receive(&mut connection, Expect::Plain).await.unwrap();
         let refusal = Refusal::Version { version_min: VERSION_MIN, version_max: VERSION_MAX };
@@ -201,7 +202,8 @@ async fn listener_of_another_version_fails_the_connect() {
             let mut connection = listener.accept().await.unwrap();
             let bytes = greet::receive(&mut connection, Expect::Plain).await.unwrap();
             assert!(matches!(Opening::decode(&bytes), Opening::Hello(_)));
-            let refusal = Refusal::Version { version_min: 8, version_max: 9 };
+            let refusal =
+                Refusal::Version { version_min: VERSION_MAX + 1, version_max: VERSION_MAX + 2 };
             greet::send(&mut connection, &Handshake::Refuse(refusal)).await.unwrap();
         };
         let raw = "raw@h".parse().unwrap();

@@ -26,6 +26,7 @@ mod version_4;
 mod version_5;
 mod version_6;
 mod version_7;
+mod version_8;
 
 /// The handshake of one lane: what the dialler sent, and what the listener answered.
 struct Lane {
@@ -156,8 +157,11 @@ async fn recorded_nodes_of_all_versions_are_understood_and_answered() {
     for recording in recordings {
         is_understood_and_answered(&recording).await;
     }
-    assert_eq!(version_7::RECORDING.version, VERSION_MAX);
-    is_understood_and_answered(&version_7::RECORDING).await;
+    let with_service_lane = [version_7::RECORDING, version_8::RECORDING];
+    assert!(with_service_lane.iter().map(|recording| recording.version).eq(7..=VERSION_MAX));
+    for recording in with_service_lane {
+        is_understood_and_answered(&recording).await;
+    }
 }
 
 async fn is_understood_and_answered<const N: usize>(recording: &Recording<N>) {
@@ -233,7 +237,7 @@ fn recorded_listeners_of_earlier_versions_are_agreed_with() {
         [(3, answers::VERSION_3), (4, answers::VERSION_4), (5, version_5::RECORDING.lanes)];
     let recorded = recorded.into_iter().chain([(6, version_6::RECORDING.lanes)]);
     let recorded: Vec<_> = recorded.collect();
-    assert!(recorded.iter().map(|(version, _)| *version).eq(VERSION_MIN..VERSION_MAX));
+    assert!(recorded.iter().map(|(version, _)| *version).eq(VERSION_MIN..7));
     for (version, lanes) in recorded {
         for (at, lane) in (0..).zip(&lanes) {
             let agreement = dials(version.max(5), at, lane, channel);
@@ -246,9 +250,11 @@ fn recorded_listeners_of_earlier_versions_are_agreed_with() {
 }
 
 #[test]
-fn recorded_listener_of_today_is_agreed_with() {
-    for (at, lane) in (0..).zip(&version_7::RECORDING.lanes) {
-        let agreement = dials(VERSION_MAX, at, lane, version_7::RECORDING.channel);
-        assert_eq!((agreement.version, agreement.lanes), (version_7::RECORDING.version, 4));
+fn recorded_listeners_with_a_service_lane_are_agreed_with() {
+    for recording in [version_7::RECORDING, version_8::RECORDING] {
+        for (at, lane) in (0..).zip(&recording.lanes) {
+            let agreement = dials(recording.version, at, lane, recording.channel);
+            assert_eq!((agreement.version, agreement.lanes), (recording.version, 4));
+        }
     }
 }

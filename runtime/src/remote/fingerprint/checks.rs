@@ -1,0 +1,98 @@
+//! The checks of an actor type or function: second fingerprints that cover the fields that its keys miss.
+//!
+//! A key ends where a type refuses a made-up value, and does not reach every variant of nested enums. Keys are
+//! addresses and cannot change, so a [`Check`] is compared beside them.
+
+use super::digest::Digest;
+use super::{Notes, Probe, Shape};
+use crate::panics::catch_panic;
+use crate::remote::wire::Check;
+
+/// The checks of the arguments of `init` and of each method. The macros build them once for each type.
+#[derive(Debug)]
+pub struct Checks {
+    /// The wire name of the actor type or function.
+    name: &'static str,
+    init: Box<[u8]>,
+    methods: Vec<Box<[u8]>>,
+}
+
+impl Checks {
+    /// The checks of a type with these arguments of `init`, and no methods yet.
+    #[must_use]
+    pub fn new(name: &'static str, init: &[Shape]) -> Self {
+        let mut checks = Self { name, init: Box::default(), methods: Vec::new() };
+        checks.init = checks.compute("init", init, &Shape::of::<()>(), &[]);
+        checks
+    }
+
+    /// Adds the next method. `tails` are the arguments that `#[evolve]` has added.
+    #[must_use]
+    pub fn with_method(
+        mut self,
+        method: &str,
+        args: &[Shape],
+        reply: &Shape,
+        tails: &[Shape],
+    ) -> Self {
+        self.methods.push(self.compute(method, args, reply, tails));
+        self
+    }
+
+    /// The check of the arguments of `init`.
+    pub(crate) fn init(checks: Option<&Self>) -> Check<'_> {
+        checks.map(|checks| Check(&checks.init)).unwrap_or_default()
+    }
+
+    /// The check of the method with this index. A function has one method.
+    #[inline]
+    pub(crate) fn method(checks: Option<&Self>, index: usize) -> Check<'_> {
+        let bytes = checks.and_then(|checks| checks.methods.get(index));
+        bytes.map(|bytes| Check(bytes)).unwrap_or_default()
+    }
+
+    fn compute(&self, method: &str, args: &[Shape], reply: &Shape, tails: &[Shape]) -> Box<[u8]> {
+        if is_covered_by_key(args.iter().chain([reply]).chain(tails)) {
+            return Box::default();
+        }
+        let digest = |shape| self.digest(method, shape);
+        let args = match args {
+            [] => Digest::node("unit", &[]),
+            [only] => digest(only),
+            all => {
+                let parts: Vec<_> = all.iter().map(digest).collect();
+                Digest::node(&format!("tuple{}", parts.len()), &parts)
+            }
+        };
+        let fixed = Digest::node("", &[args, digest(reply)]);
+        let all = std::iter::once(fixed).chain(tails.iter().map(digest));
+        all.flat_map(|digest| digest.hash.to_le_bytes()).collect()
+    }
+
+    fn digest(&self, method: &str, shape: &Shape) -> Digest {
+        let digest = Digest::of(shape);
+        if !digest.is_complete {
+            tracing::warn!(
+                actor = self.name,
+                method,
+                r#type = shape.type_name,
+                "a change of this type may go unnoticed between builds: a tuple element accepts no sample value, \
+                 and hides the elements after it; put it last, or use a struct with named fields"
+            );
+        }
+        digest
+    }
+}
+
+/// Whether the key describes all of these types: they accept the made-up values, and have no enum with a choice.
+/// Such a method needs no check, so its messages do not grow.
+fn is_covered_by_key<'a>(mut shapes: impl Iterator<Item = &'a Shape>) -> bool {
+    let mut notes = Notes::default();
+    // As the elements of a tuple, which is the first word of a key.
+    let mut is_accepted = |shape: &Shape| (shape.probe)(Probe { notes: &mut notes, depth: 1 });
+    let are_accepted = shapes.all(|shape| catch_panic(|| is_accepted(shape)).unwrap_or(false));
+    are_accepted && !notes.again
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,116 @@
+//! The hash of a type over all its fields and variants, each of which is visited on a path of its own.
+
+use std::collections::BTreeMap;
+
+use xxhash_rust::xxh3::xxh3_64;
+
+use super::Shape;
+use super::samples::Samples;
+use super::tracer::{Attempt, Found, Step, Tracer};
+use crate::panics::catch_panic;
+
+/// Runs of a type's `Deserialize` for one digest. Count. A type takes one for each field and variant, and about
+/// 200 more for each tuple element that validates its text.
+const ATTEMPTS_MAX: usize = 1 << 16;
+
+/// Attempts to get past the tuple elements before one part. Count. Enough for ten validated texts.
+const SAMPLES_MAX: usize = 2048;
+
+/// Longest path that is followed. Count. Recursion through a named type ends earlier.
+const PATH_LEN_MAX: usize = 128;
+
+/// What is known of a type.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) struct Digest {
+    pub(super) hash: u64,
+    /// Whether the hash covers every part of the type.
+    pub(super) is_complete: bool,
+}
+
+impl Digest {
+    pub(super) fn of(shape: &Shape) -> Self {
+        let mut walk = Walk { shape, path: Vec::new(), named: BTreeMap::new(), attempts: 0 };
+        walk.digest(&mut Samples::default()).unwrap_or_else(Self::absent)
+    }
+
+    /// Hashes a word of a schema together with the hashes of its parts.
+    pub(super) fn node(word: &str, parts: &[Self]) -> Self {
+        let mut bytes = format!("{word} ").into_bytes();
+        bytes.extend(parts.iter().flat_map(|part| part.hash.to_le_bytes()));
+        Self { hash: xxh3_64(&bytes), is_complete: parts.iter().all(|part| part.is_complete) }
+    }
+
+    /// Stands for a part that is never read. serde counts each alias as one more variant.
+    fn absent() -> Self {
+        Self::node("", &[])
+    }
+
+    /// Stands for a part that cannot be reached.
+    fn hidden() -> Self {
+        Self { is_complete: false, ..Self::node("?", &[]) }
+    }
+}
+
+/// A depth-first walk over one type.
+struct Walk<'a> {
+    shape: &'a Shape,
+    path: Vec<Step>,
+    /// The named types that were met, by visitor and word. Within itself, a type counts by its word alone.
+    named: BTreeMap<(&'static str, String), Digest>,
+    attempts: usize,
+}
+
+/// The end of the path cannot be reached.
+struct Hidden;
+
+impl Walk<'_> {
+    /// The digest of the part at the end of the path; `None` if the type reads nothing there. Afterwards `samples`
+    /// lead to that part, and so are a start for the next element of the same tuple.
+    fn digest(&mut self, samples: &mut Samples) -> Option<Digest> {
+        let Ok(found) = self.find(samples) else { return Some(Digest::hidden()) };
+        let Found { word, parts, visitor } = found?;
+        let name = visitor.map(|visitor| (visitor, word.clone()));
+        if let Some(name) = &name {
+            if let Some(known) = self.named.get(name) {
+                return Some(*known);
+            }
+            self.named.insert(name.clone(), Digest::node(&word, &[]));
+        }
+        let mut samples = samples.clone();
+        let parts: Vec<_> = (0..parts).map(|part| self.part(part, &mut samples)).collect();
+        let digest = Digest::node(&word, &parts);
+        self.named.extend(name.map(|name| (name, digest)));
+        Some(digest)
+    }
+
+    fn part(&mut self, part: usize, samples: &mut Samples) -> Digest {
+        let by = |is_by_name| {
+            self.path.push(Step { part, is_by_name });
+            let digest = self.digest(samples);
+            self.path.pop();
+            digest
+        };
+        [true, false].into_iter().find_map(by).unwrap_or_else(Digest::absent)
+    }
+
+    /// Runs the type's `Deserialize` along the path, with other samples as long as these are refused.
+    fn find(&mut self, samples: &mut Samples) -> Result<Option<Found>, Hidden> {
+        for _ in 0..SAMPLES_MAX {
+            self.attempts += 1;
+            if self.attempts > ATTEMPTS_MAX || self.path.len() > PATH_LEN_MAX {
+                break;
+            }
+            samples.rewind();
+            let mut attempt = Attempt { samples: samples.clone(), ..Attempt::default() };
+            let tracer = Tracer { attempt: &mut attempt, path: &self.path };
+            catch_panic(|| (self.shape.trace)(tracer)).map_err(|_| Hidden)?;
+            *samples = attempt.samples;
+            match attempt.refused_after {
+                Some(kept) if samples.advance(kept) => {}
+                Some(_) => break,
+                None => return Ok(attempt.found),
+            }
+        }
+        Err(Hidden)
+    }
+}

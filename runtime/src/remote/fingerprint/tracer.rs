@@ -1,0 +1,304 @@
+//! A deserializer that leads a type's `Deserialize` along one path, and notes what is asked for at its end.
+//!
+//! A struct is offered only the field on the path, and a map only its key or its value. So no value has to be
+//! accepted on the way, except for the earlier elements of a tuple, which serde cannot skip.
+
+use std::any::type_name;
+
+use serde::de::value::{BorrowedStrDeserializer, U32Deserializer};
+use serde::de::{
+    DeserializeSeed, Deserializer, EnumAccess, MapAccess, SeqAccess, VariantAccess, Visitor,
+};
+
+use super::samples::Samples;
+use super::{Notes, Probe, Stop};
+
+/// Elements of a tuple that are followed. Count. Only arrays are longer, and their elements have one type.
+const ELEMENTS_MAX: usize = 64;
+
+/// One step of a path: into a field, element or variant.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Step {
+    pub(super) part: usize,
+    /// Whether a struct is offered the field by its name. A `Deserialize` written by hand may only take a sequence.
+    pub(super) is_by_name: bool,
+}
+
+/// What a type asks for at the end of a path.
+#[derive(Debug)]
+pub(super) struct Found {
+    /// As in the schema of a key.
+    pub(super) word: String,
+    /// How many fields, elements or variants it has.
+    pub(super) parts: usize,
+    /// Tells a named type from others within this process. It differs between builds, and is never hashed.
+    pub(super) visitor: Option<&'static str>,
+}
+
+/// One run of a `Deserialize` along a path.
+#[derive(Debug, Default)]
+pub(super) struct Attempt {
+    pub(super) samples: Samples,
+    pub(super) found: Option<Found>,
+    /// Set if an element before the path refused its sample: the number of choices made before that element.
+    pub(super) refused_after: Option<usize>,
+}
+
+/// See the module. Every method fails, as no value is made at the end of the path.
+pub(super) struct Tracer<'a> {
+    pub(super) attempt: &'a mut Attempt,
+    pub(super) path: &'a [Step],
+}
+
+impl<'a> Tracer<'a> {
+    /// Takes the next step of the path. At the end of the path, it notes what was found and fails.
+    fn step(
+        self,
+        word: impl FnOnce() -> String,
+        parts: usize,
+        visitor: Option<&'static str>,
+    ) -> Result<Part<'a>, Stop> {
+        let Some((step, path)) = self.path.split_first() else {
+            self.attempt.found.get_or_insert_with(|| Found { word: word(), parts, visitor });
+            return Err(Stop);
+        };
+        Ok(Part { tracer: Self { attempt: self.attempt, path }, step: *step, name: None, next: 0 })
+    }
+
+    fn leaf<T>(self, word: &str) -> Result<T, Stop> {
+        self.step(|| word.to_owned(), 0, None).and(Err(Stop))
+    }
+
+    fn fields<'de, V: Visitor<'de>>(
+        self,
+        name: &'static str,
+        fields: &'static [&'static str],
+        visitor: V,
+    ) -> Result<V::Value, Stop> {
+        // The visitors of all struct variants of an enum have the same name.
+        let identity = (!name.is_empty()).then(type_name::<V>);
+        let word = || format!("{name}{{{}}}", fields.join(","));
+        let mut part = self.step(word, fields.len(), identity)?;
+        if !part.step.is_by_name {
+            return visitor.visit_seq(part);
+        }
+        part.name = fields.get(part.step.part).copied();
+        visitor.visit_map(part)
+    }
+}
+
+macro_rules! leaves {
+    ($($method:ident $word:literal;)*) => {$(
+        fn $method<V: Visitor<'de>>(self, _: V) -> Result<V::Value, Stop> {
+            self.leaf($word)
+        }
+    )*};
+}
+
+impl<'de> Deserializer<'de> for Tracer<'_> {
+    type Error = Stop;
+
+    leaves! {
+        deserialize_bool "visit_bool";
+        deserialize_i8 "visit_i8";
+        deserialize_i16 "visit_i16";
+        deserialize_i32 "visit_i32";
+        deserialize_i64 "visit_i64";
+        deserialize_i128 "visit_i128";
+        deserialize_u8 "visit_u8";
+        deserialize_u16 "visit_u16";
+        deserialize_u32 "visit_u32";
+        deserialize_u64 "visit_u64";
+        deserialize_u128 "visit_u128";
+        deserialize_f32 "visit_f32";
+        deserialize_f64 "visit_f64";
+        deserialize_char "visit_char";
+        deserialize_identifier "visit_u64";
+        deserialize_str "visit_string";
+        deserialize_string "visit_string";
+        deserialize_bytes "visit_byte_buf";
+        deserialize_byte_buf "visit_byte_buf";
+        deserialize_any "any";
+        deserialize_ignored_any "ignored";
+        deserialize_unit "unit";
+    }
+
+    fn deserialize_unit_struct<V: Visitor<'de>>(
+        self,
+        name: &'static str,
+        _: V,
+    ) -> Result<V::Value, Stop> {
+        self.leaf(name)
+    }
+
+    fn deserialize_option<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Stop> {
+        visitor.visit_some(self.step(|| "option".to_owned(), 1, None)?.tracer)
+    }
+
+    fn deserialize_newtype_struct<V: Visitor<'de>>(
+        self,
+        name: &'static str,
+        visitor: V,
+    ) -> Result<V::Value, Stop> {
+        let part = self.step(|| name.to_owned(), 1, Some(type_name::<V>()))?;
+        visitor.visit_newtype_struct(part.tracer)
+    }
+
+    fn deserialize_seq<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Stop> {
+        visitor.visit_seq(self.step(|| "seq".to_owned(), 1, None)?)
+    }
+
+    fn deserialize_tuple<V: Visitor<'de>>(self, len: usize, visitor: V) -> Result<V::Value, Stop> {
+        visitor.visit_seq(self.step(|| format!("tuple{len}"), len.min(ELEMENTS_MAX), None)?)
+    }
+
+    fn deserialize_tuple_struct<V: Visitor<'de>>(
+        self,
+        name: &'static str,
+        len: usize,
+        visitor: V,
+    ) -> Result<V::Value, Stop> {
+        visitor.visit_seq(self.step(|| format!("{name}{len}"), len, Some(type_name::<V>()))?)
+    }
+
+    fn deserialize_map<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Stop> {
+        visitor.visit_map(self.step(|| "map".to_owned(), 2, None)?)
+    }
+
+    fn deserialize_struct<V: Visitor<'de>>(
+        self,
+        name: &'static str,
+        fields: &'static [&'static str],
+        visitor: V,
+    ) -> Result<V::Value, Stop> {
+        self.fields(name, fields, visitor)
+    }
+
+    fn deserialize_enum<V: Visitor<'de>>(
+        self,
+        name: &'static str,
+        variants: &'static [&'static str],
+        visitor: V,
+    ) -> Result<V::Value, Stop> {
+        let word = || format!("{name}<{}>", variants.join(","));
+        visitor.visit_enum(self.step(word, variants.len(), Some(type_name::<V>()))?)
+    }
+
+    fn is_human_readable(&self) -> bool {
+        false
+    }
+}
+
+/// The one field, element or variant that the path leads into.
+struct Part<'a> {
+    tracer: Tracer<'a>,
+    step: Step,
+    /// The name of the field, if a struct is offered it by name.
+    name: Option<&'static str>,
+    /// The index of the element that is asked for next.
+    next: usize,
+}
+
+impl Part<'_> {
+    fn trace<'de, S: DeserializeSeed<'de>>(&mut self, seed: S) -> Result<S::Value, Stop> {
+        seed.deserialize(Tracer { attempt: self.tracer.attempt, path: self.tracer.path })
+    }
+
+    /// Makes up an element that stands before the one on the path.
+    fn sample<'de, S: DeserializeSeed<'de>>(&mut self, seed: S) -> Result<S::Value, Stop> {
+        let attempt = &mut *self.tracer.attempt;
+        let before = attempt.samples.used();
+        let samples = Some(std::mem::take(&mut attempt.samples));
+        let mut notes = Notes { samples, ..Notes::default() };
+        let value = seed.deserialize(Probe { notes: &mut notes, depth: 0 });
+        attempt.samples = notes.samples.unwrap_or_default();
+        value.inspect_err(|_| attempt.refused_after = Some(before))
+    }
+}
+
+impl<'de> SeqAccess<'de> for Part<'_> {
+    type Error = Stop;
+
+    fn next_element_seed<S: DeserializeSeed<'de>>(
+        &mut self,
+        seed: S,
+    ) -> Result<Option<S::Value>, Stop> {
+        self.next += 1;
+        match (self.next - 1).cmp(&self.step.part) {
+            std::cmp::Ordering::Less => self.sample(seed).map(Some),
+            std::cmp::Ordering::Equal => self.trace(seed).map(Some),
+            std::cmp::Ordering::Greater => Ok(None),
+        }
+    }
+}
+
+impl<'de> MapAccess<'de> for Part<'_> {
+    type Error = Stop;
+
+    fn next_key_seed<S: DeserializeSeed<'de>>(
+        &mut self,
+        seed: S,
+    ) -> Result<Option<S::Value>, Stop> {
+        if self.next > 0 {
+            return Ok(None);
+        }
+        let Some(name) = self.name else { return self.next_element_seed(seed) };
+        self.next += 1;
+        seed.deserialize(BorrowedStrDeserializer::new(name)).map(Some)
+    }
+
+    fn next_value_seed<S: DeserializeSeed<'de>>(&mut self, seed: S) -> Result<S::Value, Stop> {
+        self.trace(seed)
+    }
+
+    /// Reaches the value of a map without a key, which might be refused.
+    fn next_entry_seed<K: DeserializeSeed<'de>, V: DeserializeSeed<'de>>(
+        &mut self,
+        key: K,
+        value: V,
+    ) -> Result<Option<(K::Value, V::Value)>, Stop> {
+        if self.name.is_none() && self.step.part == 0 {
+            self.trace(key)?;
+        } else {
+            self.trace(value)?;
+        }
+        Err(Stop)
+    }
+}
+
+impl<'de, 'a> EnumAccess<'de> for Part<'a> {
+    type Error = Stop;
+    type Variant = Tracer<'a>;
+
+    fn variant_seed<S: DeserializeSeed<'de>>(
+        self,
+        seed: S,
+    ) -> Result<(S::Value, Tracer<'a>), Stop> {
+        let index = u32::try_from(self.step.part).map_err(|_| Stop)?;
+        Ok((seed.deserialize(U32Deserializer::<Stop>::new(index))?, self.tracer))
+    }
+}
+
+impl<'de> VariantAccess<'de> for Tracer<'_> {
+    type Error = Stop;
+
+    fn unit_variant(self) -> Result<(), Stop> {
+        self.leaf("unit")
+    }
+
+    fn newtype_variant_seed<S: DeserializeSeed<'de>>(self, seed: S) -> Result<S::Value, Stop> {
+        seed.deserialize(self)
+    }
+
+    fn tuple_variant<V: Visitor<'de>>(self, len: usize, visitor: V) -> Result<V::Value, Stop> {
+        self.deserialize_tuple(len, visitor)
+    }
+
+    fn struct_variant<V: Visitor<'de>>(
+        self,
+        fields: &'static [&'static str],
+        visitor: V,
+    ) -> Result<V::Value, Stop> {
+        self.fields("", fields, visitor)
+    }
+}
