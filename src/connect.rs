@@ -32,6 +32,7 @@ impl IntoFuture for ConnectTo {
 
     fn into_future(self) -> Self::IntoFuture {
         let Self { node, peer, address } = self;
-        Box::pin(async move { node.connect(&peer.parse()?, address.as_deref()).await })
+        let connect = async move { node.connect(&peer.parse()?, address.as_deref()).await };
+        Box::pin(tokio::task::coop::cooperative(connect))
     }
 }

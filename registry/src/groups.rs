@@ -20,6 +20,7 @@ use starlings_runtime::{
     Actor, AnyPid, Call, CallError, CastError, ChildSpec, Node, PendingCall, Pid, Remote, check_of,
     encode_cast,
 };
+use tokio::task::coop::consume_budget;
 
 use crate::key::{Key, KeyError, Metadata};
 use crate::proto::groups::{
@@ -347,6 +348,8 @@ impl Groups {
         let members = self.members_as::<A>(group).into_iter();
         let sent: Vec<(Pid<A>, PendingCall<R>)> =
             members.map(|pid| (pid.clone(), call(&pid).send())).collect();
+        // The group may be empty.
+        consume_budget().await;
         let mut answers = Vec::with_capacity(sent.len());
         for (pid, answer) in sent {
             answers.push((pid, answer.await));

@@ -27,6 +27,7 @@ use starlings_runtime::{
     Actor, AnyPid, CallError, ChildSpec, ExitReason, Node, NodeInstance, OnConflict, Pid, Plain,
     Spawn, SpawnError, Topic,
 };
+use tokio::task::coop::consume_budget;
 
 use crate::key::{Key, KeyError, Metadata};
 use crate::proto::names::{Event, HANDING_ON_SINCE, NameError, Outbox, State};
@@ -230,6 +231,7 @@ impl Names {
         name: &str,
         spawn: Spawn<A>,
     ) -> Result<Pid<A>, NamesError> {
+        consume_budget().await;
         if let Some(pid) = self.find(name) {
             return Ok(pid);
         }
@@ -258,6 +260,7 @@ impl Names {
     /// # Errors
     /// Any [`NamesError`]. After `Call` it may have been replaced or not.
     pub async fn set_metadata(&self, name: &str, metadata: Metadata) -> Result<(), NamesError> {
+        consume_budget().await;
         let key = Key::new(name)?;
         let set = |state: &mut State, now, outbox: &mut Outbox| {
             state.set_metadata(now, &key, metadata.clone(), outbox)
@@ -275,6 +278,7 @@ impl Names {
     /// # Errors
     /// Any [`NamesError`]. After `Call` the name may be free or not.
     pub async fn unregister(&self, name: &str) -> Result<(), NamesError> {
+        consume_budget().await;
         let key = Key::new(name)?;
         match self.0.apply(|state, now, outbox| state.unregister(now, &key, outbox)) {
             Err(NameError::OwnedElsewhere { owner }) => {

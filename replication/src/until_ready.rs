@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use tokio::task::coop::consume_budget;
 use tokio::time::{Instant, Sleep, sleep};
 
 /// Shortest time between two looks.
@@ -18,6 +19,7 @@ const COUNTED_MAX: Duration = Duration::from_millis(100);
 
 /// Waits until something is ready: looks at once, and then less and less often.
 pub async fn until_ready(is_ready: impl Fn() -> bool) {
+    consume_budget().await;
     let began = Instant::now();
     while !is_ready() {
         pause(began.elapsed()).await;

@@ -9,6 +9,7 @@ use rand::rngs::SysRng;
 use starlings_replication::Driver;
 use starlings_runtime::{ChildSpec, Node, NodeId};
 use tokio::sync::{OnceCell, oneshot};
+use tokio::task::coop::consume_budget;
 use tokio::time::timeout;
 
 use crate::config::TablesConfig;
@@ -161,13 +162,18 @@ impl Tables {
     /// The same, once the copy has been up to date.
     pub(crate) async fn first_view(&self) -> Result<Arc<View>, TableError> {
         match self.shared().view.load_full() {
-            Some(view) => Ok(view),
+            Some(view) => {
+                // A node on its own answers at once. A loop of transactions still lets other tasks run.
+                consume_budget().await;
+                Ok(view)
+            }
             None => self.fresh_view().await,
         }
     }
 
     /// Rows that have all writes that were acknowledged before this call, on whichever node.
     pub(crate) async fn fresh_view(&self) -> Result<Arc<View>, TableError> {
+        consume_budget().await;
         self.check_open().await?;
         let (reader, is_fresh) = oneshot::channel();
         self.driver().apply(|state, now, outbox| {
@@ -208,11 +214,8 @@ impl Tables {
             .map_err(|_| TableError::Closed)??;
         let Some(holder) = taken else { return self.fresh_view().await.map(|_| Written::Conflict) };
         let answer = match reply.try_recv() {
-            // A node on its own has answered already. A loop of writes still lets other tasks run.
-            Ok(answer) => {
-                tokio::task::coop::consume_budget().await;
-                Ok(Ok(answer))
-            }
+            // A node on its own has answered already.
+            Ok(answer) => Ok(Ok(answer)),
             Err(_) => timeout(PATIENCE, &mut reply).await,
         };
         match answer {

@@ -5,6 +5,7 @@ use std::future::{Future, IntoFuture};
 use std::pin::Pin;
 
 use starlings_runtime::{Actor, AnyPid, Pid};
+use tokio::task::coop::consume_budget;
 
 use super::conflict::Policy;
 use super::remote::Question;
@@ -84,6 +85,7 @@ impl Claim {
     }
 
     async fn run(self) -> Result<(), NamesError> {
+        consume_budget().await;
         let Self { names, name, pid, metadata, policy, takes_over } = self;
         let name = Key::new(&name)?;
         if pid.is_local() {

@@ -6,6 +6,7 @@ use std::task::Waker;
 use std::time::Duration;
 
 use tokio::sync::oneshot;
+use tokio::task::coop::consume_budget;
 
 use crate::error::CallError;
 use crate::function::RemoteFunction;
@@ -99,6 +100,7 @@ impl<F: RemoteFunction> Run<F> {
     }
 
     async fn ask(self) -> Result<F::Output, RunError> {
+        consume_budget().await;
         let Self { node, place, args, timeout } = self;
         let answer = if place == *node.name() {
             node.timeout(timeout, run_here::<F>(&node, args)).await

@@ -282,7 +282,7 @@ enum SpawnState {
 
 impl SpawnState {
     fn done(outcome: Result<AnyPid, SpawnError>) -> Self {
-        Self::Remote(Box::pin(std::future::ready(outcome)))
+        Self::Remote(Box::pin(coop::cooperative(std::future::ready(outcome))))
     }
 
     /// The wait for a local child, if the spawner has to wait however soon the child is born.
@@ -305,6 +305,7 @@ impl SpawnState {
         options: Box<Options>,
     ) -> Self {
         Self::Remote(Box::pin(async move {
+            coop::consume_budget().await;
             spawn_encoded_on(&node, &on, (&args?, node.own_peer()), options).await
         }))
     }

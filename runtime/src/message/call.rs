@@ -15,6 +15,7 @@ use std::time::Duration;
 
 use serde::de::DeserializeOwned;
 use tokio::sync::oneshot;
+use tokio::task::coop::poll_proceed;
 
 use crate::actor::Actor;
 use crate::error::{CallError, CastError};
@@ -281,7 +282,7 @@ impl<R> PendingCall<R> {
                             let callee = Arc::clone(callee);
                             self.state = Pending::Local { answer, callee };
                         }
-                        (true | false, _) => return Poll::Ready(Err(CallError::NoProc)),
+                        (true | false, _) => self.state = Pending::Failed(CallError::NoProc),
                     }
                 }
                 Pending::Local { answer, callee } => match Pin::new(answer).poll(cx) {
@@ -299,7 +300,11 @@ impl<R> PendingCall<R> {
                         .poll(cx)
                         .map(|reason| Err(reason.map_or(CallError::NoProc, CallError::Down)));
                 }
-                Pending::Failed(error) => return Poll::Ready(Err(error.clone())),
+                Pending::Failed(error) => {
+                    // Else a loop that retries would keep the callee's supervisor from running.
+                    ready!(poll_proceed(cx)).made_progress();
+                    return Poll::Ready(Err(error.clone()));
+                }
             }
         }
     }
@@ -316,6 +321,8 @@ impl<R> Future for PendingCall<R> {
         }
         match this.state.timers() {
             Some(timers) => this.deadline.poll(timers, cx).map(|()| Err(this.state.overdue())),
+            // It only waits for its task's next turn.
+            None if matches!(this.state, Pending::Failed(_)) => Poll::Pending,
             None => Poll::Ready(Err(CallError::NoProc)),
         }
     }

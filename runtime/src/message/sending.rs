@@ -1,5 +1,7 @@
 //! Sending through a pid: casts, and calls written by hand.
 
+use tokio::task::coop::consume_budget;
+
 use crate::actor::{Actor, Wire};
 use crate::error::CastError;
 use crate::message::call::Call;
@@ -38,6 +40,7 @@ impl<A: Actor> Pid<A> {
     /// # Cancel safety
     /// If the future is dropped early, the message is not sent.
     pub async fn cast_wait(&self, message: A::Message) -> Result<(), CastError> {
+        consume_budget().await;
         match self.place() {
             Place::Local(cell) => {
                 cell.mailbox.push_wait(message, cell.trace()).await.map_err(|_| CastError::NoProc)

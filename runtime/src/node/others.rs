@@ -4,6 +4,8 @@ use std::any::{Any, TypeId};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
+use tokio::task::coop::consume_budget;
+
 use super::Node;
 use crate::identity::{NodeId, NodeInstance};
 use crate::reason::ExitReason;
@@ -47,6 +49,7 @@ impl Node {
     /// # Errors
     /// Any [`ConnectError`]; no session exists then.
     pub async fn connect(&self, node: &NodeId, address: Option<&str>) -> Result<(), ConnectError> {
+        consume_budget().await;
         let carrier = self.carrier_to(node)?;
         carrier.connect(node.clone(), address.map(ToOwned::to_owned)).await?;
         self.followers_know(node).await;

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::task::Waker;
 
 use tokio::sync::oneshot;
+use tokio::task::coop::consume_budget;
 
 use crate::actor::{Remote, Wire};
 use crate::error::{CallError, CastError};
@@ -28,6 +29,7 @@ pub(crate) async fn whereis(
     name: &str,
     lane: LaneKey,
 ) -> Result<Option<AnyPid>, CallError> {
+    consume_budget().await;
     if place == node.name() {
         return Ok(node.whereis(name));
     }

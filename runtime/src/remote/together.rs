@@ -3,12 +3,15 @@
 use std::future::poll_fn;
 use std::task::Poll;
 
+use tokio::task::coop::consume_budget;
+
 use crate::remote::carrier::BoxFuture;
 
 /// Awaits all futures concurrently. Returns their outputs in the order of the futures.
 ///
 /// Each wake-up polls all pending futures, which is fine for as many as there are nodes.
 pub(crate) async fn together<T>(futures: Vec<BoxFuture<'_, T>>) -> Vec<T> {
+    consume_budget().await;
     let mut futures: Vec<_> = futures.into_iter().map(|future| (future, None)).collect();
     poll_fn(|cx| {
         let mut is_ready = true;

@@ -67,9 +67,18 @@ impl Pid<Supervisor> {
     /// # Source
     /// `supervisor:start_child/2`.
     pub async fn start_child(&self, spec: ChildSpec) -> Result<AnyPid, StartChildError> {
-        if !self.any().is_local() {
-            return self.start_child_there(&spec).await;
+        let started = match self.any().is_local() {
+            true => self.start_child_here(spec).await,
+            false => self.start_child_there(&spec).await,
+        };
+        if started.is_err() {
+            // Not before the request, which is sent in the first poll.
+            tokio::task::coop::consume_budget().await;
         }
+        started
+    }
+
+    async fn start_child_here(&self, spec: ChildSpec) -> Result<AnyPid, StartChildError> {
         let gone = || StartChildError::NoSupervisor;
         let (reply, answer) = Reply::pair();
         tell(self.any(), AddChild { spec, reply }).ok_or_else(gone)?;

@@ -18,6 +18,7 @@ mod caches;
 mod clock_back;
 mod conflicts;
 mod cookies;
+mod cooperative;
 mod discovery;
 mod durable;
 mod earlier_forms;

@@ -1,0 +1,120 @@
+//! Futures that are ready at once spend tokio's cooperative budget, so a loop over one lets other tasks run.
+
+use std::future::poll_fn;
+use std::pin::{Pin, pin};
+use std::task::Poll;
+use std::time::Duration;
+
+use starlings::pipe::MemoryNetwork;
+use starlings::prelude::*;
+
+use crate::shell::DEADLINE;
+
+struct Idle;
+
+#[actor(name = "it.cooperative")]
+impl Idle {
+    fn init() -> Self {
+        Self
+    }
+
+    #[cast]
+    fn poke(&self) {}
+
+    #[call]
+    fn ping(&self) {}
+}
+
+#[remote(name = "it.nothing")]
+fn nothing() {}
+
+/// Twice the budget of a task.
+const ROUNDS: usize = 256;
+
+/// Whether a loop over a future returns to the scheduler. It is not polled after that.
+async fn yields(rounds: Pin<Box<dyn Future<Output = ()> + '_>>) -> bool {
+    let mut rounds = pin!(rounds);
+    tokio::task::yield_now().await;
+    poll_fn(|cx| Poll::Ready(rounds.as_mut().poll(cx).is_pending())).await
+}
+
+/// The source text of each future whose loop never yields.
+macro_rules! starving {
+    ($($future:expr,)*) => {{
+        let mut starving = Vec::<&str>::new();
+        $(
+            let rounds = Box::pin(async {
+                for _ in 0..ROUNDS {
+                    let _ = $future.await;
+                }
+            });
+            if !yields(rounds).await {
+                starving.push(stringify!($future));
+            }
+        )*
+        starving
+    }};
+}
+
+#[tokio::test]
+async fn a_loop_over_a_future_that_is_ready_at_once_lets_other_tasks_run() {
+    let network = MemoryNetwork::default();
+    let start = |name: &str| {
+        let builder = Node::builder(&format!("{name}@h")).cookie("it").port_mapper(None);
+        builder.pipe(network.pipe(name)).listen(format!("memory:{name}")).start()
+    };
+    let (node, peer) = (start("a").await.unwrap(), start("b").await.unwrap());
+    node.connect(peer.name(), peer.address().as_deref()).await.unwrap();
+    let alone = Node::builder("c@h").start().await.unwrap();
+    let (nowhere, names) = (alone.on(peer.name()), node.names());
+    let live = node.spawn::<Idle>(()).await.unwrap();
+    names.register("live", &live).unwrap();
+    let remote = node.pid::<Idle>(peer.spawn::<Idle>(()).await.unwrap().any());
+    let unreachable = alone.pid::<Idle>(remote.any());
+    let dead = node.spawn::<Idle>(()).await.unwrap();
+    node.stop_within(&dead, ExitReason::Normal, DEADLINE).await;
+    let no_supervisor = node.pid::<Supervisor>(dead.any());
+    let table = alone.open_table::<u8, u8>("table").await.unwrap();
+    table.put(&1, &1).await.unwrap();
+    node.ready().await;
+
+    let starving = starving![
+        dead.ping(),
+        dead.ping().send(),
+        unreachable.ping(),
+        dead.cast_wait(IdleMessage::Poke {}),
+        live.cast_wait(IdleMessage::Poke {}),
+        remote.cast_wait(IdleMessage::Poke {}),
+        node.monitor(&dead),
+        node.stop_within(&dead, ExitReason::Normal, DEADLINE),
+        node.drain(&dead, DEADLINE),
+        node.spawn::<Idle>(()),
+        nowhere.spawn::<Idle>(()),
+        nowhere.run(nothing, ()),
+        nowhere.whereis("none"),
+        node.on(node.name()).named::<Idle>("none"),
+        node.multi_call::<Idle, _>(&[], "none", Duration::ZERO, |idle| idle.ping()),
+        no_supervisor.start_child(spec::<Idle>(())),
+        node.connect(peer.name(), None),
+        alone.connect(peer.name(), None),
+        node.connect_to("no name"),
+        node.ready(),
+        alone.inspector(peer.name()),
+        alone.holdings(peer.name()),
+        alone.report(peer.name(), "actors"),
+        node.groups().call_all::<Idle, _>("empty", |idle| idle.ping()),
+        names.claim("live", &dead),
+        names.find_or_start("live", node.spawn::<Idle>(())),
+        names.set_metadata("none", Default::default()),
+        names.unregister("none"),
+        alone.open_table::<u8, u8>("table"),
+        table.fresh(),
+        table.remove(&2),
+        alone.tables().ready(),
+        alone.tables().transaction(|_| Ok(())),
+        alone.tables().whereis_strong("none"),
+    ];
+    assert_eq!(starving, [""; 0]);
+    alone.shutdown().await;
+    assert_eq!(starving![alone.shutdown(), table.put(&1, &1),], [""; 0]);
+}
