@@ -98,6 +98,16 @@ impl Kept {
     }
 }
 
+impl Drop for Inner {
+    /// Closing the descriptor is not enough: a child process that is being started has a copy of it until its `exec`,
+    /// and the locks last as long as any copy.
+    fn drop(&mut self) {
+        if let Err(error) = self.backend.close() {
+            tracing::warn!(path = %self.path.display(), %error, "a file could not be unlocked");
+        }
+    }
+}
+
 #[cfg(unix)]
 fn is_same(one: &Metadata, other: &Metadata) -> bool {
     use std::os::unix::fs::MetadataExt as _;
@@ -154,5 +164,25 @@ impl StorageBackend for Kept {
 
     fn query_lock_range(&self, start: Bound<u64>, end: Bound<u64>) -> LockResult<bool> {
         self.0.backend.query_lock_range(start, end)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::disc;
+
+    #[test]
+    fn a_dropped_file_is_unlocked_while_a_copy_of_its_descriptor_is_open() {
+        let path = std::env::temp_dir().join(format!("starlings-kept-{}", std::process::id()));
+        let opens = || disc::read(&Kept::open(&path).unwrap(), |_| Ok(())).is_ok();
+        let file = Kept::open_or_make(&path).unwrap();
+        disc::close(disc::open(&file).unwrap());
+        let _inherited = file.0.file.try_clone().unwrap();
+        let opens_while_kept = opens();
+        drop(file);
+        let opens_afterwards = opens();
+        fs::remove_file(&path).unwrap();
+        assert!(!opens_while_kept && opens_afterwards);
     }
 }

@@ -77,14 +77,25 @@ fn path(address: &str) -> Result<PathBuf, String> {
 }
 
 /// Makes this process the only one that may listen at a path.
-fn lock(path: &Path) -> io::Result<File> {
+fn lock(path: &Path) -> io::Result<Locked> {
     let mut beside = path.as_os_str().to_owned();
     beside.push(".lock");
     let file = File::options().create(true).truncate(false).write(true).open(beside)?;
     match file.try_lock() {
-        Ok(()) => Ok(file),
+        Ok(()) => Ok(Locked(file)),
         Err(TryLockError::WouldBlock) => Err(io::ErrorKind::AddrInUse.into()),
         Err(TryLockError::Error(error)) => Err(error),
+    }
+}
+
+/// A locked file. It is unlocked explicitly, since a child process that is being started has a copy of the descriptor,
+/// and would keep the lock until its `exec`.
+#[derive(Debug)]
+struct Locked(File);
+
+impl Drop for Locked {
+    fn drop(&mut self) {
+        let _ = self.0.unlock();
     }
 }
 
@@ -109,7 +120,7 @@ struct Listener {
     listener: UnixListener,
     path: PathBuf,
     /// Released after the socket file is removed, so that the file of another process is never removed.
-    _lock: File,
+    _lock: Locked,
 }
 
 impl PipeListener for Listener {

@@ -63,3 +63,14 @@ fn longest_path_is_taken_and_a_longer_one_is_not() {
     assert!(UnixPipe.check(&path(PATH_BYTES_MAX + 1)).is_err());
     assert!(UnixPipe.check("unix:/a\0b").is_err());
 }
+
+#[test]
+fn a_lock_is_released_while_a_copy_of_its_descriptor_is_open() {
+    let folder = tempfile::tempdir().unwrap();
+    let path = folder.path().join("a.sock");
+    let locked = super::lock(&path).unwrap();
+    let _inherited = locked.0.try_clone().unwrap();
+    assert!(super::lock(&path).is_err());
+    drop(locked);
+    super::lock(&path).unwrap();
+}
