@@ -9,6 +9,7 @@ pub(crate) mod journal;
 mod leaving;
 pub(crate) mod membership;
 pub(crate) mod names;
+mod orphaned;
 mod others;
 pub(crate) mod parts;
 pub(crate) mod registry;

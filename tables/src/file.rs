@@ -45,6 +45,10 @@ const WRITER: &str = "starlings.tables.file";
 /// Time between two tries of a save.
 const RETRY: Duration = Duration::from_secs(1);
 
+/// How long a node that ends without a graceful shutdown waits for a save in progress. 1 s: a healthy disk takes
+/// milliseconds. After that, the file is closed with the last handle of the tables.
+const CLOSE_WAIT_MAX: Duration = Duration::from_secs(1);
+
 /// The file. It is open and locked until the node shuts down.
 #[derive(Debug)]
 pub(crate) struct File {
@@ -105,6 +109,14 @@ impl File {
     /// Why the file takes nothing, if so.
     pub(crate) fn failure(&self) -> Option<TableError> {
         self.failure.lock().clone().map(|why| TableError::Storage { path: self.path.clone(), why })
+    }
+
+    /// Closes and unlocks the file. Later saves fail.
+    fn close(&self) {
+        let open = self.open.try_lock_for(CLOSE_WAIT_MAX).and_then(|mut open| open.take());
+        if let Some(Open { database: Some(database), .. }) = open {
+            disc::close(database);
+        }
     }
 
     fn save(&self, save: &Save) -> Result<(), Failure> {
@@ -210,9 +222,19 @@ fn write(database: &Database, node: &NodeId, has: &Rows, save: &Save) -> Result<
 
 /// The actor, to stand before the server of the tables.
 pub(crate) fn child(tables: Tables, file: Arc<File>) -> ChildSpec {
+    tables.node().extension(|| CloseWithNode(Arc::clone(&file)));
     spec::<Writer>((tables, file))
         .id("tables-file")
         .shutdown(Shutdown::After(Duration::from_secs(60)))
+}
+
+/// Closes the file when the node drops its services, even if the writer was killed and the program still has a table.
+struct CloseWithNode(Arc<File>);
+
+impl Drop for CloseWithNode {
+    fn drop(&mut self) {
+        self.0.close();
+    }
 }
 
 /// A save may be due.
@@ -253,13 +275,7 @@ impl Writer {
 
     fn terminate(&mut self, reason: &ExitReason, cx: &mut Cx<Self>) {
         if *reason == ExitReason::Shutdown && cx.node().is_leaving() {
-            self.file
-                .open
-                .lock()
-                .take()
-                .and_then(|open| open.database)
-                .into_iter()
-                .for_each(disc::close);
+            self.file.close();
         }
     }
 }

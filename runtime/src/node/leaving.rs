@@ -63,6 +63,8 @@ pub(super) enum Stage {
     Leaving = 1,
     Refusing,
     Closing,
+    /// The node has dropped its services and its transport.
+    Released,
 }
 
 /// The latest [`Stage`], if any.

@@ -86,7 +86,7 @@ impl NodeParts {
     }
 
     /// Starts the node, without a transport. Its actors run on the tokio runtime that this is called
-    /// in.
+    /// in. If that runtime is dropped first, the actors are killed, and the node releases what it holds.
     ///
     /// # Panics
     /// Outside of a tokio runtime.
@@ -94,7 +94,7 @@ impl NodeParts {
     pub fn start(self) -> Node {
         let runtime = tokio::runtime::Handle::current();
         let timers = Arc::new(Timers::new(runtime.clone()));
-        Node(Arc::new_cyclic(|weak| NodeInner {
+        let node = Node(Arc::new_cyclic(|weak| NodeInner {
             me: Arc::new(Peer::new(self.instance, true, weak.clone(), Some(timers))),
             serials: AtomicU64::new(1),
             refs: AtomicU64::new(1),
@@ -119,6 +119,15 @@ impl NodeParts {
             followers: RwLock::default(),
             runtime,
             system: OnceLock::new(),
-        }))
+        }));
+        node.end_with_runtime();
+        if cfg!(panic = "abort") {
+            tracing::warn!(
+                node = %node.name(),
+                "built with `panic = \"abort\"`: a panic in any actor ends the whole process, and no supervisor \
+                 can restart the actor; remove that setting from the Cargo profile"
+            );
+        }
+        node
     }
 }

@@ -145,12 +145,19 @@ impl Node {
     }
 
     /// Drops everything that refers back to the node, and would keep it in memory for ever.
-    fn let_go(&self) {
+    pub(super) fn let_go(&self) {
+        self.0.stage.advance(Stage::Released);
         if let count @ 1.. = self.registry().map_or(0, |registry| registry.count_values(self)) {
             let why = "the node has shut down before another one took them";
             tracing::warn!(node = %self.name(), count, why, "values that were handed on are lost");
         }
-        self.0.extensions.clear();
+        let mut extensions = Vec::new();
+        self.0.extensions.retain(|_, extension| {
+            extensions.push(Arc::clone(extension));
+            false
+        });
+        // Outside of the table's locks: a drop may look for another extension.
+        drop(extensions);
         self.timers().forget_acts();
         let carrier = self.0.carrier.write().take();
         // Outside of the lock: the drop may read the carrier.

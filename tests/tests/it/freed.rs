@@ -21,6 +21,18 @@ fn threads() -> usize {
     names.filter(|name| name.as_ref().is_ok_and(|name| name.starts_with("starlings-"))).count()
 }
 
+/// Whether this process runs only this test. If not, the test has passed in a process of its own.
+fn is_alone(test: &str) -> bool {
+    if std::env::var_os(ALONE).is_some() {
+        return true;
+    }
+    let mut alone = std::process::Command::new(std::env::current_exe().unwrap());
+    let output = alone.args(["--exact", test]).env(ALONE, "1").output().unwrap();
+    let said = String::from_utf8_lossy(&output.stdout);
+    assert!(said.contains("1 passed"), "{said}{}", String::from_utf8_lossy(&output.stderr));
+    false
+}
+
 async fn start(name: &str) -> Node {
     Node::builder(name).cookie("it").listen("127.0.0.1:0").start().await.unwrap()
 }
@@ -32,12 +44,7 @@ async fn start(name: &str) -> Node {
 #[cfg(target_os = "linux")]
 #[test]
 fn nodes_that_were_shut_down_leave_no_threads() {
-    if std::env::var_os(ALONE).is_none() {
-        let mut alone = std::process::Command::new(std::env::current_exe().unwrap());
-        alone.args(["--exact", "freed::nodes_that_were_shut_down_leave_no_threads"]);
-        let output = alone.env(ALONE, "1").output().unwrap();
-        let said = String::from_utf8_lossy(&output.stdout);
-        assert!(said.contains("1 passed"), "{said}{}", String::from_utf8_lossy(&output.stderr));
+    if !is_alone("freed::nodes_that_were_shut_down_leave_no_threads") {
         return;
     }
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build().unwrap();
@@ -58,6 +65,67 @@ fn nodes_that_were_shut_down_leave_no_threads() {
             tokio::time::sleep(Duration::from_millis(5)).await;
         }
     });
+}
+
+/// Runs on a thread of its own, which no tokio runtime ends.
+struct Threaded;
+
+#[actor(thread = true)]
+impl Threaded {
+    fn init() -> Self {
+        Self
+    }
+}
+
+/// Starts two connected nodes that use files, ports and threads. Returns handles that a program might keep.
+#[cfg(target_os = "linux")]
+async fn busy_nodes(folder: &std::path::Path, round: u8) -> (Node, Table<u8, u8>, Cache) {
+    let builder = |name| Node::builder(name).cookie("it").listen("127.0.0.1:0").port_mapper(None);
+    let tables = TablesConfig::alone().stored_in(folder.join("tables"));
+    let a = builder("a@localhost").tables(tables).start().await.unwrap();
+    let b = builder("b@localhost")
+        .gossip(starlings::MembershipConfig::new([""; 0]))
+        .start()
+        .await
+        .unwrap();
+    a.connect(b.name(), b.address().as_deref()).await.unwrap();
+    a.spawn::<Threaded>(()).await.unwrap();
+    let table = a.open_table::<u8, u8>("rounds").await.unwrap();
+    assert_eq!(table.get(&0).unwrap(), round.checked_sub(1));
+    table.put(&0, &round).await.unwrap();
+    let cache = a.open_cache("cache").stored_in(folder.join("cache")).await.unwrap();
+    (a, table, cache)
+}
+
+/// Goal: a test that fails before its shutdown leaves nothing behind for the next one, even if handles survive it.
+#[cfg(target_os = "linux")]
+#[test]
+fn nodes_whose_runtime_is_dropped_free_their_files_ports_and_threads() {
+    use tokio::runtime::Builder;
+
+    if !is_alone("freed::nodes_whose_runtime_is_dropped_free_their_files_ports_and_threads") {
+        return;
+    }
+    let count = |what| std::fs::read_dir(format!("/proc/self/{what}")).unwrap().count();
+    let (folder, mut kept) = (tempfile::tempdir().unwrap(), Vec::new());
+    let watcher = Builder::new_current_thread().enable_all().build().unwrap();
+    let threads_before = count("task");
+    let builders = [Builder::new_multi_thread, Builder::new_current_thread].repeat(2);
+    for (round, builder) in (0..).zip(builders) {
+        let runtime = builder().enable_all().build().unwrap();
+        let (node, table, cache) = runtime.block_on(busy_nodes(folder.path(), round));
+        let address = node.address().unwrap();
+        drop(runtime);
+        watcher.block_on(async {
+            let is_free = async || {
+                count("task") == threads_before && std::net::TcpListener::bind(&address).is_ok()
+            };
+            let freed = starlings::until(DEADLINE, is_free).await;
+            assert!(freed.is_ok(), "round {round}: {} threads of transports", threads());
+            timeout(DEADLINE, node.shutdown()).await.unwrap();
+        });
+        kept.push((node, table, cache));
+    }
 }
 
 /// Blocks its thread until the other end is gone.

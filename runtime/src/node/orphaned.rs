@@ -1,0 +1,40 @@
+//! Ends a node whose tokio runtime is dropped without a shutdown, as when a test fails or `main` returns.
+//!
+//! The runtime drops its own tasks only. Actors on other threads would live on, and the node's services would keep
+//! the node, and with it its files, ports and threads.
+
+use std::sync::{Arc, Weak};
+
+use super::leaving::Stage;
+use super::{Node, NodeInner};
+use crate::reason::ExitReason;
+
+impl Node {
+    /// Starts a task that ends the node when the runtime drops that task. It does not keep the node in memory.
+    pub(super) fn end_with_runtime(&self) {
+        let guard = RuntimeGuard(Arc::downgrade(&self.0));
+        let mut is_shut_down = self.0.is_shut_down.subscribe();
+        self.run(async move {
+            let _guard = guard;
+            let _ = is_shut_down.wait_for(|is_over| *is_over).await;
+        });
+    }
+}
+
+/// When it is dropped, it kills the actors of a node that has not shut down, and releases what the node holds.
+struct RuntimeGuard(Weak<NodeInner>);
+
+impl Drop for RuntimeGuard {
+    fn drop(&mut self) {
+        let Some(node) = self.0.upgrade().map(Node) else { return };
+        if !node.0.stage.advance(Stage::Released) {
+            return;
+        }
+        tracing::debug!(node = %node.name(), "the tokio runtime ended before the node had shut down");
+        for actor in node.actors() {
+            actor.core().kill(ExitReason::Killed);
+        }
+        node.let_go();
+        node.0.is_shut_down.send_replace(true);
+    }
+}
