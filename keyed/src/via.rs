@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use starlings_registry::Key;
 use starlings_runtime::{AnyPid, BoxFuture, Call, CallError, CastError, Node, Pid, Remote};
+use tokio::task::coop::consume_budget;
 use tokio::time::{Instant, sleep};
 
 use crate::error::KeyedError;
@@ -107,6 +108,7 @@ impl<A: Remote> ViaKey<A> {
     }
 
     pub(crate) async fn set_kept(&self, keeps: bool) -> Result<(), KeyedError> {
+        consume_budget().await;
         let mut wait = Wait::default();
         loop {
             match self.routes()?.way(A::NAME, &self.key, false)? {
@@ -123,6 +125,7 @@ impl<A: Remote> ViaKey<A> {
     }
 
     async fn find(&self, wait: &mut Wait) -> Result<Pid<A>, KeyedError> {
+        consume_budget().await;
         let routes = self.routes()?;
         loop {
             // After a pause, the pid that is known has failed.

@@ -74,6 +74,10 @@ async fn a_loop_over_a_future_that_is_ready_at_once_lets_other_tasks_run() {
     let dead = node.spawn::<Idle>(()).await.unwrap();
     node.stop_within(&dead, ExitReason::Normal, DEADLINE).await;
     let no_supervisor = node.pid::<Supervisor>(dead.any());
+    let keyed = Supervisor::one_for_one().child(Keyed::<Idle>::by(|_| ()).into_child("idle"));
+    keyed.start(&node).await.unwrap();
+    let key = node.keyed::<Idle>("idle").via("key");
+    key.call(|idle| idle.ping()).await.unwrap();
     let table = alone.open_table::<u8, u8>("table").await.unwrap();
     table.put(&1, &1).await.unwrap();
     node.ready().await;
@@ -107,6 +111,9 @@ async fn a_loop_over_a_future_that_is_ready_at_once_lets_other_tasks_run() {
         names.find_or_start("live", node.spawn::<Idle>(())),
         names.set_metadata("none", Default::default()),
         names.unregister("none"),
+        key.pid(),
+        key.cast(|idle| idle.poke()),
+        node.keyed::<Idle>("").keep("key"),
         alone.open_table::<u8, u8>("table"),
         table.fresh(),
         table.remove(&2),
