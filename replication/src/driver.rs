@@ -371,7 +371,9 @@ impl<M: Machine, S: Effects<M>> Driver<M, S> {
             return;
         }
         let (driver, ended) = (Arc::downgrade(self), pid.clone());
-        self.node.at_end(pid, move || {
+        let service = Arc::downgrade(self);
+        let is_dropped = move || service.strong_count() == 0;
+        self.node.at_end_unless(pid, is_dropped, move || {
             if let Some(driver) = driver.upgrade() {
                 driver.followed.remove(ended.serial());
                 driver.handle(Input::Ended(&ended));

@@ -240,11 +240,7 @@ impl Core {
             match life.ended() {
                 Some(reason) if life.is_torn_down => reason.clone(),
                 Some(_) | None => {
-                    if life.end_waiters.len() >= life.sweep_at {
-                        life.end_waiters.retain(|waiter| !(waiter.gave_up)());
-                        life.sweep_at = END_WAITERS_SWEEP.max(2 * life.end_waiters.len());
-                    }
-                    life.end_waiters.push(EndWaiter { stage: Stage::TornDown, tell, gave_up });
+                    life.add_waiter(EndWaiter { stage: Stage::TornDown, tell, gave_up });
                     return;
                 }
             }
@@ -253,15 +249,19 @@ impl Core {
     }
 
     /// Calls `act` when the actor has ended, before the end is reported to others; at once, if it has ended
-    /// already.
-    pub(crate) fn at_end(&self, act: Box<dyn FnOnce() + Send>) {
+    /// already. `gave_up` is as in [`Core::on_end`].
+    pub(crate) fn at_end(
+        &self,
+        act: Box<dyn FnOnce() + Send>,
+        gave_up: Box<dyn Fn() -> bool + Send>,
+    ) {
         let mut life = self.life.lock();
         if life.ended().is_some() {
             drop(life);
             return act();
         }
-        let (tell, gave_up) = (Box::new(|_: &ExitReason| act()), Box::new(|| false));
-        life.end_waiters.push(EndWaiter { stage: Stage::Ended, tell, gave_up });
+        let tell = Box::new(|_: &ExitReason| act());
+        life.add_waiter(EndWaiter { stage: Stage::Ended, tell, gave_up });
     }
 
     /// Calls `act` in place of the first stop that the actor is asked for.
@@ -348,6 +348,14 @@ impl Core {
 }
 
 impl Life {
+    fn add_waiter(&mut self, waiter: EndWaiter) {
+        if self.end_waiters.len() >= self.sweep_at {
+            self.end_waiters.retain(|waiter| !(waiter.gave_up)());
+            self.sweep_at = END_WAITERS_SWEEP.max(2 * self.end_waiters.len());
+        }
+        self.end_waiters.push(waiter);
+    }
+
     fn take_waiters(&mut self, stage: Stage) -> Vec<EndWaiter> {
         if self.end_waiters.is_empty() {
             return Vec::new();

@@ -58,8 +58,20 @@ impl Node {
     /// such actor.
     #[doc(hidden)]
     pub fn at_end(&self, pid: &AnyPid, act: impl FnOnce() + Send + 'static) {
+        self.at_end_unless(pid, || false, act);
+    }
+
+    /// As [`Node::at_end`], but `act` may be dropped once `is_obsolete` holds, so that a long-lived actor does not collect
+    /// callbacks without limit. `is_obsolete` and that drop run under the actor's lock.
+    #[doc(hidden)]
+    pub fn at_end_unless(
+        &self,
+        pid: &AnyPid,
+        is_obsolete: impl Fn() -> bool + Send + 'static,
+        act: impl FnOnce() + Send + 'static,
+    ) {
         match self.cell_of(pid) {
-            Some(cell) => cell.core().at_end(Box::new(act)),
+            Some(cell) => cell.core().at_end(Box::new(act), Box::new(is_obsolete)),
             None => act(),
         }
     }

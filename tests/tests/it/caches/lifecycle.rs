@@ -3,6 +3,7 @@
 use std::future::poll_fn;
 use std::path::Path;
 use std::pin::{Pin, pin};
+use std::sync::Arc;
 use std::task::Poll;
 use std::time::Duration;
 
@@ -198,6 +199,18 @@ async fn an_unread_stream_does_not_delay_a_shutdown_and_loses_nothing() {
         items += 1;
     }
     assert_eq!(items, 1001);
+}
+
+/// Each closed cache that an actor has watched leaves such a callback.
+#[tokio::test]
+async fn obsolete_callbacks_do_not_pile_up_at_a_long_lived_actor() {
+    let node = alone().await;
+    let held = Arc::new(());
+    for _ in 0..1000 {
+        let held = Arc::clone(&held);
+        node.at_end_unless(node.system().unwrap(), || true, move || drop(held));
+    }
+    assert!(Arc::strong_count(&held) < 100);
 }
 
 /// Whether a loop of one operation lets another task of the same thread run.
