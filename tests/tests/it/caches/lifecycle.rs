@@ -49,6 +49,7 @@ async fn kill(node: &Node, pid: &AnyPid) {
     ended.await;
 }
 
+// promise: cache.independent
 #[tokio::test]
 async fn names_that_look_like_the_actors_of_other_caches_work() {
     let names = ["c/file", "file/c", "server/c", "custodian", "reopener", "c"];
@@ -70,6 +71,7 @@ async fn names_that_look_like_the_actors_of_other_caches_work() {
     }
 }
 
+// promise: cache.handle
 #[tokio::test]
 async fn a_leftover_handle_has_no_effect_on_a_later_opening() {
     let folder = tempfile::tempdir().unwrap();
@@ -86,6 +88,7 @@ async fn a_leftover_handle_has_no_effect_on_a_later_opening() {
     assert!(matches!(changes.next().await, Some(CacheChange::Set { .. })));
 }
 
+// promise: cache.handle
 #[tokio::test]
 async fn an_opening_that_is_abandoned_completes() {
     let folder = tempfile::tempdir().unwrap();
@@ -119,6 +122,7 @@ async fn an_opening_waits_for_a_closing_that_was_called_earlier() {
 }
 
 /// Method: the peer's server is stopped, so the goodbye gets no answer until it is started again.
+// promise: cache.independent
 #[tokio::test]
 async fn a_slow_closing_delays_no_other_cache_and_survives_kills() {
     let [a, b] = cluster(&MemoryNetwork::default(), ["a", "b"]).await;
@@ -143,6 +147,7 @@ async fn a_slow_closing_delays_no_other_cache_and_survives_kills() {
     assert_eq!(there.get("key"), Ok(Some(1)));
 }
 
+// promise: cache.independent
 #[tokio::test]
 async fn a_cache_stays_open_however_often_its_actors_end() {
     let folder = tempfile::tempdir().unwrap();

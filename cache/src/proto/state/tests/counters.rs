@@ -50,6 +50,7 @@ fn pair() -> Net {
 }
 
 /// Sequence: b joins the period 30 ms late, and a hears of that 30 ms later. So b's share outlives a's by 60 ms.
+// promise: cache.period
 #[test]
 fn the_first_share_that_expires_ends_the_period() {
     let mut net = pair();

@@ -55,6 +55,7 @@ fn run(seed: u64) {
     );
 }
 
+// promise: cache.period
 #[test]
 fn a_rate_limit_admits_its_limit_once_in_each_period() {
     run_all(&seeds(40), run);
