@@ -19,6 +19,7 @@ mod pods;
 mod probes;
 mod prometheus;
 mod questions;
+mod readiness;
 mod shop;
 
 use std::fmt::Debug;

@@ -2,6 +2,7 @@
 
 use serde_json::{Value, json};
 
+use crate::binary::starlings;
 use crate::shell::{COOKIE, Shell};
 
 fn voter(name: &str, others: &[&Shell]) -> Shell {
@@ -62,6 +63,22 @@ fn three_shells_share_tables_locks_and_strong_names() {
     assert_eq!(c.ok("table get t n"), 3);
     c.until("reform", &json!(true));
     assert_eq!(c.ok("table add t n 1"), 4);
+}
+
+#[test]
+fn an_attached_shell_reforms_the_node_that_it_is_attached_to() {
+    let mut a = voter("a", &[]);
+    let b = voter("b", &[&a]);
+    let c = voter("c", &[&a, &b]);
+    a.until("table put t n 1", &json!(true));
+    b.kill();
+    c.kill();
+    a.until("nodes", &json!([]));
+    let mut attach = std::process::Command::new(starlings());
+    attach.args(["attach", &format!("{}={}", a.name, a.address), "--eval", "reform"]);
+    let output = attach.env("STARLINGS_COOKIE", COOKIE).output().unwrap();
+    assert!(output.status.success(), "{output:?}");
+    assert_eq!(a.ok("table add t n 1"), 2);
 }
 
 #[test]

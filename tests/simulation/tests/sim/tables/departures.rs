@@ -146,3 +146,24 @@ fn a_restarted_voter_is_ready_once_it_votes_or_while_there_is_no_leader() {
         assert!(status.config.voters.contains(&status.id));
     });
 }
+
+/// Goal: a rolling restart of five voters does not use up the margin that five voters have.
+#[test]
+fn a_voter_without_a_file_stays_until_a_connected_replacement_votes() {
+    run_all(&seeds(6), |seed| {
+        let weather = Weather::sessions(&mut Random::new(seed));
+        let mut cluster =
+            Cluster::new("a_voter_without_a_file_stays", seed, (5, 5), weather, Disc::None, false);
+        settled(&mut cluster);
+        cluster.shut_down(4);
+        cluster.start(4, Disc::None);
+        let id = cluster.status(4).unwrap().id;
+        while cluster.state(0).unwrap().node_of(id).is_none() {
+            cluster.world.run_for(Duration::from_micros(50));
+        }
+        cluster.world.command(4, Command::Pause(secs(3)));
+        cluster.world.command(0, Command::Leave);
+        cluster.expect("it has left", secs(15), |it| it.has_left(0));
+        assert!(cluster.status(0).unwrap().config.voters.contains(&id));
+    });
+}
