@@ -62,7 +62,35 @@ impl StartNode for Node {
     }
 }
 
-/// A node that is not started yet.
+/// Configures and starts a [`Node`]. [`Node::builder`](StartNode::builder) creates one.
+///
+/// A node that runs alone needs only a name. To join a cluster, it also needs an address to [`listen`](Self::listen) on,
+/// the cluster's [`cookie`](Self::cookie), and a way to find peers, such as [`discover`](Self::discover) or
+/// [`keep_connected`](Self::keep_connected). In production, also set [`drain_within`](Self::drain_within) for graceful
+/// shutdown, and a TLS [`pipe`](Self::pipe) unless you trust the network.
+///
+/// # Examples
+///
+/// ```
+/// use std::time::Duration;
+///
+/// use starlings::prelude::*;
+///
+/// #[tokio::main]
+/// async fn main() -> Result<(), Box<dyn std::error::Error>> {
+///     let node = Node::builder("shop@localhost")
+///         .listen("127.0.0.1:0")
+///         .cookie("an example secret")
+///         .drain_within(Duration::from_secs(5))
+///         .start()
+///         .await?;
+///     node.ready().await;
+///
+///     node.shutdown_within(Duration::from_secs(8)).await;
+///     Ok(())
+/// }
+/// ```
+#[doc(alias("config", "settings"))]
 #[derive(Debug)]
 #[must_use = "a node does nothing until it is started"]
 pub struct NodeBuilder {

@@ -30,3 +30,11 @@ pages! {
     Upgrades "../docs/upgrades.md"
     #[cfg(all(feature = "tls", feature = "websocket"))] Security "../docs/security.md"
 }
+
+// The examples of types in crates below this one, whose own doc tests cannot use `Node::builder`.
+pages! {
+    PidExample "../runtime/src/examples/pid.md"
+    SupervisorExample "../runtime/src/examples/supervisor.md"
+    ActorMacroExample "../runtime/macros/src/examples/actor.md"
+    KeyedExample "../keyed/src/examples/keyed.md"
+}

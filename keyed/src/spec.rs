@@ -32,11 +32,22 @@ const IDLE_BYTES_DEFAULT: usize = 256 << 20;
 /// How long an actor may take to finish its messages and stop by default, as a child may.
 const SHUTDOWN_DEFAULT: Duration = Duration::from_secs(5);
 
-/// A kind of keyed actors, to stand under a supervisor of each node that is to run them.
+/// Declares keyed actors, also known as virtual actors or cluster sharding: one actor for each key.
 ///
-/// There is one actor for each key in the cluster. Its first message starts it, and it ends when it is idle. What it
-/// [hands on](starlings_runtime::Cx::hand_on) goes to the next actor of its key, on any node.
-/// [`KeyedActors::keyed`](crate::KeyedActors::keyed) reaches them from every node.
+/// Use keyed actors for many independent entities, such as carts or games. The first message to a key starts its actor,
+/// and an [idle](Self::idle) actor is stopped (passivated). Keys are hashed to [shards](Self::slots), which are
+/// rebalanced when nodes join or leave.
+///
+/// Add [`into_child`](Self::into_child) to a supervisor on each node that should run the actors. Any node can then reach
+/// them through [`KeyedActors::keyed`](crate::KeyedActors::keyed).
+///
+/// An actor loses its state when it stops or moves, unless it saves the state or
+/// [hands it on](starlings_runtime::Cx::hand_on). During a network partition, each side may run an actor for the same key.
+///
+/// # Examples
+///
+#[cfg_attr(not(doctest), doc = include_str!("examples/keyed.md"))]
+#[doc(alias("virtual actor", "grain", "entity", "sharding", "passivation"))]
 pub struct Keyed<A> {
     rules: Rules,
     actor: PhantomData<fn() -> A>,

@@ -17,7 +17,7 @@
 //! | run a machine | [`Driver`], [`start`] |
 //! | show it to people | [`Reports`] |
 //!
-//! What a copy of another node's facts means is left to the service. `docs/adding-a-service.md` walks through one.
+//! What a copy of another node's facts means is left to the service. `docs/contributing/adding-a-service.md` walks through one.
 
 #[cfg(feature = "durable")]
 pub mod disc;

@@ -200,10 +200,21 @@ impl<'de> Deserialize<'de> for AnyPid {
     }
 }
 
-/// A pid with the type of its actor. Messages are sent to it in the same way whether the actor lives on this
-/// node or on another one.
+/// The address of an actor of type `A`, on this node or another.
 ///
-/// Cheap to clone (one reference count). Holding a pid does not keep the actor alive.
+/// `#[actor]` gives the pid a method for each of the actor's handlers, through a trait such as `CounterMethods`. The
+/// methods work the same way wherever the actor runs, and a pid can itself be sent to other nodes. [`Pid::any`] returns
+/// the untyped [`AnyPid`].
+///
+/// A pid identifies one instance of an actor. Once that instance has exited, calls fail with `NoProc`, even if a
+/// supervisor has started a new one. Address a supervised actor by its name or group instead.
+///
+/// Cloning is cheap. Holding a pid does not keep the actor alive, and dropping the last one does not stop it.
+///
+/// # Examples
+///
+#[cfg_attr(not(doctest), doc = include_str!("examples/pid.md"))]
+#[doc(alias("ActorRef", "Addr", "address"))]
 pub struct Pid<A: Actor> {
     place: Place<A>,
 }

@@ -52,7 +52,20 @@ pub use sent::SentSpec;
 pub use spec::SupervisorSpec;
 use standby::Followed;
 
-/// The actor behind a [`SupervisorSpec`].
+/// An actor that starts child actors, and restarts them when they fail.
+///
+/// Choose [`one_for_one`](Self::one_for_one) for independent children, [`rest_for_one`](Self::rest_for_one) when later
+/// children depend on earlier ones, and [`one_for_all`](Self::one_for_all) when they only work together. Use
+/// [`dynamic`](Self::dynamic) for children that are added at run time. Each returns a [`SupervisorSpec`], to which you
+/// add a [`ChildSpec`](crate::ChildSpec) for each child.
+///
+/// Children start in order, and stop in reverse order. By default, a supervisor gives up after more than three restarts
+/// in five seconds: it stops its children and exits, so that its own supervisor can restart it.
+///
+/// # Examples
+///
+#[cfg_attr(not(doctest), doc = include_str!("examples/supervisor.md"))]
+#[doc(alias("DynamicSupervisor", "supervision tree"))]
 #[derive(Debug)]
 pub struct Supervisor {
     rules: Rules,

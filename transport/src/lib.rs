@@ -15,7 +15,7 @@
 //! ```
 //!
 //! The runtime knows what envelopes mean; this crate moves them, in order per lane and at most once. If an
-//! envelope is lost, the session ends. `docs/protocol/session.md` has the protocol.
+//! envelope is lost, the session ends. `docs/contributing/protocol/session.md` has the protocol.
 
 pub mod arrivals;
 pub mod pipe;

@@ -18,49 +18,55 @@ use proc_macro::TokenStream;
 
 /// Turns an `impl` block into an actor.
 ///
-/// ```text
-/// #[actor(name = "shop.counter")]          name: needed to be spawned from or sent to from other nodes
-/// impl Counter {
-///     async fn init(start: i64) -> Self                    makes the state; may take cx, may return Result
-///     #[cast] fn add(&mut self, k: i64)                    one way; a Result's error ends the actor
-///     #[call] fn get(&self) -> i64                         the return value is the reply
-///     #[call] fn slow(&mut self, q: Query, reply: Reply<Answer>)     replies later
-///     #[cast(when = is_open)] fn enter(&mut self, who: Guest)         waits until is_open(&self) is true
-///     #[cast] #[evolve(1)] fn sell(&mut self, what: Item, note: Option<String>)      see below
-///     #[info] fn down(&mut self, down: Down)               events, by the type of the argument
-///     async fn terminate(&mut self, reason: &ExitReason)   runs last
-/// }
-/// ```
+/// For a type `Counter`, the attribute generates the message enum `CounterMessage` and the trait `CounterMethods`, which
+/// gives `Pid<Counter>` a method for each handler. Import that trait to use the actor from another module.
 ///
-/// Of two `#[info]` methods for one type only the first runs; the second gets a warning of the lint `deprecated`.
+/// | Method | Purpose |
+/// |---|---|
+/// | `fn init(start: i64) -> Self` | creates the state |
+/// | `#[cast] fn add(&mut self, k: i64)` | handles a one-way message |
+/// | `#[call] fn get(&self) -> i64` | handles a request; the return value is the reply |
+/// | `#[call] fn slow(&self, reply: Reply<i64>)` | handles a request, and replies later |
+/// | `#[cast(when = is_open)] fn enter(&mut self)` | postpones the message until `is_open(&self)` is true |
+/// | `#[info] fn down(&mut self, down: Down)` | handles events of its argument's type |
+/// | `fn terminate(&mut self, reason: &ExitReason)` | runs last, unless the actor is killed |
 ///
-/// The error of `init` or of a method is any that has a `Display`: `anyhow::Result<Self>` and `Result<(), String>`
-/// do. An `ExitReason` is the reason of the end as it is, and any other error is one by its text.
+/// Each method may be `async`, and may take `cx: &mut Cx<Self>`. If two `#[info]` methods take the same type, only the
+/// first runs, and the second gets a `deprecated` warning.
 ///
-/// What an actor with a name takes and answers needs serde's `Serialize` and `Deserialize`, and travels without the
-/// names of its fields. Attributes that are for formats with names, such as `skip_serializing_if` and `untagged`,
-/// make it a `BadMessage` where it is sent; so does a variant behind one with `#[serde(skip)]`.
+/// # Options
 ///
-/// `#[evolve(N)]` lets other versions of a method have more arguments. Every version has the first N, with
-/// the same types. A receiver skips later arguments that it does not know, and fills in missing ones by
-/// `Default`, so their types are `Option<T>` or the like. An argument whose type was changed is refused with
-/// `BadMessage`. The attribute has to be there from the first version on. `#[evolve]` without a number takes
-/// all arguments as fixed.
-///
-/// For long binary data, use an argument or a return value of the type `bytes::Bytes`: from 64 KiB on, it is
-/// not copied on its way to another node, nor out of the message that arrives there. This holds for one such
-/// value in each message.
-///
-/// Methods may be `async`, and may take `cx: &mut Cx<Self>`. For a type `Counter`, the attribute writes the
-/// enum `CounterMessage` and the trait `CounterMethods`, whose methods are called on a `Pid<Counter>`.
-///
-/// Options:
-/// - `name = "…"`: the stable name of the actor in the cluster.
+/// - `name = "…"`: the actor's stable name in the cluster. Other nodes can spawn or reach only actors with a name.
 /// - `capacity = N`: how many messages the mailbox holds.
-/// - `overflow = DropOldest`: a variant of `Overflow`, for what happens when the mailbox is full.
-/// - `thread = true`: the actor runs on a thread of its own, and may block.
-/// - `spawnable = false`: other nodes can send to the actor, but not spawn it.
+/// - `overflow = DropOldest`: a variant of `Overflow`, which says what happens when the mailbox is full.
+/// - `thread = true`: the actor runs on its own thread, and may block.
+/// - `spawnable = false`: other nodes can send to the actor, but cannot spawn it.
 /// - `crate = path`: the path of the runtime crate.
+///
+/// # Errors
+///
+/// `init` and the handlers may return any error that implements `Display`, as in `anyhow::Result<Self>` or
+/// `Result<(), String>`. The error of a `#[call]` method is its reply. Any other error makes the actor exit: an
+/// `ExitReason` is used as it is, and other errors are converted to text.
+///
+/// # Messages between nodes
+///
+/// The arguments and replies of a named actor need serde's `Serialize` and `Deserialize`, and are sent without field
+/// names. Attributes that need names, such as `skip_serializing_if` and `untagged`, make the send fail with
+/// `BadMessage`. So does a variant that follows one marked `#[serde(skip)]`.
+///
+/// For large binary data, use `bytes::Bytes` as an argument or a return value. From 64 KiB, one such value in each
+/// message is sent and received without being copied.
+///
+/// `#[evolve(N)]` lets other versions of a method have more arguments. Every version must have the first N, with the
+/// same types. A receiver skips later arguments that it does not know, and fills in missing ones with `Default`, so give
+/// them types such as `Option<T>`. An argument whose type has changed is refused with `BadMessage`. The attribute must be
+/// present from the first version; without a number, it fixes all current arguments.
+///
+/// # Examples
+///
+#[cfg_attr(not(doctest), doc = include_str!("examples/actor.md"))]
+#[doc(alias("handler", "GenServer"))]
 #[proc_macro_attribute]
 pub fn actor(options: TokenStream, item: TokenStream) -> TokenStream {
     let parsed = parse::actor(options.into(), item.into());

@@ -30,7 +30,7 @@ impl KillSwitch {
 }
 
 /// Runs a future as a task. tokio's code for a task is compiled once for each type of output, and not for each future: see
-/// D77 in `docs/decisions.md`.
+/// D77 in `docs/contributing/decisions.md`.
 #[inline(never)]
 pub fn spawn_boxed<T: Send + 'static>(
     runtime: &Handle,

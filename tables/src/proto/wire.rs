@@ -133,7 +133,7 @@ pub struct Route {
 
 /// A message between members.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[expect(missing_docs, reason = "`docs/protocol/tables.md` has the fields")]
+#[expect(missing_docs, reason = "`docs/contributing/protocol/tables.md` has the fields")]
 pub enum Body {
     /// Would the receiver vote for the sender in this term?
     PreVote { number: u64, term: u64, last: Position },

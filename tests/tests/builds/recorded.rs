@@ -1,6 +1,6 @@
 //! What nodes of earlier builds have said, played back to a node of today.
 //!
-//! The files in `transcripts/` must not be changed: nodes that say this are in the field. `docs/testing.md` says how to
+//! The files in `transcripts/` must not be changed: nodes that say this are in the field. `docs/contributing/testing.md` says how to
 //! add one.
 
 use std::collections::BTreeSet;

@@ -1,4 +1,4 @@
-//! A service on the kit, as `docs/adding-a-service.md` makes it: feature flags of the whole cluster.
+//! A service on the kit, as `docs/contributing/adding-a-service.md` makes it: feature flags of the whole cluster.
 //!
 //! Each node publishes the latest setting that it knows of each flag. So a flag outlives the node that set it.
 

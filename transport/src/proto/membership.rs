@@ -17,7 +17,7 @@
 //! Invariant: statements about a node are ordered by (incarnation, refutation, up < suspected < down < left),
 //! a member only ever moves up in that order, and only the node itself raises the first two. So old news
 //! changes nothing, in whatever order and however often it arrives.
-//! `docs/protocol/membership.md` has the protocol. What this does not do: send, or end sessions.
+//! `docs/contributing/protocol/membership.md` has the protocol. What this does not do: send, or end sessions.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;

@@ -9,7 +9,7 @@
 //! A restart that finds no node says nothing about the child. It is repeated after a pause, and does not count.
 //! A node that is lost during a start does count: the child may be the cause.
 //!
-//! Source: ours; `docs/decisions.md`, D43.
+//! Source: ours; `docs/contributing/decisions.md`, D43.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

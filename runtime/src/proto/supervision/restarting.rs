@@ -1,5 +1,5 @@
 //! Whether a child that ended is restarted, and which others with it. Source: `supervisor:do_restart/3`;
-//! for children on other nodes D43 in `docs/decisions.md`.
+//! for children on other nodes D43 in `docs/contributing/decisions.md`.
 
 use std::collections::VecDeque;
 use std::time::Duration;

@@ -163,7 +163,7 @@ fn keys_of_schemas_have_golden_bytes() {
     assert_eq!(tail_key::<Vec<u32>>(), 0xd6d2_b182);
 }
 
-/// What is hashed for keys, as `docs/protocol/envelopes.md` has it.
+/// What is hashed for keys, as `docs/contributing/protocol/envelopes.md` has it.
 #[test]
 fn schemas_have_golden_texts() {
     type Map = BTreeMap<(char, bool), [Option<Box<f32>>; 2]>;

@@ -1,4 +1,4 @@
-//! How fast, how sure and how dear: what `docs/protocol/membership.md` has under "Figures".
+//! How fast, how sure and how dear: what `docs/contributing/protocol/membership.md` has under "Figures".
 //!
 //! More of it by hand: `STARLINGS_SEEDS=5`, and `STARLINGS_MEMBERSHIP=long` for longer runs.
 

@@ -2,7 +2,7 @@
 //!
 //! | property | source |
 //! |---|---|
-//! | ups and downs of a member alternate, its incarnations never fall | docs/protocol/membership.md |
+//! | ups and downs of a member alternate, its incarnations never fall | docs/contributing/protocol/membership.md |
 //! | a verdict has two accusers, who have accused that very life | the same; Orleans, two votes |
 //! | it has one only if the judge has heard no member for the time of a probe | the same |
 //! | who has left has left, who is superseded has a later life | the same |

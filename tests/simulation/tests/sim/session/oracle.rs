@@ -6,10 +6,10 @@
 //! | nothing is delivered before the up or after the down | the same |
 //! | at most once, in order, without gap from each sender to each receiver, whatever size and address | promises `message.once`, `message.order` |
 //! | nothing from or to another incarnation | promise `node.life` |
-//! | a peer's incarnations never fall | docs/protocol/session.md |
+//! | a peer's incarnations never fall | docs/contributing/protocol/session.md |
 //! | once nobody fails or speaks any more, all that was taken is delivered | the same |
 //! | at an end for want of use, all that either end took is delivered or goes by the next session | promise `node.idle` |
-//! | no two ends take different sessions for the same one | docs/protocol/session.md |
+//! | no two ends take different sessions for the same one | docs/contributing/protocol/session.md |
 
 use std::collections::{BTreeMap, BTreeSet};
 
