@@ -12,7 +12,7 @@
 //! ends when the node shuts down. [`On::run`](crate::On::run) waits for its output,
 //! [`On::spawn_fn`](crate::On::spawn_fn) returns its pid. No code is moved: a node knows a function because
 //! its program contains and registers it.
-//! Source: OTP `erpc`, `spawn/4`; `docs/decisions.md`, D25.
+//! Source: OTP `erpc`, `spawn/4`; `docs/contributing/decisions.md`, D25.
 
 pub(crate) mod error;
 pub(crate) mod registered;

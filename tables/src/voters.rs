@@ -93,7 +93,7 @@ impl Tables {
         if *cause == Cause::Stuck(self.node().name().clone()) {
             return Err(trouble);
         }
-        if self.driver().read(State::awaits_vote) {
+        if self.driver().read(State::lacks_vote) {
             return Err(TableError::NoQuorum(Cause::CatchingUp));
         }
         Ok(())

@@ -168,7 +168,7 @@ mod tests {
         assert_eq!(batch, ours);
     }
 
-    /// The example of `docs/protocol/session.md`.
+    /// The example of `docs/contributing/protocol/session.md`.
     #[test]
     fn packed_envelopes_have_golden_bytes() {
         let mut body = Vec::new();

@@ -318,7 +318,10 @@ fn trusting(authorities: &str) -> Result<ClientConfig, DiscoveryError> {
     Ok(config.with_root_certificates(roots).with_no_client_auth())
 }
 
-#[expect(deprecated, reason = "ring has no post-quantum key exchange: D31 in docs/decisions.md")]
+#[expect(
+    deprecated,
+    reason = "ring has no post-quantum key exchange: D31 in docs/contributing/decisions.md"
+)]
 fn provider() -> Arc<CryptoProvider> {
     Arc::new(ring::default_provider())
 }

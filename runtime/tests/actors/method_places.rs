@@ -201,7 +201,7 @@ async fn only_who_says_so_is_sent_long_trace_ids() {
     }
 }
 
-/// As in `docs/protocol/envelopes.md`.
+/// As in `docs/contributing/protocol/envelopes.md`.
 #[derive(Debug)]
 struct Golden(i64);
 

@@ -23,14 +23,14 @@ impl Departure<'_> {
         if self.quorum_remains() {
             return !self.is_config_settled();
         }
-        let awaits_voters = !self.raft.replica.is_blank()
+        let lacks_voters = !self.raft.replica.is_blank()
             && !self.are_all_voters_leaving()
             && self.may_quorum_return();
-        awaits_voters || self.has_follower_behind()
+        lacks_voters || self.has_follower_behind()
     }
 
     /// Whether another voter could lead, and none does yet. This member's vote may be needed for that.
-    pub(super) fn awaits_successor(&self) -> bool {
+    pub(super) fn needs_successor(&self) -> bool {
         self.config().is_voter(self.raft.me())
             && self.raft.leader().is_none_or(|leader| leader == self.raft.me())
             && self.other_voters().any(|id| self.membership.is_staying(id))
@@ -41,7 +41,8 @@ impl Departure<'_> {
         self.is_volatile_voter()
             && !self.raft.replica.is_blank()
             && !self.quorum_remains()
-            && !self.are_all_voters_leaving()
+            && (!self.are_all_voters_leaving()
+                || self.config().members().any(|id| self.membership.is_staying(id)))
     }
 
     fn config(&self) -> &Config {

@@ -139,8 +139,9 @@ impl State {
                 Replica::restore(HardState { id, term, voted_for: vote }, snapshot, entries);
             // A node that ran on its own and never wrote would lead itself beside the group of its list. One with a copy
             // stays: that may have an operation which this node had not saved.
-            let is_abandoned =
-                replica.is_blank() && replica.log.config().is_only(id) && !state.list().is_empty();
+            let is_abandoned = replica.is_blank()
+                && replica.log.config().is_only(id)
+                && state.list().iter().any(|node| *node != state.me.node);
             if !is_abandoned {
                 state.enter(now, group, replica);
             }
@@ -195,7 +196,7 @@ impl State {
 
     /// Whether this node is a voter that has restarted without its rows, and a leader has yet to give it its vote back.
     #[must_use]
-    pub fn awaits_vote(&self) -> bool {
+    pub fn lacks_vote(&self) -> bool {
         let voters = self.config().map_or(&[][..], |config| &config.voters);
         let had_vote = voters.is_empty() || voters.iter().any(|id| is_of(*id, &self.me.node));
         self.halt.is_none()
@@ -697,7 +698,7 @@ impl Machine for State {
     /// A listed node is ready once it has heard from the connected nodes, unless it waits for its vote.
     fn is_ready(&self) -> bool {
         let has_heard_all = self.membership.peers().all(|(_, is_silent)| !is_silent);
-        !self.list().contains(&self.me.node) || (has_heard_all && !self.awaits_vote())
+        !self.list().contains(&self.me.node) || (has_heard_all && !self.lacks_vote())
     }
 
     /// The group does not need this node any more, its session has ended, and another node leads. Without a quorum, the
@@ -706,7 +707,7 @@ impl Machine for State {
         let Some(departure) = self.departure() else { return true };
         let has_quorum =
             self.config().is_some_and(|config| self.membership.have_quorum(self.id, config));
-        let is_done = self.client.has_left() && !self.is_saving() && !departure.awaits_successor();
+        let is_done = self.client.has_left() && !self.is_saving() && !departure.needs_successor();
         !departure.must_stay() && (is_done || !has_quorum)
     }
 

@@ -76,6 +76,17 @@ async fn a_voter_that_runs_out_of_time_logs_that_the_quorum_is_lost() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn the_only_voter_logs_an_error_if_it_leaves_a_replica_behind() {
+    let log = Log::default();
+    let _capturing = log.capture();
+    let mut group = Group::default();
+    put(&group.start("a", ["a@h"]).await, 1, 1).await;
+    agreed(&group.start("b", ["a@h"]).await).await;
+    group.stop("a").await;
+    assert!(log.has("ERROR", "leaves the tables without a quorum"));
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_cluster_that_shuts_down_together_neither_waits_nor_logs_an_error() {
     let log = Log::default();
     let _capturing = log.capture();
@@ -151,4 +162,14 @@ async fn reform_waits_until_a_group_counts_as_lost_and_can_be_asked_for_by_anoth
     outside.tables().reform_on(leader.name()).await.unwrap();
     put(&leader, 2, 2).await;
     assert_eq!(agreed(&leader).await, [(1, 1), (2, 2)]);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_only_voter_needs_no_bootstrap_when_it_has_its_file() {
+    let folder = tempfile::tempdir().unwrap();
+    let config = TablesConfig::voters(["a@h"]).stored_in(folder.path().join("a.tables"));
+    let mut group = Group::default();
+    group.start("a", config.clone()).await.tables().ready().await.unwrap();
+    group.stop("a").await;
+    put(&group.start("a", config.bootstrap(false)).await, 1, 1).await;
 }

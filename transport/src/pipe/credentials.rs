@@ -205,7 +205,10 @@ pub(super) fn channel<E: Display>(
 
 /// The algorithms of ring. X25519 comes first: rustls begins with P-384, which is slower, and each lane of a
 /// session has a handshake of its own.
-#[expect(deprecated, reason = "ring has no post-quantum key exchange: D31 in docs/decisions.md")]
+#[expect(
+    deprecated,
+    reason = "ring has no post-quantum key exchange: D31 in docs/contributing/decisions.md"
+)]
 pub(super) fn provider() -> Arc<CryptoProvider> {
     let kx_groups = vec![kx_group::X25519, kx_group::SECP256R1, kx_group::SECP384R1];
     Arc::new(CryptoProvider { kx_groups, ..ring::default_provider() })

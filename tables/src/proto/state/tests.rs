@@ -5,7 +5,7 @@ use starlings_replication::proto::batch;
 use starlings_runtime::{AnyPid, Incarnation};
 
 use super::*;
-use crate::proto::wire::{Append, Appended, Echo};
+use crate::proto::wire::{Append, Appended, Echo, Position};
 
 const GROUP: Group = Group { family: 1, began: 1, salt: 0 };
 
