@@ -161,12 +161,11 @@ impl Tables {
 
     /// The same, once the copy has been up to date.
     pub(crate) async fn first_view(&self) -> Result<Arc<View>, TableError> {
+        // A node on its own answers at once, and a loop of transactions must still let other tasks run. The yield comes
+        // first, because a view that is held across it would be stale, and its transaction would conflict.
+        consume_budget().await;
         match self.shared().view.load_full() {
-            Some(view) => {
-                // A node on its own answers at once. A loop of transactions still lets other tasks run.
-                consume_budget().await;
-                Ok(view)
-            }
+            Some(view) => Ok(view),
             None => self.fresh_view().await,
         }
     }

@@ -56,7 +56,11 @@ fn listing<'a>(commands: impl IntoIterator<Item = &'a Command>) -> String {
     let commands: Vec<&Command> = commands.into_iter().collect();
     let section = |topic: &[&Command]| {
         let lines = topic.iter().map(|c| two_columns(&usage(c.name, c.args), c.about));
-        format!("{}:\n{}", topic[0].topic, lines.collect::<String>())
+        format!(
+            "{}:\n{}",
+            topic.first().map_or("", |command| command.topic),
+            lines.collect::<String>()
+        )
     };
     commands.chunk_by(|a, b| a.topic == b.topic).map(section).collect::<Vec<_>>().join("\n")
 }

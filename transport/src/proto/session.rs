@@ -298,7 +298,7 @@ impl State {
                 outbox.push(Output::Goodbye(Goodbye::Idle));
             }
             Next::Violated => {
-                self.violated("the peer tried to close the session out of turn", outbox)
+                self.violated("the peer tried to close the session out of turn", outbox);
             }
         }
     }

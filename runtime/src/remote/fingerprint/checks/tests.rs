@@ -112,7 +112,7 @@ fn elements_after_one_that_accepts_no_sample_are_reported_as_hidden() {
 
 #[test]
 fn a_method_that_its_key_covers_has_no_check() {
-    assert_eq!(check::<(String, Vec<u64>, Duration, crate::AnyPid)>(), []);
+    assert!(check::<(String, Vec<u64>, Duration, crate::AnyPid)>().is_empty());
 }
 
 /// The example of `docs/contributing/protocol/envelopes.md`, computed as that page says.
