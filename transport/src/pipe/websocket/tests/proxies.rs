@@ -114,7 +114,8 @@ async fn answer_of_a_proxy_is_bounded() {
         let (head, tail) = ("HTTP/1.1 403 No\r\nX: ", "\r\n\r\n");
         format!("{head}{}{tail}", "x".repeat(bytes - head.len() - tail.len()))
     };
-    for (bytes, told) in [(PROXY_ANSWER_BYTES_MAX, "403"), (PROXY_ANSWER_BYTES_MAX + 1, "end")] {
+    for (bytes, told) in [(PROXY_ANSWER_BYTES_MAX, "403"), (PROXY_ANSWER_BYTES_MAX + 1, "too long")]
+    {
         let (address, _requests) = proxy(padded(bytes).leak()).await;
         match within(WebSocketPipe::new().proxy(address).dial("ws://127.0.0.1:9/")).await {
             Err(DialError::Handshake(why)) => assert!(why.contains(told), "{why}"),
