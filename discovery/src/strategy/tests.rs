@@ -76,7 +76,7 @@ fn queries_are_read() {
         assert_eq!(parse(url).unwrap().url(), url);
     }
     assert!(parse("dns:_shop?server=h").unwrap_err().to_string().contains("IP address"));
-    assert!(parse("dns:_shop?ttl=1").unwrap_err().to_string().contains("there are: server"));
+    assert!(parse("dns:_shop?ttl=1").unwrap_err().to_string().contains("options are: server"));
 }
 
 #[cfg(feature = "kubernetes")]

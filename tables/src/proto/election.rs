@@ -12,7 +12,7 @@ use super::wire::{Body, MemberId, Position};
 use super::{HEARTBEAT, Random, SILENCE_MAX};
 
 /// The longest first wait of a member that has lost its leader, before it asks for votes. 50 ms: enough that two seldom
-/// ask at once. It doubles with each try, up to [`RETRY_MAX`].
+/// ask at once. It doubles with each try, up to [`ELECTION_TIMEOUT_MAX`].
 const ELECTION_TIMEOUT_MIN: Duration = Duration::from_millis(50);
 
 /// The longest wait between two tries. 3.2 s: an election over slow links and disks fits into it.

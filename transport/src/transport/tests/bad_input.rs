@@ -50,6 +50,7 @@ fn fragment(seq: u32, message: u32, bytes: Option<u32>, part: &[u8]) -> Vec<u8> 
 // promise: message.loss
 // promise: node.garbage
 #[tokio::test]
+#[expect(clippy::too_many_lines, reason = "most of it is a table of cases")]
 async fn bytes_that_break_the_protocol_end_their_session_only() {
     let too_large = u32::try_from(FRAME_BYTES_MAX + 6).unwrap();
     let mut unknown = frame(0, FrameKind::Envelopes, b"");
