@@ -95,7 +95,10 @@ async fn threads_that_add_to_one_row_lose_nothing() {
     for (node, table) in std::iter::repeat_n((node, table.clone()), 8) {
         adders.spawn(async move {
             for _ in 0..500 {
-                add(&node, &table, 0).await.unwrap();
+                // `Contended` writes nothing. Whether it occurs depends on the speed of the machine.
+                while let Err(error) = add(&node, &table, 0).await {
+                    assert!(matches!(error, TableError::Contended), "{error:?}");
+                }
             }
         });
     }
