@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use parking_lot::Mutex;
@@ -29,6 +30,8 @@ pub struct Discovery {
     backoff: Backoff,
     start: Instant,
     state: Mutex<State>,
+    /// Follows `state`, but only after the transport has been told about the nodes that were found.
+    is_settled: AtomicBool,
 }
 
 /// What a strategy has found, and when it looks again.
@@ -54,9 +57,18 @@ impl Discovery {
         strategies: Vec<Arc<dyn Strategy>>,
         backoff: Backoff,
     ) -> Arc<Self> {
-        let state = Mutex::new(State::new(here.node.node.clone(), strategies.len()));
+        let state = State::new(here.node.node.clone(), strategies.len());
         let urls = strategies.iter().map(|strategy| strategy.url()).collect();
-        Arc::new(Self { transport, here, strategies, urls, backoff, start: Instant::now(), state })
+        Arc::new(Self {
+            transport,
+            here,
+            strategies,
+            urls,
+            backoff,
+            start: Instant::now(),
+            is_settled: AtomicBool::new(state.is_settled()),
+            state: Mutex::new(state),
+        })
     }
 
     /// The actor that looks, to stand under the supervisor of the node's own services.
@@ -68,7 +80,7 @@ impl Discovery {
     /// Whether each strategy has looked, and each place that was found was tried.
     #[must_use]
     pub fn is_settled(&self) -> bool {
-        self.state.lock().is_settled()
+        self.is_settled.load(Ordering::Acquire)
     }
 
     /// What each strategy knows.
@@ -200,6 +212,7 @@ impl Finder {
                 }
             }
         }
+        discovery.is_settled.store(discovery.state.lock().is_settled(), Ordering::Release);
         self.timeout = deadline.map(|deadline| cx.timeout(deadline.saturating_sub(now), Elapsed));
     }
 

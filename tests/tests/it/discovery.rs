@@ -16,6 +16,7 @@ use crate::shell::{COOKIE, DEADLINE, Shell};
 
 mod dns;
 mod kubernetes;
+mod readiness;
 
 /// A port that nobody listens on.
 fn free() -> String {

@@ -1,0 +1,76 @@
+//! What `ready` says while a node that was found is being connected.
+
+use std::io;
+use std::pin::pin;
+use std::sync::{Arc, Mutex};
+use std::task::{Context, Waker};
+
+use starlings::BoxFuture;
+use starlings::discovery::{DiscoveryError, Hosts, LocalNode, Place, Strategy};
+use starlings::pipe::MemoryNetwork;
+use starlings::prelude::*;
+use tokio::sync::Notify;
+
+/// Asks whether a node is ready at the moment at which it logs that it has found another, as another thread might.
+#[derive(Clone, Default)]
+struct Probe {
+    node: Arc<Mutex<Option<Node>>>,
+    answers: Arc<Mutex<Vec<bool>>>,
+}
+
+impl io::Write for Probe {
+    fn write(&mut self, line: &[u8]) -> io::Result<usize> {
+        if String::from_utf8_lossy(line).contains("node found") {
+            let node = self.node.lock().unwrap().clone().unwrap();
+            let poll = pin!(node.ready()).poll(&mut Context::from_waker(Waker::noop()));
+            self.answers.lock().unwrap().push(poll.is_ready());
+        }
+        Ok(line.len())
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+}
+
+/// Finds node `a` once it is told to.
+#[derive(Debug)]
+struct Delayed(Arc<Notify>);
+
+impl Strategy for Delayed {
+    fn url(&self) -> String {
+        "delayed:".to_owned()
+    }
+
+    fn look(&self, here: &LocalNode) -> BoxFuture<'static, Result<Vec<Place>, DiscoveryError>> {
+        let go = Arc::clone(&self.0);
+        let places = Hosts::list("memory:a").look(here);
+        Box::pin(async move {
+            go.notified().await;
+            places.await
+        })
+    }
+}
+
+/// Goal: a node that is ready too early would start a second instance of each singleton.
+#[tokio::test(start_paused = true)]
+async fn a_node_is_not_ready_between_finding_a_peer_and_dialling_it() {
+    let probe = Probe::default();
+    let writer = probe.clone();
+    let subscriber = tracing_subscriber::fmt().with_writer(move || writer.clone()).finish();
+    let _logging = tracing::subscriber::set_default(subscriber);
+    let network = MemoryNetwork::default();
+    let builder = |name: &str| {
+        let builder = Node::builder(&format!("{name}@h")).cookie("readiness").without_own_threads();
+        builder.pipe(network.pipe(name)).listen(format!("memory:{name}"))
+    };
+    let a = builder("a").start().await.unwrap();
+    let go = Arc::new(Notify::new());
+    let b = builder("b").discover_by(Delayed(Arc::clone(&go))).start().await.unwrap();
+    *probe.node.lock().unwrap() = Some(b.clone());
+    go.notify_one();
+
+    b.ready().await;
+    assert_eq!(*probe.answers.lock().unwrap(), [false]);
+    assert_eq!(b.nodes(), [a.name().clone()]);
+}
