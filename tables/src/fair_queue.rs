@@ -1,56 +1,64 @@
-//! Backpressure for writers: they wait, first come first served, until the node has room for another unfinished write.
+//! Backpressure for writers: they wait for room, first come first served, for as long as earlier writes make progress.
 
+use std::pin::pin;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
 
+use parking_lot::Mutex;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout_at};
 
-use crate::error::TableError;
-use crate::proto::{REQUESTS_BYTES_MAX, REQUESTS_MAX, WAIT_MAX};
-
-/// The least room that a write takes. Bytes. With it, one semaphore enforces both the count and the size of the writes.
-const WRITE_BYTES_MIN: usize = REQUESTS_BYTES_MAX / REQUESTS_MAX;
-
-/// The room for the writes of one node that have no outcome yet.
+/// Limits the number and the total size of writes that are in flight.
 #[derive(Debug)]
-pub(crate) struct WriteWindow {
+pub(crate) struct FairQueue {
+    limits: Limits,
     bytes: Arc<Semaphore>,
-    /// How many writes have got an outcome. Waiting writers see by it whether the queue moves.
-    outcomes: AtomicU64,
+    progress_at: Mutex<Instant>,
 }
 
-impl Default for WriteWindow {
-    fn default() -> Self {
-        Self { bytes: Arc::new(Semaphore::new(REQUESTS_BYTES_MAX)), outcomes: AtomicU64::new(0) }
-    }
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Limits {
+    pub(crate) writes: usize,
+    pub(crate) bytes: usize,
+    /// How long a writer waits while no other write makes progress.
+    pub(crate) stall: Duration,
 }
 
-impl WriteWindow {
-    /// Waits for room for a write of this size, for as long as earlier writes get outcomes.
-    pub(crate) async fn reserve(&self, bytes: usize) -> Result<OwnedSemaphorePermit, TableError> {
-        let bytes = u32::try_from(bytes.max(WRITE_BYTES_MIN)).unwrap_or(u32::MAX);
-        if let Ok(permit) = Arc::clone(&self.bytes).try_acquire_many_owned(bytes) {
-            return Ok(permit);
-        }
-        // Boxed, to keep the future of every write small.
-        Box::pin(self.wait_for_room(bytes)).await
+impl FairQueue {
+    pub(crate) fn new(limits: Limits) -> Self {
+        let bytes = Arc::new(Semaphore::new(limits.bytes));
+        Self { limits, bytes, progress_at: Mutex::new(Instant::now()) }
     }
 
-    async fn wait_for_room(&self, bytes: u32) -> Result<OwnedSemaphorePermit, TableError> {
-        let mut room = std::pin::pin!(Arc::clone(&self.bytes).acquire_many_owned(bytes));
+    /// Takes room for a write of this size if there is some, and nobody waits for it.
+    pub(crate) fn try_reserve(&self, bytes: usize) -> Option<OwnedSemaphorePermit> {
+        Arc::clone(&self.bytes).try_acquire_many_owned(self.permits_for(bytes)).ok()
+    }
+
+    /// Waits for room for a write of this size. Returns `None` if the queue has stalled.
+    pub(crate) async fn reserve(&self, bytes: usize) -> Option<OwnedSemaphorePermit> {
+        let mut room = pin!(Arc::clone(&self.bytes).acquire_many_owned(self.permits_for(bytes)));
+        let mut waiting_since = Instant::now();
         loop {
-            let outcomes = self.outcomes.load(Ordering::Relaxed);
-            match timeout(WAIT_MAX, &mut room).await {
-                Ok(permit) => return permit.map_err(|_| TableError::Closed),
-                Err(_) if self.outcomes.load(Ordering::Relaxed) != outcomes => {}
-                Err(_) => return Err(TableError::Overloaded),
+            if let Ok(permit) = timeout_at(waiting_since + self.limits.stall, &mut room).await {
+                return permit.ok();
             }
+            let progress_at = *self.progress_at.lock();
+            if progress_at <= waiting_since {
+                return None;
+            }
+            waiting_since = progress_at;
         }
     }
 
-    /// A write was committed or refused by the group. One that has merely timed out does not count.
-    pub(crate) fn note_outcome(&self) {
-        self.outcomes.fetch_add(1, Ordering::Relaxed);
+    /// Tells the waiting writers that the queue moves. A write that has merely timed out does not count.
+    pub(crate) fn note_progress(&self) {
+        *self.progress_at.lock() = Instant::now();
+    }
+
+    /// Each write counts as at least its share of the bytes, so that one semaphore enforces both limits.
+    fn permits_for(&self, bytes: usize) -> u32 {
+        let Limits { writes, bytes: bytes_max, .. } = self.limits;
+        u32::try_from(bytes.clamp(bytes_max / writes, bytes_max)).unwrap_or(u32::MAX)
     }
 }

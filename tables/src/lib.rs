@@ -14,7 +14,7 @@
 //! | read and write | `table`, `transaction`, `read_set`, `catalog`, `index`, `watch` |
 //! | exclude others | `lock`, `waiters`, `suspension`, `strong`, `saved` |
 //! | encode values | `value`, `rewrite` |
-//! | run the machine | `config`, `service`, `effects`, `write_window`, `voters`, `reform`, `file` |
+//! | run the machine | `config`, `service`, `effects`, `write_window`, `fair_queue`, `voters`, `reform`, `file` |
 
 pub mod proto;
 
@@ -22,6 +22,7 @@ mod catalog;
 mod config;
 mod effects;
 mod error;
+mod fair_queue;
 #[cfg(feature = "durable")]
 mod file;
 mod index;

@@ -3,16 +3,15 @@
 //! A node may start or stop a million actors at once. Together they use at most half of the node's open writes and half
 //! of their bytes, so locks and the program's own transactions do not queue behind all of them.
 
-use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use parking_lot::Mutex;
 use starlings_runtime::AnyPid;
-use tokio::sync::{OwnedSemaphorePermit, Semaphore};
-use tokio::time::{Instant, timeout_at};
+use tokio::sync::OwnedSemaphorePermit;
+use tokio::time::Instant;
 
 use crate::error::{TableError, Unsettled};
+use crate::fair_queue::{FairQueue, Limits};
 use crate::proto::Cause;
 use crate::service::Tables;
 use crate::transaction::Tx;
@@ -20,18 +19,15 @@ use crate::transaction::Tx;
 /// Writes of saved state that one node has in flight. Count. Half of all its open writes; further ones wait.
 const SAVES_MAX: usize = 512;
 
-/// A write counts once more for each of these. Bytes. So all in flight have at most 8 MiB, half of the node's limit.
-const PERMIT_BYTES: usize = 16 << 10;
+/// Their total size. Bytes. Half of the node's limit.
+const SAVES_BYTES_MAX: usize = 8 << 20;
 
 /// How long a write of saved state waits for slow voters or an unknown outcome, and how long it waits for room while no other one
 /// is committed. 15 s: that outlasts the election after a leader has fallen silent.
 const OUTAGE_MAX: Duration = Duration::from_secs(15);
 
 /// Shared by all instances on one node.
-struct Queue {
-    permits: Arc<Semaphore>,
-    committed_at: Mutex<Instant>,
-}
+struct Queue(FairQueue);
 
 /// The permission to have one write in flight.
 pub(super) struct Room<'a> {
@@ -48,26 +44,16 @@ impl<'a> Room<'a> {
         actor: &AnyPid,
         bytes: usize,
     ) -> Result<Self, TableError> {
-        let mut progress_at = Instant::now();
-        let queue = tables.node().extension(|| Queue {
-            permits: Arc::new(Semaphore::new(SAVES_MAX)),
-            committed_at: Mutex::new(progress_at),
-        });
-        let is_full = queue.permits.available_permits() == 0;
-        let _queued = is_full.then(|| tables.node().queue_start(actor));
-        let count = (1 + bytes / PERMIT_BYTES).min(SAVES_MAX) as u32;
-        let mut permit = pin!(Arc::clone(&queue.permits).acquire_many_owned(count));
-        loop {
-            if let Ok(permit) = timeout_at(progress_at + OUTAGE_MAX, &mut permit).await {
-                let _permit = permit.map_err(|_| TableError::Closed)?;
-                return Ok(Self { tables, queue, _permit });
+        let limits = Limits { writes: SAVES_MAX, bytes: SAVES_BYTES_MAX, stall: OUTAGE_MAX };
+        let queue = tables.node().extension(|| Queue(FairQueue::new(limits)));
+        let _permit = match queue.0.try_reserve(bytes) {
+            Some(permit) => permit,
+            None => {
+                let _queued = tables.node().queue_start(actor);
+                queue.0.reserve(bytes).await.ok_or_else(|| tables.trouble())?
             }
-            let committed_at = *queue.committed_at.lock();
-            if committed_at <= progress_at {
-                return Err(tables.trouble());
-            }
-            progress_at = committed_at;
-        }
+        };
+        Ok(Self { tables, queue, _permit })
     }
 
     /// Runs a transaction. If its outcome is unknown, waits for it, and runs the transaction again if it was not committed.
@@ -87,7 +73,7 @@ impl<'a> Room<'a> {
                 Err(error) => return Err(error),
             };
             if let Some(value) = value.filter(|_| is_committed) {
-                *self.queue.committed_at.lock() = Instant::now();
+                self.queue.0.note_progress();
                 return Ok(value);
             }
             if deadline <= Instant::now() {
