@@ -7,7 +7,6 @@ use std::time::Duration;
 use arc_swap::ArcSwapOption;
 use bytes::Bytes;
 use parking_lot::Mutex;
-use starlings_replication::proto::Machine as _;
 use starlings_replication::{Driver, Effects};
 use starlings_runtime::{Node, NodeInstance, Topic};
 use tokio::sync::{OwnedSemaphorePermit, oneshot};
@@ -95,7 +94,7 @@ impl Effects<State> for Shared {
             }
             Event::Leaving => {
                 self.waiters.wake_all();
-                if state.breaks_quorum() && state.would_lose() {
+                if state.expects_to_stay() {
                     tracing::warn!(node = %node.name(),
                         "the shutdown waits for other voters: this voter has no file, and the tables have no quorum without it");
                 }

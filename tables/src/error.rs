@@ -153,6 +153,7 @@ impl TableError {
             Self::Reform(ReformError::NoRows) => "NoRows",
             Self::Reform(ReformError::NotLost) => "NotLost",
             Self::Reform(ReformError::Behind(_)) => "Behind",
+            Self::Reform(ReformError::Preempted(_)) => "Preempted",
             Self::Closed => "Closed",
         }
     }

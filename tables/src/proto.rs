@@ -213,6 +213,9 @@ pub enum ReformError {
     /// That node has a longer log, or knows a leader.
     #[error("{0} has more of the log: reform there")]
     Behind(NodeId),
+    /// That node was asked to reform the group at the same time, and goes first.
+    #[error("{0} is reforming the tables at the same time: check `voters` before you try again")]
+    Preempted(NodeId),
 }
 
 /// Random numbers from a seed: splitmix64.

@@ -57,8 +57,8 @@ impl Tables {
     /// always reform it. Locks are lost, and later fencing tokens have a new epoch.
     ///
     /// # Errors
-    /// `Reform` if the group is not lost, or another node has more of its log: nothing has changed. `Storage` or `NoQuorum` if
-    /// the new group could not be saved within 5 s.
+    /// `Reform` if the group is not lost, or another node has more of its log or is reforming it: nothing has changed.
+    /// `Storage` or `NoQuorum` if a connected survivor does not answer, or the new group could not be saved within 5 s.
     #[doc(alias = "force-new-cluster")]
     pub async fn reform(&self) -> Result<(), TableError> {
         self.check_open().await?;
@@ -76,8 +76,9 @@ impl Tables {
             if state.is_saving() {
                 return Attempt::TooEarly(None);
             }
-            match state.reform(now, outbox) {
-                Ok(()) => Attempt::Reformed,
+            match state.reform_by_agreement(now, outbox) {
+                Ok(true) => Attempt::Reformed,
+                Ok(false) => Attempt::TooEarly(None),
                 Err(error @ ReformError::NotLost) if state.seems_lost() => {
                     Attempt::TooEarly(Some(error))
                 }

@@ -1,7 +1,8 @@
 //! Decides when a node that shuts down may leave its group.
 //!
 //! A voter without a file takes its vote and its rows with it, and its restarted node joins as a new member. Only a quorum
-//! can admit that member. So such a voter stays until the other voters are a quorum without it.
+//! can admit that member. So such a voter stays until the other voters are a quorum without it. It counts only voters
+//! that have acknowledged its departure, since any other may be leaving too, or may have failed.
 
 use super::membership::Membership;
 use super::raft_node::RaftNode;
@@ -12,6 +13,8 @@ pub(super) struct Departure<'a> {
     pub(super) raft: &'a RaftNode,
     pub(super) membership: &'a Membership,
     pub(super) has_file: bool,
+    /// The round that announces the departure. `None` predicts the outcome from the hellos so far.
+    pub(super) round: Option<u64>,
 }
 
 impl Departure<'_> {
@@ -60,9 +63,12 @@ impl Departure<'_> {
 
     /// Whether the voters that stay are a quorum. Of two voters that wait for each other, the lower id goes first.
     fn quorum_remains(&self) -> bool {
+        let me = self.raft.me();
         self.config().is_quorum(|id| {
-            let waits_for_me = id > self.raft.me() && self.membership.tail_of(id).must_stay;
-            self.membership.is_staying(id) || (waits_for_me && self.membership.is_active(id))
+            let waits_for_me = id > me && self.membership.must_stay(id);
+            let stays =
+                self.membership.is_staying(id) || (waits_for_me && self.membership.is_active(id));
+            stays && self.round.is_none_or(|round| self.membership.has_acknowledged(id, me, round))
         })
     }
 
@@ -78,7 +84,7 @@ impl Departure<'_> {
     fn are_all_voters_leaving(&self) -> bool {
         self.other_voters().all(|id| {
             let latest = self.membership.replacement_of(id).unwrap_or(id);
-            self.membership.tail_of(latest).is_leaving
+            self.membership.is_leaving(latest)
         })
     }
 
@@ -86,7 +92,7 @@ impl Departure<'_> {
     /// quorum of the present configuration.
     fn may_quorum_return(&self) -> bool {
         let is_gone = |id| {
-            let has_left = self.membership.tail_of(id).is_leaving;
+            let has_left = self.membership.is_leaving(id);
             !self.membership.is_present(id)
                 && (has_left || self.membership.replacement_of(id).is_some())
         };

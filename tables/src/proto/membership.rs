@@ -42,7 +42,7 @@ pub(super) struct Membership {
     /// Those of them that are in this node's group or may join it, by their ids.
     present: BTreeMap<MemberId, NodeInstance>,
     marks: BTreeMap<MemberId, Mark>,
-    /// The tail of the last hello of each present node. That of a member is kept after it disconnects.
+    /// The tail of the last hello of each present node that sends one. That of a member is kept after it disconnects.
     tails: BTreeMap<MemberId, HelloTail>,
 }
 
@@ -104,8 +104,42 @@ impl Membership {
         Some(&self.hello(self.node_of(id)?)?.list)
     }
 
-    pub(super) fn tail_of(&self, id: MemberId) -> HelloTail {
-        self.tails.get(&id).copied().unwrap_or_default()
+    pub(super) fn is_leaving(&self, id: MemberId) -> bool {
+        self.tails.get(&id).is_some_and(|tail| tail.is_leaving)
+    }
+
+    pub(super) fn must_stay(&self, id: MemberId) -> bool {
+        self.tails.get(&id).is_some_and(|tail| tail.must_stay)
+    }
+
+    /// The tails of the present nodes.
+    fn present_tails(&self) -> impl Iterator<Item = (MemberId, &HelloTail)> {
+        self.tails.iter().map(|(id, tail)| (*id, tail)).filter(|(id, _)| self.is_present(*id))
+    }
+
+    /// The highest round of a present node.
+    pub(super) fn highest_round(&self) -> u64 {
+        self.present_tails().map(|(_, tail)| tail.round).max().unwrap_or(0)
+    }
+
+    /// The rounds that this node must acknowledge.
+    pub(super) fn open_rounds(&self) -> Vec<(MemberId, u64)> {
+        let open = self.present_tails().filter(|(_, tail)| tail.is_leaving || tail.claims_reform);
+        open.map(|(id, tail)| (id, tail.round)).collect()
+    }
+
+    /// Whether the last hello of a node was sent after it had heard of this round of `me`. A node of 0.1.2 cannot say so, and
+    /// is not waited for.
+    pub(super) fn has_acknowledged(&self, id: MemberId, me: MemberId, round: u64) -> bool {
+        self.tails.get(&id).is_none_or(|tail| tail.acknowledged.contains(&(me, round)))
+    }
+
+    /// A present node whose claim to reform the group wins over this round of `me`.
+    pub(super) fn later_claimant(&self, me: MemberId, round: u64) -> Option<&NodeId> {
+        let (id, _) = self
+            .present_tails()
+            .find(|(id, tail)| tail.claims_reform && (tail.round, *id) > (round, me))?;
+        self.node_of(id).map(|peer| &peer.node)
     }
 
     /// Whether a node is present, has joined this node's group, and can save.
@@ -116,7 +150,7 @@ impl Membership {
 
     /// Whether a node is active, and not shutting down.
     pub(super) fn is_staying(&self, id: MemberId) -> bool {
-        self.is_active(id) && !self.tail_of(id).is_leaving
+        self.is_active(id) && !self.is_leaving(id)
     }
 
     /// The present member that has the name of this one and another id: its node has restarted without its rows.
@@ -125,7 +159,7 @@ impl Membership {
     }
 
     pub(super) fn is_leader_present(&self) -> bool {
-        self.present().any(|(id, _)| self.tail_of(id).is_leader)
+        self.present_tails().any(|(_, tail)| tail.is_leader)
     }
 
     /// A connected node that has rows of this group.
@@ -154,7 +188,7 @@ impl Membership {
         &mut self,
         from: &NodeInstance,
         hello: &Hello,
-        tail: HelloTail,
+        tail: Option<HelloTail>,
         config: Option<&Config>,
     ) -> Option<Option<Standing>> {
         let known = self
@@ -171,7 +205,10 @@ impl Membership {
             .for_each(|(id, mark)| self.note_mark(*id, *mark));
         self.marks.retain(|id, _| is_member(id));
         self.update_present();
-        self.tails.insert(hello.standing.id, tail);
+        match tail {
+            Some(tail) => self.tails.insert(hello.standing.id, tail),
+            None => self.tails.remove(&hello.standing.id),
+        };
         self.tails.retain(|id, _| is_member(id) || self.present.contains_key(id));
         Some(before)
     }

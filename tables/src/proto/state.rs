@@ -65,6 +65,9 @@ pub struct State {
     halt: Option<Halt>,
     is_halt_reported: bool,
     last_hello: LastHello,
+    /// Its latest round: see [`HelloTail`].
+    round: u64,
+    claims_reform: bool,
     /// The group and the entry of the last [`View`].
     shown: Option<(Group, u64)>,
     leader_changes: LeaderChanges,
@@ -126,6 +129,8 @@ impl State {
                 serial: 0,
                 next_at: now,
             },
+            round: 0,
+            claims_reform: false,
             shown: None,
             leader_changes: LeaderChanges::new(now),
             me,
@@ -212,9 +217,24 @@ impl State {
         self.departure().is_some_and(|departure| departure.breaks_quorum())
     }
 
+    /// Whether the hellos so far say that this node's shutdown must wait for other voters.
+    pub(crate) fn expects_to_stay(&self) -> bool {
+        let predicted = self.departure().map(|departure| Departure { round: None, ..departure });
+        predicted.is_some_and(|departure| departure.breaks_quorum() && departure.must_stay())
+    }
+
+    fn begin_round(&mut self) {
+        self.round = self.round.max(self.membership.highest_round()).saturating_add(1);
+    }
+
     fn departure(&self) -> Option<Departure<'_>> {
         let raft = self.raft.as_ref().filter(|_| self.halt.is_none())?;
-        Some(Departure { raft, membership: &self.membership, has_file: self.file.is_some() })
+        Some(Departure {
+            raft,
+            membership: &self.membership,
+            has_file: self.file.is_some(),
+            round: self.client.is_leaving().then_some(self.round),
+        })
     }
 
     /// What the node knows of its group.
@@ -326,6 +346,7 @@ impl State {
     /// Forgets the group, and so the id: it has promised that group things.
     fn leave_group(&mut self, now: Duration, outbox: &mut Outbox) {
         self.raft = None;
+        self.claims_reform = false;
         self.id = new_id(&self.me.node, &mut self.random);
         self.membership.set_group(None);
         self.with_client(outbox, |client, events| client.reset(now, events));
@@ -347,8 +368,7 @@ impl State {
     ) {
         let is_read = match message.number {
             HELLO => message.read().map(|(hello, rest)| {
-                let tail =
-                    postcard::take_from_bytes(rest).map(|(tail, _)| tail).unwrap_or_default();
+                let tail = postcard::take_from_bytes(rest).ok().map(|(tail, _)| tail);
                 self.on_hello(now, from, &hello, tail, outbox);
             }),
             MEMBER => message.read().map(|((route, body), _)| {
@@ -367,7 +387,7 @@ impl State {
         now: Duration,
         from: &NodeInstance,
         hello: &Hello,
-        tail: HelloTail,
+        tail: Option<HelloTail>,
         outbox: &mut Outbox,
     ) {
         let config = self.raft.as_ref().map(|raft| raft.replica.log.config());
@@ -594,10 +614,20 @@ impl State {
         };
         let standing = Standing { has_halted: self.halt.is_some(), ..standing };
         let is_leaving = self.client.is_leaving();
+        // The standing is out of date during a save, and may hide a reform. So the claim stays, and nothing new is acknowledged.
+        let last = &self.last_hello.tail;
+        let is_saving = self.is_saving();
         let tail = HelloTail {
             is_leader: self.leader() == Some(self.id),
             is_leaving,
             must_stay: is_leaving && self.would_lose(),
+            claims_reform: if is_saving { last.claims_reform } else { self.claims_reform },
+            round: self.round,
+            acknowledged: if is_saving {
+                last.acknowledged.clone()
+            } else {
+                self.membership.open_rounds()
+            },
         };
         if standing == self.last_hello.standing
             && tail == self.last_hello.tail
@@ -635,7 +665,7 @@ impl State {
                 Hello { serial, asks, list, standing, op_max: OP_MAX, opened: self.opened, marks };
             outbox.push(Output::Send {
                 to,
-                bytes: Batch::of(HELLO, Need::Required, &(hello, self.last_hello.tail)),
+                bytes: Batch::of(HELLO, Need::Required, &(hello, &self.last_hello.tail)),
             });
         }
     }
@@ -664,6 +694,8 @@ impl Machine for State {
                 self.on_received(now, from, &message, &mut outgoing, outbox);
             }
             Input::Leaving => {
+                self.claims_reform = false;
+                self.begin_round();
                 self.with_client(outbox, |client, events| client.set_leaving(true, events));
                 if let Some(raft) = &mut self.raft {
                     raft.on_leaving();

@@ -89,14 +89,23 @@ pub struct Hello {
     pub marks: Vec<(MemberId, Mark)>,
 }
 
-/// Follows a [`Hello`] in its message. Nodes of 0.1.2 neither send nor read it, and count as having sent the default.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+/// Follows a [`Hello`] in its message. Nodes of 0.1.2 neither send nor read it.
+///
+/// A node that is about to leave or to reform must know what the others are about to do. An earlier hello cannot tell it, so
+/// it begins a new *round*, and waits for hellos that acknowledge that round.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct HelloTail {
     pub(super) is_leader: bool,
     /// Whether the node is shutting down.
     pub(super) is_leaving: bool,
     /// Whether it is shutting down, but stays for now because its group needs it.
     pub(super) must_stay: bool,
+    /// Whether it has been asked to reform the group.
+    pub(super) claims_reform: bool,
+    /// Its latest round, which was higher than any that it had heard of.
+    pub(super) round: u64,
+    /// The rounds of the other nodes that are leaving or claim a reform.
+    pub(super) acknowledged: Vec<(MemberId, u64)>,
 }
 
 /// Where a node stands.

@@ -164,6 +164,28 @@ async fn reform_waits_until_a_group_counts_as_lost_and_can_be_asked_for_by_anoth
     assert_eq!(agreed(&leader).await, [(1, 1), (2, 2)]);
 }
 
+#[tokio::test(start_paused = true)]
+async fn of_two_survivors_that_wait_to_reform_only_one_succeeds() {
+    let mut group = Group::of_three().await;
+    let [leader, one, other] = group.by_role();
+    let learner = group.start("d", LIST).await;
+    put(&learner, 1, 1).await;
+    sleep(Duration::from_secs(2)).await;
+    for node in [one, other] {
+        group.crash(short(&node)).await;
+    }
+    // The learner still follows the leader, and must wait for it to step down.
+    let (first, second) = (learner.tables(), leader.tables());
+    let (first, second) = tokio::join!(first.reform(), second.reform());
+    let loser = match (first, second) {
+        (Ok(()), Err(error)) | (Err(error), Ok(())) => error,
+        outcomes => panic!("{outcomes:?}"),
+    };
+    assert!(["Preempted", "Behind"].contains(&loser.kind()), "{loser:?}");
+    put(&learner, 2, 2).await;
+    assert_eq!(agreed(&leader).await, [(1, 1), (2, 2)]);
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_only_voter_needs_no_bootstrap_when_it_has_its_file() {
     let folder = tempfile::tempdir().unwrap();

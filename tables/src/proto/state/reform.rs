@@ -2,6 +2,10 @@
 //!
 //! A survivor keeps its old replica, and leaves its file alone, until it has the snapshot of the new group. If the reformer
 //! disappears before that, the survivor returns to its old replica, and can itself be reformed.
+//!
+//! Two connected survivors never both reform. Each first claims the reform in a new round, and waits until the other survivors
+//! have acknowledged it. Of two claims, the one with the higher round wins, and then the one with the higher id. A claim that
+//! its caller has abandoned therefore hinders no later one.
 
 use std::time::Duration;
 
@@ -12,7 +16,37 @@ use crate::proto::wire::{Config, Group, Position};
 use crate::proto::{ReformError, SILENCE_MAX};
 
 impl State {
-    /// Makes a new group of this node's rows, with this node as the only voter.
+    /// Claims the reform, and [reforms](Self::reform) the group once all connected survivors have acknowledged that. Returns
+    /// `false` until then, and must be called again.
+    ///
+    /// # Errors
+    /// Any [`ReformError`]; the claim is withdrawn, and nothing has changed.
+    pub fn reform_by_agreement(
+        &mut self,
+        now: Duration,
+        outbox: &mut Outbox,
+    ) -> Result<bool, ReformError> {
+        let had_claimed = std::mem::take(&mut self.claims_reform);
+        self.check_reform(now)?;
+        if !had_claimed {
+            self.begin_round();
+        }
+        if let Some(node) = self.membership.later_claimant(self.id, self.round) {
+            return Err(ReformError::Preempted(node.clone()));
+        }
+        let members = &self.membership;
+        let is_agreed =
+            members.present().all(|(id, _)| members.has_acknowledged(id, self.id, self.round));
+        if is_agreed {
+            self.reform(now, outbox)?;
+        } else {
+            self.claims_reform = true;
+            self.announce(now, outbox);
+        }
+        Ok(is_agreed)
+    }
+
+    /// Makes a new group of this node's rows, with this node as the only voter, whatever the other survivors are about to do.
     ///
     /// # Errors
     /// Any [`ReformError`]; nothing has changed.
@@ -44,14 +78,12 @@ impl State {
         Ok(())
     }
 
-    /// Whether a [`ReformError::NotLost`] only means that it is too early to tell: no quorum is connected, and no other
-    /// node leads.
+    /// Whether a [`ReformError::NotLost`] only means that it is too early to tell: no quorum is connected.
     #[must_use]
     pub fn seems_lost(&self) -> bool {
         self.raft.as_ref().is_some_and(|raft| {
             !self.membership.have_quorum(self.id, raft.replica.log.config())
                 && self.membership.unrelated_member().is_none()
-                && raft.leader().is_none_or(|leader| leader == self.id)
         })
     }
 

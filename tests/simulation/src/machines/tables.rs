@@ -65,6 +65,8 @@ pub enum Command {
     Leave,
     /// Reforms the group.
     Reform,
+    /// Makes one attempt to reform the group in agreement with the other survivors.
+    ClaimReform,
 }
 
 /// What a node tells the invariants.
@@ -229,6 +231,11 @@ impl Node {
             Command::SlowDisc(span) => self.slow_save = span,
             Command::BackUp => self.backup = self.disc.clone(),
             Command::Leave => self.tell(now, KitInput::Leaving, outputs),
+            Command::ClaimReform => {
+                let attempt = self.act(now, outputs, State::reform_by_agreement);
+                let outcome = attempt.filter(|it| *it != Ok(false)).map(|it| it.map(drop));
+                outputs.extend(outcome.map(|outcome| Output::Event(Event::Reformed(outcome))));
+            }
             Command::Reform => {
                 let reformed = self.act(now, outputs, State::reform);
                 outputs.extend(reformed.map(|reformed| Output::Event(Event::Reformed(reformed))));

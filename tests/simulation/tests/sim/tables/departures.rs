@@ -167,3 +167,43 @@ fn a_voter_without_a_file_stays_until_a_connected_replacement_votes() {
         assert!(cluster.status(0).unwrap().config.voters.contains(&id));
     });
 }
+
+/// Goal: neither of two followers counts on the other because of a hello that was sent before their shutdowns began.
+#[test]
+fn two_followers_that_never_wrote_do_not_leave_at_the_same_moment() {
+    case("two_followers_that_never_wrote", Disc::None, false, |cluster| {
+        let [leader, first, second] = written_by_the_leader(cluster);
+        cluster.world.command(first, Command::Leave);
+        cluster.world.command(second, Command::Leave);
+        assert!(!cluster.has_left(first) && !cluster.has_left(second));
+        cluster.expect("one has left", secs(5), |it| it.has_left(first) || it.has_left(second));
+        let [left, last] = if cluster.has_left(first) { [first, second] } else { [second, first] };
+        cluster.world.crash(left);
+        assert!(!cluster.until(secs(3), |it| it.has_left(last)));
+        cluster.write(leader);
+        cluster.start(left, Disc::None);
+        cluster.expect("the other has left", secs(15), |it| it.has_left(last));
+        cluster.world.crash(last);
+    });
+}
+
+#[test]
+fn a_voter_without_a_file_does_not_count_on_a_voter_that_has_fallen_silent() {
+    case("a_voter_does_not_count_on_a_silent_one", Disc::None, false, |cluster| {
+        let [_, leaving, silent] = written_by_the_leader(cluster);
+        cluster.world.command(silent, Command::Pause(secs(3)));
+        cluster.world.command(leaving, Command::Leave);
+        assert!(!cluster.until(secs(2), |it| it.has_left(leaving)));
+        cluster.expect("it has left", secs(15), |it| it.has_left(leaving));
+        cluster.world.crash(leaving);
+    });
+}
+
+/// Returns the leader and the two followers, which have no session to end when they leave.
+fn written_by_the_leader(cluster: &mut Cluster) -> [usize; 3] {
+    cluster.expect("the group is whole", secs(30), Cluster::is_whole);
+    let leader = cluster.leader().unwrap();
+    cluster.write(leader);
+    cluster.world.run_for(secs(1));
+    [leader, (leader + 1) % 3, (leader + 2) % 3]
+}

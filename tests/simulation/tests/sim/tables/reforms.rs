@@ -87,3 +87,87 @@ fn a_reformer_without_a_file_passes_its_writes_on_before_it_leaves() {
         assert_eq!(row_count(cluster, VOTER), rows);
     });
 }
+
+/// Runs a case on the last voter and a learner, some time after the other voters were lost.
+fn with_two_survivors(
+    label: &'static str,
+    disc: Disc,
+    steps: impl Fn(&mut Cluster, &mut Random) + Sync,
+) {
+    run_all(&seeds(48), |seed| {
+        let mut random = Random::new(seed);
+        let weather = Weather::sessions(&mut random);
+        let mut cluster = Cluster::new(label, seed, (4, 3), weather, disc, true);
+        settled(&mut cluster);
+        cluster.world.crash(1);
+        cluster.world.crash(2);
+        cluster.world.run_for(secs(20));
+        steps(&mut cluster, &mut random);
+    });
+}
+
+/// Makes one attempt. Returns whether the node has reformed the group, or `None` while it waits for the other survivors.
+fn claim(cluster: &mut Cluster, node: usize) -> Option<bool> {
+    let events = cluster.world.command(node, Command::ClaimReform);
+    events.iter().find_map(|event| {
+        let Event::Reformed(outcome) = event else { return None };
+        Some(outcome.is_ok())
+    })
+}
+
+#[test]
+fn only_one_of_two_connected_survivors_reforms() {
+    for disc in [Disc::None, Disc::Kept] {
+        with_two_survivors("only_one_of_two_survivors_reforms", disc, |cluster, random| {
+            let mut outcomes = [None; 2];
+            let deadline = cluster.world.now() + secs(10);
+            while outcomes.contains(&None) && cluster.world.now() < deadline {
+                for (outcome, node) in outcomes.iter_mut().zip([VOTER, LEARNER]) {
+                    if outcome.is_none() && random.chance(500) {
+                        // A slow save delays the news of a reform.
+                        cluster.world.command(node, Command::SlowDisc(secs(1)));
+                        *outcome = claim(cluster, node);
+                    }
+                }
+                cluster.world.run_for(random.between(Duration::ZERO, Duration::from_millis(20)));
+            }
+            outcomes.sort();
+            assert_eq!(outcomes, [Some(false), Some(true)]);
+            cluster.world.run_for(secs(10));
+            assert_eq!(
+                cluster.status(VOTER).unwrap().group,
+                cluster.status(LEARNER).unwrap().group
+            );
+        });
+    }
+}
+
+#[test]
+fn a_survivor_that_is_saving_its_reform_acknowledges_no_claim() {
+    with_two_survivors("a_survivor_that_is_saving", Disc::Kept, |cluster, _| {
+        cluster.world.command(VOTER, Command::SlowDisc(secs(3)));
+        assert!(claim_until_decided(cluster, VOTER));
+        assert!(!claim_until_decided(cluster, LEARNER));
+    });
+}
+
+#[test]
+fn an_abandoned_claim_hinders_no_later_reform() {
+    for [first, second] in [[VOTER, LEARNER], [LEARNER, VOTER]] {
+        with_two_survivors("an_abandoned_claim", Disc::Kept, |cluster, _| {
+            assert_eq!(claim(cluster, first), None);
+            cluster.world.run_for(secs(2));
+            assert!(claim_until_decided(cluster, second));
+        });
+    }
+}
+
+fn claim_until_decided(cluster: &mut Cluster, node: usize) -> bool {
+    for _ in 0..500 {
+        if let Some(has_reformed) = claim(cluster, node) {
+            return has_reformed;
+        }
+        cluster.world.run_for(Duration::from_millis(20));
+    }
+    cluster.world.fail("progress", "the claim is never decided");
+}
