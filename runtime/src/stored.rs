@@ -6,9 +6,10 @@
 //! A value gets the first encoding that fits its size limit and can be read back. The named one comes first on a node
 //! with `named_values`, and the positional one on other nodes.
 //!
-//! Invariants: a value that is encoded for a [`ReadBack`] decodes as that type. Without `named_values`, a value that
+//! Invariants: a value that is encoded for a [`ReadBack`] of its own type decodes as that type. Without `named_values`, a value that
 //! earlier builds could read gets the bytes that they gave it.
 
+use std::any::type_name;
 use std::collections::BTreeSet;
 
 use parking_lot::Mutex;
@@ -37,35 +38,75 @@ pub enum StoreError {
 
 /// A type as which a value will be read. The value is decoded as that type before it is stored.
 #[derive(Debug, Clone, Copy)]
-pub struct ReadBack(fn(&Node, &[u8], Form) -> Result<(), String>);
+pub struct ReadBack {
+    type_name: &'static str,
+    /// Decodes a value. If the type can be serialized and the caller asks for it, encodes the result with its names.
+    read: fn(&Node, Stored<'_>, EncodeAgain) -> Result<Option<Vec<u8>>, String>,
+}
+
+#[derive(Clone, Copy)]
+struct Stored<'a> {
+    bytes: &'a [u8],
+    form: Form,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum EncodeAgain {
+    Yes,
+    No,
+}
 
 impl ReadBack {
-    /// Requires that the value decodes as a `T`.
+    /// Requires that the value decodes as a `T`, without a field or a variant that `T` does not know.
     #[must_use]
     pub fn of<T: DeserializeOwned>() -> Self {
-        Self(|node, bytes, form| node.read_kept::<T>(bytes, form).map(drop))
+        Self {
+            type_name: type_name::<T>(),
+            read: |node, Stored { bytes, form }, _| {
+                if form == NAMED_FORM {
+                    node.with_own_pids(|| named::check_complete::<T>(bytes)).map_err(|why| {
+                        format!("it cannot be read as `{}`: {why}", type_name::<T>())
+                    })?;
+                } else {
+                    node.read_kept::<T>(bytes, form)?;
+                }
+                Ok(None)
+            },
+        }
     }
 
-    /// Also requires that a named value loses nothing when it is decoded. serde skips a field that the type does not
-    /// know, and takes the first variant of an untagged enum that fits.
+    /// Requires that the value decodes as a `T`, and that its names lose nothing. This also notices when serde takes an
+    /// earlier variant of an untagged enum.
     #[must_use]
     pub fn unchanged<T: Serialize + DeserializeOwned>() -> Self {
-        Self(|node, bytes, form| {
-            let value = node.read_kept::<T>(bytes, form)?;
-            if form != NAMED_FORM || are_alike(bytes, &named::encode_unchecked(&value)?) {
-                return Ok(());
-            }
-            let type_name = std::any::type_name::<T>();
-            Err(format!(
-                "the `Deserialize` of `{type_name}` returns another value than was written"
-            ))
-        })
+        Self {
+            type_name: type_name::<T>(),
+            read: |node, Stored { bytes, form }, again| {
+                let value = node.read_kept::<T>(bytes, form)?;
+                (again == EncodeAgain::Yes).then(|| named::encode_unchecked(&value)).transpose()
+            },
+        }
+    }
+
+    fn run(
+        &self,
+        node: &Node,
+        stored: Stored<'_>,
+        again: EncodeAgain,
+    ) -> Result<Option<Vec<u8>>, String> {
+        catch_panic(|| (self.read)(node, stored, again))
+            .unwrap_or_else(|reason| Err(format!("its `Deserialize` panicked: {reason}")))
+    }
+
+    /// Whether this type is the written one or contains it, as `Vec<Item>` does for `&[Item]`.
+    fn covers(&self, written_type: &str) -> bool {
+        self.type_name.contains(written_type.trim_matches(['&', '[', ']']))
     }
 }
 
 impl Node {
     /// Encodes a value of the program that is to be stored, and returns its form. If there are `readers`, at least one
-    /// of them has decoded the result.
+    /// of them has decoded the result, unless the node has no `named_values` and all of them are of other types.
     ///
     /// # Errors
     /// No encoding has at most `bytes_max` bytes and can be read back.
@@ -80,7 +121,7 @@ impl Node {
             node: self,
             bytes_max,
             readers,
-            type_name: std::any::type_name::<T>(),
+            type_name: type_name::<T>(),
             encode_named: &|| named::encode(value),
             encode_positional: &|| form::encode(value),
         };
@@ -90,7 +131,11 @@ impl Node {
     /// As [`decode_kept`]; the pids in the value are bound to this node.
     #[doc(hidden)]
     pub fn read_kept<T: DeserializeOwned>(&self, bytes: &[u8], form: Form) -> Result<T, String> {
-        decode_from(Source { node: self, from: self.own_peer() }, || decode_kept(bytes, form))
+        self.with_own_pids(|| decode_kept(bytes, form))
+    }
+
+    fn with_own_pids<T>(&self, decode: impl FnOnce() -> T) -> T {
+        decode_from(Source { node: self, from: self.own_peer() }, decode)
     }
 }
 
@@ -112,7 +157,7 @@ struct Writer<'a> {
     encode_positional: &'a dyn Fn() -> Result<Positional, String>,
 }
 
-/// The types for which a node has logged that a value was stored without names. A program has a fixed number of types.
+/// The types for which a node has logged a warning. A program has a fixed number of types.
 #[derive(Default)]
 struct Warned(Mutex<BTreeSet<&'static str>>);
 
@@ -128,13 +173,14 @@ impl Writer<'_> {
             }
             Err(StoreError::TooLarge { .. }) => Some("it would be too large with its names"),
         };
-        if let Some(why) = why
+        if let Some(reason) = why
             && let Ok(value) = self.positional()
-            && let Ok(form) = self
-                .check(&value.bytes, value.strict_form)
-                .or_else(|_| self.check(&value.bytes, value.lenient_form))
+            && let Some(form) = self.strict_form(&value).or_else(|| self.tolerant_form(&value))
         {
-            self.warn_once(why);
+            if self.is_first_warning() {
+                tracing::warn!(node = %self.node.name(), kind = self.type_name, reason,
+                    "a value is stored without its names, so it will be unreadable if its type changes");
+            }
             return Ok((value.bytes, form));
         }
         Ok((named?.bytes, NAMED_FORM))
@@ -154,26 +200,89 @@ impl Writer<'_> {
             }
             Err(too_large @ StoreError::TooLarge { .. }) => return Err(too_large),
         };
-        if let Ok(form) = self.check(&value.bytes, value.strict_form) {
+        if let Some(form) = self.strict_form(&value) {
             return Ok((value.bytes, form));
         }
-        match self.named() {
-            Ok(named) => Ok((named.bytes, NAMED_FORM)),
-            // The lenient form is for enums whose variants are written and read under different names. It comes last,
-            // because it would also let a variant through that `#[serde(skip)]` has shifted.
-            Err(error) => match self.check(&value.bytes, value.lenient_form) {
-                Ok(form) => Ok((value.bytes, form)),
-                Err(_) => Err(error),
-            },
+        // Without a reader, names would not be checked either, and older nodes could not read them.
+        if self.readers.is_empty() {
+            return Ok((value.bytes, value.tolerant_form));
         }
+        let error = match self.named() {
+            Ok(named) => return Ok((named.bytes, NAMED_FORM)),
+            Err(error) => error,
+        };
+        if let Some(form) = self.tolerant_form(&value) {
+            return Ok((value.bytes, form));
+        }
+        if self.readers.iter().any(|reader| reader.covers(self.type_name)) {
+            return Err(error);
+        }
+        // A program that migrates its state may ask for the new type only after the old one has failed.
+        if self.is_first_warning() {
+            tracing::warn!(node = %self.node.name(), kind = self.type_name,
+                "a state is saved that no type passed to `saved` can read: make sure that the next instance asks for this type");
+        }
+        Ok((value.bytes, value.tolerant_form))
+    }
+
+    /// The strict form, if a reader has shown that its variants are read under the names that they are written with.
+    fn strict_form(&self, value: &Positional) -> Option<Form> {
+        let form = value.strict_form;
+        (!self.readers.is_empty() && self.is_readable(&value.bytes, form)).then_some(form)
+    }
+
+    /// The tolerant form, if it is not known to be unreadable.
+    fn tolerant_form(&self, value: &Positional) -> Option<Form> {
+        let form = value.tolerant_form;
+        (self.readers.is_empty() || self.is_readable(&value.bytes, form)).then_some(form)
+    }
+
+    fn is_readable(&self, bytes: &[u8], form: Form) -> bool {
+        self.readers
+            .iter()
+            .any(|it| it.run(self.node, Stored { bytes, form }, EncodeAgain::No).is_ok())
     }
 
     /// The named encoding, if it fits and can be read back.
     fn named(&self) -> Result<Named, StoreError> {
         let value = (self.encode_named)().map_err(StoreError::BadValue)?;
         self.check_size(&value.bytes)?;
-        self.check(&value.bytes, NAMED_FORM)?;
-        Ok(value)
+        let mut why = String::new();
+        let is_read = self.readers.is_empty()
+            || self.readers.iter().any(|reader| {
+                self.check_named(reader, &value.bytes).map_err(|error| why = error).is_ok()
+            });
+        if is_read {
+            Ok(value)
+        } else {
+            Err(StoreError::BadValue(format!("the value could not be read back: {why}")))
+        }
+    }
+
+    fn check_named(&self, reader: &ReadBack, bytes: &[u8]) -> Result<(), String> {
+        let Some(again) =
+            reader.run(self.node, Stored { bytes, form: NAMED_FORM }, EncodeAgain::Yes)?
+        else {
+            return Ok(());
+        };
+        if are_alike(bytes, &again) {
+            return Ok(());
+        }
+        // A type that normalizes its values does so in both encodings. Then the names have lost nothing.
+        if let Ok(value) = self.positional()
+            && let Ok(Some(by_position)) = reader.run(
+                self.node,
+                Stored { bytes: &value.bytes, form: value.strict_form },
+                EncodeAgain::Yes,
+            )
+            && are_alike(&again, &by_position)
+        {
+            return Ok(());
+        }
+        Err(format!(
+            "the `Deserialize` of `{}` returns another value than was written",
+            reader.type_name
+        ))
     }
 
     /// The positional encoding, if it fits.
@@ -191,31 +300,9 @@ impl Writer<'_> {
         }
     }
 
-    /// Returns the form if a reader decodes the bytes with it, or if there are no readers.
-    fn check(&self, bytes: &[u8], form: Form) -> Result<Form, StoreError> {
-        let mut outcome = Ok(form);
-        for ReadBack(read) in self.readers {
-            let why = match catch_panic(|| read(self.node, bytes, form)) {
-                Ok(Ok(())) => return Ok(form),
-                Ok(Err(why)) => why,
-                Err(reason) => format!("its `Deserialize` panicked: {reason}"),
-            };
-            outcome = Err(StoreError::BadValue(format!("the value could not be read back: {why}")));
-        }
-        outcome
-    }
-
     #[cold]
-    fn warn_once(&self, reason: &str) {
-        let is_first = self.node.extension(Warned::default).0.lock().insert(self.type_name);
-        if is_first {
-            tracing::warn!(
-                node = %self.node.name(),
-                kind = self.type_name,
-                reason,
-                "a value is stored without its names, so it will be unreadable if its type changes"
-            );
-        }
+    fn is_first_warning(&self) -> bool {
+        self.node.extension(Warned::default).0.lock().insert(self.type_name)
     }
 }
 

@@ -141,8 +141,78 @@ async fn one_of_several_readers_is_enough() {
     let point = Point { x: 1, y: None };
     for node in [node(false), node(true)] {
         assert!(node.encode_stored(&point, BYTES_MAX, &readers).is_ok());
-        assert!(refusal(node.encode_stored(&point, BYTES_MAX, &readers[..1])).contains("String"));
     }
+    assert!(refusal(node(true).encode_stored(&point, BYTES_MAX, &readers[..1])).contains("String"));
+}
+
+/// Stores a value for a reader that cannot serialize it again, and returns what that reader gets.
+fn loaded<R: DeserializeOwned>(node: &Node, value: &impl Serialize) -> R {
+    let (bytes, form) = node.encode_stored(value, BYTES_MAX, &[ReadBack::of::<R>()]).unwrap();
+    node.read_kept(&bytes, form).unwrap()
+}
+
+#[tokio::test]
+async fn names_are_not_used_if_the_reader_would_drop_a_field_or_a_variant() {
+    #[derive(Debug, Default, PartialEq, Serialize, Deserialize)]
+    #[serde(default, rename_all(serialize = "camelCase"))]
+    struct Account {
+        paid_cents: u64,
+    }
+    #[derive(Debug, PartialEq, Serialize, Deserialize)]
+    #[serde(rename_all(serialize = "snake_case"))]
+    enum Status {
+        Paid,
+        #[serde(other)]
+        Unknown,
+    }
+    for node in [node(false), node(true)] {
+        let account = vec![Some(Account { paid_cents: 900 })];
+        assert_eq!(loaded::<Vec<Option<Account>>>(&node, &account), account);
+        assert_eq!(loaded::<Status>(&node, &Status::Paid), Status::Paid);
+        let with_names =
+            (json!({"a": [1.5]}), Tagged::Host { address: [10, 0, 0, 1].into() }, Shifted::Add);
+        assert_eq!(loaded::<(Value, Tagged, Shifted)>(&node, &with_names), with_names);
+    }
+}
+
+/// Goal: a released program can migrate its state by trying the old type first, and the new one if that fails.
+#[tokio::test]
+async fn without_the_setting_a_value_of_another_type_is_stored_for_a_later_reader() {
+    #[derive(Deserialize)]
+    struct Old {
+        #[expect(dead_code, reason = "the test shows that it is not read")]
+        x: u32,
+    }
+    let node = node(false);
+    let point = Point { x: 1, y: Some(2) };
+    let (bytes, form) = node.encode_stored(&point, BYTES_MAX, &[ReadBack::of::<Old>()]).unwrap();
+    assert!(node.read_kept::<Old>(&bytes, form).is_err());
+    assert_eq!(node.read_kept(&bytes, form), Ok(point));
+}
+
+#[tokio::test]
+async fn a_type_that_normalizes_its_values_keeps_its_names() {
+    #[derive(Serialize, Deserialize)]
+    struct User {
+        #[serde(deserialize_with = "lowercase")]
+        mail: String,
+    }
+    fn lowercase<'de, D: Deserializer<'de>>(from: D) -> Result<String, D::Error> {
+        String::deserialize(from).map(|text| text.to_lowercase())
+    }
+    let (_, form) = store(&node(true), &User { mail: "Ann@example.com".to_owned() }).unwrap();
+    assert_eq!(form, NAMED_FORM);
+}
+
+#[tokio::test]
+async fn without_a_reader_a_variant_may_have_another_name_for_reading() {
+    #[derive(Debug, PartialEq, Serialize, Deserialize)]
+    enum Asymmetric {
+        #[serde(rename(serialize = "out", deserialize = "in"))]
+        Variant,
+    }
+    let (bytes, form) = node(false).encode_stored(&Asymmetric::Variant, BYTES_MAX, &[]).unwrap();
+    assert_eq!(decode_kept(&bytes, form), Ok(Asymmetric::Variant));
 }
 
 #[tokio::test]

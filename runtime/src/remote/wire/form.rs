@@ -42,7 +42,9 @@ pub(crate) struct Positional {
     pub(crate) bytes: Vec<u8>,
     /// With this form, every variant has to be read under the name that it was written with.
     pub(crate) strict_form: Form,
-    /// With this form, one variant is checked, and may be read under another name.
+    /// With this form, a variant may also be read under another name, unless its own name belongs to another variant.
+    pub(crate) tolerant_form: Form,
+    /// With this form, which release 0.1.2 writes, that is checked for one variant only.
     pub(crate) lenient_form: Form,
 }
 
@@ -143,6 +145,7 @@ pub(crate) fn encode<T: Serialize + ?Sized>(value: &T) -> Result<Positional, Str
     Ok(Positional {
         bytes,
         strict_form: kinds | variants.strict_bits(),
+        tolerant_form: kinds | variants.tolerant_bits(),
         lenient_form: kinds | variants.lenient_bits(),
     })
 }
@@ -158,7 +161,7 @@ pub fn decode_kept<T: DeserializeOwned>(bytes: &[u8], form: Form) -> Result<T, S
         NAMED_FORM => {
             named::decode(bytes).map_err(|why| format!("it cannot be read as `{type_name}`: {why}"))
         }
-        _ => variants::read_checked(form, |pass| read(bytes, form, pass))
+        _ => variants::read_checked(form, type_name, |pass| read(bytes, form, pass))
             .map_err(|refused| explain(type_name, &refused)),
     }
 }

@@ -6,6 +6,7 @@
 //! The codec recurses without a bound, so the depth of a value is checked before it is encoded (`walk`) and before it
 //! is decoded (`scan`).
 
+mod complete;
 mod scan;
 mod walk;
 
@@ -46,6 +47,12 @@ pub(super) fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, String> {
     scan::check(bytes)?;
     let mut from = rmp_serde::Deserializer::from_read_ref(bytes).with_human_readable();
     T::deserialize(&mut from).map_err(|error| error.to_string())
+}
+
+/// Checks that a `T` reads all of a value that [`encode`] has returned.
+pub(crate) fn check_complete<T: DeserializeOwned>(bytes: &[u8]) -> Result<(), String> {
+    let mut from = rmp_serde::Deserializer::from_read_ref(bytes).with_human_readable();
+    T::deserialize(complete::complete(&mut from)).map(drop).map_err(|error| error.to_string())
 }
 
 fn too_deep() -> String {

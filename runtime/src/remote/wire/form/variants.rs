@@ -6,26 +6,32 @@
 //! | bits 32 to 39 | bits 0 to 31 | meaning |
 //! |---|---|---|
 //! | 0 | 0 | the value has no variant |
-//! | 0 | a digest | *strict*: of the names of all variants, in their order |
+//! | 0 | a digest, with bit 1 clear | *strict*: of the names of all variants, in their order |
+//! | 0 | the same, with bit 1 set | *tolerant*: a variant may be read under another name, unless it has moved |
 //! | `n` | two hashes | *lenient*: of the enum and the name of the `n`th variant, the one with the greatest index |
 //!
-//! Earlier builds write lenient forms only. They read a value with a strict form without checking its variants.
+//! Earlier builds write lenient forms only. They read a value with another form without checking its variants.
 //!
 //! serde gives a reader the names of an enum's variants as one list, with the aliases among them. Without aliases, the
 //! name of a variant is the one at its index, and one pass decodes the value and checks it. Otherwise further passes
-//! find out which names select which variant.
+//! find out which names select which variant, once for each type.
 
 use std::collections::BTreeMap;
 use std::hash::{DefaultHasher, Hash, Hasher as _};
+use std::sync::Arc;
 
+use parking_lot::RwLock;
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::Form;
 use crate::remote::wire::Refused;
 
-/// The combinations of aliases that are tried for one value. Count. A value with more of them is read unchecked. With
-/// this many, a wrong combination matches the digest for one value in 500,000.
+/// The combinations of names that are tried for one value. Count. A value with more combinations of aliases is read
+/// unchecked. With this many, a wrong combination matches the digest for one value in 250,000.
 const COMBINATIONS_MAX: usize = 4096;
+
+/// The bit that tells a tolerant form from a strict one.
+const TOLERANT: u64 = 2;
 
 /// A name that no variant has. Only a variant with `#[serde(other)]` accepts it.
 const UNKNOWN_NAME: &str = "\0";
@@ -59,6 +65,10 @@ impl Written {
 
     pub(super) fn strict_bits(&self) -> u64 {
         if self.count == 0 { 0 } else { digest(self.sum) }
+    }
+
+    pub(super) fn tolerant_bits(&self) -> u64 {
+        if self.count == 0 { 0 } else { digest(self.sum) | TOLERANT }
     }
 
     pub(super) fn lenient_bits(&self) -> u64 {
@@ -174,6 +184,7 @@ impl Pass {
 enum Stored {
     Nothing,
     Strict { digest: u64 },
+    Tolerant { digest: u64 },
     Lenient { number: u64, enum_hash: u64, name_hash: u64 },
 }
 
@@ -181,7 +192,8 @@ impl Stored {
     const fn of(form: Form) -> Self {
         match (form >> 32 & 0xff, form & 0xffff_ffff) {
             (0, 0) => Self::Nothing,
-            (0, digest) => Self::Strict { digest },
+            (0, digest) if digest & TOLERANT == 0 => Self::Strict { digest },
+            (0, bits) => Self::Tolerant { digest: bits & !TOLERANT },
             (number, hashes) => {
                 Self::Lenient { number, enum_hash: hashes >> 16, name_hash: hashes & 0xffff }
             }
@@ -193,7 +205,7 @@ impl Stored {
     fn weight(self, variant: u64) -> Option<u64> {
         match self {
             Self::Nothing => None,
-            Self::Strict { .. } => Some(weight(variant)),
+            Self::Strict { .. } | Self::Tolerant { .. } => Some(weight(variant)),
             Self::Lenient { number, .. } => (number == variant).then_some(1),
         }
     }
@@ -203,7 +215,9 @@ impl Stored {
     const fn matches(self, sum: u64) -> bool {
         match self {
             Self::Nothing => true,
-            Self::Strict { digest: stored } => digest(sum) == stored,
+            Self::Strict { digest: stored } | Self::Tolerant { digest: stored } => {
+                digest(sum) == stored
+            }
             Self::Lenient { name_hash, .. } => short(sum) == name_hash,
         }
     }
@@ -213,6 +227,7 @@ impl Stored {
 #[inline]
 pub(super) fn read_checked<T>(
     form: Form,
+    type_name: &'static str,
     read: impl Fn(&mut Pass) -> Result<T, Refused>,
 ) -> Result<T, Refused> {
     let stored = Stored::of(form);
@@ -224,42 +239,28 @@ pub(super) fn read_checked<T>(
     drop(value);
     let mut by_index = Pass::new(stored, Task::ByIndex(BTreeMap::new()));
     let value = read(&mut by_index)?;
-    check(by_index, &|pass| drop(read(pass)))?;
+    check(by_index, type_name, &|pass| drop(read(pass)))?;
     Ok(value)
 }
 
 /// Checks that each variant that a pass has selected by its index has the name that was written, or has it as an alias.
-fn check(pass: Pass, read: &dyn Fn(&mut Pass)) -> Result<(), Refused> {
+fn check(pass: Pass, type_name: &'static str, read: &dyn Fn(&mut Pass)) -> Result<(), Refused> {
     let Pass { stored, task: Task::ByIndex(found), .. } = pass else { return Ok(()) };
     let found: Vec<_> = found.into_values().collect();
-    let selects = |variant: &Found, name: &'static str| {
-        let mut pass =
-            Pass::new(stored, Task::Probe { number: variant.number, name, selected: None });
-        read(&mut pass);
-        matches!(pass.task, Task::Probe { selected, .. } if selected == Some(variant.selected))
-    };
-    let mut sums = vec![0_u64];
-    for variant in &found {
-        let later = variant.place.later_names().iter();
-        let names = later.skip_while(|name| !selects(variant, name));
-        let terms =
-            names.take_while(|name| selects(variant, name)).map(|name| term(variant.weight, name));
-        let terms: Vec<_> = terms.collect();
-        // A `Deserialize` that is written by hand may take indices only. Its names cannot be checked.
-        if terms.is_empty() || sums.len() * terms.len() > COMBINATIONS_MAX {
-            return Ok(());
-        }
-        sums =
-            sums.iter().flat_map(|sum| terms.iter().map(|term| sum.wrapping_add(*term))).collect();
-    }
-    if sums.iter().any(|sum| stored.matches(*sum)) {
+    let names: Vec<_> =
+        found.iter().map(|variant| Names::of(variant, type_name, stored, read)).collect();
+    // A `Deserialize` that is written by hand may take indices only. Its names cannot be checked.
+    let combinations = names.iter().map(|names| names.own.len()).fold(1, usize::saturating_mul);
+    if combinations == 0
+        || combinations > COMBINATIONS_MAX
+        || is_any_written(stored, found.iter().zip(names.iter().map(|names| &names.own[..])))
+    {
         return Ok(());
     }
     if let Some(moved) = moved_variant(stored, &found) {
         return Err(moved);
     }
-    // A variant with `#[serde(other)]` stands for every name that the reader does not know.
-    if found.iter().any(|variant| selects(variant, UNKNOWN_NAME)) {
+    if names.iter().any(|names| names.takes_unknown) {
         return Ok(());
     }
     match (stored, found.first()) {
@@ -273,11 +274,85 @@ fn check(pass: Pass, read: &dyn Fn(&mut Pass)) -> Result<(), Refused> {
                 Err(Refused::new(format_args!("a value of another type than `{name}` was written")))
             }
         }
-        (Stored::Strict { .. }, _) => Err(Refused::new(
+        (Stored::Tolerant { .. }, _) if !have_several_moved(stored, &found) => Ok(()),
+        (Stored::Strict { .. } | Stored::Tolerant { .. }, _) => Err(Refused::new(
             "a stored variant would be read as another one, since variants were inserted, removed, \
              reordered, or renamed without `#[serde(alias)]`",
         )),
     }
+}
+
+/// The names that select one variant of a reader.
+struct Names {
+    own: Vec<&'static str>,
+    /// Whether it is the variant with `#[serde(other)]`, which stands for every name that the reader does not know.
+    takes_unknown: bool,
+}
+
+/// Identifies a variant in a type that is read. A program has a fixed number of them.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct VariantKey {
+    variants_address: usize,
+    index: usize,
+    type_name: &'static str,
+}
+
+impl Names {
+    /// Decodes the value once for each name that it tries, so the result is kept.
+    fn of(
+        variant: &Found,
+        type_name: &'static str,
+        stored: Stored,
+        read: &dyn Fn(&mut Pass),
+    ) -> Arc<Self> {
+        static KNOWN: RwLock<BTreeMap<VariantKey, Arc<Names>>> = RwLock::new(BTreeMap::new());
+        let Place { variants, index, .. } = variant.place;
+        let key = VariantKey {
+            variants_address: variants.as_ptr().addr(),
+            index: variants.len().min(index as usize),
+            type_name,
+        };
+        if let Some(names) = KNOWN.read().get(&key) {
+            return Arc::clone(names);
+        }
+        let selects = |name: &&'static str| {
+            let mut pass =
+                Pass::new(stored, Task::Probe { number: variant.number, name, selected: None });
+            read(&mut pass);
+            matches!(pass.task, Task::Probe { selected, .. } if selected == Some(variant.selected))
+        };
+        let later = variant.place.later_names().iter().copied();
+        let own = later.skip_while(|name| !selects(name)).take_while(selects).collect();
+        let names = Arc::new(Self { own, takes_unknown: selects(&UNKNOWN_NAME) });
+        KNOWN.write().insert(key, Arc::clone(&names));
+        names
+    }
+}
+
+/// Whether the value was written with some choice of one name for each variant.
+fn is_any_written<'a>(
+    stored: Stored,
+    choices: impl Iterator<Item = (&'a Found, &'a [&'static str])>,
+) -> bool {
+    let mut sums = vec![0_u64];
+    for (variant, names) in choices {
+        let terms = names.iter().map(|name| term(variant.weight, name));
+        sums = terms.flat_map(|term| sums.iter().map(move |sum| sum.wrapping_add(term))).collect();
+    }
+    sums.iter().any(|sum| stored.matches(*sum))
+}
+
+/// Whether the names that were written belong to variants near the ones that are read, as after an insertion.
+fn have_several_moved(stored: Stored, found: &[Found]) -> bool {
+    let count = u32::try_from(found.len()).unwrap_or(u32::MAX);
+    let fits = |width: &usize| width.checked_pow(count).is_some_and(|all| all <= COMBINATIONS_MAX);
+    let width = (2..=64).take_while(fits).last().unwrap_or(1);
+    let nearby = found.iter().map(|variant| {
+        let Place { variants, index, .. } = variant.place;
+        let first = (index as usize).saturating_sub((width - 1) / 2);
+        (variant, variants.get(first..variants.len().min(first + width)).unwrap_or_default())
+    });
+    is_any_written(stored, nearby)
 }
 
 /// Names the variant that has another index for the reader, if a single one explains the digest.
@@ -313,7 +388,7 @@ fn term(weight: u64, name: &str) -> u64 {
 
 /// The 32 bits of a strict form. They are never 0.
 const fn digest(sum: u64) -> u64 {
-    sum >> 32 | 1
+    (sum >> 32 | 1) & !TOLERANT
 }
 
 /// The 16 bits that a lenient form has for a name.

@@ -1,4 +1,5 @@
 use std::fmt::{self, Debug};
+use std::sync::atomic::{AtomicUsize, Ordering};
 
 use serde::de::{DeserializeOwned, EnumAccess, VariantAccess as _, Visitor};
 use serde::{Deserialize, Deserializer, Serialize};
@@ -41,6 +42,12 @@ fn read<T: DeserializeOwned + Debug>(value: &impl Serialize) -> Result<String, S
 fn read_lenient<T: DeserializeOwned + Debug>(value: &impl Serialize) -> Result<String, String> {
     let value = encode(value).unwrap();
     decode_kept::<T>(&value.bytes, value.lenient_form).map(|read| format!("{read:?}"))
+}
+
+/// The same for a value whose writer could not read it back.
+fn read_tolerant<T: DeserializeOwned + Debug>(value: &impl Serialize) -> Result<String, String> {
+    let value = encode(value).unwrap();
+    decode_kept::<T>(&value.bytes, value.tolerant_form).map(|read| format!("{read:?}"))
 }
 
 /// Reads every value of up to three variants with `T` in one place or in all. Returns how many were refused.
@@ -115,6 +122,39 @@ fn a_value_of_an_earlier_build_is_refused_if_its_variant_has_moved() {
     }
 }
 
+#[test]
+fn a_tolerant_form_refuses_moved_variants_and_reads_renamed_ones() {
+    #[derive(Debug, Serialize, Deserialize)]
+    #[serde(rename_all(serialize = "snake_case"))]
+    enum TwoNames {
+        Open,
+        Paid,
+    }
+    let both = (TwoNames::Open, TwoNames::Paid);
+    assert_eq!(read_tolerant::<(TwoNames, TwoNames)>(&both).unwrap(), "(Open, Paid)");
+    assert_eq!(read_tolerant::<Vec<Appended>>(&ALL.to_vec()).unwrap(), "[Open, Paid, Sent]");
+    assert!(read_tolerant::<(Inserted, Stored)>(&(Stored::Paid, Stored::Sent)).is_err());
+    assert!(read_tolerant::<Vec<Prepended>>(&ALL.to_vec()).is_err());
+    assert!(read_tolerant::<Vec<Reordered>>(&ALL.to_vec()).is_err());
+}
+
+#[test]
+fn the_aliases_of_a_type_are_searched_once() {
+    static READS: AtomicUsize = AtomicUsize::new(0);
+    #[derive(Debug)]
+    struct Counted;
+    impl<'de> Deserialize<'de> for Counted {
+        fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
+            READS.fetch_add(1, Ordering::Relaxed);
+            Vec::<Aliased>::deserialize(from).map(|_| Self)
+        }
+    }
+    read::<Counted>(&ALL.to_vec()).unwrap();
+    READS.store(0, Ordering::Relaxed);
+    read::<Counted>(&ALL.to_vec()).unwrap();
+    assert_eq!(READS.load(Ordering::Relaxed), 2);
+}
+
 /// Reads the variant as a number, as a `Deserialize` that is written for postcard may.
 #[derive(Debug)]
 struct Index(#[expect(dead_code, reason = "the test reads it as text")] u32);
@@ -149,6 +189,7 @@ fn strict_forms_have_golden_values() {
     let value = encode(&ALL).unwrap();
     assert_eq!(value.strict_form >> 32, value.lenient_form >> 40 << 8);
     assert_eq!(value.strict_form, 0xcc62_3b00_9bf6_ecc9);
+    assert_eq!(value.tolerant_form, 0xcc62_3b00_9bf6_eccb);
     let number = encode(&7).unwrap();
     assert_eq!(number.strict_form, number.lenient_form);
 }
