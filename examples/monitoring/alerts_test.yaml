@@ -20,46 +20,46 @@ tests:
         eval_time: 20m
         exp_alerts:
           - exp_labels: {severity: critical, job: shop, instance: "c:9911"}
-            exp_annotations: {summary: "c:9911 does not answer: try `why` in the shell"}
+            exp_annotations: {summary: "c:9911 is not responding: try `why` in the shell"}
       - {alertname: StarlingsNodeLacksPeers, eval_time: 10m}
       - alertname: StarlingsNodeLacksPeers
         eval_time: 20m
         exp_alerts:
           - exp_labels: {severity: critical, job: shop, node: a@h}
-            exp_annotations: {summary: "a@h is not connected with all nodes that run: try `why` in the shell"}
+            exp_annotations: {summary: "a@h is not connected to all running nodes: try `why` in the shell"}
       - {alertname: StarlingsProgramBlocks, eval_time: 10m}
       - alertname: StarlingsProgramBlocks
         eval_time: 20m
         exp_alerts:
           - exp_labels: {severity: critical, job: shop, node: a@h}
-            exp_annotations: {summary: "Work waits for the threads of a@h: try `top` in the shell"}
+            exp_annotations: {summary: "Threads are blocked or overloaded on a@h: try `top` in the shell"}
       - {alertname: StarlingsActorFallsBehind, eval_time: 10m}
       - alertname: StarlingsActorFallsBehind
         eval_time: 20m
         exp_alerts:
           - exp_labels: {severity: warning, job: shop, node: a@h}
-            exp_annotations: {summary: "Messages wait in a mailbox on a@h: try `top` in the shell"}
+            exp_annotations: {summary: "An actor is falling behind its mailbox on a@h: try `top` in the shell"}
       - {alertname: StarlingsChildKeepsFailing, eval_time: 10m}
       - alertname: StarlingsChildKeepsFailing
         eval_time: 20m
         exp_alerts:
           - exp_labels: {severity: warning, job: shop, node: a@h, kind: Restarted}
-            exp_annotations: {summary: "Actors fail again and again on a@h: try `events` in the shell"}
+            exp_annotations: {summary: "Actors are failing repeatedly on a@h: try `events` in the shell"}
       - {alertname: StarlingsMessagesLost, eval_time: 10m}
       - alertname: StarlingsMessagesLost
         eval_time: 20m
         exp_alerts:
           - exp_labels: {severity: warning, job: shop, node: a@h}
-            exp_annotations: {summary: "a@h refuses or drops messages: see Losses on its page"}
+            exp_annotations: {summary: "a@h is refusing or dropping messages: see Losses on its observer page"}
       - {alertname: StarlingsTablesWithoutLeader, eval_time: 10m}
       - alertname: StarlingsTablesWithoutLeader
         eval_time: 20m
         exp_alerts:
           - exp_labels: {severity: critical, job: shop, node: a@h}
-            exp_annotations: {summary: "No write or lock goes through on a@h: try `voters` in the shell"}
+            exp_annotations: {summary: "The tables have no leader, so writes and locks fail on a@h: try `voters` in the shell"}
       - {alertname: StarlingsVoterDown, eval_time: 10m}
       - alertname: StarlingsVoterDown
         eval_time: 20m
         exp_alerts:
           - exp_labels: {severity: warning, job: shop, node: a@h}
-            exp_annotations: {summary: "a@h misses a voter of the tables: try `voters` in the shell"}
+            exp_annotations: {summary: "a@h reports that a voter of the tables is down: try `voters` in the shell"}
