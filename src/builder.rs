@@ -153,7 +153,7 @@ pub enum StartNodeError {
     #[error(transparent)]
     DuplicateType(#[from] DuplicateType),
     /// The node listens or connects, but has no cookie.
-    #[error("a node that listens or connects needs a cookie")]
+    #[error("a node that listens or connects needs a cookie: call `cookie` on the node builder")]
     NoCookie,
     /// The transport did not start.
     #[error(transparent)]
@@ -465,7 +465,10 @@ impl NodeBuilder {
     async fn run(self) -> Result<Node, StartNodeError> {
         let instance = NodeInstance { node: self.name.parse()?, incarnation: new_incarnation() };
         if self.hidden && self.tables.as_ref().is_some_and(TablesConfig::has_voters) {
-            return Err(TableError::BadList("a hidden node shares no tables".to_owned()).into());
+            return Err(TableError::BadList(
+                "a hidden node cannot share tables: remove `hidden`, or the voters".to_owned(),
+            )
+            .into());
         }
         let mut parts = NodeParts::new(instance);
         starlings_replication::announce(&mut parts);

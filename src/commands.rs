@@ -49,7 +49,7 @@ type Answer = Result<String, Refusal>;
 /// # Ok(()) }
 /// ```
 #[derive(Default)]
-#[must_use = "nothing is offered before `serve`"]
+#[must_use = "the commands are not available until `serve` is called"]
 pub struct Commands {
     commands: BTreeMap<String, Command>,
     types: BTreeMap<&'static str, Type>,
@@ -74,7 +74,7 @@ struct Type {
 #[non_exhaustive]
 pub enum ServeCommandsError {
     /// A node has one set of commands.
-    #[error("this node serves commands already")]
+    #[error("this node already serves commands: add all of them to one `Commands`")]
     Served,
     /// Their actor did not start, as when the node shuts down.
     #[error(transparent)]

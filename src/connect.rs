@@ -7,7 +7,7 @@ use starlings_runtime::{BoxFuture, ConnectError, Node};
 /// A request to connect to a node: awaiting it carries it out. Made by
 /// [`NodeExt::connect_to`](crate::NodeExt::connect_to).
 #[derive(Debug)]
-#[must_use = "the node connects when this is awaited"]
+#[must_use = "the node does not connect until this is awaited"]
 pub struct ConnectTo {
     node: Node,
     peer: String,

@@ -128,7 +128,7 @@ pub(crate) async fn start(
 async fn end_with(node: Node, system: Monitor) {
     let down = system.await;
     if down.reason != ExitReason::Shutdown {
-        tracing::error!(node = %node.name(), reason = %down.reason, "the node's services ended");
+        tracing::error!(node = %node.name(), reason = %down.reason, "shutting the node down: its system services have failed");
     }
     node.shutdown().await;
 }
@@ -152,7 +152,7 @@ async fn open_transport(
 #[non_exhaustive]
 pub enum HeartbeatError {
     /// The node was started without a transport.
-    #[error("this node has no transport")]
+    #[error("this node has no transport: it was started without a cookie")]
     NoTransport,
     /// The heartbeat, or the silent period that follows from it, is zero or too long.
     #[error(transparent)]
@@ -211,10 +211,10 @@ async fn supervise(node: Node, id: String, hosted: Hosted) {
     let sessions = node.whereis(SESSIONS).map(|pid| node.pid::<Supervisor>(&pid));
     let started = match sessions {
         Some(sessions) => sessions.start_child(session).await.map(drop).map_err(|e| e.to_string()),
-        None => Err("there is no supervisor of sessions".to_owned()),
+        None => Err("the session supervisor is not running".to_owned()),
     };
     if let Err(error) = started {
-        tracing::debug!(error, "a session has no supervisor");
+        tracing::debug!(error, "running a session without a supervisor");
         hosted.run().await;
     }
 }

@@ -78,10 +78,10 @@ pub struct Cache {
 #[non_exhaustive]
 pub enum CacheError {
     /// The name of the cache has no bytes, or more than [`CACHE_NAME_BYTES_MAX`].
-    #[error("the name of a cache has 1 to {CACHE_NAME_BYTES_MAX} bytes")]
+    #[error("a cache name must have 1 to {CACHE_NAME_BYTES_MAX} bytes")]
     BadName,
     /// The cache is not open on this node.
-    #[error("the cache {0:?} is not open here")]
+    #[error("the cache {0:?} is not open on this node: call `open_cache` first")]
     NotOpen(String),
     /// The server of the cache did not start.
     #[error("the cache did not start: {0}")]
@@ -96,10 +96,10 @@ pub enum CacheError {
     #[error(transparent)]
     Group(#[from] KeyError),
     /// The subscriber does not live on this node, or has ended.
-    #[error("no such actor")]
+    #[error("no such actor: the subscriber has exited, or runs on another node")]
     NoProc,
     /// The file of the cache cannot be used. It is unchanged.
-    #[error("{}: {}", Plain(path), Plain(why))]
+    #[error("cannot use the cache file {}: {}", Plain(path), Plain(why))]
     Storage {
         /// The file.
         path: String,
@@ -107,13 +107,15 @@ pub enum CacheError {
         why: String,
     },
     /// The cache was opened without a file.
-    #[error("the cache {0:?} has no file here")]
+    #[error("the cache {0:?} has no file on this node: open it with `stored_in`")]
     NoFile(String),
     /// There are too many watches.
-    #[error("there are {WATCHES_MAX} watches already")]
+    #[error("the cache has reached its limit of {WATCHES_MAX} watches: cancel unused ones")]
     TooManyWatches,
     /// Too few nodes have said in time that they have what was written. It stays written here.
-    #[error("{has} nodes have what was written, {needs} are to have it")]
+    #[error(
+        "only {has} of {needs} required nodes confirmed the writes in time; the writes were not rolled back"
+    )]
     Unconfirmed {
         /// How many have it, this one among them.
         has: usize,
@@ -159,7 +161,7 @@ impl Effects<State> for CacheEffects {
             Event::Confirmed => self.confirmed.notify_waiters(),
             Event::Kept { is_more: true, .. } => {}
             Event::Kept { .. } => {
-                let why = "entries may be back that were removed while this node was away: only nodes with a bound know";
+                let why = "entries that were removed while this node was disconnected may have reappeared: it could catch up only from replicas with a size limit, which do not remember all removals";
                 tracing::warn!(cache = self.cache, "{why}");
             }
         }
@@ -593,7 +595,9 @@ impl Cache {
     fn add(&self, key: &str, change: i64, ttl: Option<Duration>) -> Result<i64, CacheError> {
         let key = key.as_bytes();
         let sum = self.apply(|state, now, outbox| state.count(now, key, change, ttl, outbox))??;
-        sum.ok_or_else(|| CacheError::BadValue("it is no counter".to_owned()))
+        sum.ok_or_else(|| {
+            CacheError::BadValue("the key holds a value that is not a counter".to_owned())
+        })
     }
 
     /// Removes a key, and gives its value.

@@ -10,25 +10,31 @@ use crate::proto::KIND_BYTES_MAX;
 #[non_exhaustive]
 pub enum KeyedError {
     /// The name of the kind is not valid: see [`Keyed::into_child`](crate::Keyed::into_child).
-    #[error("the name of a kind has 1 to {KIND_BYTES_MAX} bytes, and no slash")]
+    #[error(
+        "the name of a kind of keyed actors must have 1 to {KIND_BYTES_MAX} bytes, and no slash"
+    )]
     BadKind,
     /// The key is empty, or too long.
     #[error(transparent)]
     BadKey(#[from] KeyError),
     /// No connected node has declared the kind, or none has taken over the key in time.
-    #[error("no node in reach runs this key of the kind {0:?}")]
+    #[error(
+        "no reachable node hosts this key of the kind {0:?}: check that a connected node declares the kind"
+    )]
     Unavailable(String),
     /// Two nodes have declared the kind with different slots or actors, or the caller has named another actor.
-    #[error("the kind is not the same everywhere: {}", Plain(.0))]
+    #[error("the declarations of this kind of keyed actors do not match: {}", Plain(.0))]
     Mismatch(String),
     /// The node of the key runs as many actors of the kind as its `max_actors` allows.
-    #[error("{0} runs as many actors of the kind as it may")]
+    #[error("{0} has reached `max_actors` for this kind: add nodes, or raise the limit")]
     Full(NodeId),
     /// The actor did not start. Messages to its key get this error for 1 s; the next one starts it again.
-    #[error("the actor of the key did not start: {0}")]
+    #[error("the keyed actor did not start: {0}")]
     Start(SpawnError),
     /// The key is kept, or released, on its own node. No other node has confirmed that in time; they may have it later.
-    #[error("no other node has confirmed the change of the kept keys")]
+    #[error(
+        "the key was kept or released on its own node, but no other node confirmed the change in time"
+    )]
     Unconfirmed,
     /// The call has failed.
     #[error(transparent)]

@@ -213,7 +213,7 @@ impl Host {
 
     #[info]
     fn overran(&mut self, overrun: Overrun, cx: &mut Cx<Self>) {
-        let why = "its other messages are dropped, and it is killed after as long again";
+        let why = "its remaining messages are dropped, and it is killed if it exceeds the `shutdown` time again";
         self.troubles.note(Trouble::Overrun, 1, (Some(&overrun.0), &why), cx.node());
     }
 

@@ -85,7 +85,7 @@ pub enum Order {
 #[non_exhaustive]
 pub enum DeclareError {
     /// A node has one host for a kind.
-    #[error("this node has declared the kind already")]
+    #[error("this node has already declared the kind: add it to only one supervisor")]
     Twice,
     /// Another node has declared it differently.
     #[error("{0}")]

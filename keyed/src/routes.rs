@@ -82,7 +82,10 @@ impl Routes {
             None => return Ok(Way::None),
             Some(Ok(shape)) if shape.actor == actor => slot_of(key, shape.slots),
             Some(Ok(shape)) => {
-                let why = format!("its actor is {}, and the caller's is {actor}", shape.actor);
+                let why = format!(
+                    "the kind's actor type is {}, but the caller expects {actor}",
+                    shape.actor
+                );
                 return Err(KeyedError::Mismatch(why));
             }
             Some(Err(mismatch)) => return Err(KeyedError::Mismatch(mismatch.to_string())),

@@ -35,7 +35,7 @@ impl Effects<State> for Kinds {
             Event::Shaped(kind, shape) => {
                 if let Some(Err(why)) = &shape {
                     tracing::error!(node = %node.name(), kind = %Plain(&kind), %why,
-                        "nodes have declared a kind differently: no key is reached until the later one has stopped");
+                        "two nodes declare a kind of keyed actors differently: its keys are unreachable until the node that declared it later has stopped the kind");
                 }
                 self.routes(&kind).set_shape(shape);
             }

@@ -166,10 +166,10 @@ impl Rules {
     /// What is wrong with the settings.
     pub(crate) fn fault(&self) -> Option<String> {
         if !(1..=SLOTS_MAX).contains(&self.shape.slots) {
-            return Some(format!("a kind has 1 to {SLOTS_MAX} slots, not {}", self.shape.slots));
+            return Some(format!("`slots` must be 1 to {SLOTS_MAX}, not {}", self.shape.slots));
         }
         let is_short = self.idle < IDLE_MIN;
-        is_short.then(|| format!("the idle time is {IDLE_MIN:?} at least, not {:?}", self.idle))
+        is_short.then(|| format!("`idle` must be at least {IDLE_MIN:?}, not {:?}", self.idle))
     }
 }
 

@@ -44,13 +44,15 @@ pub enum GroupsError {
     #[error(transparent)]
     Refused(#[from] GroupError),
     /// The actor has ended.
-    #[error("no such actor")]
+    #[error("no such actor: it has exited")]
     NoProc,
     /// Too many monitors.
     #[error(transparent)]
     TooManyMonitors(#[from] TooManyMonitors),
     /// This node does not run the scope: see [`Groups::child`].
-    #[error("this node does not run the scope {0:?} of groups")]
+    #[error(
+        "this node does not run the group scope {0:?}: add `Groups::child` for it to a supervisor"
+    )]
     NoScope(String),
 }
 

@@ -56,7 +56,7 @@ pub enum NamesError {
     #[error(transparent)]
     Refused(#[from] NameError),
     /// The actor has ended.
-    #[error("no such actor")]
+    #[error("no such actor: it has exited")]
     NoProc,
     /// The node that owns the name, or that the actor lives on, did not answer.
     #[error("the owner's node did not answer: {0}")]
@@ -65,10 +65,14 @@ pub enum NamesError {
     #[error(transparent)]
     Spawn(#[from] SpawnError),
     /// The name was to go to an actor of another node, with a function for conflicts: functions are not sent.
-    #[error("a function that resolves conflicts is only for actors of its own node")]
+    #[error(
+        "a function that resolves name conflicts cannot be sent to another node: register the name on the actor's own node"
+    )]
     LocalOnly,
     /// This node does not run the scope: see [`Names::child`].
-    #[error("this node does not run the scope {0:?} of names")]
+    #[error(
+        "this node does not run the name scope {0:?}: add `Names::child` for it to a supervisor"
+    )]
     NoScope(String),
 }
 
@@ -112,7 +116,7 @@ impl Effects<State> for NamesEffects {
             }
             Event::Moved { name, from, to } => {
                 self.policies.lock().remove(&name);
-                tracing::info!(name = %Plain(&name), ?from, ?to, "name moved");
+                tracing::info!(name = %Plain(&name), ?from, ?to, "a cluster name moved to another actor");
                 let why = format_args!("{to} has taken it");
                 node.journal().note((Topic::Names, "Moved"), &name, Some(&from), &why);
             }

@@ -43,7 +43,7 @@ impl From<Refusal> for Failure {
         match refusal {
             Refusal::Unfit(why) => why,
             Refusal::Damaged(why) => format!(
-                "it is damaged ({why}): move it away, or put a copy in its place, and open it again"
+                "it is damaged ({why}): move it away or restore a backup, and open it again"
             )
             .into(),
         }
@@ -52,7 +52,7 @@ impl From<Refusal> for Failure {
 
 /// The database has panicked, which it does at some damages.
 #[derive(Debug, thiserror::Error)]
-#[error("its parts do not fit together")]
+#[error("its internal structure is inconsistent")]
 pub struct Panicked;
 
 fn builder() -> Builder {
@@ -71,7 +71,7 @@ pub fn read<T>(
 ) -> Result<T, Refusal> {
     glance(file, |database| match database.check_integrity()? {
         true => read(database),
-        false => Err(Refusal::Damaged("something in it has changed".into())),
+        false => Err(Refusal::Damaged("it failed the integrity check".into())),
     })
 }
 

@@ -83,7 +83,7 @@ pub trait Effects<M: Machine>: Send + Sync + fmt::Debug + Sized + 'static {
 
 /// This node does not run the service: it has not been started, or it was stopped.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-#[error("this node does not run the service")]
+#[error("the service is not running on this node: it was never started, or has stopped")]
 pub struct Closed;
 
 /// A service of one node.
@@ -141,7 +141,7 @@ impl Reported {
         {
             reported.insert(at, refusal);
             drop(reported);
-            tracing::warn!(service, %peer, number, why, "a message is not understood");
+            tracing::warn!(service, %peer, number, why, "a service cannot process a message from a peer");
         }
     }
 }
@@ -411,7 +411,7 @@ impl<M: Machine, S: Effects<M>> Driver<M, S> {
             for peer in to {
                 let server = (self.name.as_str(), S::ON_SERVICE_THREAD);
                 if let Err(error) = server::send(&self.node, &peer.node, server, batch.clone()) {
-                    tracing::debug!(service = self.name, peer = %peer.node, %error, "not sent");
+                    tracing::debug!(service = self.name, peer = %peer.node, %error, "cannot send a service's messages to a peer");
                     let (mut machine, mut outbox) = (self.machine.lock(), Vec::new());
                     machine.handle(self.started.elapsed(), Input::Refused(&peer), &mut outbox);
                     self.perform(&mut machine, outbox);
@@ -442,7 +442,7 @@ impl<M: Machine, S: Effects<M>> Driver<M, S> {
     fn on_message(&self, from: &NodeInstance, message: Message<'_>) {
         if message.number == NOT_KNOWN {
             let number = message.read::<u32>().map_or(NOT_KNOWN, |(number, _)| number);
-            let why = "the peer does not know it: it runs another build";
+            let why = "the peer runs a different release, which does not know this message from this node";
             return self.report(&from.node, number, why);
         }
         self.handle(Input::Received { from, message });

@@ -162,7 +162,8 @@ impl<E> Output<E> {
     /// The refusal of a message that a machine does not know. An optional one is skipped.
     #[must_use]
     pub fn unknown(from: &NodeInstance, message: &Message<'_>) -> Option<Self> {
-        let refusal = || Self::refusal(from, message, "it has an unknown number");
+        let refusal =
+            || Self::refusal(from, message, "its message type is unknown to this release");
         message.is_required.then(refusal)
     }
 

@@ -67,7 +67,7 @@ pub(crate) async fn leave(node: &Node, services: &[Arc<dyn Service>]) {
         let waiting = leaving.iter().filter(|service| !service.has_left());
         let services: Vec<_> = waiting.map(|service| service.name()).collect();
         tracing::warn!(node = %node.name(), ?services,
-            "services end before other nodes have taken all that only this one has");
+            "stopping services before other nodes have received all of their data: data that only this node has may be lost");
     }
     for service in leaving {
         service.on_left();
@@ -283,7 +283,7 @@ impl Services {
             if directory.open(service.name(), service.version(), outbox).is_err() {
                 tracing::error!(
                     service = service.name(),
-                    "too many services: other nodes do not see it"
+                    "this node runs too many services, so other nodes will not see this one: use fewer caches or scopes"
                 );
             }
         });
@@ -341,7 +341,7 @@ impl Following {
         if strangers.len() < STRANGERS_MAX && strangers.insert(peer.node.clone()) {
             drop(strangers);
             tracing::warn!(node = %node.name(), peer = %peer.node,
-                "the peer runs an earlier build: it shares no names, groups or caches with this node");
+                "the peer runs a release that is too old to share names, groups or caches with this node: upgrade the peer");
         }
     }
 }

@@ -145,7 +145,7 @@ pub trait Actor: Sized + Send + 'static {
 /// An actor that other nodes can send to.
 #[diagnostic::on_unimplemented(
     message = "other nodes cannot send to `{Self}`",
-    label = "this actor has no name by which other nodes know it",
+    label = "this actor type has no name that identifies it to other nodes",
     note = "give it one: `#[actor(name = \"shop.counter\")]`"
 )]
 pub trait Remote: Actor {
@@ -212,9 +212,9 @@ pub trait Remote: Actor {
 /// all such types.
 #[diagnostic::on_unimplemented(
     message = "other nodes cannot start `{Self}`",
-    label = "this actor is started only on its own node",
-    note = "an actor is started by its name: `#[actor(name = \"shop.counter\")]`",
-    note = "the arguments of its `init` are sent: they need `#[derive(serde::Serialize, serde::Deserialize)]`"
+    label = "this actor can only be spawned locally",
+    note = "remote spawn needs a named actor type: `#[actor(name = \"shop.counter\")]`",
+    note = "the arguments of `init` are sent to the other node, so they need `#[derive(serde::Serialize, serde::Deserialize)]`"
 )]
 pub trait Spawnable: Remote<Args: Serialize + DeserializeOwned> {}
 
@@ -277,8 +277,8 @@ impl<A: Actor> fmt::Debug for Wire<A> {
 /// What a `#[cast]` or `#[info]` method may return: nothing, or a result whose error ends the actor. With the
 /// macro, that is any error that has a `Display`.
 #[diagnostic::on_unimplemented(
-    message = "a #[cast] or #[info] method returns nothing, or a Result<(), E> with an error that has a Display",
-    label = "this is neither; to answer with a value make it a #[call]"
+    message = "a #[cast] or #[info] method must return nothing, or a Result<(), E> where E implements Display",
+    label = "unsupported return type; to reply with a value, make the method a #[call]"
 )]
 pub trait Outcome {
     /// The outcome as a result.
@@ -304,8 +304,8 @@ impl<E: Into<ExitReason>> Outcome for std::result::Result<(), E> {
 /// What an `init` method may return: the state, or a result with it. With the macro, its error is any that has a
 /// `Display`.
 #[diagnostic::on_unimplemented(
-    message = "init returns Self, or a Result<Self, E> with an error that has a Display",
-    label = "this is neither"
+    message = "init must return Self, or a Result<Self, E> where E implements Display",
+    label = "unsupported return type"
 )]
 pub trait InitOutcome<A> {
     /// The outcome as a result.

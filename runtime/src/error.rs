@@ -14,10 +14,12 @@ use crate::remote::carrier::OutletError;
 #[non_exhaustive]
 pub enum CastError {
     /// The local actor has ended, or never existed.
-    #[error("no such actor")]
+    #[error("no such actor: it has exited, or never existed")]
     NoProc,
     /// The actor's mailbox, or the lane to its node, is full.
-    #[error("overloaded")]
+    #[error(
+        "overloaded: the actor's mailbox, or the send queue to its node, is full; `cast_wait` waits for room"
+    )]
     Overloaded,
     /// There is no session with the actor's node, and none can be made.
     #[error("no connection to {0}")]
@@ -27,7 +29,7 @@ pub enum CastError {
     #[error("bad message: {}", Plain(.0))]
     BadMessage(String),
     /// The encoded message is larger than the limit for messages between nodes.
-    #[error("{bytes} bytes are more than the {bytes_max} of a message between nodes")]
+    #[error("the message has {bytes} bytes, but the limit between nodes is {bytes_max}")]
     TooLarge {
         /// The size of the message. Bytes, with its header.
         bytes: usize,
@@ -52,7 +54,7 @@ impl CastError {
         match self {
             Self::BadMessage(why) => Some(why),
             Self::TooLarge { .. } => Some(self.to_string()),
-            Self::Overloaded => Some("more waits for that node than is kept".to_owned()),
+            Self::Overloaded => Some("the send queue to the caller's node is full".to_owned()),
             Self::NoProc | Self::NoConnection(_) => None,
         }
     }
@@ -75,20 +77,24 @@ impl CastError {
 #[non_exhaustive]
 pub enum CallError {
     /// No answer before the deadline. The call may have been carried out, or may still be.
-    #[error("no answer within the timeout")]
+    #[error(
+        "no answer within the timeout: the actor may have handled the call, or may still handle it"
+    )]
     Timeout,
     /// There is no such actor. The call was not carried out.
-    #[error("no such actor")]
+    #[error("no such actor: it has exited, or never existed")]
     NoProc,
     /// The actor ended before it answered. The call may have been carried out.
-    #[error("the actor went down: {0}")]
+    #[error("the actor exited before it replied: {0}")]
     Down(ExitReason),
     /// The session with the actor's node was lost before the answer came, or could not be made. The call may
     /// have been carried out.
     #[error("no connection to {0}")]
     NoConnection(NodeId),
     /// The actor's mailbox, or the lane to its node, is full. The call was not carried out.
-    #[error("overloaded")]
+    #[error(
+        "overloaded: the actor's mailbox, or the send queue to its node, is full; the call was not handled"
+    )]
     Overloaded,
     /// The call or the reply does not encode or decode, or the schemas differ. A call refused for
     /// this was not carried out.
@@ -96,7 +102,7 @@ pub enum CallError {
     BadMessage(String),
     /// The encoded call is larger than the limit for messages between nodes. It was not carried out. Only the
     /// caller's own node reports this; a reply that is too large is a `BadMessage`.
-    #[error("{bytes} bytes are more than the {bytes_max} of a message between nodes")]
+    #[error("the message has {bytes} bytes, but the limit between nodes is {bytes_max}")]
     TooLarge {
         /// The size of the call. Bytes, with its header.
         bytes: usize,
@@ -145,7 +151,10 @@ impl From<CastError> for CallError {
 #[non_exhaustive]
 pub enum SpawnError {
     /// That node does not know the type, or the function.
-    #[error("{name:?} is not spawnable on {node}; it knows: {}", Listed(known))]
+    #[error(
+        "{name:?} is not spawnable on {node}: register it with `spawnable` on that node's builder; it knows: {}",
+        Listed(known)
+    )]
     NotSpawnable {
         /// The node that was asked to spawn.
         node: NodeId,
@@ -155,7 +164,7 @@ pub enum SpawnError {
         known: Vec<String>,
     },
     /// That node does not spawn this type for us.
-    #[error("{0} does not spawn this for us")]
+    #[error("{0} does not allow this node to spawn this actor type: check its `allow_spawn`")]
     NotAllowed(NodeId),
     /// `init` failed, panicked or was killed.
     #[error("init failed: {0}")]
@@ -170,16 +179,18 @@ pub enum SpawnError {
     #[error("no connection to {0}")]
     NoConnection(NodeId),
     /// The lane to that node is full, or it has as many actors of this node as it allows.
-    #[error("overloaded")]
+    #[error(
+        "overloaded: the send queue to that node is full, or its `peer_limits` allow no more actors from this node"
+    )]
     Overloaded,
     /// `init` did not finish in time. The child is killed if the timeout expired on its own node.
-    #[error("init took too long")]
+    #[error("the actor's `init` did not finish within the spawn timeout")]
     Timeout,
     /// The node is shutting down.
     #[error("the node is shutting down")]
     ShuttingDown,
     /// The placement of a child found no node for it.
-    #[error("no node fits the placement of {name:?}")]
+    #[error("no available node matches the `Placement` of the child {name:?}")]
     NoPlace {
         /// The name of its type.
         name: String,

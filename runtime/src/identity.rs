@@ -53,20 +53,20 @@ impl FromStr for NodeId {
     fn from_str(text: &str) -> Result<Self, NodeIdError> {
         let refuse = |why| Err(NodeIdError { text: text.chars().take(64).collect(), why });
         if text.len() > NODE_NAME_BYTES_MAX {
-            return refuse("longer than 255 bytes");
+            return refuse("it is longer than 255 bytes");
         }
         let Some((name, host)) = text.split_once('@') else {
-            return refuse("it has the form name@host");
+            return refuse("it must have the form name@host");
         };
         let named =
             |part: &str| part.chars().all(|c| c.is_ascii_alphanumeric() || "-_".contains(c));
         if name.is_empty() || !named(name) {
-            return refuse("the part before @ is letters, digits, - and _");
+            return refuse("the part before @ must consist of letters, digits, - and _");
         }
         let hosted =
             |part: &str| part.chars().all(|c| c.is_ascii_alphanumeric() || "-_.:[]".contains(c));
         if host.is_empty() || !hosted(host) {
-            return refuse("the part after @ is a host name or an address");
+            return refuse("the part after @ must be a host name or an IP address");
         }
         Ok(Self(text.into()))
     }

@@ -207,7 +207,7 @@ impl Node {
     }
 
     /// Frees a name; `false` if no actor held it.
-    #[must_use = "it says whether the name was held"]
+    #[must_use = "the result says whether the name was registered"]
     pub fn unregister(&self, name: &str) -> bool {
         self.0.names.unregister(name)
     }

@@ -53,7 +53,7 @@ fn log_panic<T>(act: impl FnOnce()) {
 #[cold]
 fn warn_of_panic(kind: &str, reason: ExitReason) {
     let pid = sender::acting().map(|serial| display(format!("<0.{serial}>")));
-    tracing::warn!(pid, kind, %reason, "what was dropped or woken panicked");
+    tracing::warn!(pid, kind, %reason, "caught a panic while dropping a value or waking a task");
 }
 
 /// Awaits a future of the program's; a panic in it becomes an exit reason.

@@ -130,7 +130,7 @@ impl fmt::Debug for AnyPid {
 
 /// A text that is not a pid.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("{text:?} is not a pid: it has the form <node@host.serial> or <0.serial>")]
+#[error("{text:?} is not a pid: it must have the form <node@host.serial> or <0.serial>")]
 pub struct PidParseError {
     text: String,
 }

@@ -220,9 +220,9 @@ impl Supervisor {
         let input = Input::Exited { pid: pid.clone(), reason: reason.clone() };
         let child = self.state.child_of(&input).and_then(|key| self.id_of(key));
         if matches!(reason, ExitReason::Normal | ExitReason::Shutdown) {
-            tracing::debug!(%node, %supervisor, child, %pid, %reason, "child ended");
+            tracing::debug!(%node, %supervisor, child, %pid, %reason, "child exited");
         } else {
-            tracing::info!(%node, %supervisor, child, %pid, %reason, "child ended");
+            tracing::info!(%node, %supervisor, child, %pid, %reason, "child exited");
             if let Some(child) = child.filter(|_| reason.kind() != ExitReason::REPLACED) {
                 self.note("Failed", child, &reason);
             }

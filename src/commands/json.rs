@@ -64,10 +64,14 @@ impl<A: Actor> Invoker<A> for Sending<'_, A> {
     fn argument<T: DeserializeOwned>(&mut self, name: &'static str) -> Option<T> {
         let text = self.args.next().ok_or_else(|| "is missing".to_owned());
         let value = text.and_then(|text| {
-            read(self.node, self.from, text).map_err(|why| format!("does not fit: {why}"))
+            read(self.node, self.from, text).map_err(|why| format!("is invalid: {why}"))
         });
-        let refusal =
-            |why| Refusal::new("BadArguments", format!("{name}, a {}, {why}", type_name::<T>()));
+        let refusal = |why| {
+            Refusal::new(
+                "BadArguments",
+                format!("the argument {name}, of type {}, {why}", type_name::<T>()),
+            )
+        };
         value.map_err(|why| self.outcome = Err(refusal(why))).ok()
     }
 
@@ -116,7 +120,10 @@ fn with_pids(node: &Node, mut value: Value) -> Value {
 /// JSON, in which pids are texts.
 pub(super) fn write(value: &impl Serialize) -> Answer {
     let unfit = |error| {
-        Refusal::new("BadValue", format!("it was carried out, but its answer is no JSON: {error}"))
+        Refusal::new(
+            "BadValue",
+            format!("the command ran, but its result cannot be converted to JSON: {error}"),
+        )
     };
     let mut value = serde_json::to_value(value).map_err(unfit)?;
     replace(&mut value, &|part| {

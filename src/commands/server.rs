@@ -122,7 +122,7 @@ impl CommandServer {
     ) {
         let Ok(place) = Arc::clone(&self.room).try_acquire_owned() else {
             let why = format!(
-                "{RUNNING_MAX} commands of shells still run; the log of the node names them"
+                "{RUNNING_MAX} shell commands are still running, which is the limit; the node's log names them"
             );
             return reply.send(Err(Refusal::new("Overloaded", why)));
         };
@@ -153,7 +153,8 @@ impl Commands {
             node.actor_info(&typed.pid).ok_or_else(|| Refusal::new("NoProc", CallError::NoProc))?;
         let (name, method) = (&*actor.type_name, &*typed.method);
         let Some(known) = self.types.get(name) else {
-            let why = format!("the program has not given the type {name} to `Commands::actor`");
+            let why =
+                format!("the program has not registered the type {name} with `Commands::actor`");
             return Err(Refusal::new("UnknownType", why));
         };
         if !known.methods.contains(&method) {
@@ -169,13 +170,13 @@ impl Commands {
         let peer: &NodeId = from.instance().map_or_else(|| node.name(), |it| &it.node);
         let (node, command) = (node.name(), Plain(what));
         if self.rule.as_ref().is_some_and(|allows| !allows(peer, what)) {
-            tracing::warn!(%node, %peer, %command, "a command of a shell is not allowed");
+            tracing::warn!(%node, %peer, %command, "refused a shell command that the program does not allow");
             return Err(Refusal::new(
                 "NotAllowed",
-                format!("{node} does not allow {peer} this: {what}"),
+                format!("{node} does not allow {peer} to run `{what}`"),
             ));
         }
-        tracing::info!(%node, %peer, %command, "a shell runs a command");
+        tracing::info!(%node, %peer, %command, "running a shell command");
         Ok(())
     }
 }

@@ -50,7 +50,7 @@ impl RegistryPort for NodeRegistry {
             if let NamesError::Refused(NameError::Taken { .. }) = error {
                 return SpawnError::NameTaken(name.to_owned());
             }
-            SpawnError::BadArguments(format!("name {name:?}: {error}"))
+            SpawnError::BadArguments(format!("cannot register the name {name:?}: {error}"))
         })
     }
 

@@ -52,7 +52,8 @@ impl<'a> Description<'a> {
         let Some(bytes) = row.map(Row::value).filter(|bytes| !bytes.is_empty()) else {
             return Ok(None);
         };
-        let bad = |error| TableError::BadValue(format!("the description of the table: {error}"));
+        let bad =
+            |error| TableError::BadValue(format!("cannot decode the table's metadata: {error}"));
         Ok(Some(postcard::take_from_bytes(bytes).map_err(bad)?.0))
     }
 

@@ -68,11 +68,11 @@ impl TablesConfig {
         list.sort();
         list.dedup();
         if list.len() < voters.len() {
-            return Err(TableError::BadList("it has a node twice".to_owned()));
+            return Err(TableError::BadList("it names a node twice".to_owned()));
         }
         if !(1..=VOTERS_MAX).contains(&list.len()) {
             return Err(TableError::BadList(format!(
-                "it has {} nodes, and may have 1 to {VOTERS_MAX}",
+                "it has {} nodes, but must have 1 to {VOTERS_MAX}",
                 list.len()
             )));
         }

@@ -97,17 +97,17 @@ impl Effects<State> for Shared {
                 self.waiters.wake_all();
                 if state.breaks_quorum() && state.would_lose() {
                     tracing::warn!(node = %node.name(),
-                        "the shutdown waits for other voters: this voter has no file, and the tables have no quorum without it");
+                        "the shutdown is waiting for other voters: this voter has no file, and the tables have no quorum without it");
                 }
             }
             Event::Apart(peer) if state.list().is_empty() => {
                 tracing::warn!(node = %node.name(), %peer,
-                "two nodes have tables, and do not share them: give each node `.tables([..])` with the names of the voters");
+                "this node and a peer each have their own tables: to share them, give each node `.tables([..])` with the names of the voters");
             }
             Event::Apart(peer) => tracing::warn!(node = %node.name(), %peer,
-                "the peer has tables of its own: its list of voters has no name of this node's"),
+                "the peer does not share this node's tables: the two lists of voters have no node in common"),
             Event::OtherGroup(peer) => tracing::error!(node = %node.name(), %peer,
-                "the peer has the rows of another group"),
+                "the peer has the rows of a different Raft group: start one of the two nodes without its file"),
         }
     }
 

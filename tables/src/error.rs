@@ -19,19 +19,25 @@ pub enum TableError {
     #[error("no quorum: {0}")]
     NoQuorum(Cause),
     /// A leader has got the write, and no outcome came within 5 s. It may be committed: [`Unsettled::settle`] tells.
-    #[error("it is not known yet whether the write is committed")]
+    #[error(
+        "it is not known yet whether the write was committed: call `settle` on this error's `Unsettled` to find out"
+    )]
     Unknown(Unsettled),
     /// As `Unknown`, and it cannot be learned any more: the node has shut down or changed its group.
-    #[error("it cannot be learned whether the write is committed")]
+    #[error(
+        "the write may or may not have been committed: this node shut down or changed its Raft group before it learned the outcome"
+    )]
     Forgotten,
     /// The transaction ran 16 times, and each time something that it had read was changed meanwhile.
-    #[error("the transaction met a conflict each time that it ran")]
+    #[error(
+        "the transaction conflicted with other writes on every attempt, and was not committed: retry it, or take a lock first"
+    )]
     Contended,
     /// The transaction has given up with an [`Abort`].
-    #[error("aborted: {}", Plain(&.0.to_string()))]
+    #[error("the transaction was aborted: {}", Plain(&.0.to_string()))]
     Aborted(Box<dyn Error + Send + Sync>),
     /// Something is larger than its limit.
-    #[error("{size} {what} are more than {size_max}")]
+    #[error("limit exceeded: {size} {what}, but the maximum is {size_max}")]
     TooLarge {
         /// What is counted, such as "bytes of a key".
         what: &'static str,
@@ -48,11 +54,11 @@ pub enum TableError {
     BadValue(String),
     /// A name is empty, too long or reserved, or has a control character.
     #[error(
-        "a name has 1 to 255 bytes and no control character, and does not begin with `starlings.`"
+        "a name must have 1 to 255 bytes and no control character, and must not begin with `starlings.`"
     )]
     BadName,
     /// The table, or its index, has another kind of key.
-    #[error("the keys are {}, not {wanted}", Plain(stored))]
+    #[error("wrong key type: the keys are {}, not {wanted}", Plain(stored))]
     WrongKey {
         /// The kind that it has.
         stored: String,
@@ -60,16 +66,16 @@ pub enum TableError {
         wanted: String,
     },
     /// The table has rows or an index, so it is not reset.
-    #[error("the table has rows or an index")]
+    #[error("cannot reset a table that has rows or an index: remove them first")]
     NotEmpty,
     /// The table has an index that this node has not declared, so it could not write it along.
-    #[error("the table has the index {}, which this node has not declared", Plain(.0))]
+    #[error("the table has the index {}, which this node has not declared: declare it before writing", Plain(.0))]
     UndeclaredIndex(String),
     /// The index is not whole: [`Index::build`](crate::Index::build) has not finished.
-    #[error("the index {} is not built", Plain(.0))]
+    #[error("the index {} is not built: call `build` on it, and wait for that to finish", Plain(.0))]
     IndexNotBuilt(String),
     /// Another holder has the lock or the name.
-    #[error("{} is held on {node}", Plain(key))]
+    #[error("the lock or strong name {} is held on {node}", Plain(key))]
     Busy {
         /// The first key that is taken.
         key: String,
@@ -77,25 +83,25 @@ pub enum TableError {
         node: NodeId,
     },
     /// The lock is not held any more.
-    #[error("the lock is lost")]
+    #[error("the lock is no longer held")]
     LockLost,
     /// The actor is not one of this node, or has ended.
     #[error("no such actor on this node")]
     NoProc,
     /// The actor was started with neither a cluster name nor a key, so no later life could find its state.
-    #[error("the actor was started with neither a cluster name nor a key")]
+    #[error("only an actor that was started with a cluster name or a key can save its state")]
     NoSuccessor,
     /// The actor has not called [`saved`](crate::SaveState::saved).
-    #[error("the actor has not taken its state over: `saved` comes before `save`")]
+    #[error("the actor does not own its saved state yet: call `saved` before `save`")]
     NotTakenOver,
     /// Another life of the actor has taken its state over.
-    #[error("another life of the actor has taken its state over")]
+    #[error("another instance of the actor has taken over its saved state: let this instance exit")]
     Replaced,
     /// The list of voters is not one.
-    #[error("bad list of voters: {0}")]
+    #[error("invalid list of voters: {0}")]
     BadList(String),
     /// The file cannot be opened, or takes no more. A save that has failed is tried again each second.
-    #[error("the file {}: {}", Plain(&path.to_string_lossy()), Plain(why))]
+    #[error("cannot use the tables file {}: {}", Plain(&path.to_string_lossy()), Plain(why))]
     Storage {
         /// Where it lies.
         path: PathBuf,
@@ -109,7 +115,7 @@ pub enum TableError {
     #[error(transparent)]
     Reform(#[from] ReformError),
     /// The node shuts down.
-    #[error("the node does not run tables any more")]
+    #[error("the tables are closed, because the node is shutting down")]
     Closed,
 }
 

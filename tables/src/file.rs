@@ -37,7 +37,7 @@ const LOG: TableDefinition<'_, u64, &[u8]> = TableDefinition::new("log");
 const FORMAT: u32 = 1;
 
 /// What to do about a damaged file. A backup lacks what the voter has promised, and the others may not notice.
-const DAMAGED: &str = "move it away, and the node gets its rows from the others; put a backup in its place only if no other node has a file";
+const DAMAGED: &str = "move it away, and the node will copy the rows from the other nodes; restore a backup only if no other node has a file";
 
 /// The local name of the actor.
 const WRITER: &str = "starlings.tables.file";
@@ -145,19 +145,22 @@ fn read(
     if reading.list_tables()?.next().is_none() {
         return Ok(None);
     }
-    let about =
-        reading.open_table(ABOUT).map_err(|_| unfit("it is no file of tables".to_owned()))?;
+    let about = reading
+        .open_table(ABOUT)
+        .map_err(|_| unfit("it is not a Starlings tables file".to_owned()))?;
     let field = |key: &str| -> Result<Vec<u8>, disc::Refusal> {
         Ok(about
             .get(key)?
-            .ok_or_else(|| unfit("it is no file of tables".to_owned()))?
+            .ok_or_else(|| unfit("it is not a Starlings tables file".to_owned()))?
             .value()
             .to_vec())
     };
     let (name, format) =
         (String::from_utf8(field("node")?)?, u32::from_le_bytes(field("format")?[..].try_into()?));
     if format > FORMAT {
-        return Err(unfit(format!("it has the format {format}, and this build reads {FORMAT}")));
+        return Err(unfit(format!(
+            "it has format {format}, but this build reads only formats up to {FORMAT}: use a newer release"
+        )));
     }
     let (identity, mut snapshot): (Identity, _) =
         (decode(&field("identity")?)?, Snapshot::of(decode(&field("head")?)?));
@@ -263,7 +266,7 @@ impl Writer {
         let (node, path) = (cx.node().name(), self.file.path.display());
         match (std::mem::replace(&mut *self.file.failure.lock(), failure.clone()), &failure) {
             (None, Some(why)) => tracing::error!(%node, %path, why, "the tables cannot be saved"),
-            (Some(_), None) => tracing::info!(%node, %path, "the tables are saved again"),
+            (Some(_), None) => tracing::info!(%node, %path, "saving the tables works again"),
             (None, None) | (Some(_), Some(_)) => {}
         }
         self.retry = failure.is_some().then(|| cx.timeout(RETRY, Due));

@@ -45,7 +45,7 @@ pub struct Token {
 /// between a look at [`Lock::is_held`] and its next step. So only [`Tx::holds`], and stores that compare the
 /// [`Token`], exclude others for certain.
 #[derive(Debug, Clone)]
-#[must_use = "dropping this releases a lock at once; a strong name stays with its actor, so there `let _ =` is fine"]
+#[must_use = "dropping this releases a lock immediately; for a strong name, which stays with its actor, `let _ =` is fine"]
 pub struct Lock(Arc<Granted>);
 
 #[derive(Debug)]

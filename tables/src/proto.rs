@@ -141,16 +141,16 @@ pub enum Event {
 pub enum Halt {
     /// Other nodes have seen its file further on.
     #[error(
-        "the file is from a backup, and lacks what this node has promised: move it away, and the node joins anew"
+        "the file is from a backup, and lacks votes or writes that this node has acknowledged: move it away, and the node will rejoin"
     )]
     Backup,
     /// The leader lacks an entry that is committed here.
     #[error(
-        "the leader contradicts what was committed: the file of some voter was replaced by an older one"
+        "the leader lacks a committed write: the file of some voter was replaced by an older one"
     )]
     Diverged,
     /// The log has an operation that this build does not know.
-    #[error("the log was written by a later build")]
+    #[error("the Raft log was written by a newer release: upgrade this node")]
     LaterBuild,
     /// Another node is the same member.
     #[error(
@@ -164,34 +164,38 @@ pub enum Halt {
 #[non_exhaustive]
 pub enum Cause {
     /// These nodes of the list are not connected, or do not run tables.
-    #[error("this node does not reach the tables of {}", names(.0))]
+    #[error("this node cannot reach the tables of {}", names(.0))]
     Missing(Vec<NodeId>),
     /// This node lists other voters.
-    #[error("{0} has another list of voters")]
+    #[error("{0} has a different list of voters: give all nodes the same list")]
     ListsDiffer(NodeId),
     /// This node has the rows of another group.
-    #[error("{0} has the rows of another group: one of the two files does not belong here")]
+    #[error(
+        "{0} has the rows of a different Raft group: start one of the two nodes without its file"
+    )]
     OtherGroup(NodeId),
     /// Most voters have lost their memory or their file.
-    #[error("most voters have lost their rows: `reform` on a node that has them makes a new group")]
+    #[error(
+        "most voters have lost their rows: run `reform` on a node that still has them, to form a new Raft group"
+    )]
     MajorityLost,
     /// Others have a leader, which has not made this node a copy.
     #[error(
-        "the leader has not taken this node in: it is out of reach, or has {COPIES_MAX} copies"
+        "the leader has not added this node as a replica: the leader is unreachable, or already has {COPIES_MAX} replicas"
     )]
     NoCopy,
     /// The file of this node, or of a voter that a majority needs, has taken no save for 5 s.
     #[error("{0} cannot save its tables: its log says why")]
     Stuck(NodeId),
     /// A majority is connected, and has not answered in time.
-    #[error("the voters are connected, and have not answered in time")]
+    #[error("the voters are connected, but have not answered in time")]
     Electing,
     /// This voter has restarted without its rows, and the leader has not given it its vote back yet.
     #[error("this voter has restarted without its rows, and is still catching up with the leader")]
     CatchingUp,
     /// No node has a group, and [`TablesConfig::bootstrap`](crate::TablesConfig::bootstrap) forbids creating one.
     #[error(
-        "no node has the rows of a group, and `bootstrap(false)` forbids starting with empty tables: check that the nodes have their files"
+        "no node has any rows, and `bootstrap(false)` forbids starting with empty tables: check that the nodes have their files"
     )]
     NoGroup,
 }
@@ -205,13 +209,15 @@ fn names(nodes: &[NodeId]) -> String {
 #[non_exhaustive]
 pub enum ReformError {
     /// This node is in no group, has got nothing of it yet, or takes no part in it.
-    #[error("this node has no rows to make a group of")]
+    #[error(
+        "this node has no rows from which to form a Raft group: run `reform` on a node that has them"
+    )]
     NoRows,
     /// A quorum is connected and has had less than 15 s to elect a leader, or a leader was heard within 5 s.
-    #[error("the group is not lost: it has a majority, or had a leader just now")]
+    #[error("the Raft group is not lost: a quorum is connected, or it had a leader moments ago")]
     NotLost,
     /// That node has a longer log, or knows a leader.
-    #[error("{0} has more of the log: reform there")]
+    #[error("{0} has more recent data: run `reform` there instead")]
     Behind(NodeId),
 }
 

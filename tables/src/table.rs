@@ -277,7 +277,7 @@ impl<K: TableKey, V: Serialize + DeserializeOwned> Table<K, V> {
 
     pub(crate) fn key_of(&self, key: &[u8]) -> Result<K, TableError> {
         key_of(key).ok_or_else(|| TableError::WrongKey {
-            stored: "of another kind".to_owned(),
+            stored: "of a different type".to_owned(),
             wanted: K::kind(),
         })
     }

@@ -276,7 +276,7 @@ impl Transport {
         address: String,
         backoff: Backoff,
     ) -> Result<(), ConnectError> {
-        assert!(backoff.is_valid(), "{backoff:?} is out of its bounds");
+        assert!(backoff.is_valid(), "invalid reconnection delays: {backoff:?}");
         if node == self.hub.settings.party.me.node {
             return Err(ConnectError::SelfConnect(node));
         }
@@ -295,7 +295,7 @@ impl Transport {
     /// # Panics
     /// If the delays are out of their bounds.
     pub fn follow(&self, node: NodeId, address: Option<String>, backoff: Backoff) {
-        assert!(backoff.is_valid(), "{backoff:?} is out of its bounds");
+        assert!(backoff.is_valid(), "invalid reconnection delays: {backoff:?}");
         let address = address.filter(|address| self.hub.settings.pipe.check(address).is_ok());
         if node != self.hub.settings.party.me.node
             && self.hub.book(|book| book.follow(&node, address))

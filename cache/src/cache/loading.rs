@@ -43,7 +43,7 @@ pub enum LoadError<E> {
 impl<E: fmt::Display> fmt::Display for LoadError<E> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Load(error) => write!(f, "the value was not loaded: {}", Plain(error)),
+            Self::Load(error) => write!(f, "loading the value failed: {}", Plain(error)),
             Self::Cache(error) => error.fmt(f),
         }
     }

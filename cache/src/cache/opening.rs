@@ -13,7 +13,7 @@ use super::{Cache, CacheError};
 use crate::proto::Limit;
 
 /// A cache that is being opened, with options: await it. Made by [`OpenCaches::open_cache`].
-#[must_use = "the cache is opened when this is awaited"]
+#[must_use = "the cache is not opened until this is awaited"]
 pub struct CacheOpening {
     node: Node,
     name: String,

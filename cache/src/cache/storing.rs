@@ -74,7 +74,10 @@ impl OpenCache {
         if self.file.as_ref().is_some_and(is_at) {
             return Ok(());
         }
-        Err(refused(path, &"the cache is open without it: name the file where it is opened first"))
+        Err(refused(
+            path,
+            &"the cache is already open without this file: add `stored_in` where the cache is first opened",
+        ))
     }
 }
 
@@ -97,7 +100,7 @@ impl CacheFile {
         blocking(cache.driver.node(), save).await.map_err(|error| {
             let path = Plain(self.path.display());
             tracing::error!(cache = cache.name(), %path, error = %Plain(&error),
-                "the changes of a cache are not saved");
+                "cannot save a cache's changes to its file");
             refused(&self.path, &error)
         })
     }

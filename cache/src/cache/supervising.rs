@@ -142,7 +142,7 @@ async fn restore(node: Node, name: String) {
         let _ = tokio::time::timeout(ENDING_MAX, node.monitor(&ending)).await;
     }
     if let Err(error) = start_children(&node, &open).await {
-        tracing::error!(cache = name, %error, "the actors of a cache were not restarted");
+        tracing::error!(cache = name, %error, "cannot restart the actors that run a cache");
     }
 }
 

@@ -102,16 +102,18 @@ pub struct Now {
 #[non_exhaustive]
 pub enum PutError {
     /// The key is longer than [`KEY_BYTES_MAX`].
-    #[error("{0} bytes are too many for a key")]
+    #[error("the key has {0} bytes, but the limit is {KEY_BYTES_MAX}")]
     KeyTooLong(usize),
     /// The value is longer than [`VALUE_BYTES_MAX`].
-    #[error("{0} bytes are too many for a value")]
+    #[error("the value has {0} bytes, but the limit is {VALUE_BYTES_MAX}")]
     ValueTooLong(usize),
     /// There are [`KEYS_MAX`] keys.
-    #[error("there are {KEYS_MAX} keys already")]
+    #[error(
+        "the cache has reached its limit of {KEYS_MAX} keys: remove some, or set `max_entries`"
+    )]
     Full,
     /// What this node has counted would leave the range of `i64`.
-    #[error("this node has counted too far")]
+    #[error("this node's share of the counter would overflow an `i64`")]
     CountTooLarge,
 }
 

@@ -51,11 +51,11 @@ impl Troubles {
         }
         *logged_at = Some(Instant::now());
         let what = match trouble {
-            Trouble::FailedStart => "the actor of a key did not start",
-            Trouble::DroppedValue => "values of idle keys are lost",
-            Trouble::NoRoom => "a key has found no room",
-            Trouble::Overrun => "the actor of a key did not end in time",
-            Trouble::Crash => "the actor of a key has crashed",
+            Trouble::FailedStart => "a keyed actor did not start",
+            Trouble::DroppedValue => "dropped the state that idle keyed actors had handed on",
+            Trouble::NoRoom => "cannot start a keyed actor: this node is full",
+            Trouble::Overrun => "a keyed actor did not stop in time",
+            Trouble::Crash => "a keyed actor crashed",
         };
         let key = key.map(|key| display(Plain(key)));
         tracing::warn!(node = %node.name(), kind = %Plain(&self.kind), key, %why, total = *total, "{what}");

@@ -13,7 +13,7 @@ use super::{NameConflict, Names, NamesError};
 use crate::key::{Key, Metadata};
 
 /// The registration of a name: awaiting it carries it out. Made by [`Names::claim`].
-#[must_use = "the name is registered when this is awaited"]
+#[must_use = "the name is not registered until this is awaited"]
 pub struct Claim {
     names: Names,
     name: String,

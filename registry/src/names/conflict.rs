@@ -70,7 +70,7 @@ impl Policy {
 
     /// Carries it out, beside whatever calls this.
     pub(super) fn apply(self, node: &Node, name: Key, loser: AnyPid, winner: AnyPid) {
-        tracing::warn!(name = %Plain(&name), %loser, %winner, "name conflict lost");
+        tracing::warn!(name = %Plain(&name), %loser, %winner, "name conflict lost: two actors had the same cluster name, and the other one keeps it");
         let why = format_args!("{winner} had registered it too, and keeps it");
         node.journal().note((Topic::Names, "Conflict"), &name, Some(&loser), &why);
         let reason =

@@ -60,7 +60,8 @@ impl Names {
             }
             Some(Answer::Failed(why)) => Err(CallError::BadMessage(why).into()),
             None => {
-                let why = "the other node runs a build that does not know the question";
+                let why =
+                    "the other node's release does not support this request: upgrade that node";
                 Err(CallError::BadMessage(why.to_owned()).into())
             }
         }

@@ -78,10 +78,10 @@ pub type Outbox = Vec<Output<Event>>;
 #[non_exhaustive]
 pub enum GroupError {
     /// Only pids of this life of this node join and leave here.
-    #[error("the pid is not of this node")]
+    #[error("the actor does not run on this node: it must join or leave the group on its own node")]
     NotLocal,
     /// The pid is not a member.
-    #[error("the pid is not a member")]
+    #[error("the actor is not a member of the group")]
     NotJoined,
     /// See [`TooManyFacts`].
     #[error(transparent)]

@@ -119,7 +119,7 @@ pub type Outbox = Vec<Output<Event>>;
 #[non_exhaustive]
 pub enum NameError {
     /// Names are registered on the node of their pid.
-    #[error("the pid is not of this node")]
+    #[error("the actor does not run on this node: register the name on the actor's own node")]
     NotLocal,
     /// An actor has the name, perhaps the pid itself.
     #[error("the name is taken by {owner}")]
@@ -131,7 +131,7 @@ pub enum NameError {
     #[error("the name is not registered")]
     NotRegistered,
     /// A pid of another node has the name: ask that node.
-    #[error("the name belongs to {owner}, of another node")]
+    #[error("the name belongs to {owner}, which runs on another node: make the request there")]
     OwnedElsewhere {
         /// The actor that has the name.
         owner: AnyPid,

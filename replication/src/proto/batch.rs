@@ -54,13 +54,13 @@ pub struct Message<'a> {
 #[non_exhaustive]
 pub enum BadBatch {
     /// The whole format is another one.
-    #[error("the format has version {0}, not {VERSION}")]
+    #[error("the batch has format version {0}, but this release reads version {VERSION}")]
     Version(u8),
     /// A length or a number does not fit.
-    #[error("the bytes end within a message, or no number stands where one belongs")]
+    #[error("the batch is truncated, or has an invalid length or message number")]
     Malformed,
     /// There are more than [`MESSAGES_MAX`].
-    #[error("more than {MESSAGES_MAX} messages in one batch")]
+    #[error("the batch has more than {MESSAGES_MAX} messages")]
     TooMany,
 }
 

@@ -85,7 +85,7 @@ impl Home {
 
 /// The node owns [`FACTS_MAX`] facts already, or they would exceed [`FACTS_BYTES_MAX`]; nothing was changed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-#[error("the node owns {FACTS_MAX} facts already, or they would exceed {} MiB", FACTS_BYTES_MAX >> 20)]
+#[error("this node has reached its limit of {FACTS_MAX} registrations (such as names or group memberships), or of {} MiB for them", FACTS_BYTES_MAX >> 20)]
 pub struct TooManyFacts;
 
 #[doc(hidden)]
@@ -377,8 +377,7 @@ where
             }
         }
         if skipped > 0 {
-            let why =
-                "some facts are of a later build, or above a limit of this one: they are left out";
+            let why = "some of the peer's registrations were left out: they come from a newer release or exceed a limit of this node";
             outbox.push(Output::refusal(from, &Message { is_required: false, ..*message }, why));
         }
         true

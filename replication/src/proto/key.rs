@@ -5,10 +5,10 @@
 #[non_exhaustive]
 pub enum KeyError {
     /// A key has at least one byte.
-    #[error("the key is empty")]
+    #[error("the name or key is empty: it must have at least one byte")]
     Empty,
     /// More than the limit.
-    #[error("{bytes} bytes are more than {bytes_max}")]
+    #[error("the name, key or metadata has {bytes} bytes, but the limit is {bytes_max}")]
     TooLong {
         /// Its size.
         bytes: usize,

@@ -75,13 +75,13 @@ pub struct Report {
 #[non_exhaustive]
 pub enum ReportError {
     /// The node has no report of that name.
-    #[error("the node has no such report, but: {}", Plain(&known.join(", ")))]
+    #[error("the node has no such report; its reports are: {}", Plain(&known.join(", ")))]
     NoReport {
         /// The reports that it has.
         known: Vec<String>,
     },
     /// The report has no column of the name that it was to be sorted by.
-    #[error("the report has no such column, but: {}", Plain(&known.join(", ")))]
+    #[error("the report has no such column; its columns are: {}", Plain(&known.join(", ")))]
     NoColumn {
         /// The columns that it has.
         known: Vec<String>,
@@ -189,7 +189,9 @@ pub(crate) fn decode(answer: &[u8]) -> Result<Report, ReportError> {
         NO_COLUMN => message.read().map(|(known, _)| Err(ReportError::NoColumn { known })),
         _ => None,
     });
-    known.unwrap_or_else(|| Err(CallError::BadMessage("the answer is no report".to_owned()).into()))
+    known.unwrap_or_else(|| {
+        Err(CallError::BadMessage("the node's reply is not a valid report".to_owned()).into())
+    })
 }
 
 impl Rows {

@@ -208,7 +208,7 @@ impl<A: Actor> Cx<A> {
         let handoff = self.handoff().ok_or(HandOnError::NoSuccessor);
         handoff.and_then(|handoff| handoff.leave(&self.node, value)).inspect_err(|error| {
             let (node, pid, kind) = (self.node.name(), self.me(), self.cell.core().type_name());
-            tracing::warn!(%node, %pid, kind, %error, "a value is not handed on");
+            tracing::warn!(%node, %pid, kind, %error, "cannot hand an actor's state on to its successor");
         })
     }
 

@@ -30,7 +30,7 @@ pub struct TimerRef(u64);
 ///
 /// Kept in the part of the state that it belongs to, it is what `gen_statem` calls a state timeout: when that
 /// part is replaced, its timeout is cancelled.
-#[must_use = "dropped, the event does not come"]
+#[must_use = "dropping a `Timeout` cancels its event"]
 pub struct Timeout {
     timers: Weak<ActorTimers>,
     timer: TimerRef,

@@ -30,7 +30,7 @@ use crate::remote::pause::ReceiverKey;
 /// Resolves when the monitored actor has ended, or its node was lost. Dropping it demonitors.
 ///
 /// Cancel safe: it may be polled again after any number of timeouts.
-#[must_use = "it does nothing but resolve"]
+#[must_use = "dropping a `Monitor` cancels it: await it to learn of the exit"]
 pub struct Monitor {
     listener: DownListener,
     down: oneshot::Receiver<Down>,

@@ -13,7 +13,10 @@ use crate::reason::ExitReason;
 #[non_exhaustive]
 pub enum RunError {
     /// That node does not know the function. The function did not run.
-    #[error("{name:?} is not a function of {node}; it knows: {}", Listed(known))]
+    #[error(
+        "{name:?} is not a function of {node}: register it with `function` on that node's builder; it knows: {}",
+        Listed(known)
+    )]
     NotRunnable {
         /// The node that was to run the function.
         node: NodeId,
@@ -27,7 +30,9 @@ pub enum RunError {
     #[error("bad arguments: {}", Plain(.0))]
     BadArguments(String),
     /// The lane to that node is full, or it runs as many functions for this node as it allows. The function did not run.
-    #[error("overloaded")]
+    #[error(
+        "overloaded: the send queue to that node is full, or its `peer_limits` allow no more function calls from this node"
+    )]
     Overloaded,
     /// That node is shutting down. The function did not run.
     #[error("the node is shutting down")]
@@ -36,20 +41,20 @@ pub enum RunError {
     #[error("the function panicked: {}", Plain(.0))]
     Panicked(String),
     /// The run was killed or stopped for this reason. The function may have run in part.
-    #[error("the run went down: {0}")]
+    #[error("the function was stopped before it returned: {0}")]
     Down(ExitReason),
     /// The function ran, but its output does not encode or decode, or is too large for a frame.
-    #[error("bad output: {}", Plain(.0))]
+    #[error("the function ran, but its result cannot be delivered: {}", Plain(.0))]
     BadOutput(String),
     /// The session with that node was lost before the answer came, or could not be established. The
     /// function may have run, or may still run.
     #[error("no connection to {0}")]
     NoConnection(NodeId),
     /// No answer came before the deadline. The function may have run, or may still run.
-    #[error("no answer within the timeout")]
+    #[error("no answer within the timeout: the function may have run, or may still be running")]
     Timeout,
     /// That node does not allow this one to run the function. The function did not run.
-    #[error("{0} does not run this for us")]
+    #[error("{0} does not allow this node to run this function: check its `allow_spawn`")]
     NotAllowed(NodeId),
 }
 

@@ -34,7 +34,9 @@ pub(crate) fn on_run(source: Source<'_>, request: RunRequest, check: Check<'_>, 
         Some(function) if function.has_schema(key, check) => {
             return function.run(source, args, call);
         }
-        Some(_) => RunError::BadArguments("the function has another schema here".to_owned()),
+        Some(_) => RunError::BadArguments(
+            "the function has a different signature on the receiving node".to_owned(),
+        ),
         None => {
             let (node, known) = (node.name().clone(), node.function_names());
             RunError::NotRunnable { node, name, known }

@@ -84,7 +84,7 @@ impl Node {
 ///
 /// # Source
 /// OTP `erpc:call/5`, but for the timeout, which is infinite there.
-#[must_use = "a run does nothing until it is awaited"]
+#[must_use = "a remote function call does nothing until it is awaited"]
 pub struct Run<F: RemoteFunction> {
     node: Node,
     place: NodeId,
@@ -125,7 +125,7 @@ impl<F: RemoteFunction> IntoFuture for Run<F> {
 
 /// Runs on several nodes that have not been requested yet: see [`Node::multi_run`]. Dropping it has the
 /// same effect as dropping a [`Run`].
-#[must_use = "a run does nothing until it is awaited"]
+#[must_use = "a remote function call does nothing until it is awaited"]
 pub struct MultiRun<F: RemoteFunction> {
     runs: Vec<Run<F>>,
 }

@@ -120,19 +120,19 @@ impl<A: Actor> ActorCell<A> {
         };
         let Some(method) = method.filter(agrees) else {
             return Err(CallError::BadMessage(format!(
-                "{} has no method with this schema here",
+                "{} has no method with this name and signature on the receiving node",
                 wire.name
             )));
         };
         decoding::decode_value(|| Ok(take((wire.decode)(method, payload, ReplyTo(back))?)))
-            .map_err(|error| CallError::BadMessage(format!("the arguments: {error}")))
+            .map_err(|error| CallError::BadMessage(format!("cannot decode the arguments: {error}")))
     }
 }
 
 #[cold]
 fn note_refused(source: Source<'_>, pid: &AnyPid, error: &CallError) {
     source.node.counters().note_refused();
-    tracing::debug!(node = %source.node.name(), %pid, %error, "cast from another node dropped");
+    tracing::debug!(node = %source.node.name(), %pid, %error, "dropped a cast from another node");
 }
 
 fn methods<A: Actor>() -> &'static [Method] {

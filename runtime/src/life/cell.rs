@@ -297,7 +297,7 @@ impl<A: Actor> ActorCell<A> {
 fn warn_of_panic(core: &Core, reason: ExitReason) {
     let (pid, kind) = (core.pid(), core.type_name());
     let node = pid.node();
-    tracing::warn!(%node, %pid, kind, %reason, "a message that was dropped panicked");
+    tracing::warn!(%node, %pid, kind, %reason, "the `Drop` of a discarded message panicked");
 }
 
 impl<A: Actor> AnyCell for ActorCell<A> {

@@ -35,13 +35,15 @@ pub const HAND_ON_BYTES_MAX: usize = 8 << 20;
 #[non_exhaustive]
 pub enum HandOnError {
     /// No earlier life has left a value.
-    #[error("no value was handed on")]
+    #[error("no earlier instance of the actor has handed on a value")]
     Nothing,
     /// The actor has no next life in the cluster.
-    #[error("the actor was started with neither a cluster name nor a key")]
+    #[error(
+        "the actor has no successor: only an actor that was started with a cluster name or a key can hand on its state"
+    )]
     NoSuccessor,
     /// The encoded value is larger than [`HAND_ON_BYTES_MAX`].
-    #[error("{bytes} bytes are more than the {bytes_max} of a value that is handed on")]
+    #[error("the value has {bytes} bytes, but the limit for a state handoff is {bytes_max}")]
     TooLarge {
         /// Its size.
         bytes: usize,
@@ -69,7 +71,7 @@ impl HandedOn {
     /// `BadValue`: it is not a `T`. That is logged, since the value goes with this event.
     pub fn read<T: DeserializeOwned>(&self) -> Result<T, HandOnError> {
         self.value.read(&self.node).inspect_err(|error| {
-            tracing::warn!(node = %self.node.name(), %error, "a value that was handed on is not read");
+            tracing::warn!(node = %self.node.name(), %error, "cannot decode the state that an earlier instance handed on");
         })
     }
 }

@@ -91,7 +91,8 @@ impl Options {
     fn check_parent(&mut self, node: &Node) -> Result<(), SpawnError> {
         match &self.parent {
             Some(parent) if parent.instance() != node.instance() => {
-                let why = format!("{parent} is no actor of {}, which spawns", node.name());
+                let why =
+                    format!("the parent {parent} must run on the spawning node, {}", node.name());
                 return Err(SpawnError::BadArguments(why));
             }
             Some(_) => {}
@@ -264,7 +265,7 @@ enum Begun<A: Actor> {
 }
 
 /// A spawn under way: see [`Spawn`]. If it is dropped early, the child is killed or never born.
-#[must_use = "the child is killed if nobody waits for it"]
+#[must_use = "the child is killed if this is dropped without being awaited"]
 pub struct Spawning<A: Actor> {
     asked: Option<Spawn<A>>,
     state: SpawnState,

@@ -176,7 +176,7 @@ impl<R: Send> ReplySlot for Slot<R> {
     ) -> Option<Waker> {
         let answer = answer.and_then(|bytes| {
             decoding::decode_value_from(source, || (self.decode)(bytes))
-                .map_err(|error| CallError::BadMessage(format!("the reply: {error}")))
+                .map_err(|error| CallError::BadMessage(format!("cannot decode the reply: {error}")))
         });
         let waker = self.answer.put(answer);
         // Drops the answer too, if the caller has given up.
@@ -189,7 +189,7 @@ impl<R: Send> ReplySlot for Slot<R> {
 ///
 /// Dropping it gives up on the answer; the call may still be carried out. A call that was sent and never awaited is
 /// carried out within its timeout.
-#[must_use = "the answer comes when it is awaited"]
+#[must_use = "await this to receive the reply"]
 pub struct PendingCall<R> {
     state: Pending<R>,
     deadline: Deadline,

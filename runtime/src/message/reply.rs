@@ -236,7 +236,7 @@ impl RemoteReply {
         let header = Header::Reply { call: back.call };
         let sent = back.peer.answer(lane, &header, encode);
         if let Some(why) = sent.err().and_then(CastError::unsendable) {
-            back.refuse_by(lane, CallError::BadMessage(format!("the reply: {why}")));
+            back.refuse_by(lane, CallError::BadMessage(format!("cannot send the reply: {why}")));
         }
     }
 }

@@ -88,5 +88,7 @@ fn method<A: Actor>(message: &A::Message) -> Result<(Wire<A>, MethodId), CastErr
 
 pub(crate) fn local_only<A: Actor>() -> CastError {
     let name = std::any::type_name::<A>();
-    CastError::BadMessage(format!("{name} has no name on the wire: it stays on its own node"))
+    CastError::BadMessage(format!(
+        "{name} cannot be reached from other nodes: give the actor type a name with `#[actor(name = ..)]`"
+    ))
 }

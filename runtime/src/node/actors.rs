@@ -99,7 +99,7 @@ impl Node {
         let cast = Chain::carry(async move {
             if let Err(error) = pid.cast(message) {
                 let node = pid.any().node();
-                tracing::debug!(%node, %pid, %error, "delayed cast not sent");
+                tracing::debug!(%node, %pid, %error, "cannot send a delayed cast");
             }
         });
         let cast = move || drop(node.run(cast));
@@ -206,7 +206,7 @@ pub struct DelayedCast {
 
 impl DelayedCast {
     /// Cancels the cast; `false` if it was sent already.
-    #[must_use = "it says whether it was in time"]
+    #[must_use = "the result says whether the cast was cancelled before it was sent"]
     pub fn cancel(self) -> bool {
         self.node.timers().cancel(self.key)
     }
@@ -280,7 +280,7 @@ impl Node {
             Ok(switch) => core.set_kill_switch(switch),
             Err(error) => {
                 let (node, pid) = (self.name(), core.pid());
-                tracing::error!(%node, %pid, %error, "no thread could be started for an actor");
+                tracing::error!(%node, %pid, %error, "cannot start a thread for an actor");
             }
         }
     }
@@ -329,7 +329,7 @@ impl Node {
         self.0.cells.remove(&pid.serial());
         let End { reason, farewell, .. } = end;
         let (node, kind) = (self.name(), cell.core().type_name());
-        tracing::debug!(%node, %pid, kind, %reason, "actor ended");
+        tracing::debug!(%node, %pid, kind, %reason, "actor exited");
         if let Some(farewell) = farewell {
             self.end_bonds(cell, lane, farewell, &reason);
         }

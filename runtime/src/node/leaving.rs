@@ -159,7 +159,7 @@ impl Node {
         self.timeout(time / 4, self.peers_know()).await;
         self.0.stage.advance(Stage::Refusing);
         if self.timeout(time.saturating_sub(began.elapsed()), self.at_rest()).await.is_none() {
-            tracing::warn!(node = %self.name(), ?time, "actors are stopped before they have finished their work");
+            tracing::warn!(node = %self.name(), ?time, "stopping actors that have not finished their work: the time for draining has run out; see `drain_within`");
         }
     }
 

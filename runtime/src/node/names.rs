@@ -19,13 +19,13 @@ pub enum RegisterError {
     #[error("the name is taken by {0}")]
     Taken(AnyPid),
     /// The actor has ended.
-    #[error("no such actor")]
+    #[error("no such actor: it has exited")]
     NoProc,
     /// The pid is of another node.
-    #[error("{0} does not live on this node")]
+    #[error("{0} does not run on this node, so it cannot have a local name here")]
     NotLocal(AnyPid),
     /// The name is empty or longer than 255 bytes.
-    #[error("a name has 1 to 255 bytes")]
+    #[error("a name must have 1 to 255 bytes")]
     BadName,
 }
 

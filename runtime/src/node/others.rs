@@ -66,7 +66,7 @@ impl Node {
     /// Ends the session with a node; `false` if there is none. A session that is still being established is
     /// given up, and callers that wait for it get [`ConnectError::Disconnected`]. The next message to that
     /// node connects to it again, if messages may connect.
-    #[must_use = "it says whether there was a session"]
+    #[must_use = "the result says whether there was a session"]
     pub fn disconnect(&self, node: &NodeId) -> bool {
         let had_session = self.carrier().is_some_and(|carrier| carrier.disconnect(node));
         #[expect(clippy::disallowed_methods, reason = "they are few, and disconnecting is rare")]

@@ -33,7 +33,9 @@ pub trait RegistryPort: Send + Sync + fmt::Debug + 'static {
     /// `NameTaken`, or `BadArguments`. Nothing has changed.
     fn register(&self, node: &Node, name: &str, pid: &AnyPid) -> Result<(), SpawnError> {
         let _ = (node, pid);
-        Err(SpawnError::BadArguments(format!("name {name:?}: this node has no cluster names")))
+        Err(SpawnError::BadArguments(format!(
+            "cannot register the name {name:?}: this node does not run the registry of cluster names"
+        )))
     }
 
     /// The actor that has a cluster name of the default scope.
@@ -95,7 +97,7 @@ pub trait RegistryPort: Send + Sync + fmt::Debug + 'static {
     ) -> BoxFuture<'static, Result<(), SpawnError>> {
         let _ = (node, pid);
         Box::pin(std::future::ready(Err(SpawnError::BadArguments(format!(
-            "name {name:?}: this node has no tables"
+            "cannot register the strong name {name:?}: this node has no tables"
         )))))
     }
 
@@ -236,7 +238,11 @@ impl Node {
             SpawnName::Cluster(name, on_conflict) => (name, *on_conflict),
             SpawnName::Strong(name) => (name, OnConflict::Exit),
         };
-        let none = || SpawnError::BadArguments("this node has no cluster names".to_owned());
+        let none = || {
+            SpawnError::BadArguments(
+                "this node does not run the registry of cluster names".to_owned(),
+            )
+        };
         let registry = self.registry().ok_or_else(none)?;
         let handoff =
             registry.register_successor(self, text, pid, on_conflict)?.unwrap_or_default();
@@ -261,8 +267,10 @@ impl Node {
     }
 
     pub(crate) fn join(&self, (scope, group): &GroupName, pid: &AnyPid) -> Result<(), SpawnError> {
-        let refused = |why: &str| SpawnError::BadArguments(format!("group {group:?}: {why}"));
-        let groups = self.registry().ok_or_else(|| refused("this node has no groups"))?;
+        let refused =
+            |why: &str| SpawnError::BadArguments(format!("cannot join the group {group:?}: {why}"));
+        let groups =
+            self.registry().ok_or_else(|| refused("this node does not run process groups"))?;
         groups.join(self, scope.as_deref(), group, pid).map_err(|why| refused(&why))
     }
 }

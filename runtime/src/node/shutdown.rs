@@ -46,7 +46,7 @@ impl Node {
             self.0.stage.advance(Stage::Closing);
         }
         if is_first {
-            tracing::info!(node = %self.name(), "node shuts down");
+            tracing::info!(node = %self.name(), "node shutting down");
             let shutdown = Shutdown(self.clone());
             self.run(async move { shutdown.0.shut_down_in_order(drain_time).await });
         }
@@ -115,7 +115,7 @@ impl Node {
             return;
         }
         let (node, ended) = (self.name(), ends(&left));
-        tracing::warn!(%node, left = left.len(), "killed: the shutdown took too long");
+        tracing::warn!(%node, left = left.len(), "killing the remaining actors: the shutdown took too long");
         left.iter().for_each(|cell| cell.core().kill(ExitReason::Killed));
         let _ = self.timeout(KILL_GRACE, ended).await;
     }
@@ -148,8 +148,8 @@ impl Node {
     pub(super) fn let_go(&self) {
         self.0.stage.advance(Stage::Released);
         if let count @ 1.. = self.registry().map_or(0, |registry| registry.count_values(self)) {
-            let why = "the node has shut down before another one took them";
-            tracing::warn!(node = %self.name(), count, why, "values that were handed on are lost");
+            let why = "this node shut down before another node took over";
+            tracing::warn!(node = %self.name(), count, why, "state that was handed on is lost before a successor received it");
         }
         let mut extensions = Vec::new();
         self.0.extensions.retain(|_, extension| {

@@ -52,7 +52,7 @@ impl fmt::Debug for SpawnRule {
 
 /// Two types, two functions, or one of each claim one wire name.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("{first} and {second} are both named {name:?}")]
+#[error("{first} and {second} are both named {name:?}: rename one of them")]
 pub struct DuplicateType {
     name: &'static str,
     first: &'static str,

@@ -108,7 +108,7 @@ impl Batch<'_> {
         let Some(context) = header.context() else {
             if !check.0.is_empty() && !header.has_trace() {
                 return Err(ProtocolViolation(
-                    "a check of an envelope without a method".to_owned(),
+                    "received a schema check for an envelope that has no method".to_owned(),
                 ));
             }
             return self.session.on_header(header, check, tail, &mut self.askers);
@@ -116,7 +116,9 @@ impl Batch<'_> {
         let _delivers = trace::is_wanted().then(|| trace::deliver(context));
         let (header, tail) = split(tail)?;
         if !header.has_trace() {
-            return Err(ProtocolViolation("a trace of what has none".to_owned()));
+            return Err(ProtocolViolation(
+                "received a trace context for an envelope that cannot have one".to_owned(),
+            ));
         }
         self.session.on_header(header, check, tail, &mut self.askers)
     }

@@ -132,7 +132,7 @@ pub enum OutletError {
     #[error("the message cannot be encoded: {}", Plain(.0))]
     Encode(String),
     /// The envelope is larger than a frame may be. The lane is unchanged.
-    #[error("{bytes} bytes are more than the {bytes_max} of a message between nodes")]
+    #[error("the message has {bytes} bytes, but the limit between nodes is {bytes_max}")]
     TooLarge {
         /// Its size.
         bytes: usize,
@@ -140,7 +140,7 @@ pub enum OutletError {
         bytes_max: usize,
     },
     /// The lane is above its soft limit. The lane is unchanged.
-    #[error("the lane is full")]
+    #[error("the send queue to that node is full")]
     Overloaded,
     /// The session has ended.
     #[error("the session is closed")]
@@ -149,7 +149,7 @@ pub enum OutletError {
     /// [`SessionIngress::resumed`](crate::SessionIngress::resumed). If the session ends with
     /// [`DownReason::Idle`] instead, as [`down`](crate::SessionIngress::down) reports, keep them for the
     /// next session.
-    #[error("the session is being closed for want of use")]
+    #[error("the session is being closed because it is idle")]
     Idle,
 }
 
@@ -158,7 +158,9 @@ pub enum OutletError {
 #[non_exhaustive]
 pub enum ConnectError {
     /// No address of that node is known, and none was given.
-    #[error("no address of {0} is known")]
+    #[error(
+        "no address of {0} is known: give one with `peer`, `keep_connected` or `connect_to(..).at(..)`"
+    )]
     NoAddress(NodeId),
     /// The text is not an address, or cannot be resolved.
     #[error("{address:?} is not an address: {}", Plain(why))]
@@ -190,22 +192,24 @@ pub enum ConnectError {
     #[error("connecting to {0} took too long")]
     Timeout(NodeId),
     /// A node does not connect to itself.
-    #[error("{0} is this node")]
+    #[error("cannot connect to {0}: it is this node")]
     SelfConnect(NodeId),
     /// This node was started without a transport, or is shutting down.
-    #[error("this node has no transport")]
+    #[error("this node has no transport: it was started without a cookie, or is shutting down")]
     NoTransport,
     /// This node does not talk to that one: see its list of allowed peers.
-    #[error("{0} is not allowed here")]
+    #[error("{0} is not allowed by this node's `allow_peers`")]
     NotAllowed(NodeId),
     /// The text is not the name of a node.
     #[error(transparent)]
     BadName(#[from] NodeIdError),
     /// There is no session, and this node establishes one only at an explicit request.
-    #[error("{0} is not connected, and is connected to only when asked for")]
+    #[error(
+        "{0} is not connected, and this node does not connect to it automatically: call `connect`"
+    )]
     NotAutomatic(NodeId),
     /// The program disconnected that node while the session was being established.
-    #[error("{0} was disconnected meanwhile")]
+    #[error("the program disconnected {0} while the connection was being established")]
     Disconnected(NodeId),
 }
 

@@ -74,7 +74,7 @@ impl Ingress {
     fn encoded(&self, greeting: &impl Serialize) -> Vec<u8> {
         let mut bytes = Vec::new();
         if let Err(error) = wire::append(greeting, &mut bytes) {
-            tracing::error!(node = %self.node.name(), %error, "the greeting does not encode");
+            tracing::error!(node = %self.node.name(), %error, "cannot encode the list of actor types for the handshake");
         }
         bytes
     }
@@ -184,7 +184,9 @@ impl SessionIngress {
             }
             Header::Pause { key } => {
                 if !self.peer.pauses.pause(ReceiverKey(key)) {
-                    return Err(ProtocolViolation("too many receivers are full".to_owned()));
+                    return Err(ProtocolViolation(
+                        "the peer applied backpressure for too many receivers at once".to_owned(),
+                    ));
                 }
             }
             Header::Resume { key } => self.peer.pauses.resume(ReceiverKey(key)),
@@ -216,14 +218,18 @@ impl SessionIngress {
             | Header::Down { .. } => self.on_signal(header),
             // `Batch` has unwrapped it.
             Header::Traced(_) | Header::TracedWide(_) => {}
-            Header::Checked => return Err(ProtocolViolation("a check is missing".to_owned())),
+            Header::Checked => {
+                return Err(ProtocolViolation(
+                    "an envelope lacks the schema check that it announces".to_owned(),
+                ));
+            }
         }
         Ok(())
     }
 
     pub(super) fn method(&self, method: MethodRef) -> Result<MethodKey, ProtocolViolation> {
         let key = self.node.types().method(method);
-        key.ok_or_else(|| ProtocolViolation(format!("{method:?} is no method here")))
+        key.ok_or_else(|| ProtocolViolation(format!("{method:?} is not a method on this node")))
     }
 
     fn on_verdict(&self, cell: &dyn AnyCell, verdict: Verdict) {
@@ -232,7 +238,7 @@ impl SessionIngress {
             Verdict::Pause(to) => cell.tell_pause(&self.peer, to),
             Verdict::Flooding => {
                 let (node, peer) = (self.node.name(), &self.peer.instance().node);
-                tracing::warn!(%node, %peer, "the peer does not pause its senders");
+                tracing::warn!(%node, %peer, "closing the session: the peer ignores backpressure, and keeps sending to a full mailbox");
                 if let Some(session) = self.peer.session() {
                     session.outlet.close(DownReason::Overflow);
                 }

@@ -103,7 +103,7 @@ impl Peer {
         let refused = node.counters().note_over_limit();
         if refused.is_power_of_two() {
             let (node, peer) = (node.name(), &self.instance().node);
-            tracing::warn!(%node, %peer, limit, refused, "a peer asks for more than peer_limits allows");
+            tracing::warn!(%node, %peer, limit, refused, "refused a request from a peer that has reached one of the `peer_limits`");
         }
     }
 }

@@ -22,7 +22,7 @@ pub(crate) struct Needs {
 type Service = dyn Fn(&NodeInstance) -> bool + Send + Sync;
 
 /// Keeps an idle session with a node from being closed, until this is dropped: see [`Node::hold`].
-#[must_use = "it holds while it is there"]
+#[must_use = "the session is kept open only until this is dropped"]
 pub struct Hold {
     node: Node,
     peer: NodeId,

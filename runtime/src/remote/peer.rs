@@ -184,7 +184,10 @@ impl Peer {
         };
         let found = found.ok_or_else(|| {
             let node = &self.instance.node;
-            CastError::BadMessage(format!("{} has another schema on {node}", method.type_name))
+            CastError::BadMessage(format!(
+                "{} has another schema on {node}: the two builds define this method differently",
+                method.type_name
+            ))
         })?;
         let check = match found {
             MethodRef::Listed(_) => Check::default(),

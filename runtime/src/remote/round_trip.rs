@@ -165,16 +165,19 @@ fn why(choices: &Choices<'_>, source: &Source) -> Refused {
     let type_name = source.type_name;
     if let Some((name, _, variant)) = choices.variants.iter().find(is_shifted) {
         return Refused::new(format_args!(
-            "`{name}::{variant}` in `{type_name}` would be read as another variant, or as none: one with \
-             `#[serde(skip)]` has to stand behind all that are sent"
+            "`{name}::{variant}` in `{type_name}` would be read as another variant, or not at all: variants with \
+             `#[serde(skip)]` must come after all others"
         ));
     }
     if survey.asks_any {
-        return Refused::new(format_args!("`{type_name}` would not be read: {}", Refused::any()));
+        return Refused::new(format_args!(
+            "`{type_name}` cannot be decoded by the receiver: {}",
+            Refused::any()
+        ));
     }
     Refused::new(format_args!(
         "`{type_name}` would be read as something else, or not at all: its `Deserialize` does not read what its \
-         `Serialize` writes, as with `#[serde(skip_serializing)]` or `#[serde(skip_deserializing)]` alone"
+         `Serialize` writes, as when a field has only one of `#[serde(skip_serializing)]` and `#[serde(skip_deserializing)]`"
     ))
 }
 

@@ -37,13 +37,20 @@ pub(crate) trait ReplySlot: Send {
         outcome: Result<u64, SpawnError>,
     ) -> Option<Waker> {
         let _ = outcome;
-        self.fill(source, Err(CallError::BadMessage("a spawn was answered".to_owned())))
+        self.fill(
+            source,
+            Err(CallError::BadMessage(
+                "the peer replied as if the request were a spawn".to_owned(),
+            )),
+        )
     }
 
     /// Takes the error of a run, in the same way.
     fn run_failed(self: Box<Self>, source: Source<'_>, error: RunError) {
         let _ = error;
-        let error = CallError::BadMessage("a run was answered".to_owned());
+        let error = CallError::BadMessage(
+            "the peer replied as if the request were a remote function call".to_owned(),
+        );
         self.fill(source, Err(error)).into_iter().for_each(wake);
     }
 }

@@ -18,11 +18,11 @@ use crate::remote::wire;
 #[doc(hidden)]
 #[diagnostic::on_unimplemented(
     message = "`{Self}` cannot be sent to other nodes",
-    label = "arguments and answers of an actor with a name, and of a remote function, are sent between nodes",
-    note = "a type of your own is sent with `#[derive(serde::Serialize, serde::Deserialize)]`",
-    note = "what belongs to one node, as a `TimerRef` does, is kept in the state of an actor",
-    note = "an actor that only its own node starts may have it in `init`: `#[actor(name = \"..\", spawnable = false)]`",
-    note = "an actor that only its own node talks to needs no name"
+    label = "the arguments and replies of a named actor or a remote function must be serializable",
+    note = "if this is your own type, add `#[derive(serde::Serialize, serde::Deserialize)]`",
+    note = "keep values that work only on one node, such as a `TimerRef`, in the actor's state",
+    note = "`init` can take such a value if other nodes cannot spawn the actor: `#[actor(name = \"..\", spawnable = false)]`",
+    note = "if only its own node sends to the actor, remove its `name`"
 )]
 pub trait Travels: Sized + 'static {
     /// What it looks like, which is a part of the key of each method that has it.

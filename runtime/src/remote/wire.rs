@@ -374,7 +374,7 @@ pub(crate) fn encoded(
     encode: impl FnOnce() -> Result<(), postcard::Error>,
 ) -> Result<(), postcard::Error> {
     catch_panic(encode).unwrap_or_else(|reason| {
-        tracing::warn!(%reason, "a value panicked as it was encoded");
+        tracing::warn!(%reason, "cannot encode a value: its `Serialize` panicked");
         Err(postcard::Error::SerdeSerCustom)
     })
 }

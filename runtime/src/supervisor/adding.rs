@@ -18,14 +18,14 @@ use crate::remote::decoding::Origin;
 #[non_exhaustive]
 pub enum StartChildError {
     /// There is no such supervisor, or it ended before it answered.
-    #[error("there is no such supervisor")]
+    #[error("the supervisor does not exist, or exited before it replied")]
     NoSupervisor,
     /// The request does not fit the existing children. Nothing has changed.
     #[error(transparent)]
     Refused(#[from] ChildError),
     /// The child's `init` declined to start, with `Normal`. The child is kept as a stopped one, unless it
     /// is temporary or dynamic: then it is forgotten.
-    #[error("the child declined to start")]
+    #[error("the child declined to start: its `init` exited with `Normal`")]
     Ignored,
     /// The child did not start. If it was to be added, it is forgotten; if it was to be restarted, it is
     /// stopped.
@@ -33,7 +33,9 @@ pub enum StartChildError {
     Failed(#[source] SpawnError),
     /// The supervisor is on another node, and the spec cannot be sent to it: [`spec_on`] did not make it,
     /// a function chooses its place, or it has an `on_conflict`. Nothing was sent.
-    #[error("only a child of spec_on can be given to a supervisor of another node")]
+    #[error(
+        "this child cannot be sent to a supervisor on another node: create it with `spec_on`, without a placement function or `on_conflict`"
+    )]
     StaysHere,
     /// The supervisor is on another node, and was not reached or did not answer. It is unknown whether the
     /// child exists, unless the error's `is_retry_safe` says that nothing was done.

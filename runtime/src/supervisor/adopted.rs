@@ -38,7 +38,7 @@ impl Adopted {
                 node = %supervisor.node(),
                 %supervisor,
                 child,
-                "what was kept for a child panicked when it was dropped"
+                "caught a panic while dropping a child's arguments or its handed-over state"
             );
         }
     }

@@ -169,13 +169,13 @@ impl Supervisor {
             Output::End { reason, cause } => {
                 let (node, supervisor) = (cx.node().name(), cx.pid());
                 if cause == EndCause::Intensity {
-                    tracing::warn!(%node, %supervisor, "more restarts than allowed");
+                    tracing::warn!(%node, %supervisor, "supervisor gives up: its children needed more restarts than allowed by `intensity`");
                     self.note("GaveUp", "", &"more restarts than allowed");
                 }
                 if matches!(cause, EndCause::Asked | EndCause::AutoShutdown) {
-                    tracing::debug!(%node, %supervisor, %reason, ?cause, "supervisor ends");
+                    tracing::debug!(%node, %supervisor, %reason, ?cause, "supervisor exiting");
                 } else {
-                    tracing::info!(%node, %supervisor, %reason, ?cause, "supervisor ends");
+                    tracing::info!(%node, %supervisor, %reason, ?cause, "supervisor exiting");
                 }
                 self.ended = Some(reason.clone());
                 cx.stop(reason);

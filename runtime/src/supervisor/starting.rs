@@ -94,7 +94,7 @@ impl Supervisor {
             supervisor = %cx.pid(),
             child = self.id_of(key),
             %peer,
-            "the node is shutting down: the child goes elsewhere"
+            "the child's node is shutting down: starting the child on another node"
         );
         self.start_at(key, Some(place), cx);
         true
@@ -144,10 +144,10 @@ impl Supervisor {
             Input::StartFailed { error, .. }
                 if self.state.children().get(key).is_some_and(|child| child.expects(error)) =>
             {
-                tracing::debug!(%node, %supervisor, child, %error, "child still waits");
+                tracing::debug!(%node, %supervisor, child, %error, "child is still waiting to start");
             }
             Input::StartFailed { error, .. } => {
-                tracing::warn!(%node, %supervisor, child, %error, "child did not start again");
+                tracing::warn!(%node, %supervisor, child, %error, "child failed to restart");
                 self.note("NotStarted", child.unwrap_or_default(), error);
             }
             Input::Begin(_)

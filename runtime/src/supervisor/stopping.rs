@@ -57,7 +57,7 @@ impl Supervisor {
                             supervisor = %cx.pid(),
                             child = self.id_of(key),
                             %pid,
-                            "killed: it did not stop in time"
+                            "killing a child that did not stop within its `shutdown` time"
                         );
                     }
                     cx.node().kill(&pid);

@@ -180,7 +180,10 @@ fn errors_tell_whether_a_function_may_have_run() {
     let node: NodeId = "a@h".parse().unwrap();
     let (name, known) = ("f".to_owned(), Vec::new());
     let unknown = RunError::NotRunnable { node: node.clone(), name, known };
-    assert_eq!(unknown.to_string(), "\"f\" is not a function of a@h; it knows: none");
+    assert_eq!(
+        unknown.to_string(),
+        "\"f\" is not a function of a@h: register it with `function` on that node's builder; it knows: none"
+    );
     let did_not_run = [
         unknown,
         RunError::NotAllowed(node.clone()),

@@ -76,7 +76,7 @@ async fn the_end_of_an_actor_is_logged_with_its_node_pid_type_and_reason() {
     a.stop(&ended, ExitReason::error("enough"));
     a.monitor(&ended).await;
     // The end of the monitor's own endpoint is logged too.
-    let end = format!("actor ended node=a@h pid={ended}");
+    let end = format!("actor exited node=a@h pid={ended}");
     eventually("it is logged", async || !said(&log, &end).is_empty()).await;
     assert_one(&log, "DEBUG", &end, "kind=\"test.counter\" reason=Error: enough");
 }

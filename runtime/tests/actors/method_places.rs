@@ -115,7 +115,7 @@ async fn an_unknown_method_index_is_a_violation_and_nothing_else() {
         ];
         for envelope in envelopes {
             let violation = back.deliver(&envelope).unwrap_err();
-            assert!(violation.0.contains("is no method here"), "{violation}");
+            assert!(violation.0.contains("is not a method on this node"), "{violation}");
             // Envelopes before it in the batch are delivered.
             let outcome = back.batch().deliver_all([&cast[..], &envelope]);
             assert!(outcome.is_err());

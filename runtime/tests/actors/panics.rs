@@ -178,11 +178,13 @@ async fn messages_that_panic_when_they_are_dropped_are_logged_with_whose_they_we
     let _listening = log.listen();
     // The runtime has one thread, so the actor handles none of them.
     (0..3).for_each(|_| latest.swallow(Touchy(LIVE)).unwrap());
-    let lines = said(&log, &format!("a message that was dropped panicked node=a@h pid={latest}"));
+    let lines =
+        said(&log, &format!("the `Drop` of a discarded message panicked node=a@h pid={latest}"));
     assert_eq!(lines.len(), 1, "{}", log.text());
     node.kill(&latest);
     assert_eq!(node.monitor(&latest).await.reason, ExitReason::Killed);
-    let lines = said(&log, &format!("what was dropped or woken panicked pid={latest}"));
+    let lines =
+        said(&log, &format!("caught a panic while dropping a value or waking a task pid={latest}"));
     assert_eq!(lines.len(), 2, "{}", log.text());
 }
 

@@ -458,12 +458,12 @@ async fn a_node_that_drains_hands_on_before_its_earlier_children_stop() {
 async fn keys_kinds_and_settings_out_of_bounds_are_refused() {
     let (a, log) = (start(&MemoryNetwork::default(), "a").await, Log::default());
     let refusals = [
-        (log.carts().slots(0).into_child("carts"), "1 to 16384 slots, not 0"),
+        (log.carts().slots(0).into_child("carts"), "1 to 16384, not 0"),
         (log.carts().slots(16_385).into_child("carts"), "not 16385"),
-        (log.carts().idle(Duration::ZERO).into_child("carts"), "idle time is 1s at least"),
+        (log.carts().idle(Duration::ZERO).into_child("carts"), "`idle` must be at least 1s"),
         (log.carts().into_child("a/b"), "no slash"),
         (log.carts().into_child("x".repeat(129)), "1 to 128 bytes"),
-        (log.carts().into_child("carts"), "declared the kind already"),
+        (log.carts().into_child("carts"), "already declared the kind"),
     ];
     let endless = log.carts().idle(Duration::MAX).shutdown(Duration::MAX);
     declare(&a, endless.start_timeout(Duration::MAX)).await.unwrap();

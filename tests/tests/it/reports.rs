@@ -60,7 +60,11 @@ async fn the_fullest_mailboxes_of_another_node_are_found() {
 async fn a_wrong_query_is_told_what_there_is() {
     let [a, b] = cluster(&MemoryNetwork::default(), ["a", "b"]).await;
     let error = a.report(b.name(), "actor").await.unwrap_err();
-    assert!(error.to_string().starts_with("the node has no such report, but: actors, caches, "));
+    assert!(
+        error
+            .to_string()
+            .starts_with("the node has no such report; its reports are: actors, caches, ")
+    );
     let error = a.report(b.name(), Query::new("services").sort_by("size")).await;
     assert!(matches!(error, Err(ReportError::NoColumn { known }) if known[0] == "service"));
     let nobody: NodeId = "nobody@h".parse().unwrap();

@@ -14,12 +14,15 @@ fn the_methods_of_a_program_take_json_and_pids() {
     let line = format!("call {} ask {} null", prices.as_str().unwrap(), clerk.as_str().unwrap());
     assert_eq!(a.ask_as(&["--name", "me@h"], &line)["value"], json!([clerk, true, "me@h"]));
     for (line, said) in [
-        ("call prices get EUR", "BadArguments: amounts, a alloc::vec::Vec<u32>, is missing"),
-        ("call prices get EUR [-1]", "amounts, a alloc::vec::Vec<u32>, does not fit"),
+        (
+            "call prices get EUR",
+            "BadArguments: the argument amounts, of type alloc::vec::Vec<u32>, is missing",
+        ),
+        ("call prices get EUR [-1]", "amounts, of type alloc::vec::Vec<u32>, is invalid"),
         ("call prices get EUR [] 3", "too many arguments: get takes 2"),
         ("call prices work 1", "work is a cast"),
         ("call prices set", "it has: get, ask, work, fail"),
-        ("call clerk begun", "UnknownType: the program has not given the type shop.clerk"),
+        ("call clerk begun", "UnknownType: the program has not registered the type shop.clerk"),
         ("call nobody get", "NoProc"),
         ("cast prices work 5000; call prices get EUR [] timeout 50", "Timeout"),
     ] {

@@ -113,12 +113,15 @@ fn read(
     };
     let field = |key: &str| -> Result<Vec<u8>, Refusal> {
         let value = about.get(key)?;
-        let value = value.ok_or_else(|| Refusal::Damaged(format!("it lacks `{key}`").into()))?;
+        let value = value
+            .ok_or_else(|| Refusal::Damaged(format!("the field `{key}` is missing").into()))?;
         Ok(value.value().to_vec())
     };
     let format = u32::from_le_bytes(field("format")?.as_slice().try_into()?);
     if format > FORMAT {
-        return Err(unfit(format!("it has the format {format}, and this build reads {FORMAT}")));
+        return Err(unfit(format!(
+            "it has format {format}, but this build reads only formats up to {FORMAT}: use a newer release"
+        )));
     }
     let stored = String::from_utf8(field("cache")?)?;
     if stored != name {
@@ -159,7 +162,7 @@ fn read(
     }
     if count != writes.len()? {
         return Err(Refusal::Damaged(
-            format!("it has {count} of {} entries", writes.len()?).into(),
+            format!("only {count} of its {} entries can be read", writes.len()?).into(),
         ));
     }
     state.note_changes();
@@ -180,7 +183,7 @@ fn restore(
     let whole = bytes.get(..bytes.len() - rest.len()).unwrap_or_default();
     // The first files had no hashes.
     if !rest.is_empty() && rest.first_chunk() != Some(&sum_of(whole)) {
-        return Err(Refusal::Damaged("an entry has changed".into()));
+        return Err(Refusal::Damaged("an entry does not match its checksum".into()));
     }
     let Stored { stamp, form, left_ms, saved_ms, key, value } = write;
     let since_ms = now_ms.saturating_sub(saved_ms);

@@ -87,7 +87,7 @@ impl Saves {
     fn open(&mut self) -> Result<Store, Failure> {
         let mark = file::mark_of(&self.file)?;
         if mark != self.mark && Some(mark) != self.tried {
-            return Err("it was written to by others: move it away, and it is made again".into());
+            return Err("something else has written to it: move it away, and the cache will write a new file".into());
         }
         if self.tried.take() == Some(mark) {
             self.owed.clear();
@@ -101,7 +101,7 @@ impl Saves {
         match self.file.is_in_place()? {
             Some(true) => return Ok(()),
             Some(false) => {
-                let why = "another file lies in its place: move that away, and it is made again";
+                let why = "it was replaced by another file: move that file away, and the cache will write a new one";
                 return Err(why.into());
             }
             None => {}

@@ -35,7 +35,7 @@ impl State {
     pub fn hand_on(&mut self, name: &Key, values: Vec<Value>) {
         self.hand_on_unbounded(name, values);
         while let Some(oldest) = self.handoffs.surplus() {
-            self.drop_values(&oldest, "too many values wait for successors");
+            self.drop_values(&oldest, "too many values are waiting for a successor");
         }
     }
 
@@ -110,7 +110,7 @@ impl State {
         let to = self.whereis(name).map(|owner| owner.home().instance().clone());
         self.handoffs.route(name, to.as_ref());
         if to.is_some_and(|to| to != *self.me() && !self.handoffs.takes_values(&to)) {
-            return self.drop_values(name, "the node of the successor runs an earlier build");
+            return self.drop_values(name, "the successor's node runs an earlier release, which does not support state handoff");
         }
         self.publish_left(name);
         self.news.push(News::Values(name.clone()));

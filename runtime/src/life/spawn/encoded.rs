@@ -49,7 +49,7 @@ impl EncodedArgs {
         let agrees = peer.session().is_none_or(|it| it.schemas.agrees(self.key, self.check));
         agrees.then_some(()).ok_or_else(|| {
             let node = &peer.instance().node;
-            SpawnError::BadArguments(format!("the arguments have another schema on {node}"))
+            SpawnError::BadArguments(format!("`init` takes different argument types on {node}"))
         })
     }
 }
@@ -63,7 +63,7 @@ async fn spawn_encoded(
 ) -> Result<AnyPid, SpawnError> {
     let stays = || {
         SpawnError::BadArguments(
-            "a child with a strong name runs on the node of its supervisor".to_owned(),
+            "a child with a strong name must run on the node of its supervisor".to_owned(),
         )
     };
     let name = options.name.as_ref().map(|name| name.encode().ok_or_else(stays)).transpose()?;
@@ -71,7 +71,7 @@ async fn spawn_encoded(
     if let Some(SpawnName::Cluster(_, OnConflict::Notify)) = options.name
         && peer.session().is_some_and(|session| !session.schemas.takes_notices)
     {
-        let why = format!("{on} runs an earlier build, which has no on_conflict");
+        let why = format!("{on} runs an older release, which does not support `on_conflict`");
         return Err(SpawnError::BadArguments(why));
     }
     let call = node.next_call();
@@ -107,8 +107,9 @@ pub(crate) fn start_encoded(
         Some(spawnable) if fits(spawnable.init()) => {
             spawnable.start(source, args.payload, spawn_reply);
         }
-        Some(_) => spawn_reply
-            .fail(SpawnError::BadArguments("the arguments have another schema here".to_owned())),
+        Some(_) => spawn_reply.fail(SpawnError::BadArguments(
+            "`init` takes different argument types on the receiving node".to_owned(),
+        )),
         None => spawn_reply.fail(SpawnError::NotSpawnable {
             node: node.name().clone(),
             name: type_name.to_owned(),

@@ -35,7 +35,9 @@ pub struct TraceContext {
 
 /// A text is no `traceparent`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-#[error("a traceparent is 00-TRACE-SPAN-FLAGS, with 32, 16 and 2 digits, and neither id is zero")]
+#[error(
+    "a traceparent must have the form 00-TRACE-SPAN-FLAGS, with 32, 16 and 2 hex digits, and neither id may be zero"
+)]
 pub struct TraceContextError;
 
 impl TraceContext {

@@ -163,29 +163,37 @@ impl Rules {
 #[non_exhaustive]
 pub enum SpecError {
     /// The period of the intensity is zero.
-    #[error("the period of the restart intensity is zero")]
+    #[error("the period of the restart `intensity` must be greater than zero")]
     ZeroPeriod,
     /// Two children have this id.
-    #[error("two children have the id {0:?}")]
+    #[error("two children have the id {0:?}: give one of them a different `id`")]
     DuplicateId(String),
     /// A dynamic supervisor begins without children.
-    #[error("a dynamic supervisor begins without children")]
+    #[error("a dynamic supervisor must start without children: add them with `start_child`")]
     ChildOfDynamic,
     /// More children than `max_children`.
-    #[error("more than {0} children")]
+    #[error("the supervisor has more than {0} children: raise `max_children`")]
     MaxChildren(usize),
     /// A child is significant, and the supervisor's auto-shutdown is `Never`.
-    #[error("the child {0:?} is significant, and auto-shutdown is never")]
+    #[error(
+        "the child {0:?} is significant, but its supervisor never shuts down automatically: set `auto_shutdown`"
+    )]
     SignificantUnderNever(String),
     /// A permanent child cannot be significant: it never ends for good.
-    #[error("the child {0:?} is permanent and significant")]
+    #[error(
+        "the child {0:?} is significant, so it must be transient or temporary instead of permanent"
+    )]
     SignificantPermanent(String),
     /// Its backoff has a zero base, a maximum below the base, or a jitter outside of 0 to 1.
-    #[error("the backoff of the child {0:?} is out of bounds")]
+    #[error(
+        "the backoff of the child {0:?} is invalid: the base must be above zero, the maximum at least the base, and the jitter 0 to 1"
+    )]
     BadBackoff(String),
     /// The child has a slot for handed-over state, and may run on another node, where it could not use the
     /// slot.
-    #[error("the child {0:?} is to hand state over, and may live on another node")]
+    #[error(
+        "the child {0:?} may run on another node, but `handover` works only on the supervisor's node"
+    )]
     HandoverElsewhere(String),
 }
 
@@ -194,30 +202,30 @@ pub enum SpecError {
 #[non_exhaustive]
 pub enum ChildError {
     /// There is a child with this id already.
-    #[error("there is a child {0:?} already")]
+    #[error("the supervisor already has a child {0:?}")]
     AlreadyPresent(String),
     /// There is no child with this id, or this pid.
-    #[error("there is no child {0:?}")]
+    #[error("the supervisor has no child {0:?}")]
     NotFound(String),
     /// The child runs, or is about to; the request is for stopped children.
-    #[error("the child {0:?} is running")]
+    #[error("the child {0:?} is running: stop it first")]
     Running(String),
     /// The child is between two lives; the request is for stopped children.
-    #[error("the child {0:?} is restarting")]
+    #[error("the child {0:?} is restarting: stop it first")]
     Restarting(String),
     /// The spec is refused.
     #[error(transparent)]
     BadSpec(#[from] SpecError),
     /// The supervisor has as many children as it may.
-    #[error("there are {0} children already")]
+    #[error("the supervisor has reached its limit of {0} children: raise `max_children`")]
     MaxChildren(usize),
     /// Children of a dynamic supervisor have no ids, and are forgotten once they are stopped.
-    #[error("a dynamic supervisor knows its children by their pids")]
+    #[error("the children of a dynamic supervisor have no ids: refer to them by pid")]
     Dynamic,
     /// Too many requests wait for a child to start or stop.
-    #[error("too many requests wait")]
+    #[error("too many requests are waiting for the supervisor: try again later")]
     Busy,
     /// The supervisor is ending.
-    #[error("the supervisor is ending")]
+    #[error("the supervisor is stopping")]
     Ending,
 }

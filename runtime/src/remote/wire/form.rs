@@ -170,7 +170,7 @@ fn read<T: DeserializeOwned>(bytes: &[u8], form: Form, pass: &mut Pass) -> Resul
     if reader.finish()?.bits() == form >> VARIANT_BITS {
         Ok(value)
     } else {
-        Err(Refused::new("a value of another type was written"))
+        Err(Refused::new("the stored value has a different type"))
     }
 }
 

@@ -26,7 +26,7 @@ impl Refused {
     #[cold]
     pub(crate) fn any() -> Self {
         Self::new(
-            "its `Deserialize` asks for `deserialize_any`, which is for formats that say what follows, as do \
+            "its `Deserialize` calls `deserialize_any`, which needs a self-describing format; avoid \
              `#[serde(untagged)]`, `#[serde(tag = \"..\")]` and `serde_json::Value`",
         )
     }
@@ -34,8 +34,8 @@ impl Refused {
     #[cold]
     pub(super) fn left_out(of: &str, field: &str) -> Self {
         Self::new(format_args!(
-            "`{of}` is written without its field `{field}`, and would be read with others in its place: \
-             `#[serde(skip_serializing_if)]` is for formats with names"
+            "`{of}` is written without its field `{field}`, so other data would be read in its place: \
+             remove `#[serde(skip_serializing_if)]`, which needs a format with field names"
         ))
     }
 }

@@ -22,17 +22,19 @@ async fn restarts_and_starts_that_fail_are_logged_with_node_child_and_error() {
     first.end(ExitReason::error("bad")).unwrap();
     let second = up(&node, &supervisor, "job", Some(&first)).await;
     let of = |pid: &str| format!("node=a@h supervisor={supervisor} child=\"job\"{pid}");
-    assert_one(&listener, "INFO", "child ended", &of(&format!(" pid={first} reason=Error: bad")));
+    assert_one(&listener, "INFO", "child exited", &of(&format!(" pid={first} reason=Error: bad")));
     assert_one(&listener, "INFO", "child restarted", &of(&format!(" pid={second}")));
     assert!(second.to_string().starts_with("<0."), "{second}");
     second.crash().unwrap();
     assert_eq!(ended.await.reason, ExitReason::Shutdown);
     let error = of(" error=init failed: Error: told to fail");
-    assert_one(&listener, "WARN", "child did not start again", &error);
+    assert_one(&listener, "WARN", "child failed to restart", &error);
     let supervisor = format!("node=a@h supervisor={supervisor}");
-    assert_one(&listener, "WARN", "more restarts than allowed", &supervisor);
+    let gave_up =
+        "supervisor gives up: its children needed more restarts than allowed by `intensity`";
+    assert_one(&listener, "WARN", gave_up, &supervisor);
     let end = format!("{supervisor} reason=Shutdown cause=Intensity");
-    assert_one(&listener, "INFO", "supervisor ends", &end);
+    assert_one(&listener, "INFO", "supervisor exiting", &end);
 }
 
 #[tokio::test(start_paused = true)]
@@ -45,7 +47,12 @@ async fn a_child_that_is_killed_since_it_did_not_stop_is_logged_with_its_node() 
     let _listening = listener.listen();
     supervisor.terminate_child("held".to_owned()).await.unwrap().unwrap();
     let fields = format!("node=a@h supervisor={supervisor} child=\"held\" pid={pid}");
-    assert_one(&listener, "WARN", "killed: it did not stop in time", &fields);
+    assert_one(
+        &listener,
+        "WARN",
+        "killing a child that did not stop within its `shutdown` time",
+        &fields,
+    );
 }
 
 #[tokio::test]
@@ -59,7 +66,12 @@ async fn that_a_node_starts_no_more_children_is_logged() {
     b.shutdown().await;
     eventually("it is logged", async || !said(&listener, "child restarted").is_empty()).await;
     let fields = format!("node=a@h supervisor={supervisor} child=\"one\" peer=b@h");
-    assert_one(&listener, "INFO", "the node is shutting down: the child goes elsewhere", &fields);
+    assert_one(
+        &listener,
+        "INFO",
+        "the child's node is shutting down: starting the child on another node",
+        &fields,
+    );
 }
 
 /// The values that are dropped here panic, which is logged.
@@ -74,7 +86,7 @@ async fn a_drop_that_panics_is_logged() {
     assert_one(
         &listener,
         "WARN",
-        "what was kept for a child panicked when it was dropped",
+        "caught a panic while dropping a child's arguments or its handed-over state",
         &fields,
     );
 }

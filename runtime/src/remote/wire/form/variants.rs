@@ -270,7 +270,9 @@ fn check(pass: Pass, read: &dyn Fn(&mut Pass)) -> Result<(), Refused> {
             if short(term(1, name)) == enum_hash {
                 Ok(())
             } else {
-                Err(Refused::new(format_args!("a value of another type than `{name}` was written")))
+                Err(Refused::new(format_args!(
+                    "the stored value has a different type than `{name}`"
+                )))
             }
         }
         (Stored::Strict { .. }, _) => Err(Refused::new(

@@ -99,7 +99,7 @@ async fn envelopes_that_make_no_sense_harm_nobody_else() {
     else {
         panic!("the session ends for what was wrong");
     };
-    assert!(why.contains("is no method here"), "{why}");
+    assert!(why.contains("is not a method on this node"), "{why}");
     stranger.sees("its end", |events| matches!(events.last(), Some(Event::Down(..)))).await;
     assert_eq!(there.get().await, Ok(1));
     assert_eq!(seen.try_recv().unwrap_err(), TryRecvError::Empty);
