@@ -173,76 +173,80 @@ pub enum StartNodeError {
 }
 
 impl NodeBuilder {
-    /// Listens for other nodes at this address: `host:port`, with port 0 for any free one, unless
-    /// [`NodeBuilder::pipe`] has other addresses. Needs a cookie.
+    /// Listens for other nodes at this address. The node also needs a cookie.
+    ///
+    /// The address is `host:port`, where port 0 selects any free port. Another [`NodeBuilder::pipe`] may use a different
+    /// form of address.
     pub fn listen(mut self, address: impl Into<String>) -> Self {
         self.listen = Some(address.into());
         self
     }
 
-    /// Sets the secret that the nodes of the cluster share, as it stands in a variable or file: white
-    /// space and line ends around it do not count, nor does a byte order mark. See [`Cookie`].
+    /// Sets the secret that the nodes of the cluster share.
+    ///
+    /// You can pass the contents of a variable or file as they are: surrounding white space and a byte order mark are
+    /// ignored. See [`Cookie`].
     pub fn cookie(mut self, cookie: impl AsRef<[u8]>) -> Self {
         self.cookie = Some(Cookie::new(cookie.as_ref()));
         self
     }
 
-    /// Sets the secrets that this node accepts. With the first, it proves itself.
+    /// Sets several cookies that this node accepts. The node authenticates itself with the first.
     ///
-    /// So a cluster changes its cookie without being parted: its nodes restart one by one, first with the old and the
-    /// new one, then with the new and the old one, and then with the new one.
+    /// Use this to rotate the cookie without splitting the cluster. Restart the nodes one by one in three rounds: with
+    /// `[old, new]`, then with `[new, old]`, and then with only the new cookie.
     pub fn cookies(mut self, cookies: impl IntoIterator<Item = impl AsRef<[u8]>>) -> Self {
         let cookies = cookies.into_iter().map(|cookie| Cookie::new(cookie.as_ref()));
         self.cookie = cookies.reduce(Cookie::or);
         self
     }
 
-    /// Hides this node: it is not in the `nodes()` of others, and takes no part in their registry, groups and
-    /// caches.
+    /// Hides this node: other nodes do not list it in `nodes()`, and it shares no names, groups or caches with them.
     pub fn hidden(mut self) -> Self {
         self.hidden = true;
         self
     }
 
-    /// Names the address of a node. The program can then connect to the node by name, and the first message
-    /// to one of its pids connects to it.
+    /// Records the address of another node. The program can then connect to that node by name, and the first message to
+    /// one of its pids connects automatically.
     pub fn peer(mut self, node: impl Into<String>, address: impl Into<String>) -> Self {
         self.peers.push(Peer { node: node.into(), address: address.into(), is_kept: false });
         self
     }
 
-    /// Stays connected with a node: connects when this node starts, whether or not the other one runs, and
-    /// again after each loss of the session. The delay grows from 100 ms to 30 s, and a fifth of it is
-    /// random. [`Node::disconnect`] ends this. The log has a warning when the node cannot connect, and
-    /// another one when the reason changes.
+    /// Keeps this node connected to another: it starts trying when it starts, even if the other node is not running yet,
+    /// and reconnects whenever the session is lost.
+    ///
+    /// The delay between attempts grows from 100 ms to 30 s, with 20% jitter. [`Node::disconnect`] stops the attempts. The
+    /// node logs a warning when it cannot connect, and another whenever the reason changes.
     pub fn keep_connected(mut self, node: impl Into<String>, address: impl Into<String>) -> Self {
         self.peers.push(Peer { node: node.into(), address: address.into(), is_kept: true });
         self
     }
 
-    /// Looks for other nodes, and connects with those that it finds. May be called several times, for several ways:
-    /// `hosts:`, `dns:`, `kubernetes:`, `rancher:`, `multicast:` and `machine:`, which `docs/discovery.md` explains.
+    /// Adds a discovery strategy, and connects to the nodes that it finds. Call it repeatedly to use several strategies.
     ///
-    /// A node that is started without a strategy takes those of the variable `STARLINGS_DISCOVER`, with white space
-    /// between them.
+    /// The URL begins with `hosts:`, `dns:`, `kubernetes:`, `rancher:`, `multicast:` or `machine:`, which
+    /// `docs/discovery.md` explains. If the program sets no strategy, the node reads them from the environment variable
+    /// `STARLINGS_DISCOVER`, separated by white space.
     pub fn discover(mut self, url: impl Into<String>) -> Self {
         self.finding.urls.push(url.into());
         self
     }
 
-    /// As [`NodeBuilder::discover`], by a strategy of the program's own, or one of
+    /// Like [`NodeBuilder::discover`], but takes a strategy as a value: your own, or one from
     /// [`discovery`](crate::discovery).
     pub fn discover_by(mut self, strategy: impl Strategy) -> Self {
         self.finding.strategies.push(Arc::new(strategy));
         self
     }
 
-    /// Sets where the names of this machine are served, by one of its nodes for all: 127.0.0.1:4368. `None`: this node
-    /// takes no part in that.
+    /// Sets the address of the port mapper, through which nodes on one machine find each other by name. The default is
+    /// 127.0.0.1:4368, and `None` turns the port mapper off for this node.
     ///
-    /// Nodes that listen on a loopback address are found there by their names, without an address. With this option,
-    /// or with the strategy `machine:`, others are too. The variable `STARLINGS_NAMES` sets the same, as `IP:PORT` or
-    /// `off`.
+    /// One of the machine's nodes serves the port mapper for all of them. By default, only nodes that listen on a loopback
+    /// address register with it; other nodes do so if they set this option or use the strategy `machine:`. The environment
+    /// variable `STARLINGS_NAMES` sets the same option, as `IP:PORT` or `off`.
     pub fn port_mapper(mut self, place: impl Into<Option<SocketAddr>>) -> Self {
         self.finding.names = Some(place.into());
         self
@@ -254,39 +258,44 @@ impl NodeBuilder {
         self
     }
 
-    /// Limits the nodes that this one talks to, by their names: others are neither admitted nor dialled.
-    /// `allows` must not block. If it panics, the node is refused.
+    /// Restricts by name which nodes this one talks to: it neither accepts nor dials any others.
+    ///
+    /// `allows` must not block. If it panics, the peer is refused.
     pub fn allow_peers(mut self, allows: impl Fn(&NodeId) -> bool + Send + Sync + 'static) -> Self {
         self.allow_peers = Some(AllowPeers::new(allows));
         self
     }
 
-    /// Sets the highest version of the protocol that this node speaks; with each other node, it speaks the
-    /// highest that both have. By default, that is the highest one that this release has. Set a lower one
-    /// while the nodes are upgraded one by one and may have to go back: what later versions added is not used
-    /// then.
+    /// Sets the highest protocol version that this node uses. The default is the highest that this release supports.
+    ///
+    /// Each pair of nodes uses the highest version that both allow. Set a lower version during a rolling upgrade that you
+    /// may have to roll back; the features of later versions are then not used.
     pub fn protocol_max(mut self, version: u16) -> Self {
         self.version_max = Some(version);
         self
     }
 
-    /// Sets after how long without a message a session sends a heartbeat, and after how many missed
-    /// heartbeats a peer counts as dead. The longer times of both ends count. 1 s and 5 by default.
+    /// Configures failure detection. A session that has sent nothing for `interval` sends a heartbeat, and a peer is
+    /// considered dead after `missed_max` missed heartbeats.
+    ///
+    /// The defaults are 1 s and 5. If the two ends of a session have different settings, the longer times apply.
     pub fn heartbeat(mut self, interval: Duration, missed_max: u32) -> Self {
         self.heartbeat = Some((interval, missed_max));
         self
     }
 
-    /// Sets how many connections with each peer carry messages, 1 to 14; the smaller number of both ends
-    /// counts. 1 by default: more connections use more cores for one peer. The sender of a message decides
-    /// its connection.
+    /// Sets how many connections to each peer carry messages, from 1 (the default) to 14.
+    ///
+    /// More connections let the traffic with one peer use more cores. If the two ends differ, the smaller number applies.
+    /// All messages from one sender use the same connection.
     pub fn user_lanes(mut self, lanes: u8) -> Self {
         self.user_lanes = Some(lanes);
         self
     }
 
-    /// Chooses which outgoing data is compressed, if the peer can read that. By default, nothing is. Worth it
-    /// on networks of up to a few Gbit/s, for data that compresses. Needs the feature `lz4`.
+    /// Chooses which outgoing data is compressed, for peers that support compression. By default, nothing is.
+    ///
+    /// Compression pays off for compressible data on networks of up to a few Gbit/s. It needs the feature `lz4`.
     #[cfg(feature = "lz4")]
     pub fn compress(mut self, what: Compress) -> Self {
         self.compress = what;
@@ -304,53 +313,61 @@ impl NodeBuilder {
         self
     }
 
-    /// Closes a session that was not needed for this long, if the other node closes idle sessions too and
-    /// does not need it either. A later message opens the session again, so pids work as before. `None`:
-    /// sessions stay. 60 s with [`NodeBuilder::gossip`], `None` without. At least 10 ms; it may take a
-    /// quarter longer.
+    /// Closes a session that has not been needed for this long. A later message reopens it, so pids keep working.
     ///
-    /// A session is needed while there are links, monitors or a [`Hold`](crate::Hold) across it, while a
-    /// call, spawn or run waits for its answer, while anything is on its way, while its peer is kept
-    /// connected, and while names, groups or caches are shared over it. A node that could not open the
-    /// session again keeps it: one that does not know the other's address, or that connects only when the
-    /// program asks for it.
+    /// The other node must also close idle sessions, and must not need this one either. `None` keeps sessions open. The
+    /// default is 60 s with [`NodeBuilder::gossip`], and `None` without. The minimum is 10 ms, and the close may come up to
+    /// a quarter later than the time given.
     ///
-    /// Nothing is lost or overtaken by such a close. Actors that monitor nodes get a `NodeEvent::Down` with
-    /// [`DownReason::Idle`](crate::DownReason::Idle).
+    /// A session is needed while:
+    ///
+    /// - links, monitors or a [`Hold`](crate::Hold) cross it;
+    /// - a call, spawn or remote function call waits for its reply, or anything else is in transit;
+    /// - its peer is kept connected;
+    /// - names, groups or caches are shared over it.
+    ///
+    /// A node also keeps a session that it could not reopen, because it does not know the peer's address or connects only
+    /// on request.
+    ///
+    /// Closing an idle session neither loses nor reorders messages. Actors that monitor nodes receive a `NodeEvent::Down`
+    /// with [`DownReason::Idle`](crate::DownReason::Idle).
     pub fn close_idle(mut self, after: impl Into<Option<Duration>>) -> Self {
         self.close_idle = Some(after.into());
         self
     }
 
-    /// Sets whether this node connects to the visible peers of its peers, and tells its peers of each other.
-    /// Then each node has to be connected to one other only, and all of them become connected with each
-    /// other. If one of two nodes does not do this, the program or messages connect them. It is on, unless
-    /// the node has [`NodeBuilder::gossip`] or [`NodeBuilder::close_idle`], or an
-    /// [`NodeBuilder::auto_connect`] other than [`AutoConnect::Always`].
+    /// Sets whether this node connects to the visible peers of its peers, and introduces its peers to each other.
     ///
-    /// A lost session is made again, for up to a day, and none is closed as idle. A session that ended in
-    /// order is not made again: one whose ends were asked to disconnect, or shut down.
-    /// Source: `connect_all` of Erlang's kernel, which does not make lost sessions again.
+    /// With a full mesh, a node needs to connect to only one other node to become connected to all. If either of two nodes
+    /// turns it off, they connect only when the program or a message asks for it. It is on by default, unless the node has
+    /// [`NodeBuilder::gossip`], [`NodeBuilder::close_idle`], or an [`NodeBuilder::auto_connect`] other than
+    /// [`AutoConnect::Always`].
+    ///
+    /// The mesh tries to restore a lost session for up to a day, and no session is closed as idle. It does not restore a
+    /// session that was closed deliberately, by a disconnect or a shutdown.
+    /// Source: `connect_all` of Erlang's kernel, which does not restore lost sessions.
     pub fn full_mesh(mut self, is_wanted: bool) -> Self {
         self.full_mesh = Some(is_wanted);
         self
     }
 
-    /// Sets the address at which other nodes reach this one, if it is not the one that the node listens on: a
-    /// name or number behind a wildcard address, or a forwarded port. Nodes tell each other this address.
+    /// Sets the address at which other nodes reach this one, and which they pass on to each other.
     ///
-    /// Without it, they tell the address that the node listens on: as a number, or with the host name that
-    /// [`NodeBuilder::listen`] was given, if the certificate of the node has that name and is checked for it.
-    /// A node that listens on all addresses of its host tells the one at which its peers see it; with gossip, it has to
-    /// advertise one.
+    /// Use it when that address differs from the listening address, as with a wildcard address or a forwarded port.
+    ///
+    /// By default, the node advertises its listening address as an IP address. It uses the host name that was given to
+    /// [`NodeBuilder::listen`] instead if its certificate has that name and is verified against it. A node that listens
+    /// on all interfaces advertises the address at which its peers see it, but with gossip it must call this method.
     pub fn advertise(mut self, address: impl Into<String>) -> Self {
         self.advertise = Some(address.into());
         self
     }
 
-    /// Sets which nodes agree on [tables](crate::tables), locks and strong names: `.tables(["shop@h1", "shop@h2",
-    /// "shop@h3"])`, the same on all nodes. A [`TablesConfig`] also has a file. Without this, the node has tables of its own,
-    /// in memory. Neither the start of the node nor `ready` waits for a quorum.
+    /// Sets the voters of the Raft group that replicates [tables](crate::tables), locks and strong names.
+    ///
+    /// Give every node the same list, as in `.tables(["shop@h1", "shop@h2", "shop@h3"])`. Pass a [`TablesConfig`] to also
+    /// store the tables in a file. Without this option, the node has its own tables, in memory. Neither the start of the
+    /// node nor `ready` waits for a quorum.
     pub fn tables(mut self, config: impl Into<TablesConfig>) -> Self {
         self.tables = Some(config.into());
         self
@@ -393,16 +410,17 @@ impl NodeBuilder {
         self
     }
 
-    /// Lets other nodes run this function on this node, and spawn it. It has the attribute `#[remote]`.
+    /// Lets other nodes run or spawn this function on this node. The function must have the attribute `#[remote]`.
     pub fn function<F: RemoteFunction>(mut self, function: F) -> Self {
         let _ = function;
         self.types.push(NodeParts::add_function::<F>);
         self
     }
 
-    /// Limits which peers may spawn or run what on this node, by the name of the peer and the wire name of
-    /// the type or function. Others get `NotAllowed`. By default, every peer may spawn whatever is spawnable.
-    /// `allows` must not block.
+    /// Restricts which peers may spawn which actor types, or run which functions, on this node.
+    ///
+    /// `allows` receives the peer's name and the name of the type or function, and must not block. A refused request fails
+    /// with `NotAllowed`. By default, every peer may use every registered type and function.
     pub fn allow_spawn(
         mut self,
         allows: impl Fn(&NodeId, &str) -> bool + Send + Sync + 'static,
@@ -411,8 +429,8 @@ impl NodeBuilder {
         self
     }
 
-    /// Reaches other nodes over something else than TCP: see [`pipe`](crate::pipe). All nodes of a cluster
-    /// use the same pipe, and addresses are those of that pipe.
+    /// Sets the transport to use instead of TCP: see [`pipe`](crate::pipe). All nodes of a cluster must use the same
+    /// transport, which also determines the form of addresses.
     ///
     /// ```no_run
     /// use starlings::pipe::UnixPipe;
@@ -429,20 +447,21 @@ impl NodeBuilder {
         self
     }
 
-    /// Has a shutdown drain the node first, for at most `time`, so that no caller notices a rolling restart.
+    /// Enables graceful shutdown: the node first drains for at most `time`, so that callers do not notice a rolling restart.
     ///
-    /// The node is not picked from groups, takes no more spawns and runs of other nodes, and starts no standby. Its
-    /// actors finish what they have, also the calls that their tasks answer. Then it leaves its groups, calls of other
-    /// nodes get `NoProc`, on which `via` waits for the successor, and the actors are stopped.
+    /// While the node drains, its actors are not picked from groups, it refuses spawns and function calls from other nodes,
+    /// and it starts no standby. Its actors finish their work, including calls that their tasks will answer. Then they
+    /// leave their groups and are stopped. From that point, calls from other nodes fail with `NoProc`, which makes `via`
+    /// wait for the successor.
     ///
-    /// Choose twice the time of the longest call, and less than what [`Node::shutdown_within`] gets. By default
-    /// actors are stopped at once, and open calls fail with `Down(Shutdown)`.
+    /// Choose twice the duration of the longest call, and less than the time given to [`Node::shutdown_within`]. By
+    /// default, actors are stopped immediately, and pending calls fail with `Down(Shutdown)`.
     pub fn drain_within(mut self, time: Duration) -> Self {
         self.drain_time = time;
         self
     }
 
-    /// Sets how many runs, actors, links and monitors each other node may have on this one.
+    /// Sets how many remote function calls, actors, links and monitors each other node may have on this one.
     pub fn peer_limits(mut self, limits: PeerLimits) -> Self {
         self.peer_limits = limits;
         self

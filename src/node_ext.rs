@@ -17,12 +17,13 @@ use crate::finding;
 use crate::inspector::{self, Inspector};
 use crate::system::{self, HeartbeatError};
 
-/// Methods of a [`Node`] that was started by [`Node::builder`](crate::StartNode::builder).
+/// Extends a [`Node`] that was started by [`Node::builder`](crate::StartNode::builder) with the cluster's features:
+/// connecting by name, readiness, scopes, tables, locks and reports.
 ///
-/// It is for [`Node`] alone, and gains methods: do not implement it.
+/// The prelude imports this trait. Do not implement it: it is meant only for [`Node`], and later releases add methods.
 pub trait NodeExt {
-    /// Connects to the node with this name, a text or a [`NodeId`]; succeeds at once if it is connected already. When
-    /// it returns, the names and groups of that node are known here, as with [`Node::connect`].
+    /// Connects to the node with this name, given as text or as a [`NodeId`]. Succeeds immediately if that node is already
+    /// connected. Like [`Node::connect`], it also waits for that node's names and groups.
     ///
     /// ```
     /// # use starlings::prelude::*;
@@ -34,15 +35,17 @@ pub trait NodeExt {
     /// ```
     ///
     /// # Errors
-    /// Awaiting it gives any [`ConnectError`](crate::ConnectError), among them `BadName` for a name that is not
+    /// Awaiting it can fail with any [`ConnectError`](crate::ConnectError), including `BadName` for a name that is not
     /// `name@host`. No session exists then.
     fn connect_to(&self, peer: impl fmt::Display) -> ConnectTo;
 
-    /// The cluster's names of a scope. Nodes see each other's names in scopes that both run: [`Names::child`].
+    /// Returns the cluster names of a scope, which is an independent namespace. Two nodes see each other's names only if
+    /// both run the scope: see [`Names::child`].
     #[must_use]
     fn names_in(&self, scope: &str) -> Names;
 
-    /// The process groups of a scope. Nodes see each other's members in scopes that both run: [`Groups::child`].
+    /// Returns the process groups of a scope, which is an independent namespace. Two nodes see each other's members only if
+    /// both run the scope: see [`Groups::child`].
     #[must_use]
     fn groups_in(&self, scope: &str) -> Groups;
 
@@ -50,30 +53,33 @@ pub trait NodeExt {
     #[must_use]
     fn address(&self) -> Option<String>;
 
-    /// Waits until the node knows the names and groups of the cluster: each strategy has looked for nodes, each node
-    /// that it is to stay connected with was reached or could not be, and what the connected ones share has arrived. A node that is alone is ready at
-    /// once.
+    /// Waits until this node has found its peers, and has received their names and groups.
     ///
-    /// So of nodes that start together, the first that is ready finds nobody, and all later ones find it. A peer that
-    /// is connected and does not answer holds this up; `tokio::time::timeout` bounds it.
+    /// That is the case when every discovery strategy has looked for nodes, every `keep_connected` peer has been tried, and
+    /// the data that the connected peers share has arrived. A node that is alone is ready immediately. If several nodes
+    /// start together, the first to be ready may therefore find no peer, but all later ones find it.
+    ///
+    /// A connected peer that does not answer delays this; use `tokio::time::timeout` to limit the wait.
     fn ready(&self) -> impl Future<Output = ()> + Send;
 
-    /// What each strategy of discovery has found: see
-    /// [`NodeBuilder::discover`](crate::NodeBuilder::discover).
+    /// Returns what each discovery strategy has found: see [`NodeBuilder::discover`](crate::NodeBuilder::discover).
     #[must_use]
     fn discovery(&self) -> Vec<StrategyStatus>;
 
-    /// Changes how often the node sends a heartbeat, and after how many missed ones a peer counts as dead,
-    /// for the sessions that are up and for later ones. The longer times of both ends count, as with
-    /// [`NodeBuilder::heartbeat`](crate::NodeBuilder::heartbeat). The change itself ends no session.
+    /// Changes the heartbeat interval, and the number of missed heartbeats after which a peer is considered dead.
+    ///
+    /// The change applies to existing and future sessions, and does not itself close any. If the two ends of a session
+    /// differ, the longer times apply, as with [`NodeBuilder::heartbeat`](crate::NodeBuilder::heartbeat).
     ///
     /// # Errors
     /// Any [`HeartbeatError`]; nothing has changed.
     fn set_heartbeat(&self, interval: Duration, missed_max: u32) -> Result<(), HeartbeatError>;
 
-    /// The actor that answers questions about a node, this one or another: its actors, its supervision tree,
-    /// its counts. Of another node whose program blocks all its threads, this gives a stand-in after 1 s.
-    /// [`NodeExt::report`] tells more.
+    /// Returns the inspector of this node or another: the actor that answers questions about that node's actors,
+    /// supervision tree and counters.
+    ///
+    /// If another node's program has blocked all its threads, this returns a substitute after 1 s. [`NodeExt::report`]
+    /// provides more detail.
     ///
     /// # Errors
     /// There is no session with that node, or it has no inspector.
@@ -82,14 +88,15 @@ pub trait NodeExt {
         of: &NodeId,
     ) -> impl Future<Output = Result<Pid<Inspector>, CallError>> + Send;
 
-    /// The tables of this node, for all that the next four methods do not offer: leases, the voters, `reform`.
+    /// Returns this node's [`Tables`], for operations that have no shortcut in this trait, such as leases, `voters` and
+    /// `reform`.
     #[must_use]
     fn tables(&self) -> Tables;
 
     /// Opens a table: see [`Tables::open`].
     ///
     /// # Errors
-    /// As there.
+    /// The same as [`Tables::open`].
     fn open_table<K: TableKey, V: Serialize + DeserializeOwned>(
         &self,
         name: &str,
@@ -98,10 +105,10 @@ pub trait NodeExt {
         async move { tables.open(name).await }
     }
 
-    /// Runs a transaction over tables: see [`Tables::transaction`].
+    /// Runs a transaction over any tables: see [`Tables::transaction`].
     ///
     /// # Errors
-    /// As there.
+    /// The same as [`Tables::transaction`].
     fn transaction<T: Send>(
         &self,
         body: impl FnMut(&mut Tx<'_>) -> Result<T, TableError> + Send,
@@ -110,15 +117,15 @@ pub trait NodeExt {
         async move { tables.transaction(body).await }
     }
 
-    /// Asks for a lock on some keys: see [`Tables::lock`].
+    /// Acquires a distributed lock on one or more keys: see [`Tables::lock`].
     fn lock(&self, keys: impl IntoIterator<Item = impl Into<String>>) -> Locking {
         self.tables().lock(keys)
     }
 
-    /// Gives an actor of this node a name with one owner at every moment: see [`Tables::register_strong`].
+    /// Gives a local actor a strong name, which never has more than one owner: see [`Tables::register_strong`].
     ///
     /// # Errors
-    /// As there.
+    /// The same as [`Tables::register_strong`].
     fn register_strong(
         &self,
         name: &str,
@@ -128,11 +135,11 @@ pub trait NodeExt {
         async move { tables.register_strong(name, &pid).await }
     }
 
-    /// Asks a node for rows about itself, this one or another. It answers also while its program blocks all its
-    /// threads.
+    /// Requests a report, which is a table of diagnostic rows, from this node or another. A node answers even while its
+    /// program has blocked all its threads.
     ///
-    /// Each node has `node`, `actors`, `tree`, `events`, `sessions` and more: see `docs/reports.md`. A program adds its own
-    /// with [`Reports`](crate::inspection::Reports).
+    /// Every node has the reports `node`, `actors`, `tree`, `events`, `sessions` and more: see `docs/reports.md`. A program
+    /// can add its own with [`Reports`](crate::inspection::Reports).
     ///
     /// ```
     /// # use starlings::prelude::*;
@@ -154,11 +161,11 @@ pub trait NodeExt {
         query: impl Into<Query>,
     ) -> impl Future<Output = Result<Report, ReportError>> + Send;
 
-    /// What the services of a node hold, this one or another: names and groups by scope, and which nodes do not have
-    /// all of it yet.
+    /// Returns what the services of this node or another hold: the names and groups of each scope, and which peers have
+    /// not received all of them yet.
     ///
     /// # Errors
-    /// Any [`CallError`] of the question.
+    /// Any [`CallError`] of the request.
     fn holdings(&self, of: &NodeId)
     -> impl Future<Output = Result<Vec<Holding>, CallError>> + Send;
 }

@@ -65,7 +65,23 @@ const VERSION: u32 = 1;
 /// Entries that [`Cache::try_clear`] and [`Cache::put_all`] change at once. Count. Others can use the cache in between.
 const CHANGED_AT_ONCE: usize = 256;
 
-/// A cache, as seen from one node. Cheap to clone.
+/// This node's replica of a distributed, eventually consistent key-value cache.
+///
+/// Use a cache for data that every node reads often and that may be briefly stale, such as sessions, prices or rate
+/// limits. For data on which nodes must never disagree, use a table instead. Open a cache with `node.open_cache(name)`
+/// on each node that needs it. The handle is cheap to clone.
+///
+/// Reads and writes act on the local replica and never wait for the network, so both sides of a partition keep
+/// working. Writes replicate in the background, and the last writer wins if they conflict. [Counters](Self::count),
+/// [sets](Self::set) and [maps](Self::map) merge concurrent changes instead.
+///
+/// Opening does not wait for the entries of other replicas, so await [`ready`](Self::ready) before you treat a key as
+/// missing. To learn that other nodes have received a write, use [`confirm`](Self::confirm).
+///
+/// # Examples
+///
+#[cfg_attr(not(doctest), doc = include_str!("examples/cache.md"))]
+#[doc(alias("CRDT", "distributed cache", "key-value store", "eventual consistency", "TTL"))]
 #[derive(Clone)]
 pub struct Cache {
     driver: Arc<Driver<State, CacheEffects>>,
@@ -237,37 +253,42 @@ impl Cache {
         Arc::clone(&self.driver) as Arc<dyn Service>
     }
 
-    /// Its name.
+    /// Returns the cache's name.
     #[must_use]
     pub fn name(&self) -> &str {
         &self.driver.effects().cache
     }
 
-    /// Waits until this node has looked for others, as `node.ready()` does, and this replica has everything that the
-    /// connected ones had when they were met. One that was lost before that is waited for, for 10 s. A node that is alone is
-    /// ready at once.
+    /// Waits until this replica has caught up with the other replicas.
+    ///
+    /// The node must have finished looking for peers, as in `node.ready()`, and this replica must have every entry that
+    /// each connected replica had when the two met. If a replica disconnects before that, this waits for it for 10 s.
+    /// A node that is alone is ready immediately.
     pub async fn ready(&self) {
         consume_budget().await;
         Services::of(self.driver.node()).met().await;
         until_ready(|| self.driver.read(State::is_whole)).await;
     }
 
-    /// Closes the cache on this node. Its entries go here, and stay on the other nodes. Handles that are left read what
-    /// there was, and change nothing; streams of changes end.
+    /// Closes the cache on this node. The entries are removed from this node, and remain on the others.
     ///
-    /// Waits until another node has the writes that only this one has, for 20 s at most. Calls of `open_cache` for the
-    /// same name wait meanwhile. Closing a cache again does nothing, even if its name has been opened again since.
+    /// Remaining handles still read the entries as they were, but cannot change them. Streams of changes end.
+    ///
+    /// This waits for up to 20 s until another node has received the writes that only this node has. Meanwhile, calls of
+    /// `open_cache` for the same name wait. Closing a cache a second time does nothing, even if its name has been opened
+    /// again since.
     ///
     /// # Cancel safety
-    /// Once polled, the closing goes on even if the caller is gone.
+    /// Once polled, the closing continues even if the future is dropped.
     ///
     /// # Errors
-    /// `NotStarted` if the node is shutting down. `Storage` if its file does not take the latest changes: it stays open.
+    /// `NotStarted` if the node is shutting down. `Storage` if the latest changes cannot be saved to the cache's file; the
+    /// cache then stays open.
     pub async fn close(self) -> Result<(), CacheError> {
         open::close(self).await
     }
 
-    /// The entry of a key, read from a local table without a message or a copy.
+    /// Returns the entry of a key from the local replica, without copying its value.
     #[must_use]
     pub fn entry(&self, key: &[u8]) -> Option<CacheEntry> {
         self.find(key).map(CacheEntry)
@@ -277,18 +298,18 @@ impl Cache {
         self.read_now(self.table.get(key)?).map(|entry| entry.0)
     }
 
-    /// The value of a key, read from a local table without a message.
+    /// Returns the value of a key from the local replica.
     ///
-    /// A value is read as the type that it was put as. Integers of another size do, if they are signed, or not, as
-    /// those were; so does a struct with the same types in the same order.
+    /// Read a value as the type that it was written with. An integer type of another size also works if it has the same
+    /// signedness, and so does a struct with the same field types in the same order.
     ///
     /// # Errors
-    /// `BadValue`: what is stored is not a `T`.
+    /// `BadValue` if the stored value is not a `T`.
     pub fn get<T: DeserializeOwned>(&self, key: &str) -> Result<Option<T>, CacheError> {
         self.entry(key.as_bytes()).map(|entry| entry.read()).transpose()
     }
 
-    /// A copy of the bytes of a key. [`Cache::entry`] reads them where they are.
+    /// Returns a copy of a key's value as bytes. [`Cache::entry`] reads them without copying.
     #[must_use]
     pub fn get_bytes(&self, key: &[u8]) -> Option<Arc<[u8]>> {
         self.find(key).map(|entry| entry.value().into())
@@ -300,22 +321,22 @@ impl Cache {
         self.find(key.as_bytes()).is_some()
     }
 
-    /// Sets a key, here at once, and pushes it to all replicas.
+    /// Sets a key in the local replica immediately, and sends the write to all other replicas.
     ///
-    /// Of two writes that did not know of each other the later one by hybrid clock is read, the same
-    /// on all replicas; a write that was made after another one was seen always wins over it.
+    /// If two writes are concurrent, all replicas choose the same one: the later by hybrid logical clock (last writer
+    /// wins). A write always wins over the writes that its node had already seen.
     ///
     /// # Errors
-    /// `BadValue` if it does not serialize, or leaves out a field by `#[serde(skip_serializing_if)]`, `Refused`, and
-    /// `NotOpen`; nothing is changed.
+    /// `BadValue` if the value does not serialize, or omits a field through `#[serde(skip_serializing_if)]`. `Refused` if
+    /// a limit is exceeded, and `NotOpen` if the cache is closed. Nothing is changed.
     pub fn put<T: Serialize + ?Sized>(&self, key: &str, value: &T) -> Result<(), CacheError> {
         self.put_value(key, value, None)
     }
 
-    /// As [`Cache::put`]; the entry lives for `ttl` on every replica, whatever the clocks of the nodes show.
+    /// Like [`Cache::put`], but the entry expires after `ttl` on every replica, even if the nodes' clocks differ.
     ///
     /// # Errors
-    /// As [`Cache::put`].
+    /// The same as [`Cache::put`].
     pub fn put_with_ttl<T: Serialize + ?Sized>(
         &self,
         key: &str,
@@ -328,7 +349,7 @@ impl Cache {
     /// Sets a key, for a time or for ever.
     ///
     /// # Errors
-    /// As [`Cache::put`].
+    /// The same as [`Cache::put`].
     #[deprecated = "use `put_with_ttl`, or `put` in place of `None`"]
     pub fn put_for<T: Serialize + ?Sized>(
         &self,
@@ -369,10 +390,10 @@ impl Cache {
         self.write(key.as_bytes(), &value, form, ttl)
     }
 
-    /// Sets many keys. All are looked at before the first one is put.
+    /// Sets many keys. All entries are encoded and checked against the limits before the first one is written.
     ///
     /// # Errors
-    /// As [`Cache::put`].
+    /// The same as [`Cache::put`].
     pub fn put_all<K: AsRef<str>, T: Serialize>(
         &self,
         entries: impl IntoIterator<Item = (K, T)>,
@@ -397,8 +418,9 @@ impl Cache {
         })
     }
 
-    /// Has an entry live for `ttl` from now on, on every replica; `false` if the key has no value, or is a counter. It is
-    /// a write, of the value that this node sees.
+    /// Makes an entry expire `ttl` from now, on every replica. Returns `false` if the key has no value, or is a counter.
+    ///
+    /// This counts as a write of the value that this node currently sees.
     ///
     /// # Errors
     /// `NotOpen`.
@@ -406,7 +428,7 @@ impl Cache {
         self.put_again(key, Some(ttl))
     }
 
-    /// As [`Cache::set_ttl`]; the entry does not expire.
+    /// Like [`Cache::set_ttl`], but makes the entry never expire.
     ///
     /// # Errors
     /// `NotOpen`.
@@ -437,7 +459,7 @@ impl Cache {
         Ok(false)
     }
 
-    /// Sets a key to bytes, here at once, and pushes it to all replicas.
+    /// Like [`Cache::put`], for a key and a value that are raw bytes.
     ///
     /// # Errors
     /// `Refused` and `NotOpen`; nothing is changed.
@@ -461,11 +483,12 @@ impl Cache {
         Ok(self.apply(|state, now, outbox| state.put(now, key, &put, outbox))??)
     }
 
-    /// Sets a key if it has no value on this node; `false` if it has one. Atomic here: of two nodes that do so at
-    /// once, both may set it, and the later write is read.
+    /// Sets a key only if it has no value on this node. Returns `false` if it has one.
+    ///
+    /// This is atomic only on this node. If two nodes call it concurrently, both may succeed, and the later write wins.
     ///
     /// # Errors
-    /// As [`Cache::put`].
+    /// The same as [`Cache::put`].
     pub fn put_if_absent<T: Serialize + ?Sized>(
         &self,
         key: &str,
@@ -475,7 +498,7 @@ impl Cache {
         self.write_new(key.as_bytes(), &Put { value: &value, form, ttl: None })
     }
 
-    /// As [`Cache::put_if_absent`]; the entry lives for `ttl`. So a request that comes twice is known for that long:
+    /// Like [`Cache::put_if_absent`], but the entry expires after `ttl`. Use it to detect duplicate requests:
     ///
     /// ```
     /// # use std::time::Duration;
@@ -488,7 +511,7 @@ impl Cache {
     /// ```
     ///
     /// # Errors
-    /// As [`Cache::put`].
+    /// The same as [`Cache::put`].
     pub fn put_if_absent_for<T: Serialize + ?Sized>(
         &self,
         key: &str,
@@ -499,10 +522,10 @@ impl Cache {
         self.write_new(key.as_bytes(), &Put { value: &value, form, ttl: Some(ttl) })
     }
 
-    /// As [`Cache::put_if_absent`], for bytes.
+    /// Like [`Cache::put_if_absent`], for raw bytes.
     ///
     /// # Errors
-    /// As [`Cache::put_bytes`].
+    /// The same as [`Cache::put_bytes`].
     pub fn put_bytes_if_absent(
         &self,
         key: &[u8],
@@ -516,13 +539,16 @@ impl Cache {
         Ok(self.apply(|state, now, outbox| state.replace(now, key, None, put, outbox))??)
     }
 
-    /// Changes a value, atomically on this node, and gives what `change` made of it. `change` may run more than once,
-    /// as others may write meanwhile; if it gives `None`, the key is removed. An entry keeps the time that it has left.
+    /// Replaces a value with the result of `change`, atomically on this node, and returns that result.
+    ///
+    /// If `change` returns `None`, the key is removed. `change` may run more than once, because others may write to the
+    /// key meanwhile. The entry keeps its remaining time to live.
     ///
     /// A counter stays a counter: the difference is added to it, as by [`Cache::count`].
     ///
     /// # Errors
-    /// As [`Cache::put`], and `BadValue` if what is stored is not a `T`. For a counter, as [`Cache::count`].
+    /// The errors of [`Cache::put`], and `BadValue` if the stored value is not a `T`. For a counter, the errors of
+    /// [`Cache::count`].
     pub fn update<T: Serialize + DeserializeOwned>(
         &self,
         key: &str,
@@ -564,18 +590,20 @@ impl Cache {
         Ok(self.apply(|state, now, outbox| state.count_to(now, counter, sum, outbox))??)
     }
 
-    /// Adds to a counter, here at once, and for all replicas; gives what it comes to here. What nodes add at the same
-    /// time adds up, also in a partition. [`Cache::get`] reads a counter as `i64`; [`Cache::put`] replaces it.
+    /// Adds `change` to a replicated counter, and returns the counter's new value on this node.
+    ///
+    /// Concurrent additions from different nodes are all counted, even across a partition. [`Cache::get`] reads a counter
+    /// as an `i64`, and [`Cache::put`] replaces it. If the total of all nodes exceeds the range of `i64`, it saturates.
     ///
     /// # Errors
-    /// As [`Cache::put`], and `BadValue` if the key has another value. `Refused` if what this node has counted would leave
-    /// the range of `i64`; what all nodes have counted reads as the end of that range if it is beyond.
+    /// The errors of [`Cache::put`]. `BadValue` if the key holds a value that is not a counter. `Refused` if this node's
+    /// own share of the counter would overflow an `i64`.
     pub fn count(&self, key: &str, change: i64) -> Result<i64, CacheError> {
         self.add(key, change, None)
     }
 
-    /// As [`Cache::count`]; a counter that begins with it lives for `ttl`, and one that is there keeps the time that it has
-    /// left. So a rate limit is:
+    /// Like [`Cache::count`], but a counter that this call creates expires after `ttl`. An existing counter keeps its
+    /// remaining time to live. Use it for a rate limit:
     ///
     /// ```
     /// # use std::time::Duration;
@@ -587,7 +615,7 @@ impl Cache {
     /// ```
     ///
     /// # Errors
-    /// As [`Cache::count`].
+    /// The same as [`Cache::count`].
     pub fn count_for(&self, key: &str, change: i64, ttl: Duration) -> Result<i64, CacheError> {
         self.add(key, change, Some(ttl))
     }
@@ -600,10 +628,10 @@ impl Cache {
         })
     }
 
-    /// Removes a key, and gives its value.
+    /// Removes a key, and returns its value.
     ///
     /// # Errors
-    /// `BadValue` if what is stored is not a `T`, and `NotOpen`; it stays.
+    /// `BadValue` if the stored value is not a `T`, and `NotOpen`. The key is not removed.
     pub fn take<T: DeserializeOwned>(&self, key: &str) -> Result<Option<T>, CacheError> {
         while let Some(entry) = self.find(key.as_bytes()) {
             let value = CacheEntry(entry.clone()).read()?;
@@ -623,18 +651,20 @@ impl Cache {
         })
     }
 
-    /// Removes what is seen of a key, here at once, and tells all replicas; `false` if there is nothing, and if the cache is
-    /// closed, which [`Cache::try_remove`] tells apart. A put that did not know of the removal wins over it.
+    /// Removes a key from the local replica immediately, and sends the removal to all other replicas.
+    ///
+    /// Only the writes that this node has seen are removed, so a concurrent put wins over the removal. Returns `false` if
+    /// the key has no value or the cache is closed; [`Cache::try_remove`] distinguishes the two cases.
     pub fn remove(&self, key: &str) -> bool {
         self.remove_bytes(key.as_bytes())
     }
 
-    /// As [`Cache::remove`], for any key.
+    /// Like [`Cache::remove`], for a key that is raw bytes.
     pub fn remove_bytes(&self, key: &[u8]) -> bool {
         self.try_remove_bytes(key).unwrap_or(false)
     }
 
-    /// As [`Cache::remove`], but a closed cache is an error.
+    /// Like [`Cache::remove`], but fails if the cache is closed.
     ///
     /// # Errors
     /// `NotOpen`; nothing is changed.
@@ -642,20 +672,20 @@ impl Cache {
         self.try_remove_bytes(key.as_bytes())
     }
 
-    /// As [`Cache::try_remove`], for any key.
+    /// Like [`Cache::try_remove`], for a key that is raw bytes.
     ///
     /// # Errors
-    /// As [`Cache::try_remove`].
+    /// The same as [`Cache::try_remove`].
     pub fn try_remove_bytes(&self, key: &[u8]) -> Result<bool, CacheError> {
         self.apply(|state, now, outbox| {
             state.remove(key, outbox).is_some_and(|entry| !entry.is_over(now.at))
         })
     }
 
-    /// Removes all entries that are seen, one after the other, for all replicas.
+    /// Removes every entry that this node has seen, on all replicas. The entries are removed one by one, not atomically.
     ///
     /// # Errors
-    /// `NotOpen`. If the cache is closed meanwhile, some entries are removed.
+    /// `NotOpen`. If the cache is closed during the call, only some of the entries are removed.
     pub fn try_clear(&self) -> Result<(), CacheError> {
         self.check_open()?;
         self.apply_all(self.table.entries().collect(), |state, _, some, outbox| {
@@ -670,7 +700,7 @@ impl Cache {
         let _ = self.try_clear();
     }
 
-    /// The keys at this moment, in order. Keys that are not text are left out.
+    /// Returns the current keys in sorted order. Keys that are not UTF-8 are omitted.
     #[must_use]
     pub fn keys(&self) -> Vec<String> {
         let text = |entry: Entry| std::str::from_utf8(entry.key()).ok().map(ToOwned::to_owned);
@@ -679,7 +709,8 @@ impl Cache {
         keys
     }
 
-    /// All entries, in no order. Those that change meanwhile may be read before the change or after it.
+    /// Iterates over all entries, in no particular order. An entry that changes meanwhile may appear with its old or its
+    /// new value.
     pub fn iter(&self) -> impl Iterator<Item = CacheEntry> {
         self.table.entries().filter_map(|entry| self.read_now(entry))
     }
@@ -688,10 +719,11 @@ impl Cache {
         (entry.end().is_none() || !entry.is_over(self.driver.now())).then_some(CacheEntry(entry))
     }
 
-    /// The entries whose keys start with `prefix`, in the order of keys.
+    /// Returns the entries whose keys start with `prefix`, in key order.
     ///
-    /// The first call on a cache sorts all keys, some million a second; their order is kept from then on. Others can use
-    /// the cache meanwhile. Entries that change during the call may be read before the change or after it.
+    /// The first call on a cache sorts all keys, at about a million keys per second, and the cache maintains that order
+    /// from then on. Others can use the cache meanwhile. An entry that changes during the call may appear with its old or
+    /// its new value.
     #[must_use]
     pub fn prefix(&self, prefix: &[u8]) -> Vec<CacheEntry> {
         let behind = key_behind(prefix);
@@ -699,7 +731,7 @@ impl Cache {
         self.sorted((End::Included(prefix), end))
     }
 
-    /// The entries whose keys lie in a range, in the order of keys. As [`Cache::prefix`].
+    /// Returns the entries whose keys are within a range, in key order. The notes on [`Cache::prefix`] apply.
     #[must_use]
     pub fn range<'a>(&self, keys: impl RangeBounds<&'a [u8]>) -> Vec<CacheEntry> {
         self.sorted((keys.start_bound().cloned(), keys.end_bound().cloned()))
@@ -709,7 +741,7 @@ impl Cache {
         self.table.range(keys).into_iter().filter_map(|entry| self.read_now(entry)).collect()
     }
 
-    /// Counts of this replica at one moment.
+    /// Returns the current statistics of this replica.
     #[must_use]
     pub fn stats(&self) -> CacheStats {
         let holding = self.service().holding();
@@ -734,9 +766,10 @@ impl Cache {
         self.table.is_empty()
     }
 
-    /// Has a local actor get a [`CacheChanged`] for every change of a key that starts with `prefix`
-    /// from now on, and gives those keys and their values at this moment: no gap, no duplicate. Ends
-    /// when the actor does. An actor that lets too many events wait gets [`CacheLagged`] instead.
+    /// Subscribes a local actor to changes of the keys that start with `prefix`, and returns their current entries.
+    ///
+    /// The actor receives a [`CacheChanged`] for every later change, with no gap or duplicate after the returned entries.
+    /// If it lets too many events queue up, it receives [`CacheLagged`] instead. The watch ends when the actor exits.
     ///
     /// # Errors
     /// `NoProc`, `TooManyWatches` and `NotOpen`; nothing is watched.
@@ -748,10 +781,10 @@ impl Cache {
         self.watch_prefix(prefix.as_bytes(), subscriber)
     }
 
-    /// As [`Cache::watch`], for keys that are no text.
+    /// Like [`Cache::watch`], for a prefix that is raw bytes.
     ///
     /// # Errors
-    /// As [`Cache::watch`].
+    /// The same as [`Cache::watch`].
     pub fn watch_prefix(
         &self,
         prefix: &[u8],
@@ -760,10 +793,10 @@ impl Cache {
         self.watch_keys(Keys::Prefix(prefix.into()), subscriber.as_ref())
     }
 
-    /// As [`Cache::watch`], for one key.
+    /// Like [`Cache::watch`], for a single key.
     ///
     /// # Errors
-    /// As [`Cache::watch`].
+    /// The same as [`Cache::watch`].
     pub fn watch_key(
         &self,
         key: &str,
@@ -772,10 +805,10 @@ impl Cache {
         self.watch_bytes(key.as_bytes(), subscriber)
     }
 
-    /// As [`Cache::watch`], for one key that is no text.
+    /// Like [`Cache::watch`], for a single key that is raw bytes.
     ///
     /// # Errors
-    /// As [`Cache::watch`].
+    /// The same as [`Cache::watch`].
     pub fn watch_bytes(
         &self,
         key: &[u8],
@@ -784,7 +817,7 @@ impl Cache {
         self.watch_keys(Keys::One(key.into()), subscriber.as_ref())
     }
 
-    /// Ends a watch; `false` if there is none.
+    /// Cancels a watch. Returns `false` if it does not exist.
     pub fn unwatch(&self, watch: WatchId) -> bool {
         self.driver.apply(|state, _, _| state.unwatch(watch.0))
     }

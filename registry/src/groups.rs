@@ -29,7 +29,18 @@ use crate::proto::groups::{
 pub use fanout::fanout;
 pub use pick::Pick;
 
-/// The groups of one scope, as seen from one node. Cheap to clone.
+/// Process groups: named sets of actors on any nodes. `node.groups()` returns this handle, which is cheap to clone.
+///
+/// Use a group as a worker pool with [`pick_as`](Self::pick_as), as a pub/sub topic with [`cast_all`](Self::cast_all), or
+/// to track presence with [`monitor`](Self::monitor). An actor [joins](Self::join) on its own node, and leaves when it exits.
+///
+/// Lookups read this node's replica, and never wait for the network. The replica is eventually consistent: a join on
+/// another node appears a moment later, and the members on a lost node are removed.
+///
+/// # Examples
+///
+#[cfg_attr(not(doctest), doc = include_str!("examples/groups.md"))]
+#[doc(alias("process group", "broadcast", "pubsub", "presence", "router"))]
 #[derive(Clone)]
 pub struct Groups(Arc<Driver<State, GroupsEffects>>);
 
@@ -172,16 +183,19 @@ impl Groups {
         }
     }
 
-    /// The server of a scope, to stand under a supervisor. It may be killed at any time: members and monitors are
-    /// kept, and what it missed meanwhile is made up for. When its supervisor stops it, the node leaves the scope.
+    /// Returns the child spec of the server for a scope, which is an independent namespace of groups. Add it to a
+    /// supervisor on each node that uses the scope.
+    ///
+    /// The server may be killed at any time: members and monitors are kept, and it catches up after its restart. When its
+    /// supervisor stops it, the node leaves the scope.
     #[must_use]
     pub fn child(scope: &str) -> ChildSpec {
         GroupsEffects::child(scope)
     }
 
-    /// Makes a local actor a member; joined n times, it must leave n times. It leaves when it ends.
+    /// Adds a local actor to a group. An actor that joins n times must leave n times, and leaves all groups when it exits.
     ///
-    /// Seen here when this returns, elsewhere shortly after. Source: `pg:join/3`.
+    /// The new member is visible on this node when the call returns, and on other nodes shortly after. Source: `pg:join/3`.
     ///
     /// # Errors
     /// Any [`GroupsError`]; nothing is changed.
@@ -189,7 +203,8 @@ impl Groups {
         self.join_with(group, pid, Metadata::EMPTY)
     }
 
-    /// As [`Groups::join`], with metadata for those who choose among the members. A later join replaces it.
+    /// Like [`Groups::join`], with metadata that callers can use to choose among the members. A later join replaces the
+    /// metadata.
     ///
     /// # Errors
     /// Any [`GroupsError`]; nothing is changed.
@@ -202,10 +217,10 @@ impl Groups {
         self.join_all(group, &[pid], metadata)
     }
 
-    /// Makes local actors members, all at once: other nodes see them together.
+    /// Adds several local actors to a group at once, so that other nodes see them join together.
     ///
     /// # Errors
-    /// Any [`GroupsError`]; nobody has joined, unless there are too many facts.
+    /// Any [`GroupsError`]. No actor has joined, except that some may have if this node reached its limit of memberships.
     pub fn join_all<P: AsRef<AnyPid>>(
         &self,
         group: &str,
@@ -229,7 +244,7 @@ impl Groups {
         })
     }
 
-    /// Takes back one join. Source: `pg:leave/3`.
+    /// Undoes one join. Source: `pg:leave/3`.
     ///
     /// # Errors
     /// Any [`GroupsError`]; nothing is changed.
@@ -238,18 +253,19 @@ impl Groups {
         Ok(self.0.apply(|state, _, outbox| state.leave(&group, &pid, outbox))?)
     }
 
-    /// The members of a group on all connected nodes at this moment. The cost does not depend on the size of the
-    /// group, also while others join. Read from a table, without a message.
+    /// Returns a snapshot of a group's members on all connected nodes, from the local replica.
+    ///
+    /// The cost does not depend on the size of the group, even while other actors are joining.
     #[must_use]
     pub fn look(&self, group: &str) -> Members {
         let found = self.0.effects().table.get(group);
         found.map(|group| group.members()).unwrap_or_default()
     }
 
-    /// The members of a group on all connected nodes, each once, in the order of pids.
+    /// Returns the members of a group on all connected nodes, without duplicates and sorted by pid.
     ///
-    /// The list is made by the first reader after a change: [`Groups::look`] is quicker for large groups that
-    /// change. Source: `pg:get_members/2`.
+    /// The first reader after each change rebuilds the list, so [`Groups::look`] is faster for large groups that change
+    /// often. Source: `pg:get_members/2`.
     #[must_use]
     pub fn members(&self, group: &str) -> Arc<[AnyPid]> {
         self.group(group).map_or_else(Arc::default, |group| group.list())
@@ -261,7 +277,7 @@ impl Groups {
         self.look(group).iter().map(|pid| self.0.node().pid(&pid)).collect()
     }
 
-    /// The members that live on this node. Source: `pg:get_local_members/2`.
+    /// Returns the members that run on this node. Source: `pg:get_local_members/2`.
     #[must_use]
     pub fn local_members(&self, group: &str) -> Vec<AnyPid> {
         self.look(group).on(self.0.node().instance()).iter().collect()
@@ -280,9 +296,11 @@ impl Groups {
         self.list()
     }
 
-    /// Has a local actor get a [`GroupEvent`] for every change of a group from now on, and gives the members at this
-    /// moment: no gap, no duplicate. Ends when the actor does. An actor that lets too many events wait gets
-    /// [`GroupLagged`] instead. Source: `pg:monitor/2`.
+    /// Subscribes a local actor to changes of a group's membership, and returns the current members.
+    ///
+    /// The actor receives a [`GroupEvent`] for every later change, with no gap or duplicate after the returned members. If
+    /// it lets too many events queue up, it receives [`GroupLagged`] instead. The monitor ends when the actor exits.
+    /// Source: `pg:monitor/2`.
     ///
     /// # Errors
     /// Any [`GroupsError`]; nothing is monitored.
@@ -295,7 +313,7 @@ impl Groups {
         Ok((monitor, members.into_iter().map(|(_, pid)| pid).collect()))
     }
 
-    /// As [`Groups::monitor`], for all groups of the scope. Source: `pg:monitor_scope/1`.
+    /// Like [`Groups::monitor`], for all groups of the scope. Source: `pg:monitor_scope/1`.
     ///
     /// # Errors
     /// Any [`GroupsError`]; nothing is monitored.
@@ -306,18 +324,19 @@ impl Groups {
         self.subscribe(None, subscriber.as_ref())
     }
 
-    /// Ends a monitor; `false` if there is none.
+    /// Cancels a monitor. Returns `false` if it does not exist.
     pub fn demonitor(&self, monitor: MonitorId) -> bool {
         self.0.apply(|state, _, _| state.demonitor(monitor))
     }
 
-    /// Sends a cast to all members: one message to each node that has any, not one to each member.
+    /// Broadcasts a cast to all members, and returns the number of nodes that it was sent to.
     ///
-    /// Not ordered with casts sent to single members. A member that is full misses it, and its node counts that.
-    /// Gives the number of nodes that it went to: those that cannot be reached, or whose lane is full, miss it.
+    /// One message goes to each node that has members, instead of one to each member. The broadcast is not ordered with
+    /// casts to individual members. A node misses it if that node is unreachable or the send queue to it is full. A member
+    /// misses it if its mailbox is full, which its node counts.
     ///
     /// # Errors
-    /// The message does not encode; nothing was sent.
+    /// The message cannot be encoded; nothing was sent.
     pub fn cast_all<A: Remote>(
         &self,
         group: &str,
@@ -337,8 +356,10 @@ impl Groups {
         Ok(sent.count())
     }
 
-    /// Calls all members at once, and gives one answer or error for each, in the order of pids. Each call has its own
-    /// timeout. The calls to one node share a lane, and those that do not fit into it fail with `Overloaded`.
+    /// Calls all members concurrently, and returns a reply or an error for each, sorted by pid.
+    ///
+    /// Each call has its own timeout. The calls to one node share a send queue, and those that do not fit into it fail
+    /// with `Overloaded`.
     ///
     /// # Cancel safety
     /// When the future is dropped, calls that were sent may still be carried out.

@@ -41,7 +41,21 @@ use standby::Watchers;
 pub use standby::{STANDBYS_SCOPE, Standbys, candidates};
 pub use via::Via;
 
-/// The names of one scope, as seen from one node. Cheap to clone.
+/// The cluster's registry, in which a name identifies one actor. `node.names()` returns this handle, which is cheap to
+/// clone.
+///
+/// [`register`](Self::register) names an actor until it exits, and [`find`](Self::find) looks it up from any node.
+/// [`via`](Self::via) returns an address that follows the name from one owner to the next. For a name that fails over to
+/// another node, use a cluster singleton ([`ChildSpec::cluster_name`]).
+///
+/// Registering does not wait for other nodes, so both sides of a network partition can register the same name (split
+/// brain). When they reconnect, one actor keeps the name, and by default the other exits. [`claim`](Self::claim) has
+/// options for resolving the conflict differently.
+///
+/// # Examples
+///
+#[cfg_attr(not(doctest), doc = include_str!("examples/names.md"))]
+#[doc(alias("registry", "global", "receptionist"))]
 #[derive(Clone)]
 pub struct Names(Arc<Driver<State, NamesEffects>>);
 
@@ -164,18 +178,21 @@ impl Names {
         Self(NamesEffects::scope(node, scope))
     }
 
-    /// The server of a scope, to stand under a supervisor. It may be killed at any time: names are kept, and what it
-    /// missed meanwhile is made up for. When its supervisor stops it, the node leaves the scope.
+    /// Returns the child spec of the server for a scope, which is an independent namespace of names. Add it to a supervisor
+    /// on each node that uses the scope.
+    ///
+    /// The server may be killed at any time: names are kept, and it catches up after its restart. When its supervisor
+    /// stops it, the node leaves the scope.
     #[must_use]
     pub fn child(scope: &str) -> ChildSpec {
         NamesEffects::child(scope)
     }
 
-    /// Gives a name to a local actor, unless an actor is seen to have it. The name goes when the actor ends.
+    /// Gives a cluster name to a local actor, unless this node knows of an owner. The name is freed when the actor exits.
     ///
-    /// Seen here when this returns, elsewhere shortly after. If another node registers the same name at the same
-    /// time, one of the two is left, the same on all nodes, and the other one ends with the reason `NameConflict`.
-    /// [`Names::claim`] does the same for actors of all nodes, and has options. Source: `global:register_name/2`.
+    /// The name is visible on this node when the call returns, and on other nodes shortly after. If another node registers
+    /// the same name concurrently, all nodes choose the same winner, and the loser exits with the reason `NameConflict`.
+    /// [`Names::claim`] works for an actor on any node, and has options. Source: `global:register_name/2`.
     ///
     /// # Errors
     /// Any [`NamesError`]; nothing is changed.
@@ -198,16 +215,16 @@ impl Names {
         self.put(&Key::new(name)?, pid.as_ref(), metadata, on_conflict.into(), false)
     }
 
-    /// Gives a name to a local actor whoever has it. The actor that had it keeps running, without the name.
-    /// Source: `global:re_register_name/2`.
+    /// Gives a cluster name to a local actor, taking it from its current owner if there is one. The previous owner keeps
+    /// running without the name. Source: `global:re_register_name/2`.
     ///
     /// # Errors
-    /// Any [`NamesError`] but `Taken`; nothing is changed.
+    /// Any [`NamesError`] except `Taken`; nothing is changed.
     pub fn re_register(&self, name: &str, pid: &impl AsRef<AnyPid>) -> Result<(), NamesError> {
         self.put(&Key::new(name)?, pid.as_ref(), Metadata::EMPTY, Policy::default(), true)
     }
 
-    /// Gives a name to an actor of any node, with options:
+    /// Gives a cluster name to an actor on any node. Set options on the result, and then await it:
     ///
     /// ```
     /// # use starlings_registry::{Metadata, NamesError, Registry};
@@ -217,13 +234,13 @@ impl Names {
     /// ```
     ///
     /// # Errors
-    /// Awaiting it gives any [`NamesError`]. After `Call` the actor may have the name or not.
+    /// Awaiting it can fail with any [`NamesError`]. After `Call`, it is unknown whether the actor has the name.
     pub fn claim(&self, name: &str, pid: &impl AsRef<AnyPid>) -> Claim {
         Claim::new(self.clone(), name, self.0.node().bind(pid.as_ref()))
     }
 
-    /// The actor that has a name, or a new one: `spawn` starts only if nobody has the name. When two nodes do so at
-    /// once, one actor stays.
+    /// Returns the actor that has a name, or starts one with `spawn` if the name is free. If two nodes do so concurrently,
+    /// only one of the two actors survives.
     ///
     /// # Errors
     /// `Spawn`, and any other [`NamesError`] but `Taken`.
@@ -253,16 +270,16 @@ impl Names {
         Err(error)
     }
 
-    /// A name as an address: each message goes to the actor that has the name at that moment.
+    /// Returns an address that sends each message to the name's current owner.
     #[must_use]
     pub fn via<A: Actor>(&self, name: &str) -> Via<A> {
         Via::new(self.clone(), name)
     }
 
-    /// Replaces the metadata of a name, which keeps its owner. The node of the owner does it.
+    /// Replaces the metadata of a name, without changing its owner. The owner's node makes the change.
     ///
     /// # Errors
-    /// Any [`NamesError`]. After `Call` it may have been replaced or not.
+    /// Any [`NamesError`]. After `Call`, it is unknown whether the metadata was replaced.
     pub async fn set_metadata(&self, name: &str, metadata: Metadata) -> Result<(), NamesError> {
         consume_budget().await;
         let key = Key::new(name)?;
@@ -277,10 +294,10 @@ impl Names {
         }
     }
 
-    /// Takes a name from the actor that has it; the node of the owner is asked if it is not this one.
+    /// Frees a name. If its owner runs on another node, this asks that node.
     ///
     /// # Errors
-    /// Any [`NamesError`]. After `Call` the name may be free or not.
+    /// Any [`NamesError`]. After `Call`, it is unknown whether the name was freed.
     pub async fn unregister(&self, name: &str) -> Result<(), NamesError> {
         consume_budget().await;
         let key = Key::new(name)?;
@@ -292,7 +309,7 @@ impl Names {
         }
     }
 
-    /// The actor that has a name. Read from a table, without a message. Source: `global:whereis_name/1`.
+    /// Returns the owner of a name, according to the local replica. Source: `global:whereis_name/1`.
     #[must_use]
     pub fn whereis(&self, name: &str) -> Option<AnyPid> {
         let found = self.0.effects().owners.get(name)?;
@@ -300,7 +317,7 @@ impl Names {
         (!home.is_gone()).then(|| pid.clone())
     }
 
-    /// The actor that has a name, as the pid of an actor of type `A`.
+    /// Like [`Names::whereis`], but returns the pid of an actor of type `A`.
     #[must_use]
     pub fn find<A: Actor>(&self, name: &str) -> Option<Pid<A>> {
         self.whereis(name).map(|pid| self.0.node().pid(&pid))
@@ -312,7 +329,7 @@ impl Names {
         self.lookup(name).map(|(_, metadata)| metadata)
     }
 
-    /// The actor that has a name, and the metadata of the name at the same moment.
+    /// Returns the owner of a name together with the name's metadata, read atomically.
     #[must_use]
     pub fn lookup(&self, name: &str) -> Option<(AnyPid, Metadata)> {
         let (name, bind) = (Key::new(name).ok()?, |pid: &AnyPid| self.0.node().bind(pid));

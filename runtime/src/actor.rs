@@ -29,24 +29,32 @@ use crate::remote::wire::{MethodId, MethodKey};
 /// The result of `init` and of handlers. An error ends the actor, and is its exit reason.
 pub type Result<T, E = ExitReason> = std::result::Result<T, E>;
 
-/// An actor: state that handles one message at a time.
+/// State that handles one message at a time.
 ///
-/// The value itself is the state. The actor runs as one task on its node's tokio runtime.
-/// A handler that computes for long without an await delays the actor that it woke last, and callers whose
-/// answers came to the same thread, for up to 64 ms or their timeout if that is below 2 s. Such work belongs
-/// in [`Cx::task_blocking`], or in an actor with [`Actor::ON_THREAD`].
+/// Most actors get this trait from `#[actor]`. Implement it by hand for a generic type, which the macro does not support.
+///
+/// The value itself is the state, and the actor runs as one task on its node's tokio runtime. Handlers must not block.
+/// A handler that computes for a long time without awaiting also delays the actor that it woke last, and callers whose
+/// replies arrived on the same thread, for up to 64 ms, or for their timeout if that is below 2 s. Move such work into
+/// [`Cx::task_blocking`], or set [`Actor::ON_THREAD`].
+///
 /// Source: OTP `gen_server`.
+///
+/// # Examples
+///
+#[cfg_attr(not(doctest), doc = include_str!("examples/actor.md"))]
+#[doc(alias("GenServer", "gen_server"))]
 pub trait Actor: Sized + Send + 'static {
     /// The argument of `init`. Must be `Serialize` and `DeserializeOwned` for remote spawn.
     type Args: Send + 'static;
 
-    /// All messages of the actor: one enum.
+    /// The type of the actor's messages, usually an enum with a variant for each.
     type Message: Send + 'static;
 
     /// How many messages the mailbox holds. [`Actor::OVERFLOW`] says what happens to the next one.
     const CAPACITY: usize = mailbox::CAPACITY_DEFAULT;
 
-    /// What happens to a message that meets a full mailbox.
+    /// What happens to a message that arrives when the mailbox is full.
     const OVERFLOW: Overflow = Overflow::Refuse;
 
     /// Whether the actor runs on a thread of its own, where its handlers may block. Otherwise it is one task
@@ -66,26 +74,27 @@ pub trait Actor: Sized + Send + 'static {
     #[doc(hidden)]
     const STOP_KILLS: bool = false;
 
-    /// Makes the state. The spawn is answered when `init` returns; if it returns an error, there is no child.
-    /// A kill or an exit interrupts `init`; a stop takes effect after it.
+    /// Creates the state. The spawn completes when `init` returns; if `init` fails, the spawn fails and no actor remains.
+    ///
+    /// A kill or an exit signal interrupts `init`, whereas a stop takes effect after it.
     fn init(args: Self::Args, cx: &mut Cx<Self>) -> impl Future<Output = Result<Self>> + Send;
 
-    /// Handles one message. An error ends the actor with that reason.
+    /// Handles one message. Returning an error makes the actor exit with that reason.
     fn handle(
         &mut self,
         message: Self::Message,
         cx: &mut Cx<Self>,
     ) -> impl Future<Output = Result<()>> + Send;
 
-    /// Handles an event: a down, a trapped exit, a node event. Events and messages wait in one queue, in
-    /// their order of arrival. By default an event is logged and dropped.
+    /// Handles an event, such as a `Down`, a trapped exit or a node event. Events and messages share one queue, in order of
+    /// arrival. By default, the event is logged and dropped.
     fn info(&mut self, info: Info, cx: &mut Cx<Self>) -> impl Future<Output = Result<()>> + Send {
         crate::unhandled_info(cx.node(), &cx.pid(), &info);
         std::future::ready(Ok(()))
     }
 
-    /// Runs last, unless the actor ends by a kill or by an exit that it does not trap. If `terminate` panics,
-    /// the panic is the exit reason.
+    /// Runs when the actor stops, unless it is killed or receives an exit signal that it does not trap. If `terminate`
+    /// panics, the panic becomes the exit reason.
     fn terminate(
         &mut self,
         reason: &ExitReason,
@@ -95,18 +104,20 @@ pub trait Actor: Sized + Send + 'static {
         std::future::ready(())
     }
 
-    /// The method that the message is for, if that method has a guard: its index in [`Remote::methods`], or
-    /// any number if the actor stays on its own node. The message waits until [`Actor::admits`] says that the
-    /// guard holds. Waiting messages keep their order, and are handled before later ones.
-    /// `#[cast(when = ..)]` and `#[call(when = ..)]` write this function. Source: `gen_statem`'s `postpone`.
+    /// Returns a number for the message's method if that method has a guard, and `None` otherwise.
+    ///
+    /// The number is the method's index in [`Remote::methods`], or any number for an actor that is only used locally. The
+    /// message is postponed until [`Actor::admits`] returns `true` for that number. Postponed messages keep their order,
+    /// and are handled before later ones. The macro generates this function from `#[cast(when = ..)]` and
+    /// `#[call(when = ..)]`. Source: `gen_statem`'s `postpone`.
     #[must_use]
     fn guarded(message: &Self::Message) -> Option<usize> {
         let _ = message;
         None
     }
 
-    /// Whether the guard of a method holds. Called for each message of the method, and after each message
-    /// while some wait.
+    /// Whether the guard of a method currently lets messages through. It is called for each message to that method, and
+    /// after every handled message while some are postponed.
     fn admits(&self, method: usize) -> bool {
         let _ = method;
         true
@@ -129,8 +140,8 @@ pub trait Actor: Sized + Send + 'static {
         false
     }
 
-    /// Refuses a message that the mailbox dropped. The macro answers the message with `error` if it is a
-    /// call. If an actor written by hand does not do so, its caller gets a `Timeout`.
+    /// Rejects a message that the mailbox has dropped. If the message is a call, the macro's implementation replies with
+    /// `error`. A hand-written actor should do the same, or the caller gets a `Timeout`.
     fn refuse(message: Self::Message, error: CallError) {
         drop((message, error));
     }

@@ -55,7 +55,27 @@ use crate::remote::wire::{CallRef, Header};
 
 type Table<K, V> = DashMap<K, V, foldhash::fast::RandomState>;
 
-/// One running node. Cheap to clone; all clones are the same node.
+/// A running node: it hosts actors, and connects to the other nodes of a cluster.
+///
+/// Start one with `Node::builder(name)`, which `starlings::prelude` provides. A program usually has one node. A node
+/// has no global state, so a test can start several in one process. Cloning is cheap, and all clones refer to the same
+/// node.
+///
+/// | To | Use |
+/// |---|---|
+/// | start an actor here, or on another node | [`Node::spawn`], [`Node::on`] |
+/// | find an actor by its local name | [`Node::named`] |
+/// | wait for an actor to exit | [`Node::monitor`] |
+/// | stop an actor | [`Node::stop`], [`Node::drain`], [`Node::kill`] |
+/// | connect to other nodes, and list them | [`Node::connect`], [`Node::nodes`] |
+/// | shut down gracefully | [`Node::shutdown`], [`Node::shutdown_within`] |
+///
+/// Traits in the prelude add the cluster's features: `names`, `groups`, `keyed`, `open_cache`, `open_table` and `lock`.
+///
+/// # Examples
+///
+#[cfg_attr(not(doctest), doc = include_str!("examples/node.md"))]
+#[doc(alias("ActorSystem", "silo"))]
 #[derive(Clone)]
 pub struct Node(pub(crate) Arc<NodeInner>);
 
@@ -104,7 +124,7 @@ impl Node {
         self.0.me.instance()
     }
 
-    /// Counts of what happened on the node so far.
+    /// Returns the node's counters, which accumulate from its start.
     #[must_use]
     pub fn counters(&self) -> &Counters {
         &self.0.counters
@@ -117,7 +137,7 @@ impl Node {
         self.0.has_named_values
     }
 
-    /// The wire names of the types that other nodes can spawn on this one, in order.
+    /// Returns the sorted names of the actor types that other nodes can spawn on this one.
     #[must_use]
     pub fn spawnable_names(&self) -> Vec<String> {
         self.0.types.names()
@@ -137,7 +157,7 @@ impl Node {
         On { node: self.clone(), place: node.clone() }
     }
 
-    /// Types a pid, and binds it to this node: see [`Node::bind`].
+    /// Converts an untyped pid to a `Pid<A>`, and binds it to this node as [`Node::bind`] does.
     #[must_use]
     pub fn pid<A: Actor>(&self, any: &AnyPid) -> Pid<A> {
         Pid::typed(self.bind(any))
@@ -158,8 +178,8 @@ impl Node {
         Cow::Owned(AnyPid::new(self.peer(pid.instance()), pid.serial()))
     }
 
-    /// Parses a pid as people write it: `<0.7>` and `<this-node.7>` are local; `<node.7>` belongs to the
-    /// life of `node` that is connected.
+    /// Parses a pid from its text. `<0.7>` and `<this-node.7>` are local pids, and `<node.7>` refers to the currently
+    /// connected incarnation of `node`.
     ///
     /// # Errors
     /// The text is not a pid, or its node is not connected, so that the incarnation is unknown.
@@ -179,7 +199,7 @@ impl Node {
         Ok(AnyPid::new(peer, serial))
     }
 
-    /// Whether the actor is alive. For a remote pid: whether that life of its node is connected.
+    /// Whether a local actor is alive. For a remote pid, this only checks that the incarnation of its node is connected.
     #[must_use]
     pub fn is_alive(&self, pid: &AnyPid) -> bool {
         let pid = self.bound(pid);
@@ -189,7 +209,7 @@ impl Node {
         self.connected_peer(pid.node()).is_some_and(|peer| peer.instance() == pid.instance())
     }
 
-    /// Gives a local actor a name on this node. The name is freed when the actor ends.
+    /// Gives a local actor a name on this node. The name is freed when the actor exits.
     ///
     /// # Errors
     /// Any [`RegisterError`]; the names are unchanged.
@@ -206,7 +226,7 @@ impl Node {
         cell.core().list(register).unwrap_or(Err(RegisterError::NoProc))
     }
 
-    /// Frees a name; `false` if no actor held it.
+    /// Frees a local name. Returns `false` if no actor had it.
     #[must_use = "the result says whether the name was registered"]
     pub fn unregister(&self, name: &str) -> bool {
         self.0.names.unregister(name)
@@ -218,7 +238,7 @@ impl Node {
         self.0.names.find(name)
     }
 
-    /// The names of this node and the actors that hold them, by name.
+    /// Returns this node's local names and their actors, sorted by name.
     #[must_use]
     pub fn registered(&self) -> Vec<(String, AnyPid)> {
         self.0.names.list()

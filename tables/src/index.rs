@@ -30,7 +30,8 @@ const BATCH: usize = 128;
 /// stays in memory until the process ends. Later errors name no row.
 const LONG_ROWS_MAX: usize = 256;
 
-/// A second order of the rows of a table, by a key that is computed from each value. Several rows may have the same.
+/// A secondary index: it orders the rows of a table by a key that is computed from each value. Several rows may have
+/// the same index key.
 pub struct Index<I, K, V> {
     table: Table<K, V>,
     name: Arc<str>,
@@ -55,10 +56,11 @@ pub(crate) struct Declared {
 }
 
 impl<K: TableKey, V: Serialize + DeserializeOwned + 'static> Table<K, V> {
-    /// Declares an index on this node. `key_of` gives the same on all nodes, and for ever.
+    /// Declares a secondary index on this node. `key_of` must return the same key for a value on all nodes, and in all
+    /// later releases.
     ///
-    /// It is kept from [`Index::build`] on. From then on a node that has not declared it cannot write to the table: so
-    /// declare it in one release, and build it once all nodes run that.
+    /// The index is maintained once [`Index::build`] has been called. From then on, a node that has not declared it cannot
+    /// write to the table. So declare it in one release, and build it when all nodes run that release.
     ///
     /// # Errors
     /// `BadName`.
@@ -86,12 +88,13 @@ impl<K: TableKey, V: Serialize + DeserializeOwned + 'static> Table<K, V> {
 }
 
 impl<I: TableKey, K: TableKey, V: Serialize + DeserializeOwned> Index<I, K, V> {
-    /// Has all writers keep the index, and puts the rows into it that are there. Does nothing if it is built. Writes go on
-    /// meanwhile, and several nodes may do this at once.
+    /// Makes all writers maintain the index, and adds the existing rows to it. Does nothing if the index is already built.
+    ///
+    /// Writes continue meanwhile, and several nodes may call this concurrently.
     ///
     /// # Errors
-    /// As [`Tables::transaction`](crate::Tables::transaction). What is done stays, and a later call does all again.
-    /// `BadValue` and `TooLarge` name the row that cannot be read, or whose key in the index is too long.
+    /// The errors of [`Tables::transaction`](crate::Tables::transaction). Partial work is not undone, and a later call
+    /// starts over. `BadValue` and `TooLarge` name the row that cannot be read, or whose index key is too long.
     pub async fn build(&self) -> Result<(), TableError> {
         let tables = &self.table.raw.tables;
         let begin = |tx: &mut Tx<'_>| {
@@ -153,7 +156,7 @@ impl<I: TableKey, K: TableKey, V: Serialize + DeserializeOwned> Index<I, K, V> {
     /// Removes the index and its rows. The rows of the table stay.
     ///
     /// # Errors
-    /// As [`Tables::transaction`](crate::Tables::transaction). A later call removes what is left.
+    /// The same as [`Tables::transaction`](crate::Tables::transaction). A later call removes what is left.
     pub async fn remove(&self) -> Result<(), TableError> {
         self.table.raw.tables.transaction(|tx| self.mark(tx, |_| None)).await?;
         self.clear().await
@@ -182,7 +185,7 @@ impl<I: TableKey, K: TableKey, V: Serialize + DeserializeOwned> Index<I, K, V> {
     /// The rows whose keys in the index are within a range, in that order.
     ///
     /// # Errors
-    /// As [`Index::get`].
+    /// The same as [`Index::get`].
     pub fn range<R: RangeBounds<I>>(
         &self,
         keys: R,
@@ -196,7 +199,7 @@ impl<I: TableKey, K: TableKey, V: Serialize + DeserializeOwned> Index<I, K, V> {
     /// The rows whose keys in the index start with this text, in the order of those keys.
     ///
     /// # Errors
-    /// As [`Index::get`].
+    /// The same as [`Index::get`].
     pub fn starts_with(
         &self,
         start: &str,
@@ -311,11 +314,13 @@ fn own_key<I: TableKey>(row: &Row) -> Option<&[u8]> {
 }
 
 impl Tx<'_> {
-    /// The rows that have this key in an index. A row that gets or loses it meanwhile is a conflict: so a transaction can
-    /// keep keys unique.
+    /// Returns the rows that have this key in an index.
+    ///
+    /// If another write gives the key to a row or takes it from one before the commit, the transaction conflicts. A
+    /// transaction can therefore enforce unique keys.
     ///
     /// # Errors
-    /// As [`Index::get`].
+    /// The same as [`Index::get`].
     pub fn find<I, K, V, Q>(
         &mut self,
         index: &Index<I, K, V>,

@@ -28,8 +28,10 @@ pub use claim::Locking;
 /// Replaces a time that no clock can represent: some thirty years.
 const FAR: Duration = Duration::from_secs(1_000_000_000);
 
-/// Rises with each grant of a key. A store outside of the tables keeps the greatest that it has seen, and refuses writes
-/// with a lower one.
+/// A fencing token, which increases each time a key's lock is granted.
+///
+/// An external store should remember the highest token that it has seen, and reject writes that carry a lower one.
+#[doc(alias("fencing token"))]
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Token {
     /// When the group began, in microseconds since 1970. It rises when a group is reformed, or founded anew.
@@ -38,12 +40,23 @@ pub struct Token {
     pub version: u64,
 }
 
-/// A lock that was granted. Cheap to clone; it is released when the last clone is dropped. A strong name is not:
-/// it stays with its actor.
+/// A distributed lock that this node holds. `node.lock(keys)` and [`Tables::lock`] acquire one.
 ///
-/// It is lost 8 s after its node last reached a quorum, and nobody else gets it before 11 s are over. A holder can be suspended
-/// between a look at [`Lock::is_held`] and its next step. So only [`Tx::holds`], and stores that compare the
-/// [`Token`], exclude others for certain.
+/// Use a lock when two nodes doing the same work at once would cause harm. To update rows, use a
+/// [transaction](Tables::transaction) instead. Give every node the list of voters, because a node without it grants
+/// locks by itself.
+///
+/// Cloning is cheap, and the lock is released when the last clone is dropped. The lock of a strong name is an
+/// exception: it stays with its actor.
+///
+/// A lock is lost 8 s after its node last reached a quorum, and no other node can acquire it until 11 s after that
+/// contact. A holder can be paused between checking [`Lock::is_held`] and its next step. So mutual exclusion is
+/// guaranteed only by [`Tx::holds`], and by external stores that check the fencing token ([`Token`]).
+///
+/// # Examples
+///
+#[cfg_attr(not(doctest), doc = include_str!("examples/lock.md"))]
+#[doc(alias("mutex", "distributed lock", "lease", "fencing"))]
 #[derive(Debug, Clone)]
 #[must_use = "dropping this releases a lock immediately; for a strong name, which stays with its actor, `let _ =` is fine"]
 pub struct Lock(Arc<Granted>);
@@ -86,7 +99,7 @@ pub(crate) struct Holders {
 }
 
 impl Tables {
-    /// The lock on a strong name that an actor of this node has.
+    /// Returns the lock behind a strong name, if an actor on this node has that name.
     #[must_use]
     pub fn strong_lock(&self, name: &str) -> Option<Lock> {
         let granted =
@@ -115,14 +128,17 @@ impl Lock {
         lock
     }
 
-    /// Its token.
+    /// Returns the fencing token, which increases each time the lock is granted.
+    ///
+    /// A paused process can lose its lock without noticing. Send the token with every write to an external store, and have
+    /// the store reject tokens lower than the highest it has seen.
     #[must_use]
     pub fn token(&self) -> Token {
         self.0.token
     }
 
-    /// Whether nobody else can have it at this moment. On Linux this also counts the time for which the machine was
-    /// suspended.
+    /// Whether the lock is still held, so that no one else can have it at this moment. On Linux, the check accounts for
+    /// time during which the machine was suspended.
     #[must_use]
     pub fn is_held(&self) -> bool {
         let Granted { holder, until, .. } = &*self.0;
@@ -138,7 +154,7 @@ impl Lock {
             && micros(now) < until.load(Ordering::Acquire)
     }
 
-    /// Waits until it is not held any more: what `select!` ends the work by.
+    /// Waits until the lock is no longer held. Use it in `select!` to abandon the work that the lock protects.
     pub async fn lost(&self) {
         self.ended().await;
     }
@@ -148,7 +164,7 @@ impl Lock {
         hold.wait_for(|hold| *hold != Hold::Held).await.map_or(Hold::Lost, |hold| *hold)
     }
 
-    /// Has it be lost after `time` from now on, in place of the time that it had.
+    /// Makes the lock expire `time` from now, replacing any earlier expiry.
     ///
     /// # Errors
     /// `LockLost`.
@@ -169,10 +185,10 @@ impl Lock {
         );
     }
 
-    /// Releases it, also for its clones, and waits until the group has agreed on that.
+    /// Releases the lock for all its clones, and waits until the release is committed.
     ///
     /// # Errors
-    /// `NoQuorum` after 5 s. It is not held any more, and others get it once there is a quorum.
+    /// `NoQuorum` after 5 s. The lock is still given up, and others can acquire it once there is a quorum.
     pub async fn unlock(self) -> Result<(), TableError> {
         let tables = &self.0.holder.tables;
         self.0.holder.release(Hold::Released);
@@ -189,7 +205,7 @@ impl Lock {
 }
 
 impl Tx<'_> {
-    /// Has the transaction be committed only while nobody else has got this lock.
+    /// Makes the transaction commit only if no one else has acquired this lock in the meantime.
     ///
     /// # Errors
     /// `LockLost`.

@@ -25,7 +25,20 @@ const TABLES: &str = "starlings.tables";
 /// How long a caller waits for the machine, which answers after 5 s unless its server is gone.
 const PATIENCE: Duration = WAIT_MAX.saturating_add(Duration::from_secs(1));
 
-/// The tables of a node: transactions, locks and strong names. Cheap to clone.
+/// This node's access to the strongly consistent store: tables, transactions, locks and strong names.
+///
+/// `node.tables()` returns this handle, which is cheap to clone. The node has shortcuts for the common operations, so
+/// you need the handle mainly for [leases](Self::lease), and for operating the Raft group, as with
+/// [`voters`](Self::voters) and [`ready`](Self::ready).
+///
+/// All tables are replicated by one Raft group, whose voters you list with `tables` on the node builder. A write needs
+/// a quorum of the voters, so the minority side of a partition cannot write. A node without a list of voters has its own
+/// tables, which it shares with no other node.
+///
+/// # Examples
+///
+#[cfg_attr(not(doctest), doc = include_str!("examples/tables.md"))]
+#[doc(alias("Raft", "consensus", "database", "Mnesia"))]
 #[derive(Debug, Clone)]
 pub struct Tables(Arc<Inner>);
 
@@ -54,8 +67,8 @@ pub(crate) enum Written {
     Conflict,
 }
 
-/// Opens the tables of a node that is starting, and gives what runs them, to stand in this order under the supervisor of
-/// the node's own services.
+/// Opens the tables of a starting node, and returns the children that run them. Add these, in order, to the supervisor
+/// of the node's own services.
 ///
 /// # Errors
 /// `BadList` or `Storage`; nothing is left open.

@@ -10,13 +10,14 @@ use crate::lock::{Hold, Lock};
 use crate::service::Tables;
 
 impl Tables {
-    /// Gives an actor of this node a name that has one owner at most, at every moment and in every partition.
+    /// Gives a local actor a strong name, which has at most one owner at any moment, even during a partition.
     ///
-    /// The name is free when the actor ends, or by [`Lock::unlock`]; dropping the result does not free it. If the node has
-    /// no quorum for 8 s, the actor is killed with the reason `NameConflict`, before another one can get the name.
+    /// The name is freed when the actor exits, or by [`Lock::unlock`]; dropping the returned lock does not free it. If the
+    /// node has no quorum for 8 s, the actor is killed with the reason `NameConflict` before another can get the name.
     ///
     /// # Errors
-    /// `Busy` if another actor has it; an actor of this node that has exited does not count; `NoProc`; and those of [`Tables::lock`].
+    /// `Busy` if another actor has the name, unless that actor ran on this node and has exited. `NoProc` if the actor does
+    /// not run on this node, and the errors of [`Tables::lock`].
     pub async fn register_strong(
         &self,
         name: &str,
@@ -50,10 +51,11 @@ impl Tables {
         Ok(lock)
     }
 
-    /// The actor that has a strong name, by this node's copy. It may have ended just now, or be cut off.
+    /// Returns the owner of a strong name, according to the local replica. That actor may have just exited, or be
+    /// unreachable.
     ///
     /// # Errors
-    /// `NoQuorum` until the copy has once been up to date.
+    /// `NoQuorum` until the local replica has caught up for the first time.
     pub async fn whereis_strong(&self, name: &str) -> Result<Option<AnyPid>, TableError> {
         let view = self.first_view().await?;
         view.rows.get(NAMES, name.as_bytes()).map(|row| self.holder_of(row)).transpose()

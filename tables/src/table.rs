@@ -23,10 +23,20 @@ use crate::proto::tree::Item as _;
 use crate::service::Tables;
 use crate::transaction::Encoded;
 
-/// A sorted map that the nodes of a group agree on. Cheap to clone.
+/// A sorted map that is replicated with Raft. `node.open_table(name)` returns this handle, which is cheap to clone.
 ///
-/// Reads take this node's copy, from any thread and without waiting. They see all that this node has written, and what
-/// others have written shortly after; [`Table::fresh`] sees all. A write returns once a majority of the voters has it.
+/// Use a table for data on which nodes must not disagree, such as accounts or stock. If writes must keep working without
+/// a quorum, use a cache instead. To change several rows atomically, or to write a value that depends on a read, use a
+/// [transaction](Tables::transaction).
+///
+/// A write returns once a quorum of the voters has it. Reads use the local replica, from any thread and without waiting.
+/// They see this node's own writes immediately, and the writes of other nodes shortly after. For a linearizable read, use
+/// [`Table::fresh`].
+///
+/// # Examples
+///
+#[cfg_attr(not(doctest), doc = include_str!("examples/table.md"))]
+#[doc(alias("replicated map", "key-value store", "strong consistency"))]
 pub struct Table<K, V> {
     pub(crate) raw: Arc<Untyped>,
     types: PhantomData<fn(K) -> V>,
@@ -90,8 +100,8 @@ impl TableStats {
 impl Tables {
     /// Opens a table, which is empty until it is written to.
     ///
-    /// Waits until this node's copy has once been up to date, for 5 s at most. Without a quorum the table opens all the
-    /// same, and its reads fail until there is one: so nodes can start one after the other.
+    /// This waits for up to 5 s until the local replica has caught up for the first time. Without a quorum the table still
+    /// opens, so that nodes can start one after the other, but its reads fail until there is a quorum.
     ///
     /// # Errors
     /// `BadName`, `WrongKey`, `Halted` or `Closed`.
@@ -110,7 +120,7 @@ impl Tables {
         Ok(Table { raw: Arc::new(raw), types: PhantomData })
     }
 
-    /// Lets a table without rows and indexes take another kind of key with its next write.
+    /// Lets a table that has no rows and no indexes take a different key type with its next write.
     ///
     /// # Errors
     /// `NotEmpty`, `BadName`, and those of [`Tables::transaction`].
@@ -151,16 +161,17 @@ impl Untyped {
 }
 
 impl<K: TableKey, V: Serialize + DeserializeOwned> Table<K, V> {
-    /// Its name.
+    /// Returns the table's name.
     #[must_use]
     pub fn name(&self) -> &str {
         &self.raw.name
     }
 
-    /// The value of a key in this node's copy.
+    /// Returns the value of a key from the local replica.
     ///
     /// # Errors
-    /// `BadValue` or `WrongKey`; `NoQuorum` until the copy has once been up to date.
+    /// `BadValue` or `WrongKey` if the table was written with other types. `NoQuorum` until the local replica has caught up
+    /// for the first time.
     pub fn get<Q: ToKey + ?Sized>(&self, key: &Q) -> Result<Option<V>, TableError>
     where
         K: Borrow<Q>,
@@ -171,15 +182,16 @@ impl<K: TableKey, V: Serialize + DeserializeOwned> Table<K, V> {
         view.rows.get(self.name(), &bytes_of(key)).map(|row| self.value_of(row)).transpose()
     }
 
-    /// The rows within a range in this node's copy, as they are now.
+    /// Returns the rows within a range, from a snapshot of the local replica.
     ///
     /// # Errors
-    /// As [`Table::snapshot`].
+    /// The same as [`Table::snapshot`].
     pub fn range(&self, keys: impl RangeBounds<K>) -> Result<TableRows<K, V>, TableError> {
         Ok(self.snapshot()?.range(keys))
     }
 
-    /// The rows whose keys start with this text, in this node's copy. Of a tuple, the first part is compared.
+    /// Returns the rows whose keys start with this text, from the local replica. For tuple keys, the first element is
+    /// compared.
     ///
     /// ```
     /// # fn f(pages: &starlings_tables::Table<String, u64>) -> Result<(), starlings_tables::TableError> {
@@ -192,7 +204,7 @@ impl<K: TableKey, V: Serialize + DeserializeOwned> Table<K, V> {
     /// ```
     ///
     /// # Errors
-    /// As [`Table::snapshot`].
+    /// The same as [`Table::snapshot`].
     pub fn starts_with(&self, start: &str) -> Result<TableRows<K, V>, TableError>
     where
         K: TextKey,
@@ -200,15 +212,15 @@ impl<K: TableKey, V: Serialize + DeserializeOwned> Table<K, V> {
         Ok(self.snapshot()?.starts_with(start))
     }
 
-    /// This node's copy as it is now. That costs no more than a clone of an `Arc`.
+    /// Returns a snapshot of the local replica. This costs no more than cloning an `Arc`.
     ///
     /// # Errors
-    /// `WrongKey`; `NoQuorum` until the copy has once been up to date.
+    /// `WrongKey`, or `NoQuorum` until the local replica has caught up for the first time.
     pub fn snapshot(&self) -> Result<TableSnapshot<K, V>, TableError> {
         self.at(self.raw.tables.view()?)
     }
 
-    /// A snapshot with all writes that were acknowledged before this call, on whichever node.
+    /// Performs a linearizable read: returns a snapshot with every write that any node acknowledged before this call.
     ///
     /// # Errors
     /// `WrongKey`; `NoQuorum` after 5 s.
@@ -242,10 +254,10 @@ impl<K: TableKey, V: Serialize + DeserializeOwned> Table<K, V> {
         }
     }
 
-    /// Removes the row of a key; `false` if there was none.
+    /// Removes the row of a key. Returns `false` if there was none.
     ///
     /// # Errors
-    /// As [`Tables::transaction`].
+    /// The same as [`Tables::transaction`].
     ///
     /// # Cancel safety
     /// A write that is dropped may still be committed.

@@ -42,7 +42,19 @@ const RUNS_MAX: u32 = 16;
 /// An encoded value.
 pub(crate) type Encoded = (Vec<u8>, Form);
 
-/// A transaction while it runs. Its reads see one snapshot of all tables, and its own writes.
+/// A running transaction, which [`Tables::transaction`] passes to its closure.
+///
+/// Use a transaction to change several rows atomically, in any tables, or to write a value that depends on a read. Its
+/// reads see one snapshot of all tables, plus its own writes. The writes are buffered, and committed together when the
+/// closure returns `Ok`.
+///
+/// Transactions are optimistic: if another write changes something that the closure has read, the closure runs again.
+/// It must therefore have no side effects. Return an [`Abort`](crate::Abort) to give up without writing.
+///
+/// # Examples
+///
+#[cfg_attr(not(doctest), doc = include_str!("examples/transaction.md"))]
+#[doc(alias("Transaction", "ACID", "compare-and-swap"))]
 pub struct Tx<'a> {
     pub(crate) tables: &'a Tables,
     pub(crate) view: &'a View,
@@ -60,17 +72,20 @@ pub struct Tx<'a> {
 }
 
 impl Tables {
-    /// Runs a transaction: all its writes are applied at one moment, at which all that it has read was so, or none is.
+    /// Runs a serializable transaction. Either all its writes are applied atomically, at a moment when everything that it
+    /// read is still current, or none is.
     ///
-    /// The closure runs again if another write came between, 16 times at most. So it has no effects but its writes, and
-    /// does not block. One that writes nothing, or gives up, has also seen all that was acknowledged before.
+    /// If another write conflicts with it, the closure runs again, up to 16 times in total. It must therefore have no side
+    /// effects other than its writes, and must not block. A transaction that writes nothing, or aborts, has also seen every
+    /// write that was acknowledged before the call.
     ///
     /// # Errors
-    /// That of the closure, such as `Aborted`, `TooLarge` or `BadValue`; `NoQuorum`, `Contended`, `Overloaded`, `Storage`,
-    /// `Halted` or `Closed`: nothing is written. `Unknown` or `Forgotten`: it may be.
+    /// Nothing is written after an error of the closure, such as `Aborted`, `TooLarge` or `BadValue`, or after `NoQuorum`,
+    /// `Contended`, `Overloaded`, `Storage`, `Halted` or `Closed`. After `Unknown` or `Forgotten`, the transaction may have
+    /// been committed.
     ///
     /// # Cancel safety
-    /// A transaction that is dropped may still be committed, once and as a whole.
+    /// If the future is dropped, the transaction may still be committed, at most once and as a whole.
     pub async fn transaction<T>(
         &self,
         body: impl FnMut(&mut Tx<'_>) -> Result<T, TableError>,
@@ -145,10 +160,10 @@ impl Tx<'_> {
         self.row(&table.raw.name, bytes_of(key)).map(|row| table.value_of(&row)).transpose()
     }
 
-    /// The rows within a range. A row that comes or goes there meanwhile is a conflict too.
+    /// Returns the rows within a range. A concurrent insertion or removal within the range also counts as a conflict.
     ///
     /// # Errors
-    /// As [`Tx::get`].
+    /// The same as [`Tx::get`].
     pub fn range<K: TableKey, V: Serialize + DeserializeOwned>(
         &mut self,
         table: &Table<K, V>,
@@ -157,10 +172,10 @@ impl Tx<'_> {
         self.first(table, keys, usize::MAX)
     }
 
-    /// The first rows within a range, `count` at most. What happens behind the last of them is no conflict.
+    /// Returns up to `count` rows from the start of a range. Changes after the last of these rows do not count as conflicts.
     ///
     /// # Errors
-    /// As [`Tx::get`].
+    /// The same as [`Tx::get`].
     pub fn first<K: TableKey, V: Serialize + DeserializeOwned>(
         &mut self,
         table: &Table<K, V>,
@@ -194,10 +209,10 @@ impl Tx<'_> {
         self.change(&table.raw, key, Some(value))
     }
 
-    /// Removes the row of a key; `false` if there was none.
+    /// Removes the row of a key. Returns `false` if there was none.
     ///
     /// # Errors
-    /// As [`Tx::put`].
+    /// The same as [`Tx::put`].
     pub fn remove<K, V, Q>(&mut self, table: &Table<K, V>, key: &Q) -> Result<bool, TableError>
     where
         K: TableKey + Borrow<Q>,

@@ -10,7 +10,7 @@ use crate::proto::tree::Item as _;
 use crate::proto::{Cause, State, is_of};
 use crate::service::Tables;
 
-/// The group of a node, as that node knows it.
+/// The members of the Raft group, as one node sees them.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Voters {
@@ -25,7 +25,7 @@ pub struct Voters {
     pub members: Vec<Member>,
 }
 
-/// One copy of the tables.
+/// One replica of the tables.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Member {
@@ -40,13 +40,13 @@ pub struct Member {
 }
 
 impl Tables {
-    /// The group as this node knows it.
+    /// Returns the members of the Raft group, as this node sees them.
     #[must_use]
     pub fn voters(&self) -> Voters {
         self.driver().read(voters)
     }
 
-    /// Waits until this node reaches a majority and its copy is up to date, for as long as that takes.
+    /// Waits, without a time limit, until this node reaches a quorum and its replica is up to date.
     ///
     /// # Errors
     /// `Halted`, `Storage` or `Closed`.

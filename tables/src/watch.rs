@@ -82,8 +82,10 @@ struct Watching {
 }
 
 impl<K: TableKey, V: Serialize + DeserializeOwned + 'static> Table<K, V> {
-    /// Sends an actor of this node a [`TableChanged`] for each change within a range after the snapshot that this gives.
-    /// The watch ends with the actor, by [`Table::unwatch`], or with a [`TableLagged`].
+    /// Subscribes a local actor to changes within a range, and returns a snapshot. The actor receives a [`TableChanged`]
+    /// for each change after that snapshot.
+    ///
+    /// The watch ends when the actor exits, with [`Table::unwatch`], or with a [`TableLagged`] event.
     ///
     /// # Errors
     /// `NoProc`; `TooLarge` beyond 10,000 watches; and those of [`Table::snapshot`].
@@ -138,7 +140,7 @@ impl<K: TableKey, V: Serialize + DeserializeOwned + 'static> Table<K, V> {
         Ok((watch, snapshot))
     }
 
-    /// Ends a watch; `false` if it had ended. Events that are in the mailbox stay there.
+    /// Cancels a watch. Returns `false` if it had already ended. Events that are already in the mailbox stay there.
     pub fn unwatch(&self, watch: TableWatch) -> bool {
         let mut watches = self.raw.tables.shared().watches.0.lock();
         watches.by_table.get_mut(self.name()).and_then(|watches| watches.remove(&watch)).is_some()

@@ -133,18 +133,18 @@ impl fmt::Debug for Changes {
 }
 
 impl Cache {
-    /// The keys that start with `prefix`, and then each of their changes, as a stream.
+    /// Returns a stream of the current entries whose keys start with `prefix`, followed by every change to such keys.
     ///
     /// # Errors
-    /// `NotStarted`, for the reasons of [`Cache::watch`].
+    /// `NotStarted`, in the cases in which [`Cache::watch`] fails.
     pub async fn changes(&self, prefix: &str) -> Result<Changes, CacheError> {
         self.follow(Keys::Prefix(prefix.into())).await
     }
 
-    /// As [`Cache::changes`], for one key.
+    /// Like [`Cache::changes`], for a single key.
     ///
     /// # Errors
-    /// As [`Cache::changes`].
+    /// The same as [`Cache::changes`].
     pub async fn changes_of(&self, key: &str) -> Result<Changes, CacheError> {
         self.follow(Keys::One(key.into())).await
     }

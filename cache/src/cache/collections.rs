@@ -23,9 +23,9 @@ fn prefix(name: &str) -> Vec<u8> {
     name.chain([BETWEEN]).collect()
 }
 
-/// A set of values under one name. Made by [`Cache::set`]. Cheap to clone.
+/// A replicated set, stored in a cache under one name. [`Cache::set`] returns this handle, which is cheap to clone.
 ///
-/// An element that is added on one node while another one removes it stays.
+/// If one node adds an element while another removes it concurrently, the element stays (add wins).
 pub struct CacheSet<T> {
     cache: Cache,
     prefix: Vec<u8>,
@@ -40,13 +40,13 @@ pub struct CacheMap<V> {
 }
 
 impl Cache {
-    /// The set with this name. It need not have elements.
+    /// Returns a handle to the replicated set with this name. A set that was never written to is empty.
     #[must_use]
     pub fn set<T: Serialize + DeserializeOwned>(&self, name: &str) -> CacheSet<T> {
         CacheSet { cache: self.clone(), prefix: prefix(name), element: PhantomData }
     }
 
-    /// The map with this name. It need not have fields.
+    /// Returns a handle to the replicated map with this name. A map that was never written to is empty.
     #[must_use]
     pub fn map<V: Serialize + DeserializeOwned>(&self, name: &str) -> CacheMap<V> {
         CacheMap { cache: self.clone(), prefix: prefix(name), value: PhantomData }
@@ -65,18 +65,18 @@ impl<T: Serialize + DeserializeOwned> CacheSet<T> {
         Ok([&self.prefix[..], &element].concat())
     }
 
-    /// Adds an element; `false` if it was there.
+    /// Adds an element. Returns `false` if it was already present.
     ///
     /// # Errors
-    /// `BadValue` if it does not serialize, and `Refused` if it has more than some 4 KiB.
+    /// `BadValue` if the element does not serialize, and `Refused` if it is larger than about 4 KiB.
     pub fn insert(&self, element: &T) -> Result<bool, CacheError> {
         self.add(element, None)
     }
 
-    /// As [`CacheSet::insert`]; the element lives for `ttl` from now on, also if it was there.
+    /// Like [`CacheSet::insert`], but the element expires `ttl` from now, even if it was already present.
     ///
     /// # Errors
-    /// As [`CacheSet::insert`].
+    /// The same as [`CacheSet::insert`].
     pub fn insert_for(&self, element: &T, ttl: Duration) -> Result<bool, CacheError> {
         self.add(element, Some(ttl))
     }
@@ -125,7 +125,7 @@ impl<T: Serialize + DeserializeOwned> CacheSet<T> {
     /// Removes the elements that are seen.
     ///
     /// # Errors
-    /// As [`Cache::try_clear`].
+    /// The same as [`Cache::try_clear`].
     pub fn try_clear(&self) -> Result<(), CacheError> {
         self.cache.remove_all(&self.prefix)
     }
@@ -145,7 +145,7 @@ impl<V: Serialize + DeserializeOwned> CacheMap<V> {
     /// Sets a field.
     ///
     /// # Errors
-    /// As [`Cache::put`].
+    /// The same as [`Cache::put`].
     pub fn put(&self, field: &str, value: &V) -> Result<(), CacheError> {
         let (value, form) = self.cache.encode(value)?;
         self.cache.write(&self.key(field), &value, form, None)
@@ -154,7 +154,7 @@ impl<V: Serialize + DeserializeOwned> CacheMap<V> {
     /// Sets a field, which lives for `ttl`.
     ///
     /// # Errors
-    /// As [`Cache::put`].
+    /// The same as [`Cache::put`].
     pub fn put_for(&self, field: &str, value: &V, ttl: Duration) -> Result<(), CacheError> {
         let (value, form) = self.cache.encode(value)?;
         self.cache.write(&self.key(field), &value, form, Some(ttl))
@@ -176,7 +176,7 @@ impl<V: Serialize + DeserializeOwned> CacheMap<V> {
     /// As [`CacheMap::remove`], but a closed cache is an error.
     ///
     /// # Errors
-    /// As [`Cache::try_remove`].
+    /// The same as [`Cache::try_remove`].
     pub fn try_remove(&self, field: &str) -> Result<bool, CacheError> {
         self.cache.try_remove_bytes(&self.key(field))
     }
@@ -198,7 +198,7 @@ impl<V: Serialize + DeserializeOwned> CacheMap<V> {
     /// Removes the fields that are seen.
     ///
     /// # Errors
-    /// As [`Cache::try_clear`].
+    /// The same as [`Cache::try_clear`].
     pub fn try_clear(&self) -> Result<(), CacheError> {
         self.cache.remove_all(&self.prefix)
     }

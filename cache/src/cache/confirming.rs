@@ -50,11 +50,11 @@ impl Drop for Awaited<'_> {
 }
 
 impl Cache {
-    /// Waits until so many nodes have everything that was written on this one so far.
+    /// Waits until the number of nodes given by `by` have received every write that this node has made so far.
     ///
     /// # Errors
-    /// `Unconfirmed` after `within`. Nothing is taken back: the writes may be on these nodes, or come there later. `NotOpen`
-    /// if the cache has been closed, or the node is shutting down: then the latest writes may not have been made.
+    /// `Unconfirmed` if `within` passes first. The writes are not rolled back: other nodes may have them, or receive them
+    /// later. `NotOpen` if the cache is closed or the node is shutting down; the latest writes may then not have been made.
     pub async fn confirm(&self, by: Confirm, within: Duration) -> Result<(), CacheError> {
         let begun = Instant::now();
         consume_budget().await;

@@ -112,13 +112,13 @@ impl Cache {
         Ok(Ok(Loading { cache: self, key, load, outcome }))
     }
 
-    /// The value of a key; if there is none, `load` gives it, and it is put.
+    /// Returns the value of a key. On a miss, calls `load` and caches its result (read-through).
     ///
-    /// Of all callers on this node that miss the same key at once, one loads, and the others wait for it. If the one that
-    /// loads panics, or is cancelled, another one does.
+    /// If several callers on this node miss the same key at once, one of them loads, and the others wait for its result.
+    /// If that caller panics or is cancelled, another one loads.
     ///
-    /// A value is not put if the key was written or removed while it was loaded, here or on another node: it may be older.
-    /// So change the database first, and remove the key then.
+    /// The loaded value is not cached if the key was written or removed during the load, on any node, because the value
+    /// may be stale. To invalidate a key, therefore change the database first, and then remove the key.
     ///
     /// # Errors
     /// Any [`LoadError`].
@@ -137,13 +137,13 @@ impl Cache {
         self.read_or_load(key, None, load).await
     }
 
-    /// As [`Cache::get_or_load`]; a value that is loaded lives for `ttl`.
+    /// Like [`Cache::get_or_load`], but a loaded value expires after `ttl`.
     ///
     /// # Errors
     /// Any [`LoadError`].
     ///
     /// # Cancel safety
-    /// As [`Cache::get_or_load`].
+    /// The same as [`Cache::get_or_load`].
     pub async fn get_or_load_for<T, E>(
         &self,
         key: &str,

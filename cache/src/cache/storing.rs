@@ -129,12 +129,11 @@ impl CacheFile {
 }
 
 impl Cache {
-    /// Waits until everything that was put, changed or removed on this node before is on disc, and what it had got from
-    /// others by then.
+    /// Waits until all changes that this node has made or received so far are on disk.
     ///
     /// # Errors
-    /// `Storage` if the disc does not take it; it is tried again, see [`CacheOpening::stored_in`]. `NoFile` if the cache
-    /// was opened without one, and `NotOpen`.
+    /// `Storage` if the file cannot be written; the save is retried, as [`CacheOpening::stored_in`] describes. `NoFile` if
+    /// the cache was opened without a file, and `NotOpen`.
     ///
     /// [`CacheOpening::stored_in`]: super::CacheOpening::stored_in
     pub async fn saved(&self) -> Result<(), CacheError> {

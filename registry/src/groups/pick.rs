@@ -22,7 +22,9 @@ pub enum Pick<'a> {
 }
 
 impl Groups {
-    /// One member of a group; `None` if there is none. One on a node that drains is picked only if all are on such.
+    /// Chooses one member of a group, or returns `None` if the group is empty.
+    ///
+    /// A member on a draining node is chosen only if all members are on draining nodes.
     #[must_use]
     pub fn pick(&self, group: &str, pick: Pick<'_>) -> Option<AnyPid> {
         let group = self.group(group)?;
@@ -42,7 +44,7 @@ impl Groups {
         other.flatten().or(Some(picked))
     }
 
-    /// One member of a group, as the pid of an actor of type `A`.
+    /// Like [`Groups::pick`], but returns the pid of an actor of type `A`.
     #[must_use]
     pub fn pick_as<A: Actor>(&self, group: &str, pick: Pick<'_>) -> Option<Pid<A>> {
         self.pick(group, pick).map(|pid| self.0.node().pid(&pid))

@@ -41,8 +41,8 @@ pub struct Standbys {
 }
 
 impl Names {
-    /// The children with cluster names that supervisors of connected nodes have, in the order of the names. These are
-    /// names of the default scope.
+    /// Lists the cluster singletons that supervisors on connected nodes declare, sorted by name. Their names are in the
+    /// default scope.
     #[must_use]
     pub fn standbys(&self) -> Vec<Standbys> {
         let node = self.0.node();

@@ -15,10 +15,18 @@ pub(super) const OWNER_WAIT_MAX: Duration = Duration::from_secs(5);
 /// Longest time between two looks for an owner.
 const LOOK_MAX: Duration = Duration::from_millis(50);
 
-/// The actor that has a cluster name, whoever that is at the moment. Made by [`Names::via`]. Cheap to clone.
+/// An address that sends each message to the current owner of a cluster name.
 ///
-/// A pid goes stale when its actor ends; this does not: the next message goes to the successor.
-/// Source: OTP's `{via, Module, Name}`.
+/// A pid is useless once its actor has exited, whereas a `Via` follows the name to the next instance, on any node. Keep
+/// one in long-lived code that talks to a cluster singleton. [`call`](Self::call) also waits for a successor during a
+/// restart or failover, but [`cast`](Self::cast) does not.
+///
+/// [`Names::via`] creates one, and it is cheap to clone. Source: OTP's `{via, Module, Name}`.
+///
+/// # Examples
+///
+#[cfg_attr(not(doctest), doc = include_str!("../examples/via.md"))]
+#[doc(alias("singleton proxy", "named actor"))]
 pub struct Via<A> {
     names: Names,
     name: String,
@@ -30,16 +38,16 @@ impl<A: Actor> Via<A> {
         Self { names, name: name.to_owned(), actor: PhantomData }
     }
 
-    /// The actor that has the name at this moment.
+    /// Returns the name's current owner.
     #[must_use]
     pub fn pid(&self) -> Option<Pid<A>> {
         self.names.find(&self.name)
     }
 
-    /// Sends a cast to the actor that has the name.
+    /// Sends a cast to the name's current owner.
     ///
     /// # Errors
-    /// `NoProc` if nobody has the name, and whatever `cast` gives.
+    /// `NoProc` if the name has no owner, and any error that `cast` returns.
     pub fn cast(
         &self,
         cast: impl FnOnce(&Pid<A>) -> Result<(), CastError>,
@@ -47,9 +55,10 @@ impl<A: Actor> Via<A> {
         cast(&self.pid().ok_or(CastError::NoProc)?)
     }
 
-    /// Calls the actor that has the name. If there is none, or it has ended before the call was carried out, the call
-    /// goes to its successor, which is waited for up to 5 s. While the node of the owner drains, the timeout of the
-    /// call comes on top of that.
+    /// Calls the name's current owner.
+    ///
+    /// If the name has no owner, or the owner exits before it handles the call, this waits for up to 5 s for a successor
+    /// and calls that instead. While the owner's node is draining, the wait is extended by the call's timeout.
     ///
     /// # Errors
     /// `NoProc` if there is no successor, and any other [`CallError`] of the call.

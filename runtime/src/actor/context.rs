@@ -30,7 +30,24 @@ use crate::proto::bonds::{Bonds, LostMonitors, QueuedExit};
 use crate::reason::ExitReason;
 use crate::supervisor::handover::LentSlot;
 
-/// The context of a running actor: its pid, its node, its bonds, its timers and its tasks.
+/// The context of a running actor, through which it spawns, links, monitors, sets timers, runs tasks and stops.
+///
+/// To use it, add the parameter `cx: &mut Cx<Self>` to `init` or to a handler. Timers, tasks and monitors report back
+/// with events, which the actor handles in `#[info]` methods.
+///
+/// | To | Use |
+/// |---|---|
+/// | get the actor's own pid or node | [`pid`](Self::pid), [`node`](Self::node) |
+/// | start another actor, or stop this one | [`spawn`](Self::spawn), [`stop`](Self::stop) |
+/// | learn of another actor's exit | [`monitor`](Self::monitor), [`link`](Self::link) |
+/// | do something later | [`send_after`](Self::send_after), [`send_every`](Self::send_every) |
+/// | run slow work without blocking the mailbox | [`task`](Self::task), [`task_blocking`](Self::task_blocking) |
+/// | pass state to the next instance | [`hand_over`](Self::hand_over), [`hand_on`](Self::hand_on) |
+///
+/// # Examples
+///
+#[cfg_attr(not(doctest), doc = include_str!("../examples/cx.md"))]
+#[doc(alias("Context", "ActorContext", "ctx"))]
 pub struct Cx<A: Actor> {
     node: Node,
     cell: Arc<ActorCell<A>>,
@@ -80,28 +97,28 @@ impl<A: Actor> Cx<A> {
         Pid::here(Arc::clone(&self.cell))
     }
 
-    /// The node on which the actor lives.
+    /// The node on which the actor runs.
     #[must_use]
     pub fn node(&self) -> &Node {
         &self.node
     }
 
-    /// Spawns an actor on this node as a child of this one. `.linked()` and `.monitored()` bind the child to
-    /// this actor.
+    /// Spawns an actor on this node, with this actor as its parent. Add `.linked()` or `.monitored()` to link this actor to
+    /// the child, or to monitor it.
     pub fn spawn<B: Actor>(&self, args: B::Args) -> Spawn<B> {
         self.node.spawn::<B>(args).child_of(self.me())
     }
 
-    /// Ends this actor after the current message; `terminate` runs.
+    /// Stops this actor after the current message. Its `terminate` runs.
     pub fn stop(&self, reason: ExitReason) {
         self.cell.mailbox.stop(reason);
     }
 
-    /// Links this actor with another one: when one of them ends abnormally, so does the other.
+    /// Links this actor to another: when one of them exits abnormally, the other exits too.
     ///
-    /// Links are symmetric, and linking twice is the same as linking once. If the other actor has ended or
-    /// cannot be reached, this actor gets an exit (`NoProc`, `NoConnection`). A link that is made again
-    /// before the exit of the earlier one was handled has an exit of its own. Source: `erlang:link/1`.
+    /// Links are symmetric, and linking twice is the same as linking once. If the other actor has exited or is
+    /// unreachable, this actor receives an exit with the reason `NoProc` or `NoConnection`. If you link again before the
+    /// exit of the earlier link was handled, the new link produces its own exit. Source: `erlang:link/1`.
     pub fn link(&self, other: &impl AsRef<AnyPid>) {
         let other = self.node.bind(other.as_ref());
         if other == *self.me() {
@@ -117,8 +134,8 @@ impl<A: Actor> Cx<A> {
         core.await_outgoing();
     }
 
-    /// Ends a link on both sides. After `unlink` has returned, this actor sees no exit of that link, not even
-    /// one that waits in the mailbox. Source: `erlang:unlink/1` with the flush of its documentation.
+    /// Removes a link on both sides. Afterwards this actor sees no exit from that link, not even one that is already in
+    /// its mailbox. Source: `erlang:unlink/1` with the flush of its documentation.
     pub fn unlink(&self, other: &impl AsRef<AnyPid>) {
         let other = self.node.bind(other.as_ref());
         let (core, unlink) = (self.cell.core(), self.node.next_ref());
@@ -130,16 +147,16 @@ impl<A: Actor> Cx<A> {
         core.await_outgoing();
     }
 
-    /// Monitors another actor: exactly one [`Down`] comes for each monitor. One actor can have several
-    /// monitors on another. Source: `erlang:monitor/2`.
+    /// Monitors another actor: this actor receives exactly one [`Down`] when the target exits. An actor can have several
+    /// monitors on the same target, each with its own `Down`. Source: `erlang:monitor/2`.
     pub fn monitor(&self, target: &impl AsRef<AnyPid>) -> MonitorRef {
         let target = self.node.bind(target.as_ref());
         let core = self.cell.core();
         core.monitor(&self.node, core.lane(), &target)
     }
 
-    /// Ends a monitor, and removes its `Down` if that waits in the mailbox; `false` if the monitor does not
-    /// exist any more. Source: `erlang:demonitor(Ref, [flush])`.
+    /// Cancels a monitor, and removes its `Down` if that is already in the mailbox. Returns `false` if the monitor had
+    /// already ended. Source: `erlang:demonitor(Ref, [flush])`.
     pub fn demonitor(&self, monitor: MonitorRef) -> bool {
         match self.cell.core().with_bonds(|bonds| bonds.demonitor(monitor)) {
             Ok(Some(target)) => {
@@ -151,15 +168,16 @@ impl<A: Actor> Cx<A> {
         }
     }
 
-    /// Sets whether exits come as [`Exit`](crate::Exit) events instead of ending this actor. A kill is never
-    /// trapped. The setting applies to exits that come after this call; of several exits and kills, the first
-    /// ends the actor. Source: `process_flag(trap_exit, true)`.
+    /// Sets whether exit signals arrive as [`Exit`](crate::Exit) events instead of stopping this actor.
+    ///
+    /// A kill is never trapped. The setting applies to signals that arrive after this call. If several fatal signals
+    /// arrive, the first one stops the actor. Source: `process_flag(trap_exit, true)`.
     pub fn trap_exits(&self, traps: bool) {
         let _ = self.cell.core().with_bonds(|bonds| bonds.set_trap_exits(traps));
     }
 
-    /// Sends an exit signal, as if a link of this actor had fired. `Normal` has no effect on an actor that
-    /// does not trap exits. Source: `exit/2`.
+    /// Sends an exit signal to another actor, as if this actor were linked to it and had exited with `reason`. `Normal` has
+    /// no effect on an actor that does not trap exits. Source: `exit/2`.
     pub fn exit(&self, other: &impl AsRef<AnyPid>, reason: ExitReason) {
         let other = self.node.bind(other.as_ref());
         let from = self.me().clone();
@@ -167,8 +185,8 @@ impl<A: Actor> Cx<A> {
         self.signal(&other, Signal::Exit { from, reason, linked: false });
     }
 
-    /// Subscribes this actor to [`NodeEvent`]s. First comes an `Up` for each node that is connected at this
-    /// moment, then each change, without gap or duplicate. Source: `net_kernel:monitor_nodes/1`.
+    /// Subscribes this actor to [`NodeEvent`]s. It first receives an `Up` for each node that is already connected, and
+    /// then every change, with no gap or duplicate. Source: `net_kernel:monitor_nodes/1`.
     pub fn monitor_nodes(&self) {
         // Not within `list`: events are pushed, and the actor cannot end while it runs this.
         self.cell.core().list(|| ());
@@ -177,33 +195,33 @@ impl<A: Actor> Cx<A> {
         });
     }
 
-    /// Leaves a value for the next life of this actor, in place of an earlier value.
+    /// Keeps a value across a local restart, for the next instance of this actor. It replaces any earlier value.
     ///
-    /// Works if the child spec sets [`handover`](crate::ChildSpec::handover); otherwise the value is dropped.
-    /// The value is kept until the next `init` takes it, the child is deleted, or the supervisor ends.
-    /// For a next life on another node, see [`Cx::hand_on`].
+    /// The child spec must set [`handover`](crate::ChildSpec::handover); otherwise the value is dropped. The value is kept
+    /// until the next `init` takes it, the child is deleted, or the supervisor exits. For a successor on another node, use
+    /// [`Cx::hand_on`].
     pub fn hand_over<T: Any + Send>(&self, value: T) {
         if let Some(slot) = self.cell.core().slot() {
             slot.leave(value);
         }
     }
 
-    /// Takes the value that an earlier life of this actor handed over last, if it is a `T`; otherwise the
-    /// value stays. Meant for `init`: if `init` fails afterwards, the value is lost unless it is handed over
-    /// again.
+    /// Takes the value that an earlier instance last passed to [`Cx::hand_over`]. A value that is not a `T` is left in
+    /// place.
+    ///
+    /// Call this in `init`. If `init` fails afterwards, the value is lost unless it is handed over again.
     #[must_use]
     pub fn handed_over<T: Any + Send>(&self) -> Option<T> {
         self.cell.core().slot().and_then(LentSlot::take)
     }
 
-    /// Leaves a value for the next life of this actor on any node, in place of an earlier value. The next life is the
-    /// next actor that is started with the same cluster name or key.
+    /// Hands a value off to this actor's successor on any node (state handoff). It replaces any earlier value.
     ///
-    /// The value is encoded at once, and travels when this life has ended. It is lost if the process is killed before
-    /// it has arrived.
+    /// The successor is the next actor that is started with the same cluster name or key. The value is encoded
+    /// immediately, and sent after this instance has exited. It is lost if the process is killed before it has arrived.
     ///
     /// # Errors
-    /// `NoSuccessor`, `TooLarge` and `BadValue`, each of which is logged as well. An earlier value stays.
+    /// `NoSuccessor`, `TooLarge` or `BadValue`, each of which is also logged. Any earlier value is kept.
     pub fn hand_on<T: Serialize + ?Sized>(&self, value: &T) -> Result<(), HandOnError> {
         let handoff = self.handoff().ok_or(HandOnError::NoSuccessor);
         handoff.and_then(|handoff| handoff.leave(&self.node, value)).inspect_err(|error| {
@@ -212,20 +230,22 @@ impl<A: Actor> Cx<A> {
         })
     }
 
-    /// Takes the value that the last life of this actor has [handed on](Cx::hand_on). Meant for `init`: if `init`
-    /// fails afterwards, the value goes to the life after this one.
+    /// Takes the value that the previous instance of this actor [handed on](Cx::hand_on).
     ///
-    /// A value that is not taken comes as a [`HandedOn`](crate::HandedOn) event.
+    /// Call this in `init`. If `init` fails afterwards, the value goes to the next instance. A value that is not taken
+    /// arrives as a [`HandedOn`](crate::HandedOn) event.
     ///
     /// # Errors
-    /// `Nothing` if there is no value. `BadValue` if it is not a `T`: it stays, and can be asked for as the type that
-    /// an earlier build had. Without `named_values` on the node builder, fields are matched by position, not by name.
+    /// `Nothing` if there is no value. `BadValue` if the value is not a `T`; it is kept, so you can try again with the type
+    /// that an earlier build used. Without `named_values` on the node builder, fields are matched by position, not by name.
     pub fn handed_on<T: DeserializeOwned>(&self) -> Result<T, HandOnError> {
         self.handoff().ok_or(HandOnError::Nothing)?.read(&self.node)
     }
 
-    /// As [`Cx::handed_on`], with the default where there is no value. An `init` that passes the error on loses no value
-    /// of a type that it does not know: that waits for a build which does.
+    /// Like [`Cx::handed_on`], but returns the default if there is no value.
+    ///
+    /// If the value has an unknown type and `init` propagates the error, the value is not lost: it waits for a build that
+    /// can read it.
     ///
     /// # Errors
     /// `BadValue`.
@@ -248,8 +268,8 @@ impl<A: Actor> Cx<A> {
 
 /// What `#[actor]` does before it hands a call to its method, for actors that are written by hand.
 impl<A: Actor> Cx<A> {
-    /// Notes that a call is answered after its handler has returned. A drain of the actor or of its node waits for
-    /// that reply.
+    /// Declares that a call will be answered after its handler has returned, so that a drain of the actor or of its node
+    /// waits for the reply.
     pub fn defer<R>(&mut self, reply: &mut Reply<R>) {
         let debt = self.owed().add();
         self.handoff().inspect(|handoff| handoff.note_debt(&debt));
@@ -265,22 +285,23 @@ impl<A: Actor> Cx<A> {
 
 /// Events, timers and tasks.
 impl<A: Actor> Cx<A> {
-    /// Has an event handled next, before anything that waits in the mailbox. An event from `init` is handled
-    /// before the first message. Several events are handled in their order. Source: `gen_server`'s
-    /// `continue`, `gen_statem`'s `next_event`.
+    /// Schedules an event to be handled next, ahead of everything in the mailbox.
+    ///
+    /// An event from `init` is handled before the first message. Several events are handled in the order in which they
+    /// were scheduled. Source: `gen_server`'s `continue`, `gen_statem`'s `next_event`.
     pub fn continue_with(&self, event: impl Event) {
         self.next.lock().push_back(Info::new(event));
     }
 
-    /// Sends an event to this actor after a delay. It comes within a millisecond of the time set.
-    /// Source: `erlang:send_after/3`.
+    /// Sends an event to this actor after a delay, accurate to a millisecond. Source: `erlang:send_after/3`.
     pub fn send_after(&self, after: Duration, event: impl Event) -> TimerRef {
         self.timers().once(after, event)
     }
 
-    /// Sends an event to this actor periodically, first after one period. Periods are at least a millisecond
-    /// long. The timer does not drift. A slow actor finds at most one event waiting: the others are skipped.
-    /// Source: `timer:send_interval/2`.
+    /// Sends an event to this actor periodically, starting after one period.
+    ///
+    /// A period shorter than a millisecond is rounded up, and the timer does not drift. If the actor is slow, at most one
+    /// event waits in its mailbox, and the others are skipped. Source: `timer:send_interval/2`.
     pub fn send_every<E: Event>(
         &self,
         period: Duration,
@@ -289,15 +310,15 @@ impl<A: Actor> Cx<A> {
         self.timers().every(period, make)
     }
 
-    /// As [`Cx::send_after`], but dropping the returned value cancels the event. Source: `gen_statem`'s state
-    /// timeouts.
+    /// Like [`Cx::send_after`], but dropping the returned value cancels the event. Source: `gen_statem`'s state timeouts.
     pub fn timeout(&self, after: Duration, event: impl Event) -> Timeout {
         let timers = self.timers();
         timers.guard(timers.once(after, event))
     }
 
-    /// Cancels a timer, and removes its event if that waits in the mailbox: the actor does not see it after
-    /// this. Gives the time that was left; `None` if the event was seen already, or the timer cancelled.
+    /// Cancels a timer. The actor does not see its event afterwards, even if the event is already in the mailbox.
+    ///
+    /// Returns the time that was left, or `None` if the event was already handled or the timer already cancelled.
     /// Source: `erlang:cancel_timer/1`.
     pub fn cancel(&self, timer: TimerRef) -> Option<Duration> {
         self.timers().cancel(timer)
@@ -310,9 +331,10 @@ impl<A: Actor> Cx<A> {
         self.timers().left(timer)
     }
 
-    /// Runs async work beside this actor, and sends the actor a [`TaskDone`](crate::TaskDone) with its
-    /// output. The work is cancelled when this actor ends, and the `Down` of the actor waits until the work
-    /// has stopped. If the work panics, that is its result.
+    /// Runs a future concurrently with this actor, and sends the actor a [`TaskDone`](crate::TaskDone) with its output.
+    ///
+    /// If the future panics, the event reports the panic. The task is cancelled when this actor exits, and monitors
+    /// receive the actor's `Down` only after the task has stopped.
     pub fn task<T: Send + fmt::Debug + 'static>(
         &self,
         work: impl Future<Output = T> + Send + 'static,
@@ -328,8 +350,8 @@ impl<A: Actor> Cx<A> {
         self.tasks.start_spawn(&self.node, Arc::clone(&self.cell) as Arc<dyn AnyCell>, spawn)
     }
 
-    /// As [`Cx::task`], for work that blocks its thread. Once begun, the work runs to its end, even if this
-    /// actor ends first.
+    /// Like [`Cx::task`], for work that blocks its thread. Once started, the work runs to completion, even if this actor
+    /// exits first.
     pub fn task_blocking<T: Send + fmt::Debug + 'static>(
         &self,
         work: impl FnOnce() -> T + Send + 'static,
@@ -337,8 +359,8 @@ impl<A: Actor> Cx<A> {
         self.tasks.start_blocking(&self.node, Arc::clone(&self.cell) as Arc<dyn AnyCell>, work)
     }
 
-    /// Cancels a task, and removes its result if that waits in the mailbox; `false` if the actor has seen the
-    /// result already.
+    /// Cancels a task, and removes its result if that is already in the mailbox. Returns `false` if the actor has already
+    /// handled the result.
     pub fn cancel_task(&self, task: TaskRef) -> bool {
         self.tasks.cancel(task)
     }

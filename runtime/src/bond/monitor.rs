@@ -37,8 +37,8 @@ pub struct Monitor {
 }
 
 impl Node {
-    /// Monitors an actor from code outside of actors. Exactly one [`Down`] comes.
-    /// Source: `erlang:monitor/2`.
+    /// Monitors an actor from code that is not an actor. The returned future resolves to a [`Down`] when the actor exits
+    /// or its node is lost. Source: `erlang:monitor/2`.
     pub fn monitor(&self, pid: &impl AsRef<AnyPid>) -> Monitor {
         let (sender, down) = oneshot::channel();
         let slot = Mutex::new(Some(sender));

@@ -28,10 +28,10 @@ use crate::remote::together::together;
 use crate::remote::wire::{Header, RunRequest};
 
 impl On {
-    /// Runs a function on that node. Set a `timeout` if need be, then await the output.
+    /// Calls a function on the selected node (RPC). Optionally set a `timeout`, and then await the result.
     ///
-    /// Each run is an actor of that node; runs have no order among each other. On this node itself the
-    /// function need not be registered, and nothing is encoded.
+    /// Each call runs as its own actor on that node, so calls are not ordered with each other. If the selected node is this
+    /// one, the function need not be registered, and nothing is encoded.
     pub fn run<F: RemoteFunction>(&self, function: F, args: F::Args) -> Run<F> {
         let _ = function;
         let (node, place) = (self.node.clone(), self.place.clone());
@@ -53,7 +53,7 @@ impl On {
 }
 
 impl Node {
-    /// Runs a function on several nodes at once. Set a `timeout` if need be, then await one result for each
+    /// Calls a function on several nodes concurrently. Optionally set a `timeout`, and then await one result for each
     /// node, in the order given. A node that is listed twice runs the function twice.
     ///
     /// # Source

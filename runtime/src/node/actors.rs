@@ -38,9 +38,10 @@ impl Node {
         self.signal(&self.bound(pid.as_ref()), Signal::Stop { reason: reason.bounded() });
     }
 
-    /// Stops an actor and waits for its end. An actor that takes longer than `within` is killed, and
-    /// awaited for as long again. Returns the reason of its end, or `Killed` if neither wait saw the end.
-    /// Source: `gen_server:stop/3`.
+    /// Stops an actor, waits for it to exit, and returns its exit reason.
+    ///
+    /// If the actor has not exited after `within`, it is killed, and this waits for up to `within` again. If no exit is
+    /// seen by then, the result is `Killed`. Source: `gen_server:stop/3`.
     pub async fn stop_within(
         &self,
         pid: &impl AsRef<AnyPid>,
@@ -52,13 +53,14 @@ impl Node {
         self.end_within(pid.as_ref(), ended, [within; 2]).await
     }
 
-    /// Closes an actor's mailbox to new messages, lets the actor handle those in it, and stops it with
-    /// `Shutdown`; otherwise like [`Node::stop_within`]. Senders get `NoProc` meanwhile. Events (downs,
-    /// timers) still arrive. Messages that still wait for their guard at the end are not handled: calls
-    /// among them answer `Down(Shutdown)`.
+    /// Stops an actor gracefully: closes its mailbox, lets it handle the queued messages, and stops it with `Shutdown`.
     ///
-    /// If the actor has tasks or timers, the calls that it has not answered yet are waited for, for nine tenths of
-    /// `within`. Its supervisor does not start it again, as after `terminate_child`.
+    /// The time limit and the result are those of [`Node::stop_within`]. Meanwhile, senders get `NoProc`, but events such
+    /// as downs and timers still arrive. Messages that a guard still postpones at the end are not handled, and calls among
+    /// them fail with `Down(Shutdown)`.
+    ///
+    /// If the actor has tasks or timers, the drain also waits for its unanswered calls, for up to nine tenths of `within`.
+    /// The actor's supervisor does not restart it, just as after `terminate_child`.
     pub async fn drain(&self, pid: &impl AsRef<AnyPid>, within: Duration) -> ExitReason {
         let (pid, mut ended) = (self.bind(pid.as_ref()), self.monitor(pid));
         self.signal(&pid, Signal::Drain { reason: ExitReason::Shutdown });
@@ -85,7 +87,7 @@ impl Node {
         down.map_or(ExitReason::Killed, |down| down.reason)
     }
 
-    /// Casts a message to a local or remote actor after a delay, even if the caller has ended by then.
+    /// Casts a message to a local or remote actor after a delay, even if the caller has exited by then.
     /// [`DelayedCast::cancel`] cancels it. The caller does not learn whether the cast fails.
     /// Source: `erlang:send_after/3`.
     pub fn cast_after<A: Actor>(
@@ -118,8 +120,8 @@ impl Node {
         self.cell_of(pid).inspect(|cell| cell.core().kill(reason));
     }
 
-    /// Sends an exit signal on behalf of the node itself: an actor that does not trap exits ends with
-    /// this reason. Source: `exit/2`.
+    /// Sends an exit signal on behalf of the node. An actor that does not trap exits stops with this reason.
+    /// Source: `exit/2`.
     pub fn exit(&self, pid: &impl AsRef<AnyPid>, reason: ExitReason) {
         let from = self.0.system.get().cloned().unwrap_or_else(|| self.own_pid(0));
         let reason = reason.bounded();
@@ -148,9 +150,9 @@ impl Node {
         });
     }
 
-    /// Puts an event into the mailbox of a local actor, for its `#[info]` methods; `false` if the actor
-    /// does not exist. Events do not count against the mailbox's bound: send only events that the actor
-    /// asked for.
+    /// Puts an event into a local actor's mailbox, for its `#[info]` methods. Returns `false` if the actor does not exist.
+    ///
+    /// Events do not count towards the mailbox's capacity, so send only events that the actor has asked for.
     pub fn notify(&self, pid: &AnyPid, event: impl Event) -> bool {
         self.push_info(pid, Info::new(event))
     }

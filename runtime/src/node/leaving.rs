@@ -93,8 +93,7 @@ impl AnyPid {
 
 /// Leaving the cluster.
 impl Node {
-    /// Whether the shutdown of the node has begun: what a readiness probe reports, and when a program takes no more
-    /// work from outside.
+    /// Whether the node has begun to shut down. Use it in a readiness probe, and to stop accepting work from outside.
     #[must_use]
     pub fn is_leaving(&self) -> bool {
         self.0.stage.has_reached(Stage::Leaving)

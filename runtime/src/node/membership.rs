@@ -126,13 +126,14 @@ impl Node {
         wanted.map(|(node, _)| node.clone()).collect()
     }
 
-    /// The life of `node` that this node has a session with.
+    /// Returns the incarnation of `node` that this node has a session with, if there is one.
     #[must_use]
     pub fn connected_instance(&self, node: &NodeId) -> Option<NodeInstance> {
         self.connected_peer(node).map(|peer| peer.instance().clone())
     }
 
-    /// Node events for code outside of actors. Actors use `Cx::monitor_nodes`, which cannot lag.
+    /// Subscribes to nodes connecting and disconnecting, for code that is not an actor. This receiver can lag and miss
+    /// events; actors should use `Cx::monitor_nodes`, which cannot.
     #[must_use]
     pub fn node_events(&self) -> broadcast::Receiver<NodeEvent> {
         self.membership().lock().events.subscribe()

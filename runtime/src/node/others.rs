@@ -41,10 +41,11 @@ impl Node {
         self.0.carrier.read().clone()
     }
 
-    /// Connects to another node; succeeds at once if it is connected already. `connect_to` takes its name as text.
+    /// Connects to another node, or succeeds immediately if it is already connected. `connect_to` does the same with a
+    /// name given as text.
     ///
-    /// When this returns, the names and groups of the other node are known here, unless that takes longer than
-    /// 5 s. So a name that it holds is `Taken`.
+    /// This also waits for up to 5 s for the other node's names and groups to arrive. Registering one of those names
+    /// afterwards therefore fails with `Taken`.
     ///
     /// # Errors
     /// Any [`ConnectError`]; no session exists then.
@@ -63,9 +64,10 @@ impl Node {
         self.carrier().filter(|_| !self.is_closing()).ok_or(ConnectError::NoTransport)
     }
 
-    /// Ends the session with a node; `false` if there is none. A session that is still being established is
-    /// given up, and callers that wait for it get [`ConnectError::Disconnected`]. The next message to that
-    /// node connects to it again, if messages may connect.
+    /// Closes the session with a node. Returns `false` if there is none.
+    ///
+    /// A connection attempt in progress is abandoned, and callers that wait for it get [`ConnectError::Disconnected`]. The
+    /// next message to that node reconnects, unless automatic connection is turned off.
     #[must_use = "the result says whether there was a session"]
     pub fn disconnect(&self, node: &NodeId) -> bool {
         let had_session = self.carrier().is_some_and(|carrier| carrier.disconnect(node));

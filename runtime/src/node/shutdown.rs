@@ -20,20 +20,20 @@ const KILL_GRACE: Duration = Duration::from_secs(1);
 
 /// Shutting down.
 impl Node {
-    /// Shuts the node down in order: first the actors without a supervisor (and with them the supervision
-    /// trees that the program started), then the sessions, then the node's own services, which say goodbye to
-    /// other nodes before the sessions end.
+    /// Shuts the node down gracefully.
     ///
-    /// A node that was built with `drain_within` first takes no new work, and finishes what it has. An actor that
-    /// awaits the shutdown in a handler has not finished: it better leaves that to a task.
+    /// The actors without a supervisor stop first, and with them the supervision trees that the program started. Then the
+    /// node's own services say goodbye to the other nodes, and the sessions and the services stop.
     ///
-    /// A supervisor may take as long as the shutdown times of its children allow, for ever if they say so.
-    /// Any other actor that does not stop within 5 s is killed. Any number of callers can wait for the same
-    /// shutdown. An actor or remote function of the node can call this too; the shutdown ends it.
-    /// Source: OTP `init:stop/0`.
+    /// A node that was built with `drain_within` first stops accepting work, and finishes the work in progress. A handler
+    /// that awaits the shutdown counts as unfinished work, so an actor should await it in a task instead.
+    ///
+    /// A supervisor may take as long as the shutdown times of its children allow, which can be forever. Any other actor is
+    /// killed if it does not stop within 5 s. Any number of callers can wait for the same shutdown. An actor or remote
+    /// function on the node can call this too, and is stopped by the shutdown. Source: OTP `init:stop/0`.
     ///
     /// # Cancel safety
-    /// Once polled, the shutdown goes on even if the caller is gone.
+    /// Once polled, the shutdown continues even if the future is dropped.
     pub async fn shutdown(&self) {
         self.begin_shutdown(self.0.drain_time);
         self.is_shut_down().await;
@@ -57,12 +57,13 @@ impl Node {
         let _ = self.0.is_shut_down.subscribe().wait_for(|is_over| *is_over).await;
     }
 
-    /// As [`Node::shutdown`], but kills the actors that are left after `time`, whatever their supervisors
-    /// allow. If another shutdown is under way, this speeds it up. A drain that it begins gets two thirds of
-    /// `time` at most.
+    /// Like [`Node::shutdown`], but kills the actors that remain after `time`, regardless of their shutdown times.
+    ///
+    /// If a shutdown is already in progress, this sets a deadline for it. If this call begins the drain, the drain gets at
+    /// most two thirds of `time`.
     ///
     /// # Cancel safety
-    /// Once polled, the shutdown goes on even if the caller is gone.
+    /// Once polled, the shutdown continues even if the future is dropped.
     pub async fn shutdown_within(&self, time: Duration) {
         self.note_deadline(moment(Instant::now(), time));
         self.begin_shutdown(self.0.drain_time.min(time - time / 3));

@@ -33,7 +33,8 @@ impl On {
 }
 
 impl Node {
-    /// The actor that holds a name on this node, as an `A`. A pid of another type answers `NoProc`.
+    /// Returns the actor that has a local name, as a `Pid<A>`. If the actor has a different type, messages to that pid
+    /// fail with `NoProc`.
     #[must_use]
     pub fn named<A: Actor>(&self, name: &str) -> Option<Pid<A>> {
         self.whereis(name).map(|pid| self.pid(&pid))

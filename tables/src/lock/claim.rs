@@ -17,7 +17,7 @@ use crate::transaction::{WRITES_MAX, check_sizes};
 /// How long a lock is waited for by default. 30 s: longer than the lock of a node that was killed stays.
 const LOCK_WAIT_DEFAULT: Duration = Duration::from_secs(30);
 
-/// A lock that is asked for. Set its options, then await it.
+/// A request for a lock. Set its options, then await it.
 #[derive(Debug)]
 #[must_use = "a lock is not taken until it is awaited"]
 pub struct Locking {
@@ -31,8 +31,10 @@ pub struct Locking {
 }
 
 impl Tables {
-    /// Asks for a lock on some keys, all at once or none. Awaiting it waits until all are free, for 30 s by default.
-    /// Waiters of different nodes are served in no order, and a task that holds a key waits for it like any other.
+    /// Requests a distributed lock on one or more keys, which are acquired all at once or not at all.
+    ///
+    /// Awaiting the request waits until all keys are free, for up to 30 s by default. Waiters on different nodes are served
+    /// in no particular order. Locks are not reentrant: a task that already holds a key waits for it like any other.
     pub fn lock(&self, keys: impl IntoIterator<Item = impl Into<String>>) -> Locking {
         self.locking(
             LOCKS,
@@ -41,8 +43,8 @@ impl Tables {
         )
     }
 
-    /// As [`Tables::lock`], for a lock that is lost after `time` unless it is [extended](Lock::extend): a holder that hangs
-    /// does not keep it.
+    /// Like [`Tables::lock`], but the lock expires after `time` unless it is [extended](Lock::extend), so that a holder
+    /// that hangs cannot keep it.
     pub fn lease(
         &self,
         keys: impl IntoIterator<Item = impl Into<String>>,
