@@ -8,7 +8,7 @@ use starlings_runtime::NodeId;
 use crate::error::TableError;
 use crate::proto::VOTERS_MAX;
 
-/// Which nodes vote, and where this one keeps its copy. A list of node names converts into it.
+/// Configures the tables: which nodes vote, and where this node stores its replica. A list of node names converts into it.
 #[derive(Debug, Clone, Default)]
 #[must_use]
 pub struct TablesConfig {
@@ -20,7 +20,7 @@ pub struct TablesConfig {
 }
 
 impl TablesConfig {
-    /// Tables of this node alone, as it has them without any configuration.
+    /// Configures tables that this node shares with no other, as it does by default.
     pub fn alone() -> Self {
         Self::default()
     }
@@ -31,8 +31,10 @@ impl TablesConfig {
         self.voters.is_some()
     }
 
-    /// Tables that these nodes agree on, 1 to 7, in any order. Give all nodes the same list; those that are not on it hold
-    /// copies and do not vote. A majority of the list must be connected to write.
+    /// Configures tables that are replicated by these 1 to 7 voters, listed in any order.
+    ///
+    /// Give all nodes the same list. Nodes that are not on it hold replicas, but do not vote. A write needs a majority of the
+    /// list to be connected.
     pub fn voters(nodes: impl IntoIterator<Item = impl AsRef<str>>) -> Self {
         let mut config = Self::alone();
         config.voters =
@@ -40,8 +42,8 @@ impl TablesConfig {
         config
     }
 
-    /// Keeps all tables in this file, which is made if it is not there. A write is acknowledged once a majority of the
-    /// voters has saved it. Needs the feature `durable`.
+    /// Persists all tables in this file, which is created if it does not exist. A write is acknowledged once a majority of
+    /// the voters has saved it. Needs the feature `durable`.
     #[cfg(feature = "durable")]
     pub fn stored_in(mut self, path: impl Into<PathBuf>) -> Self {
         self.path = Some(path.into());

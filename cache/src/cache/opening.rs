@@ -22,38 +22,40 @@ pub struct CacheOpening {
 }
 
 impl CacheOpening {
-    /// Bounds the cache on this node: beyond so many entries, those go that are seldom read. They stay on other nodes,
-    /// and nobody takes them for removed.
+    /// Limits this node's replica to this many entries, by evicting those that are rarely read.
+    ///
+    /// Eviction is local: the entries stay on other nodes, and are not treated as removed.
     pub const fn max_entries(mut self, entries: u64) -> Self {
         self.options.limit = Some(Limit::Entries(entries));
         self
     }
 
-    /// As [`CacheOpening::max_entries`], by the bytes of keys and values, and 64 for each entry. An entry that is larger
-    /// than the bound is put for other nodes alone.
+    /// Like [`CacheOpening::max_entries`], but limits the size: the bytes of keys and values, plus 64 for each entry. An
+    /// entry that is larger than the limit is sent to other nodes, but not kept on this one.
     pub const fn max_bytes(mut self, bytes: u64) -> Self {
         self.options.limit = Some(Limit::Bytes(bytes));
         self
     }
 
-    /// Has entries go here that nobody has read or written on this node for so long, an eighth of it more at most. They
-    /// stay on other nodes, and nobody takes them for removed. Counters stay.
+    /// Evicts entries that have not been read or written on this node for this long, up to an eighth of that time late.
+    ///
+    /// Eviction is local: the entries stay on other nodes, and are not treated as removed. Counters are not evicted.
     pub const fn max_idle(mut self, longest: Duration) -> Self {
         self.options.idle = Some(longest);
         self
     }
 
-    /// Keeps what this node has of the cache in a file, which is made if it is not there. The node begins with it when
-    /// it is started again, and gets from others what has changed meanwhile. A cache that is open without the file is
-    /// refused.
+    /// Persists this node's replica in a file, which is created if it does not exist. Needs the feature `durable`.
     ///
-    /// Needs the feature `durable`.
+    /// After a restart, the node loads the file, and receives the changes that it missed from other nodes. Opening fails if
+    /// the cache is already open without this file.
     ///
-    /// Changes are saved every 200 ms, together: a crash loses the latest, unless another node has them.
-    /// [`Cache::saved`] waits until they are on disc. A disc that is full is logged; the cache goes on, and saves later.
+    /// Changes are saved in batches every 200 ms, so a crash loses the latest ones unless another node has them.
+    /// [`Cache::saved`] waits until they are on disk. If the disk is full, the cache logs that, keeps working, and saves
+    /// later.
     ///
-    /// Only the user of the process can read a new file. One that is damaged is refused, and stays as it is. One that is
-    /// moved or removed while the cache is open is made again.
+    /// A new file is readable only by the user that runs the process. A damaged file is refused and left unchanged. If the
+    /// file is moved or removed while the cache is open, it is created again.
     #[cfg(feature = "durable")]
     pub fn stored_in(mut self, file: impl Into<std::path::PathBuf>) -> Self {
         self.options.file = Some(file.into());

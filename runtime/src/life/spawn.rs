@@ -187,9 +187,10 @@ impl<A: Actor> Spawn<A> {
         self
     }
 
-    /// Gives the child a name of the whole cluster before its `init` runs, in place of a name of its node. If the name is
-    /// taken, the spawn fails with `NameTaken`, and there is no child. Should the child lose the name later, to one
-    /// that was registered at the same time elsewhere, it ends with `NameConflict`.
+    /// Gives the child a cluster name, instead of a local name, before its `init` runs.
+    ///
+    /// If the name is taken, the spawn fails with `NameTaken`, and there is no child. If the child later loses the name to
+    /// an actor that registered it concurrently on another node, it exits with `NameConflict`.
     pub fn cluster_name(mut self, name: impl AsRef<str>) -> Self {
         self.options.name = Some(SpawnName::Cluster(name.as_ref().to_owned(), OnConflict::Exit));
         self
@@ -208,10 +209,12 @@ impl<A: Actor> Spawn<A> {
         self
     }
 
-    /// Limits the time that `init` may take, even if it blocks its thread: `init` does not run in the
-    /// awaiting task then. Without this, an `init` that blocks delays the task that awaits the spawn on the
-    /// same node. The spawn fails with `Timeout` when the name of the child is free again, up to 250 ms
-    /// later. If the child's thread is held up for longer than that, its name is taken until the thread goes on.
+    /// Limits how long `init` may take, even if it blocks its thread.
+    ///
+    /// With a timeout, `init` does not run in the task that awaits the spawn; without one, a blocking `init` on the same
+    /// node delays that task. After the time has passed, the spawn waits for up to 250 ms for the child's name to be freed,
+    /// and then fails with `Timeout`. If the child's thread stays blocked for longer, the name stays taken until the thread
+    /// continues.
     pub fn timeout(mut self, timeout: Duration) -> Self {
         (self.options.timeout, self.options.apart) = (timeout, true);
         self

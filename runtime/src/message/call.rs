@@ -85,8 +85,8 @@ impl<A: Actor, R: Send + 'static> Call<A, R> {
         Self { message, pid, answer, decode, timeout: CALL_TIMEOUT_DEFAULT }
     }
 
-    /// Sets how long to wait for the answer. The time that is left travels with the call, and a call whose
-    /// time runs out in the mailbox is not begun.
+    /// Sets how long to wait for the reply. The remaining time is sent with the call, and a call that expires in the
+    /// mailbox is skipped.
     pub fn timeout(mut self, timeout: Duration) -> Self {
         self.timeout = timeout;
         self
@@ -99,9 +99,9 @@ impl<A: Actor, R: Send + 'static> Call<A, R> {
         self.timeout.min(CALL_TIMEOUT_MAX)
     }
 
-    /// Sends the call now, to be awaited later. Several calls can be under way at once.
+    /// Sends the call now, and returns a future for its reply, so that several calls can be in progress at once.
     ///
-    /// Never fails at once: an error in sending is the answer of the [`PendingCall`].
+    /// This method does not fail itself: an error in sending becomes the result of the [`PendingCall`].
     pub fn send(self) -> PendingCall<R> {
         let deadline = Deadline::after(self.time_limit());
         let mut pending = self.send_until(deadline);

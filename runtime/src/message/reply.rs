@@ -23,10 +23,11 @@ use crate::remote::wire::{self, CallRef, Header};
 /// silent period that is of use, and most calls take no lock for it.
 const STANDSTILL_MIN: Duration = Duration::from_millis(100);
 
-/// The callee's side of a call: answers it, now or later.
+/// The handle with which an actor answers a call, immediately or later.
 ///
-/// If a reply is dropped unsent, the caller gets `Down(reason)` when the actor ends, and `Timeout` if it
-/// lives on. Source: `gen_server:reply/2`.
+/// Take it as a parameter of a `#[call]` method to reply after the handler has returned, for example from a task. If it
+/// is dropped without being sent, the caller gets `Down(reason)` when the actor exits, or `Timeout` if the actor keeps
+/// running. Source: `gen_server:reply/2`.
 #[must_use = "a caller waits for this reply"]
 pub struct Reply<R> {
     to: Option<To<R>>,
@@ -65,10 +66,10 @@ impl<R> Reply<R> {
         }
     }
 
-    /// Whether the caller is known to wait no more: its timeout is over, or its session is lost. Of a caller on this
-    /// node it is also known that it has stopped awaiting the call.
+    /// Whether the caller is known to have stopped waiting: its timeout has expired, its session is lost, or it runs on this
+    /// node and has stopped awaiting the call.
     ///
-    /// Such a call is not begun. Work that takes long can ask again.
+    /// Such a call is skipped if its handler has not started yet. Long-running work can check this to stop early.
     #[must_use]
     #[inline]
     pub fn is_given_up(&self) -> bool {

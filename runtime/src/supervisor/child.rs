@@ -129,48 +129,47 @@ impl ChildSpec {
         self
     }
 
-    /// Sets the id that distinguishes it from its siblings. Under a dynamic supervisor it has no effect.
+    /// Sets the id that distinguishes the child from its siblings. Under a dynamic supervisor it has no effect.
     #[must_use]
     pub fn id(mut self, id: impl Into<String>) -> Self {
         self.id = id.into();
         self
     }
 
-    /// Sets when it is restarted.
+    /// Sets when the child is restarted.
     #[must_use]
     pub fn restart(mut self, restart: Restart) -> Self {
         self.restart = restart;
         self
     }
 
-    /// Always restarts it: the default.
+    /// Always restarts the child. This is the default.
     #[must_use]
     pub fn permanent(self) -> Self {
         self.restart(Restart::Permanent)
     }
 
-    /// Restarts it only after an abnormal end. The shutdown of its node is one.
+    /// Restarts the child only after an abnormal exit. The shutdown of the child's node counts as abnormal.
     #[must_use]
     pub fn transient(self) -> Self {
         self.restart(Restart::Transient)
     }
 
-    /// Never restarts it.
+    /// Never restarts the child.
     #[must_use]
     pub fn temporary(self) -> Self {
         self.restart(Restart::Temporary)
     }
 
-    /// Sets how it is stopped.
+    /// Sets how the child is stopped.
     #[must_use]
     pub fn shutdown(mut self, shutdown: Shutdown) -> Self {
         self.shutdown = shutdown;
         self
     }
 
-    /// Makes it count for the supervisor's [`AutoShutdown`](crate::AutoShutdown) when it ends by itself and
-    /// is not restarted. Refused for a permanent child, and under `AutoShutdown::Never`. Source: OTP
-    /// `significant`.
+    /// Makes the child trigger the supervisor's [`AutoShutdown`](crate::AutoShutdown) when it exits by itself and is not
+    /// restarted. This is refused for a permanent child, and under `AutoShutdown::Never`. Source: OTP `significant`.
     #[must_use]
     pub fn significant(mut self) -> Self {
         self.significant = true;
@@ -184,65 +183,67 @@ impl ChildSpec {
         self
     }
 
-    /// Gives it a slot for state that it leaves to its next life: see
-    /// [`Cx::hand_over`](crate::Cx::hand_over). Refused for a child that may run on another node than its
-    /// supervisor.
+    /// Lets the child keep state across a local restart: see [`Cx::hand_over`](crate::Cx::hand_over). This is refused for a
+    /// child that may run on a different node than its supervisor.
     #[must_use]
     pub fn handover(mut self) -> Self {
         self.handover = true;
         self
     }
 
-    /// Limits the time that its `init` may take: 5 s by default, 60 s for a supervisor, whose children
-    /// start within it. A start that takes longer fails.
+    /// Limits how long the child's `init` may take before the start fails. The default is 5 s, or 60 s for a supervisor,
+    /// which must start its own children within that time.
     #[must_use]
     pub fn start_timeout(mut self, timeout: Duration) -> Self {
         self.start_timeout = timeout;
         self
     }
 
-    /// Registers it, in each of its lives, under a name of the node that it runs on. A start fails while
-    /// another actor has that name. After a lost session with another node, the child's previous life may
-    /// still have the name there: set a [`ChildSpec::backoff`] for that case.
+    /// Registers each instance of the child under a local name, on the node where it runs.
+    ///
+    /// A start fails while another actor has that name. After a session with a remote child's node is lost, the previous
+    /// instance may still have the name there, so set a [`ChildSpec::backoff`] for that case.
     #[must_use]
     pub fn name(mut self, name: impl Into<String>) -> Self {
         self.name = Some(SpawnName::Local(name.into()));
         self
     }
 
-    /// Gives it, in each of its lives, a name of the whole cluster, in place of a name of its node.
+    /// Makes the child a cluster singleton: each instance takes this cluster name, instead of a local name.
     ///
-    /// While another actor has that name, the child is a standby. When that actor has ended for good, one of
-    /// the standbys of all nodes is started.
-    /// A start that was asked for (`start_child`, `restart_child`) fails instead.
+    /// While another actor has the name, the child is a standby. When that actor has exited for good, one of the standbys
+    /// in the cluster starts. An explicit start, by `start_child` or `restart_child`, fails instead of becoming a standby.
+    #[doc(alias("singleton", "leader election"))]
     #[must_use]
     pub fn cluster_name(mut self, name: impl AsRef<str>) -> Self {
         self.name = Some(SpawnName::Cluster(name.as_ref().to_owned(), OnConflict::Exit));
         self
     }
 
-    /// As [`ChildSpec::cluster_name`], and it runs only while a majority of the voters of the tables grants it that name:
-    /// never two at once, and none in a part of the cluster that has no majority. There it is killed within 8 s, and is a
-    /// standby. It runs on the node of its supervisor, so give each candidate node a supervisor with this spec.
+    /// Like [`ChildSpec::cluster_name`], but the child runs only while a quorum of the tables' voters grants it the name,
+    /// so two instances never run at once.
+    ///
+    /// On a side of a partition that has no quorum, the child is killed within 8 s and becomes a standby. It always runs on
+    /// the node of its supervisor, so give each candidate node a supervisor with this spec.
     #[must_use]
     pub fn strong_name(mut self, name: impl Into<String>) -> Self {
         self.name = Some(SpawnName::Strong(name.into()));
         self
     }
 
-    /// Sets what happens to it when it loses its [cluster name](ChildSpec::cluster_name) in a conflict. By default it
-    /// ends, and is a standby.
+    /// Sets what happens when the child loses its [cluster name](ChildSpec::cluster_name) in a conflict (split brain). By
+    /// default, it exits and becomes a standby.
     ///
-    /// With `Notify` it runs on without the name until it stops by itself. Such a spec is not sent to a supervisor
-    /// of another node: `StaysHere`.
+    /// With `Notify`, it keeps running without the name until it stops by itself. Sending such a spec to a supervisor on
+    /// another node fails with `StaysHere`.
     #[must_use]
     pub fn on_conflict(mut self, on_conflict: OnConflict) -> Self {
         self.on_conflict = on_conflict;
         self
     }
 
-    /// Joins it, in each of its lives, to a group of the node that it runs on, in the default scope. This
-    /// happens before its supervisor is notified of the start.
+    /// Adds each instance of the child to a process group in the default scope. The child joins on its own node, before its
+    /// supervisor learns that it has started.
     #[must_use]
     pub fn group(mut self, group: impl Into<String>) -> Self {
         self.group = Some((None, group.into()));

@@ -21,28 +21,29 @@ pub struct SupervisorSpec {
 }
 
 impl SupervisorSpec {
-    /// Restarts only the child that ended.
+    /// Creates a supervisor that restarts only the child that exited.
     #[must_use]
     pub fn one_for_one() -> Self {
         Self::of(Strategy::OneForOne)
     }
 
-    /// When a child has to be restarted, stops the others in reverse order and starts all in order.
+    /// Creates a supervisor that restarts all children when one needs a restart. It stops the others in reverse order, and
+    /// then starts all of them in order.
     #[must_use]
     pub fn one_for_all() -> Self {
         Self::of(Strategy::OneForAll)
     }
 
-    /// As [`SupervisorSpec::one_for_all`], for the child that ended and those after it. The children before
-    /// it are left alone.
+    /// Like [`SupervisorSpec::one_for_all`], but restarts only the child that exited and the children after it.
     #[must_use]
     pub fn rest_for_one() -> Self {
         Self::of(Strategy::RestForOne)
     }
 
-    /// Begins without children. They are added while it runs, have no ids, and are identified by their
-    /// pids. Restarts only the child that ended, forgets children that are not restarted, and stops all at
-    /// once. Made for many children: a start or stop takes at most logarithmic time in their number.
+    /// Creates a supervisor whose children are added at run time. They have no ids, and are identified by their pids.
+    ///
+    /// It restarts only the child that exited, forgets children that are not restarted, and stops all its children
+    /// concurrently. It suits large numbers of children: starting or stopping one takes at most logarithmic time.
     /// Source: OTP `simple_one_for_one`, Elixir's `DynamicSupervisor`.
     #[must_use]
     pub fn dynamic() -> Self {
@@ -55,17 +56,18 @@ impl SupervisorSpec {
         Self { name: None, rules, children: Vec::new() }
     }
 
-    /// Ends the supervisor with `Shutdown` after more than `restarts` restarts within `period`, which has
-    /// to be greater than zero. The default is 3 within 5 s; with 0 the first restart is too many. The loss
-    /// of a node counts once, however many children it had.
+    /// Makes the supervisor give up, and exit with `Shutdown`, after more than `restarts` restarts within `period`.
+    ///
+    /// The default is 3 restarts within 5 s. `period` must be greater than zero. With 0 restarts, the supervisor gives up
+    /// at the first failure that needs one. The loss of a node counts once, however many children ran on it.
     #[must_use]
     pub fn intensity(mut self, restarts: usize, period: Duration) -> Self {
         self.rules.intensity = Intensity { restarts, period };
         self
     }
 
-    /// Ends the supervisor with `Shutdown` when significant children end: one or all of them, as `when`
-    /// says. By default they do not end it.
+    /// Makes the supervisor exit with `Shutdown` when one or all of its significant children have exited, as `when`
+    /// says. By default, it does not.
     #[must_use]
     pub fn auto_shutdown(mut self, when: AutoShutdown) -> Self {
         self.rules.auto_shutdown = when;
@@ -79,14 +81,14 @@ impl SupervisorSpec {
         self
     }
 
-    /// Registers the supervisor under a name of its node, each time it starts.
+    /// Registers the supervisor under a local name, each time it starts.
     #[must_use]
     pub fn name(mut self, name: impl Into<String>) -> Self {
         self.name = Some(name.into());
         self
     }
 
-    /// Adds a child, behind the existing ones.
+    /// Adds a child after the existing ones.
     #[must_use]
     pub fn child(mut self, child: ChildSpec) -> Self {
         self.children.push(child);
@@ -114,7 +116,7 @@ impl SupervisorSpec {
         node.spawn::<Supervisor>(self).timeout(START_TIMEOUT).await
     }
 
-    /// This supervisor as the child of another one: permanent, with `Shutdown::Infinity`.
+    /// Converts this supervisor into a child of another: permanent, with `Shutdown::Infinity`.
     #[must_use]
     pub fn into_child(self, id: impl Into<String>) -> ChildSpec {
         super::child::spec::<Supervisor>(self).id(id).supervisor(START_TIMEOUT)
