@@ -74,7 +74,10 @@ impl OpenCache {
         if self.file.as_ref().is_some_and(is_at) {
             return Ok(());
         }
-        Err(refused(path, &"the cache is open without it: name the file where it is opened first"))
+        Err(refused(
+            path,
+            &"the cache is already open without this file: add `stored_in` where the cache is first opened",
+        ))
     }
 }
 
@@ -97,7 +100,7 @@ impl CacheFile {
         blocking(cache.driver.node(), save).await.map_err(|error| {
             let path = Plain(self.path.display());
             tracing::error!(cache = cache.name(), %path, error = %Plain(&error),
-                "the changes of a cache are not saved");
+                "cannot save a cache's changes to its file");
             refused(&self.path, &error)
         })
     }
@@ -126,12 +129,11 @@ impl CacheFile {
 }
 
 impl Cache {
-    /// Waits until everything that was put, changed or removed on this node before is on disc, and what it had got from
-    /// others by then.
+    /// Waits until all changes that this node has made or received so far are on disk.
     ///
     /// # Errors
-    /// `Storage` if the disc does not take it; it is tried again, see [`CacheOpening::stored_in`]. `NoFile` if the cache
-    /// was opened without one, and `NotOpen`.
+    /// `Storage` if the file cannot be written; the save is retried, as [`CacheOpening::stored_in`] describes. `NoFile` if
+    /// the cache was opened without a file, and `NotOpen`.
     ///
     /// [`CacheOpening::stored_in`]: super::CacheOpening::stored_in
     pub async fn saved(&self) -> Result<(), CacheError> {

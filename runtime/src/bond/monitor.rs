@@ -30,15 +30,15 @@ use crate::remote::pause::ReceiverKey;
 /// Resolves when the monitored actor has ended, or its node was lost. Dropping it demonitors.
 ///
 /// Cancel safe: it may be polled again after any number of timeouts.
-#[must_use = "it does nothing but resolve"]
+#[must_use = "dropping a `Monitor` cancels it: await it to learn of the exit"]
 pub struct Monitor {
     listener: DownListener,
     down: oneshot::Receiver<Down>,
 }
 
 impl Node {
-    /// Monitors an actor from code outside of actors. Exactly one [`Down`] comes.
-    /// Source: `erlang:monitor/2`.
+    /// Monitors an actor from code that is not an actor. The returned future resolves to a [`Down`] when the actor exits
+    /// or its node is lost. Source: `erlang:monitor/2`.
     pub fn monitor(&self, pid: &impl AsRef<AnyPid>) -> Monitor {
         let (sender, down) = oneshot::channel();
         let slot = Mutex::new(Some(sender));

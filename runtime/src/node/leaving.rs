@@ -93,8 +93,7 @@ impl AnyPid {
 
 /// Leaving the cluster.
 impl Node {
-    /// Whether the shutdown of the node has begun: what a readiness probe reports, and when a program takes no more
-    /// work from outside.
+    /// Whether the node has begun to shut down. Use it in a readiness probe, and to stop accepting work from outside.
     #[must_use]
     pub fn is_leaving(&self) -> bool {
         self.0.stage.has_reached(Stage::Leaving)
@@ -159,7 +158,7 @@ impl Node {
         self.timeout(time / 4, self.peers_know()).await;
         self.0.stage.advance(Stage::Refusing);
         if self.timeout(time.saturating_sub(began.elapsed()), self.at_rest()).await.is_none() {
-            tracing::warn!(node = %self.name(), ?time, "actors are stopped before they have finished their work");
+            tracing::warn!(node = %self.name(), ?time, "stopping actors that have not finished their work: the time for draining has run out; see `drain_within`");
         }
     }
 

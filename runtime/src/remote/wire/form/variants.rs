@@ -271,7 +271,9 @@ fn check(pass: Pass, type_name: &'static str, read: &dyn Fn(&mut Pass)) -> Resul
             if short(term(1, name)) == enum_hash {
                 Ok(())
             } else {
-                Err(Refused::new(format_args!("a value of another type than `{name}` was written")))
+                Err(Refused::new(format_args!(
+                    "the stored value has a different type than `{name}`"
+                )))
             }
         }
         (Stored::Tolerant { .. }, _) if !have_several_moved(stored, &found) => Ok(()),
