@@ -214,7 +214,8 @@ impl Writer<'_> {
         if let Some(form) = self.tolerant_form(&value) {
             return Ok((value.bytes, form));
         }
-        if self.readers.iter().any(|reader| reader.covers(self.type_name)) {
+        let is_of_other_type = !self.readers.iter().any(|reader| reader.covers(self.type_name));
+        if !is_of_other_type || (self.encode_named)().is_err() {
             return Err(error);
         }
         // A program that migrates its state may ask for the new type only after the old one has failed.

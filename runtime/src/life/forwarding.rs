@@ -5,6 +5,9 @@
 //! Meanwhile a task looks for the successor, which starts the actor of a key, and sends the casts if they are still
 //! parked when it has found one.
 //!
+//! After a partition, the instance that is found may be stale, and would exit with most of the casts still on their way.
+//! So it gets one cast, which makes it check its state, and the rest are sent once an instance has taken the state over.
+//!
 //! Invariant: a cast is parked, or with one instance, or counted as undeliverable.
 
 use std::any::Any;
@@ -18,6 +21,7 @@ use tokio::time::{Instant, sleep, timeout_at};
 use crate::actor::Actor;
 use crate::error::CallError;
 use crate::life::cell::{ActorCell, type_name};
+use crate::life::gate::Gate;
 use crate::life::handoff::Handoff;
 use crate::message::mailbox::Item;
 use crate::node::Node;
@@ -53,6 +57,20 @@ struct Origin {
     serial: u64,
 }
 
+impl Parked {
+    /// Takes up to `count` of the oldest casts that an instance has left.
+    fn take<M: 'static>(&self, origin: &Origin, count: usize) -> VecDeque<Item<M>> {
+        let mut parked = self.0.lock();
+        let casts = parked.get_mut(origin).and_then(|casts| casts.downcast_mut::<Casts<M>>());
+        let Some(Casts { items, .. }) = casts else { return VecDeque::new() };
+        let taken = items.drain(..count.min(items.len())).collect();
+        if items.is_empty() {
+            parked.remove(origin);
+        }
+        taken
+    }
+}
+
 impl Node {
     /// How many replaced instances have left casts on this node that no successor has yet.
     #[doc(hidden)]
@@ -73,6 +91,7 @@ pub(super) fn leave<A: Actor>(
     cell: &ActorCell<A>,
     handoff: &Handoff,
     taken: Casts<A::Message>,
+    gate: Option<Arc<dyn Gate>>,
 ) {
     let Casts { items: mut all, until } = taken;
     cell.mailbox.close_with(|mut queue| all.extend(std::iter::from_fn(|| queue.pop_front())));
@@ -89,7 +108,7 @@ pub(super) fn leave<A: Actor>(
         let origin = Origin { kind, name, serial: cell.core().pid().serial() };
         let parked = node.extension(Parked::default);
         parked.0.lock().insert(origin.clone(), Box::new(Casts { items, until }));
-        node.run(forward::<A>(node.clone(), parked, origin, until));
+        node.run(forward::<A>(node.clone(), parked, origin, until, gate));
     }
     for call in calls {
         cell.refuse(call, CallError::NoProc);
@@ -113,24 +132,31 @@ pub(crate) fn inherit<M: 'static>(node: &Node, handoff: &Handoff) -> Option<Cast
 }
 
 /// Sends parked casts to the successor, unless an instance on this node inherits them first.
-async fn forward<A: Actor>(node: Node, parked: Arc<Parked>, origin: Origin, until: Instant) {
-    let search = async {
-        while parked.0.lock().contains_key(&origin) {
-            if let Some(pid) = find_successor::<A>(&node, &origin).await {
-                return Some(node.pid::<A>(&pid));
+async fn forward<A: Actor>(
+    node: Node,
+    parked: Arc<Parked>,
+    origin: Origin,
+    until: Instant,
+    gate: Option<Arc<dyn Gate>>,
+) {
+    let mut successor = None;
+    let mut lost = 0;
+    while parked.0.lock().contains_key(&origin) && Instant::now() < until {
+        if let Ok(Some(pid)) = timeout_at(until, find_successor::<A>(&node, &origin)).await {
+            let is_new = successor.replace(pid.clone()).is_none_or(|last| last != pid);
+            if !gate.as_ref().is_some_and(|gate| gate.is_owned_by_other(&pid)) {
+                break;
             }
-            sleep(SEARCH_PAUSE).await;
+            if is_new {
+                lost += send_all(&node.pid::<A>(&pid), parked.take(&origin, 1)).await;
+            }
         }
-        None
-    };
-    let successor = timeout_at(until, search).await.ok().flatten();
-    let casts = parked.0.lock().remove(&origin);
-    let Some(Ok(casts)) = casts.map(<Box<dyn Any + Send>>::downcast::<Casts<A::Message>>) else {
-        return;
-    };
-    let lost = match successor {
-        Some(successor) => send_all(&successor, *casts).await,
-        None => casts.items.len(),
+        sleep(SEARCH_PAUSE).await;
+    }
+    let rest = parked.take(&origin, usize::MAX);
+    lost += match successor {
+        Some(pid) => send_all(&node.pid::<A>(&pid), rest).await,
+        None => rest.len(),
     };
     if lost > 0 {
         (0..lost).for_each(|_| node.counters().note_undeliverable());
@@ -152,10 +178,11 @@ async fn find_successor<A: Actor>(node: &Node, origin: &Origin) -> Option<AnyPid
 }
 
 /// Returns how many of the casts were not accepted.
-async fn send_all<A: Actor>(successor: &Pid<A>, casts: Casts<A::Message>) -> usize {
+async fn send_all<A: Actor>(successor: &Pid<A>, casts: VecDeque<Item<A::Message>>) -> usize {
+    let until = deadline();
     let mut lost = 0;
-    for message in casts.items.into_iter().filter_map(Item::into_message) {
-        let sent = timeout_at(casts.until, successor.cast_wait(message)).await;
+    for message in casts.into_iter().filter_map(Item::into_message) {
+        let sent = timeout_at(until, successor.cast_wait(message)).await;
         lost += usize::from(!matches!(sent, Ok(Ok(()))));
     }
     lost

@@ -16,6 +16,7 @@ use crate::life::forwarding::{self, Casts};
 use crate::life::handoff::Handoff;
 use crate::message::mailbox::Item;
 use crate::node::Node;
+use crate::pid::AnyPid;
 use crate::reason::ExitReason;
 use crate::remote::carrier::BoxFuture;
 
@@ -30,6 +31,9 @@ pub trait Gate: Any + Send + Sync {
 
     /// Whether another instance is known to have taken over.
     fn is_replaced(&self) -> bool;
+
+    /// Whether the state belongs to another instance than `pid`, as far as this node knows.
+    fn is_owned_by_other(&self, pid: &AnyPid) -> bool;
 
     /// The instance exits. Unless it is killed, its exit is reported only after the returned future has finished. May be
     /// called twice.
@@ -108,12 +112,13 @@ impl<M: Send + 'static> Gated<M> {
         handoff: Option<&Handoff>,
     ) {
         self.note_exit(&cell.core().decided().unwrap_or(ExitReason::Normal));
-        if let Some(gate) = self.gate.take() {
+        let gate = self.gate.take();
+        if let Some(gate) = gate.clone() {
             drop(gate.close());
         }
         if let Some((until, handoff)) = self.forward_until.zip(handoff) {
             let casts = Casts { items: self.unbegun.into_inner(), until };
-            forwarding::leave(node, cell, handoff, casts);
+            forwarding::leave(node, cell, handoff, casts, gate);
         } else {
             self.unbegun.into_inner().into_iter().for_each(crate::panics::discard);
         }

@@ -56,6 +56,8 @@ pub struct State {
     membership: Membership,
     /// When a related node last said its first hello.
     peer_met_at: Duration,
+    /// When a node last connected, or the leader last sent something.
+    contact_at: Duration,
     may_bootstrap: bool,
     /// Whether it has created a group since that was last asked.
     has_bootstrapped: bool,
@@ -115,6 +117,7 @@ impl State {
             raft: None,
             fallback: None,
             peer_met_at: now,
+            contact_at: now,
             may_bootstrap: true,
             has_bootstrapped: false,
             client: Client::new(list.is_empty(), random.fork()),
@@ -192,6 +195,11 @@ impl State {
     /// Keeps this node from creating an empty group.
     pub const fn forbid_bootstrap(&mut self) {
         self.may_bootstrap = false;
+    }
+
+    /// When this node last had a sign that its group can be reached.
+    pub(crate) const fn contact_at(&self) -> Duration {
+        self.contact_at
     }
 
     /// Whether this node has created an empty group since the last call.
@@ -442,6 +450,9 @@ impl State {
         }
         if self.group() == Some(route.group) {
             self.deliver(now, route.from, body, outgoing);
+            if self.leader() == Some(route.from) {
+                self.contact_at = now;
+            }
         }
     }
 
@@ -684,6 +695,7 @@ impl Machine for State {
             Input::Up { home, .. } => {
                 self.membership.on_up(home.instance().clone());
                 self.last_hello.next_at = now;
+                self.contact_at = now;
             }
             Input::Down(peer) => {
                 if let Some((raft, hello)) = self.raft.as_mut().zip(self.membership.on_down(peer)) {

@@ -3,13 +3,13 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use starlings_runtime::{Admission, BoxFuture, Gate};
+use starlings_runtime::{Admission, AnyPid, BoxFuture, Gate};
 use tokio::time::{sleep, timeout};
 
 use super::instance::Instance;
 use super::ownership::{CHECK_WAIT_MAX, Decision, Role};
 use crate::error::TableError;
-use crate::proto::HEARTBEAT;
+use crate::proto::{HEARTBEAT, State};
 
 /// How long the exit of an instance waits for the removal of an owner row without a state. After that the removal
 /// continues in the background. 1 s: an outage should not delay the exit for long, since no data depends on it.
@@ -22,7 +22,7 @@ impl Gate for Instance {
         if let Some(view) = &*self.tables.shared().view.load() {
             state.ownership.on_seen(self.rows.owner_in(view));
         }
-        let decision = state.ownership.decide(self.now());
+        let decision = state.ownership.decide(self.now(), || self.silence());
         drop(state);
         match decision {
             Decision::Begin => Admission::Open,
@@ -37,13 +37,22 @@ impl Gate for Instance {
 
     fn changed(self: Arc<Self>) -> BoxFuture<'static, ()> {
         Box::pin(async move {
-            let wait = self.state.lock().ownership.wait_left(self.now()).min(CHECK_WAIT_MAX);
+            let wait = self
+                .state
+                .lock()
+                .ownership
+                .wait_left(self.now(), || self.silence())
+                .min(CHECK_WAIT_MAX);
             let _ = timeout(wait, self.until(|state| !state.ownership.is_checking())).await;
         })
     }
 
     fn is_replaced(&self) -> bool {
         self.state.lock().ownership.role() == Role::Replaced
+    }
+
+    fn is_owned_by_other(&self, pid: &AnyPid) -> bool {
+        self.tables.view().is_ok_and(|view| self.rows.is_owned_by_other(&view, pid))
     }
 
     fn close(self: Arc<Self>) -> BoxFuture<'static, ()> {
@@ -63,6 +72,13 @@ impl Gate for Instance {
 }
 
 impl Instance {
+    /// For how long this node has had no sign that a check can succeed.
+    fn silence(&self) -> Duration {
+        let driver = self.tables.driver();
+        let contact_at = driver.read(State::contact_at);
+        driver.now().saturating_sub(contact_at)
+    }
+
     /// Reads the owner row, and tries until there is an answer. Checks that run at the same time share one linearizable
     /// read.
     async fn drive_check(self: Arc<Self>) {

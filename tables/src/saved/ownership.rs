@@ -10,7 +10,8 @@ use std::time::Duration;
 /// its node renews its lease.
 const STALENESS_DEFAULT: Duration = Duration::from_secs(2);
 
-/// How long messages wait for a check, unless `max_staleness` is set. 250 ms: a round trip between continents.
+/// How long messages wait for a check while the store is silent, unless `max_staleness` is set. 250 ms: a round trip
+/// between continents.
 pub(super) const CHECK_WAIT_MAX: Duration = Duration::from_millis(250);
 
 /// Whom the owner row names.
@@ -77,8 +78,8 @@ impl Ownership {
         matches!(self.check, Check::Running { .. })
     }
 
-    /// Decides about the next message.
-    pub(super) fn decide(&mut self, now: Duration) -> Decision {
+    /// Decides about the next message. `silence` returns for how long nothing has been heard from the store.
+    pub(super) fn decide(&mut self, now: Duration, silence: impl FnOnce() -> Duration) -> Decision {
         match self.role {
             Role::Unclaimed => return Decision::Begin,
             Role::Replaced => return Decision::Exit,
@@ -91,7 +92,7 @@ impl Ownership {
                 self.check = Check::Running { since: now, is_awaited: true };
                 return Decision::StartCheck;
             }
-            Check::Running { .. } if !is_confirmed && !self.wait_left(now).is_zero() => {
+            Check::Running { .. } if !is_confirmed && !self.wait_left(now, silence).is_zero() => {
                 return Decision::Wait;
             }
             Check::Running { since, .. } => {
@@ -102,11 +103,14 @@ impl Ownership {
         Decision::Begin
     }
 
-    /// How much longer messages wait for the running check.
-    pub(super) fn wait_left(&self, now: Duration) -> Duration {
+    /// How much longer messages wait for the running check. After an outage they wait again, for as long as the replica is
+    /// catching up.
+    pub(super) fn wait_left(&self, now: Duration, silence: impl FnOnce() -> Duration) -> Duration {
         match self.check {
             Check::Running { .. } if self.max_staleness.is_some() => Duration::MAX,
-            Check::Running { since, .. } => (since + CHECK_WAIT_MAX).saturating_sub(now),
+            Check::Running { since, .. } => {
+                CHECK_WAIT_MAX.saturating_sub(now.saturating_sub(since).min(silence()))
+            }
             Check::Idle | Check::Passed => Duration::ZERO,
         }
     }

@@ -44,6 +44,7 @@ programs! {
     timers
     #[cfg(feature = "tls")]
     tls
+    voters
 }
 
 fn run(program: &str) {

@@ -56,6 +56,7 @@ macro_rules! starving {
     }};
 }
 
+// promise: node.cooperative
 #[tokio::test]
 async fn a_loop_over_a_future_that_is_ready_at_once_lets_other_tasks_run() {
     let network = MemoryNetwork::default();

@@ -98,6 +98,7 @@ async fn busy_nodes(folder: &std::path::Path, round: u8) -> (Node, Table<u8, u8>
 }
 
 /// Goal: a test that fails before its shutdown leaves nothing behind for the next one, even if handles survive it.
+// promise: shutdown.runtime
 #[cfg(target_os = "linux")]
 #[test]
 fn nodes_whose_runtime_is_dropped_free_their_files_ports_and_threads() {

@@ -6,7 +6,7 @@ use starlings::prelude::*;
 use starlings::{OnConflict, until};
 use tokio::time::{Instant, sleep, timeout};
 
-use crate::group::{DEADLINE, Group, LIST, alone, assert_fails};
+use crate::group::{DEADLINE, Group, LIST, alone, assert_fails, connect, short};
 use crate::ledger::{
     Ledger, LedgerMethods as _, SECOND, keyed, singleton, singleton_on, supervise,
 };
@@ -140,6 +140,51 @@ async fn casts_follow_the_name_to_another_node() {
         sleep(5 * SECOND).await;
         assert_eq!(entries(&main).await, [1, 2, 3, 4], "{on_conflict:?}");
     }
+}
+
+/// Starts the singleton on `old`, cuts that node off, and lets a successor on `main` add the entry 1. The first instance is
+/// senior, so it will win the name back.
+async fn with_a_stale_senior(group: &Group, old: &Node, main: &Node) -> [Pid<Ledger>; 2] {
+    supervise(old, singleton()).await;
+    let senior = singleton_on(old, main).await;
+    sleep(6 * SECOND).await;
+    supervise(main, singleton()).await;
+    group.cut_off(old).await;
+    let junior = singleton_on(main, main).await;
+    junior.add(1).await.unwrap().unwrap();
+    sleep(3 * SECOND).await;
+    [senior, junior]
+}
+
+// promise: state.owner
+#[tokio::test(start_paused = true)]
+async fn a_backlog_of_casts_is_not_lost_at_a_stale_instance_that_wins_the_name() {
+    let group = Group::of_three().await;
+    let [main, _, old] = group.by_role();
+    let [_, junior] = with_a_stale_senior(&group, &old, &main).await;
+    junior.nap().unwrap();
+    for entry in 2..=500 {
+        junior.push(entry).unwrap();
+    }
+    group.heal(&old).await;
+    sleep(10 * SECOND).await;
+    assert_eq!(entries(&main).await, Vec::from_iter(1..=500));
+}
+
+/// Sequence: the stale instance has given up waiting for its check. A caller reaches it again 100 ms before the leader does.
+// promise: state.owner
+#[tokio::test(start_paused = true)]
+async fn an_instance_waits_for_its_check_again_when_a_partition_heals() {
+    let group = Group::of_three().await;
+    let [main, other, old] = group.by_role();
+    let [senior, _] = with_a_stale_senior(&group, &old, &main).await;
+    assert!(old.pid::<Ledger>(senior.any()).entries().await.unwrap().is_empty());
+    group.network.heal(short(&old), short(&other));
+    connect(&old, &other).await;
+    let answer = other.pid::<Ledger>(senior.any()).entries().send();
+    sleep(SECOND / 10).await;
+    group.heal(&old).await;
+    assert_fails!(answer.await, CallError::NoProc);
 }
 
 /// Sequence: only casts are sent, so nothing else starts the next instance of the key.

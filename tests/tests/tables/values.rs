@@ -232,6 +232,18 @@ impl Desk {
     async fn pay(&mut self, cents: u32, cx: &mut Cx<Self>) -> Result<(), String> {
         cx.save(&paid(cents)).await.map_err(|error| error.to_string())
     }
+    /// Saves a state of a type that it loads, but with a required field that is never written.
+    #[call]
+    async fn save_unreadable(&mut self, cx: &mut Cx<Self>) -> Result<(), String> {
+        #[derive(Serialize, Deserialize)]
+        struct Lossy {
+            #[serde(skip_serializing)]
+            #[expect(dead_code, reason = "it is required and never written")]
+            secret: String,
+        }
+        assert!(cx.saved::<Lossy>().await.is_err());
+        cx.save(&Lossy { secret: "secret".to_owned() }).await.map_err(|error| error.to_string())
+    }
     #[call]
     async fn save_a_text(&mut self, cx: &mut Cx<Self>) -> Result<(), String> {
         cx.save("no order").await.map_err(|error| error.to_string())
@@ -263,7 +275,7 @@ async fn a_state_is_saved_only_if_the_next_instance_can_load_it() {
     for node in [alone().await, named().await] {
         let first = desk(&node).await;
         first.pay(5).await.unwrap().unwrap();
-        let refused = first.save_a_text().await.unwrap().unwrap_err();
+        let refused = first.save_unreadable().await.unwrap().unwrap_err();
         assert!(
             refused.contains("the saved state of `desk`") && refused.contains("read back"),
             "{refused}"
@@ -273,6 +285,15 @@ async fn a_state_is_saved_only_if_the_next_instance_can_load_it() {
         let _ = ended.await;
         assert_eq!(desk(&node).await.loaded().await.unwrap(), Some(paid(5)));
     }
+}
+
+/// Goal: a released program may ask for a new type only after the old one has failed. A program with the setting may not.
+#[tokio::test]
+async fn a_state_of_a_type_that_was_not_loaded_is_refused_only_with_named_values() {
+    let (plain, named) = (alone().await, named().await);
+    desk(&plain).await.save_a_text().await.unwrap().unwrap();
+    let refused = desk(&named).await.save_a_text().await.unwrap().unwrap_err();
+    assert!(refused.contains("read back"), "{refused}");
 }
 
 // promise: value.evolves

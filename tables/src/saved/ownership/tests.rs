@@ -4,6 +4,10 @@ const fn ms(count: u64) -> Duration {
     Duration::from_millis(count)
 }
 
+const fn silent() -> Duration {
+    Duration::MAX
+}
+
 fn owner(max_staleness: Option<Duration>) -> Ownership {
     let mut ownership = Ownership { max_staleness, ..Ownership::default() };
     ownership.on_taken_over(Duration::ZERO);
@@ -13,13 +17,26 @@ fn owner(max_staleness: Option<Duration>) -> Ownership {
 #[test]
 fn an_outage_delays_messages_once() {
     let mut ownership = owner(None);
-    assert_eq!(ownership.decide(ms(1999)), Decision::Begin);
-    assert_eq!(ownership.decide(ms(2000)), Decision::StartCheck);
-    assert_eq!(ownership.decide(ms(2249)), Decision::Wait);
-    assert_eq!(ownership.decide(ms(2250)), Decision::Begin);
-    assert_eq!(ownership.decide(ms(9000)), Decision::Begin);
+    assert_eq!(ownership.decide(ms(1999), silent), Decision::Begin);
+    assert_eq!(ownership.decide(ms(2000), silent), Decision::StartCheck);
+    assert_eq!(ownership.decide(ms(2249), silent), Decision::Wait);
+    assert_eq!(ownership.decide(ms(2250), silent), Decision::Begin);
+    assert_eq!(ownership.decide(ms(9000), silent), Decision::Begin);
     ownership.on_checked(ms(7000), Owner::This);
-    assert_eq!(ownership.decide(ms(9001)), Decision::StartCheck, "it counts from its request");
+    assert_eq!(
+        ownership.decide(ms(9001), silent),
+        Decision::StartCheck,
+        "it counts from its request"
+    );
+}
+
+#[test]
+fn messages_wait_again_while_the_store_is_heard() {
+    let mut ownership = owner(None);
+    assert_eq!(ownership.decide(ms(2000), silent), Decision::StartCheck);
+    assert_eq!(ownership.decide(ms(8000), silent), Decision::Begin);
+    assert_eq!(ownership.decide(ms(9000), || ms(249)), Decision::Wait);
+    assert_eq!(ownership.decide(ms(9001), || ms(250)), Decision::Begin);
 }
 
 #[test]
@@ -27,10 +44,10 @@ fn a_missing_owner_row_replaces_an_instance_unless_it_has_removed_the_row_itself
     let mut ownership = owner(None);
     ownership.on_removing();
     ownership.on_seen(Owner::Nobody);
-    assert_eq!(ownership.decide(ms(1)), Decision::Begin);
+    assert_eq!(ownership.decide(ms(1), silent), Decision::Begin);
     ownership.on_removal_failed();
     ownership.on_seen(Owner::Nobody);
-    assert_eq!(ownership.decide(ms(1)), Decision::Exit);
+    assert_eq!(ownership.decide(ms(1), silent), Decision::Exit);
 }
 
 /// One instance, a store, and a rival that takes the state over.
@@ -67,7 +84,7 @@ fn run(bound: Duration, schedule: impl Iterator<Item = Step> + Clone) -> bool {
             Step::Ask => {
                 let is_late = *is_too_late
                     .get_or_insert_with(|| taken_at.is_some_and(|at| at + bound <= now));
-                if ownership.decide(now) == Decision::Begin {
+                if ownership.decide(now, silent) == Decision::Begin {
                     assert!(!is_late, "{bound:?}: {:?}", schedule.collect::<Vec<_>>());
                     is_too_late = None;
                     has_begun = true;

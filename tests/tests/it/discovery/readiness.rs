@@ -5,8 +5,7 @@ use std::pin::pin;
 use std::sync::{Arc, Mutex};
 use std::task::{Context, Waker};
 
-use starlings::BoxFuture;
-use starlings::discovery::{DiscoveryError, Hosts, LocalNode, Place, Strategy};
+use starlings::discovery::{BoxFuture, DiscoveryError, Hosts, LocalNode, Place, Strategy};
 use starlings::pipe::MemoryNetwork;
 use starlings::prelude::*;
 use tokio::sync::Notify;

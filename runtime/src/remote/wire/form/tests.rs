@@ -102,7 +102,7 @@ fn variant_is_read_as_that_or_not_at_all() {
         assert_eq!(read(&renamed), Ok(renamed.clone()));
     }
     let other = read::<Other>(&Op::Add(5)).unwrap_err();
-    assert!(other.contains("another type than `Other`"), "{other}");
+    assert!(other.contains("different type than `Other`"), "{other}");
     let shifted = read::<Shifted>(&Shifted::Add(5)).unwrap_err();
     assert!(shifted.contains("`Shifted::Add`") && shifted.contains("#[serde(skip)]"), "{shifted}");
     assert!(read::<Shifted>(&Shifted::Remove(5)).is_err());
@@ -152,7 +152,8 @@ fn forms_have_golden_values() {
 fn a_named_value_is_never_read_as_postcard() {
     let bytes = named::encode(&7_u8).unwrap().bytes;
     assert_eq!(decode::<u8>(&bytes), Ok(7), "these bytes are also postcard");
-    let as_postcard = variants::read_checked(0, |pass| super::read::<u8>(&bytes, NAMED_FORM, pass));
+    let as_postcard =
+        variants::read_checked(0, "u8", |pass| super::read::<u8>(&bytes, NAMED_FORM, pass));
     assert!(as_postcard.is_err());
     assert_eq!(decode_kept::<u8>(&bytes, NAMED_FORM), Ok(7));
 }
