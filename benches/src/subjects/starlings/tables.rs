@@ -22,8 +22,16 @@ type Account = (u64, Bytes);
 /// Has a node vote, if it is one of the voters.
 pub fn configure(name: &str, builder: NodeBuilder) -> NodeBuilder {
     match VOTERS.contains(&name) {
-        true => builder.tables(VOTERS),
+        true => with_encoding(builder).tables(VOTERS),
         false => builder,
+    }
+}
+
+/// Stores rows with their names if `STARLINGS_BENCH_NAMED_VALUES` is set. The processes of a measurement inherit it.
+fn with_encoding(builder: NodeBuilder) -> NodeBuilder {
+    match std::env::var_os("STARLINGS_BENCH_NAMED_VALUES") {
+        Some(_) => builder.named_values(),
+        None => builder,
     }
 }
 
@@ -37,7 +45,9 @@ pub fn measure(bench: Bench, count: u64) -> child::Result<f64> {
 }
 
 async fn alone(bench: Bench, count: u64) -> child::Result<f64> {
-    let node = Node::builder("bench@localhost").start().await?;
+    let node = with_encoding(Node::builder("bench@localhost"))
+        .start()
+        .await?;
     let table = node.open_table::<u64, Bytes>("rows").await?;
     let (value, start) = (Bytes::from(vec![1; VALUE_BYTES]), Instant::now());
     for key in scattered(count, count) {
