@@ -5,6 +5,8 @@
 //! in their order. Whatever takes time is begun there and finished later, by another command. Only the server sends
 //! changes, so they leave in order and callers do not wait for that.
 
+mod phase;
+
 use std::collections::BTreeSet;
 use std::fmt;
 use std::sync::Arc;
@@ -24,6 +26,7 @@ use crate::proto::holding::Holding;
 use crate::proto::{Input, Machine, Output};
 use crate::server::{self, Poked};
 use crate::services::Services;
+use phase::{AtomicPhase, Phase};
 
 /// How long after the server has run it runs again at the earliest: changes that come in quick succession are sent
 /// together. A single change is sent at once.
@@ -103,7 +106,7 @@ pub struct Driver<M: Machine, S: Effects<M>> {
     burst: Alarm,
     /// When it ran last. Microseconds since `started`.
     ran_at: AtomicU64,
-    is_open: AtomicBool,
+    phase: AtomicPhase,
     /// What the machine said last: whether it has something to share, and what it holds.
     shares: AtomicBool,
     held: Mutex<Holding>,
@@ -157,8 +160,8 @@ pub trait Service: Send + Sync + fmt::Debug + 'static {
     /// Notes that the service runs, or does not run any more.
     fn set_open(&self, is_open: bool);
 
-    /// Begins to say goodbye; `false` if the service does not run, or has begun before. Commands of the program are
-    /// refused from then on.
+    /// Begins to say goodbye; returns whether a goodbye is under way, even one that began earlier. Commands of the
+    /// program are refused from then on.
     fn leave(&self) -> bool {
         false
     }
@@ -247,7 +250,7 @@ impl<M: Machine, S: Effects<M>> Driver<M, S> {
             alarm: Alarm::default(),
             burst: Alarm::default(),
             ran_at: AtomicU64::new(0),
-            is_open: AtomicBool::new(false),
+            phase: AtomicPhase::default(),
             shares: AtomicBool::new(false),
             held: Mutex::default(),
             is_poked: AtomicBool::new(false),
@@ -309,7 +312,7 @@ impl<M: Machine, S: Effects<M>> Driver<M, S> {
     /// # Errors
     /// [`Closed`]
     pub fn check_open(&self) -> Result<(), Closed> {
-        if self.is_open.load(Ordering::Acquire) { Ok(()) } else { Err(Closed) }
+        if self.phase.is(Phase::Open) { Ok(()) } else { Err(Closed) }
     }
 
     /// Looks at the machine.
@@ -469,27 +472,31 @@ impl<M: Machine, S: Effects<M>> Service for Driver<M, S> {
         if is_open {
             self.machine.lock().on_open();
         }
-        self.is_open.store(is_open, Ordering::Release);
+        self.phase.set(if is_open { Phase::Open } else { Phase::Closed });
     }
 
     fn leave(&self) -> bool {
-        let was_open = self.is_open.swap(false, Ordering::AcqRel);
-        if was_open {
-            self.handle(Input::Leaving);
-        }
-        was_open
+        // Under the lock, so that a second caller cannot ask `has_left` before the machine knows that it leaves.
+        self.apply(|machine, now, outbox| {
+            if self.phase.change(Phase::Open, Phase::Leaving) {
+                machine.handle(now, Input::Leaving, outbox);
+            }
+            self.phase.is(Phase::Leaving)
+        })
     }
 
     fn has_left(&self) -> bool {
-        self.read(Machine::has_left)
+        self.phase.is(Phase::Closed) || self.read(Machine::has_left)
     }
 
     fn would_lose(&self) -> bool {
-        self.read(Machine::would_lose)
+        !self.phase.is(Phase::Closed) && self.read(Machine::would_lose)
     }
 
     fn on_left(&self) {
-        self.read(|machine| self.effects.on_left(&self.node, machine));
+        if self.phase.change(Phase::Leaving, Phase::Closed) {
+            self.read(|machine| self.effects.on_left(&self.node, machine));
+        }
     }
 
     fn taken(&self) -> u64 {

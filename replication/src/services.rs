@@ -37,7 +37,8 @@ pub(crate) const LEAVE_MAX: Duration = Duration::from_secs(20);
 /// one in which services stop and save.
 const ENDING_TIME: Duration = Duration::from_secs(2);
 
-/// Has services say goodbye, all at once, for [`LEAVE_MAX`] at most.
+/// Has services say goodbye, all at once, for [`LEAVE_MAX`] at most. It also waits for those whose goodbye another
+/// caller has begun. The first caller that stops waiting for a service ends its goodbye for all.
 ///
 /// Silence does not show that a peer is gone: one blocked thread of either node causes it. While data would be lost, the
 /// heartbeats of the session decide that.

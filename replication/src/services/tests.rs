@@ -113,3 +113,20 @@ async fn a_goodbye_waits_through_silence_only_while_the_shutdown_has_time() {
     let (takes, ()) = tokio::join!(goodbye(&node, 2 * LEAVE_MAX), node.shutdown_within(within));
     assert_eq!(takes, within.as_secs() - ENDING_TIME.as_secs());
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_second_caller_waits_for_a_goodbye_until_the_first_one_ends_it() {
+    let node = node();
+    let driver = Driver::new(&node, "s".to_owned(), 1, Unheard { would_lose: true }, Quiet);
+    let services = [driver as Arc<dyn Service>];
+    services[0].set_open(true);
+    let began = tokio::time::Instant::now();
+    let second = async {
+        tokio::time::sleep(LEAVE_MAX / 2).await;
+        leave(&node, &services).await;
+        began.elapsed().as_secs()
+    };
+    let ((), takes) = tokio::join!(leave(&node, &services), second);
+    assert_eq!(takes, LEAVE_MAX.as_secs());
+    assert!(!services[0].leave(), "the goodbye is over");
+}

@@ -49,6 +49,19 @@ async fn kill(node: &Node, pid: &AnyPid) {
     ended.await;
 }
 
+/// Stops the server of the cache `c`, so that its node takes no writes of peers until the returned future is awaited.
+async fn stop_server(node: &Node) -> impl Future<Output = ()> + use<> {
+    let supervisor = node.pid::<Supervisor>(&node.whereis("starlings.caches").unwrap());
+    supervisor.terminate_child("server/c".to_owned()).await.unwrap().unwrap();
+    async move {
+        supervisor.restart_child("server/c".to_owned()).await.unwrap().unwrap();
+    }
+}
+
+async fn refuses_writes(cache: &Cache) {
+    until(DEADLINE, async || cache.try_remove("absent").is_err()).await.unwrap();
+}
+
 // promise: cache.independent
 #[tokio::test]
 async fn names_that_look_like_the_actors_of_other_caches_work() {
@@ -246,4 +259,22 @@ async fn futures_that_are_ready_at_once_let_other_tasks_run() {
     }
     assert!(yields(async || drop(cache.clone().close().await)).await, "close");
     all_futures_yield(&cache).await;
+}
+
+/// Method: the peer's server is stopped, so the goodbye is still under way when the shutdown begins.
+// promise: shutdown.order
+#[tokio::test(start_paused = true)]
+async fn a_shutdown_waits_for_a_closing_that_is_under_way() {
+    let [a, b] = cluster(&MemoryNetwork::default(), ["a", "b"]).await;
+    let there = b.open_cache("c").await.unwrap();
+    let here = a.open_cache("c").await.unwrap();
+    here.confirm(Confirm::All, DEADLINE).await.unwrap();
+    let restart = stop_server(&b).await;
+    here.put("key", &1).unwrap();
+    let closing = tokio::spawn(here.clone().close());
+    refuses_writes(&here).await;
+    assert!(timeout(Duration::from_secs(2), a.shutdown()).await.is_err(), "it did not wait");
+    restart.await;
+    a.shutdown().await;
+    assert_eq!((closing.await.unwrap(), there.get("key")), (Ok(()), Ok(Some(1))));
 }
