@@ -17,8 +17,8 @@ use starlings_discovery::{contacts, mesh};
 use starlings_registry::{DEFAULT_SCOPE, Groups, Names, STANDBYS_SCOPE, fanout};
 use starlings_replication::{Reports, Services, leaving, until_ready};
 use starlings_runtime::{
-    BoxFuture, Carrier, Cx, ExitReason, Monitor, Node, NodeId, Supervisor, SupervisorSpec, actor,
-    spawn_boxed, spec,
+    BoxFuture, Carrier, Cx, ExitReason, Monitor, Node, NodeId, Pid, Supervisor,
+    SupervisorMethods as _, SupervisorSpec, actor, spawn_boxed, spec,
 };
 use starlings_tables::TablesConfig;
 use starlings_transport::{Pipe, Spawner, StartError, Transport, TransportConfig, reconnect};
@@ -33,6 +33,9 @@ const SYSTEM: &str = "starlings.node";
 
 /// The local name of the supervisor of its sessions.
 const SESSIONS: &str = "starlings.sessions";
+
+/// The id of the child that ends the sessions.
+const FAREWELL: &str = "transport";
 
 /// Another node, as the builder was given it.
 pub(crate) struct Peer {
@@ -105,7 +108,7 @@ pub(crate) async fn start(
             sessions = sessions.child(membership.id("membership").transient());
             system = system.child(contacts(Arc::clone(transport)));
         }
-        let farewell = spec::<Farewell>(Arc::clone(transport)).id("transport").shutdown(leaving());
+        let farewell = spec::<Farewell>(Arc::clone(transport)).id(FAREWELL).shutdown(leaving());
         system = system.child(sessions.into_child("sessions")).child(farewell);
         // Last, and so ended first: a node that leaves is not found any more.
         system = finding.into_iter().fold(system, SupervisorSpec::child);
@@ -115,6 +118,7 @@ pub(crate) async fn start(
     let address = transport.as_ref().and_then(|transport| transport.local_address());
     tracing::info!(node = %node.name(), address, "node started");
     if let Some(transport) = transport {
+        leave_before_stop(node, &system);
         // Not earlier: a session is a child of `sessions`.
         for Peer { node, address, .. } in kept {
             transport.keep(node, address, reconnect())?;
@@ -122,6 +126,23 @@ pub(crate) async fn start(
     }
     node.run(end_with(node.clone(), node.monitor(&system)));
     Ok(())
+}
+
+/// Has the services say goodbye before their supervisor stops. The goodbye needs their servers, and a supervisor that is
+/// stopping restarts no child. The children after [`Farewell`] still stop first.
+fn leave_before_stop(node: &Node, system: &Pid<Supervisor>) {
+    let (own, supervisor) = (node.clone(), system.clone());
+    node.at_stop(system.any(), move |reason| {
+        let (node, reason) = (own.clone(), reason.clone());
+        own.run(async move {
+            let children = supervisor.which_children().await.unwrap_or_default();
+            for child in children.into_iter().rev().take_while(|child| child.id != FAREWELL) {
+                let _ = supervisor.terminate_child(child.id).await;
+            }
+            Services::of(&node).leave().await;
+            node.stop(supervisor.any(), reason);
+        });
+    });
 }
 
 /// Shuts a node down whose own services have ended for good: it could not keep its guarantees.
@@ -310,6 +331,7 @@ impl Farewell {
     }
 
     async fn terminate(&mut self, _reason: &ExitReason, cx: &mut Cx<Self>) {
+        // The services have left already, unless their supervisor has given up.
         Services::of(cx.node()).leave().await;
         self.0.shutdown().await;
     }

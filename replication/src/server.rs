@@ -13,7 +13,7 @@ use bytes::Bytes;
 use starlings_runtime::{
     Actor, AnyPid, BoxFuture, CALL_TIMEOUT_DEFAULT, Call, CallError, CastError, ChildError,
     ChildSpec, Cx, ExitReason, Node, NodeId, Origin, Pid, RegisterError, Reply, Shutdown,
-    SpawnError, StartChildError, Supervisor, actor, spawn_boxed, spec,
+    SpawnError, StartChildError, Supervisor, SupervisorMethods as _, actor, spawn_boxed, spec,
 };
 use tokio::runtime::Handle;
 use tokio::time::Instant;
@@ -91,7 +91,14 @@ pub async fn close_service(node: &Node, service: &Arc<dyn Service>) {
 pub async fn start(node: &Node, child: ChildSpec) -> Result<(), StartChildError> {
     let system = node.system().ok_or(StartChildError::Failed(SpawnError::ShuttingDown))?;
     let system = node.pid::<Supervisor>(system);
-    let id = match system.start_child(child.id_within("added/")).await {
+    let child = child.id_within("added/");
+    if node.is_closing() {
+        // A service that started this late could miss the node's goodbye.
+        let children = system.which_children().await.map_err(|_| StartChildError::NoSupervisor)?;
+        let runs = children.iter().any(|it| child.has_id(&it.id) && it.pid.is_some());
+        return if runs { Ok(()) } else { Err(StartChildError::Failed(SpawnError::ShuttingDown)) };
+    }
+    let id = match system.start_child(child).await {
         Err(StartChildError::Refused(ChildError::AlreadyPresent(id))) => id,
         started => return started.map(drop),
     };

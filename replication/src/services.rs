@@ -274,7 +274,11 @@ impl Services {
         }
     }
 
+    /// Opens a service, unless the node is closing: a server that restarts then must not undo the goodbye of its service.
     pub(crate) fn open(&self, service: &Arc<dyn Service>) {
+        if self.node.is_closing() {
+            return;
+        }
         service.set_open(true);
         if service.name() == DIRECTORY {
             return;

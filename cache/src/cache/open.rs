@@ -5,6 +5,8 @@
 //!   close   save ─▶ refuse writes, say goodbye ─▶ stop the actors, save ─▶ unlist
 //! ```
 //!
+//! The shutdown of the node saves the caches that are still open, in a step that needs no actor.
+//!
 //! Each operation runs in a task of its own, so a caller that gives up cannot leave it half done. Operations on one name
 //! take turns. A handle refers to one opening of a name, and has no effect on later ones.
 
@@ -41,15 +43,6 @@ pub(super) struct OpenCache {
     pub(super) cache: Cache,
     #[cfg(feature = "durable")]
     pub(super) file: Option<CacheFile>,
-}
-
-/// What happens to the lock of a file after its last save.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum FileLock {
-    /// It is held until the node has shut down, and further saves are possible.
-    Keep,
-    /// Another cache can open the file.
-    Release,
 }
 
 /// The caches of one node, kept with it.
@@ -112,23 +105,36 @@ pub(super) async fn close(cache: Cache) -> Result<(), CacheError> {
     let name = cache.name().to_owned();
     in_turn(&node, &name, async move {
         let node = cache.driver.node();
-        let open = of(&cache);
-        #[cfg(feature = "durable")]
-        if let Some(OpenCache { file: Some(file), .. }) = &open {
-            file.save(&cache).await?;
-        }
         // A shutdown closes all caches itself, and its goodbye must not be cut short.
         if node.is_leaving() && cache.check_open().is_err() {
             return Err(CacheError::NotStarted(ExitReason::Shutdown));
         }
-        let Some(open) = open else { return Ok(()) };
+        let Some(open) = of(&cache) else { return Ok(()) };
+        #[cfg(feature = "durable")]
+        if let Some(file) = &open.file {
+            file.save(&cache).await?;
+        }
         close_service(node, &cache.service()).await;
         supervising::stop(node, &open).await;
-        node.extension(Caches::default).open.lock().remove(cache.name());
+        open.save_last().await;
+        Caches::of(node).open.lock().remove(cache.name());
         cache.end_streams();
         Ok(())
     })
     .await
+}
+
+/// Saves the open caches for the last time, and waits for those that are being closed.
+async fn save_at_shutdown(node: Node) {
+    let Some(caches) = node.find_extension::<Caches>() else { return };
+    let names: Vec<_> = caches.open.lock().keys().cloned().collect();
+    for name in names {
+        let _turn = caches.turns.join(&name).await;
+        let Some(open) = caches.open.lock().get(&name).cloned() else { continue };
+        // If the node's services have failed, the cache has not said goodbye and still takes writes.
+        open.cache.driver.set_open(false);
+        open.save_last().await;
+    }
 }
 
 /// Runs an operation to its end, after those that were called earlier for the same name.
@@ -137,7 +143,7 @@ async fn in_turn<T: Send + 'static>(
     name: &str,
     operation: impl Future<Output = Result<T, CacheError>> + Send + 'static,
 ) -> Result<T, CacheError> {
-    let turn = node.extension(Caches::default).turns.join(name);
+    let turn = Caches::of(node).turns.join(name);
     let task = node.run(async move {
         let _turn = turn.await;
         operation.await
@@ -146,7 +152,7 @@ async fn in_turn<T: Send + 'static>(
 }
 
 async fn open_new(node: &Node, name: String, options: &Options) -> Result<Cache, CacheError> {
-    let caches = node.extension(Caches::default);
+    let caches = Caches::of(node);
     let start = caches.next_start(node);
     let in_memory = || OpenCache {
         cache: Cache::new(node, &name, State::new(node.instance().clone(), start)),
@@ -164,7 +170,18 @@ async fn open_new(node: &Node, name: String, options: &Options) -> Result<Cache,
     options.apply(&cache);
     supervising::start(node, &open).await?;
     open_service(node, &cache.service());
-    caches.open.lock().insert(name, open);
+    {
+        // Checked last and under the lock, so that the shutdown finds every cache that a caller can write to.
+        let mut listed = caches.open.lock();
+        if !node.is_closing() {
+            listed.insert(name, open.clone());
+        }
+    }
+    if of(&cache).is_none() {
+        close_service(node, &cache.service()).await;
+        supervising::stop(node, &open).await;
+        return Err(CacheError::NotStarted(ExitReason::Shutdown));
+    }
     // After this, other nodes count this replica, and it counts those that were opened before.
     Services::of(node).known().await;
     Ok(cache)
@@ -199,18 +216,23 @@ impl OpenCache {
         None
     }
 
-    /// Saves the remaining changes, if the cache has a file.
-    pub(super) async fn save_last(&self, then: FileLock) {
+    /// Saves the remaining changes and unlocks the file, if the cache has one.
+    async fn save_last(&self) {
         #[cfg(feature = "durable")]
         if let Some(file) = &self.file {
-            file.save_last(&self.cache, then).await;
+            file.save_last(&self.cache).await;
         }
-        #[cfg(not(feature = "durable"))]
-        let _ = then;
     }
 }
 
 impl Caches {
+    fn of(node: &Node) -> Arc<Self> {
+        node.extension(|| {
+            node.after_services(|node| Box::pin(save_at_shutdown(node)));
+            Self::default()
+        })
+    }
+
     /// A number above all earlier ones of this incarnation of the node. Its lower half is random, so that the writes of
     /// another run with the same incarnation are not mistaken for these.
     fn next_start(&self, node: &Node) -> u64 {

@@ -16,7 +16,7 @@ use tokio::sync::Mutex;
 use tokio::task::coop::consume_budget;
 use tokio::time::Instant;
 
-use super::open::{self, FileLock, OpenCache};
+use super::open::{self, OpenCache};
 use super::{Cache, CacheError};
 use crate::proto::state::State;
 use saves::Saves;
@@ -102,16 +102,14 @@ impl CacheFile {
         })
     }
 
-    /// Saves what has changed, and closes the database so that it opens quickly next time. A failure is logged.
-    pub(super) async fn save_last(&self, cache: &Cache, then: FileLock) {
+    /// Saves what has changed, closes the database so that it opens quickly next time, and unlocks the file. A failure is
+    /// logged.
+    pub(super) async fn save_last(&self, cache: &Cache) {
         let _ = self.save(cache).await;
         let mut saves = Arc::clone(&self.saves).lock_owned().await;
         let close = move || {
-            if let Some(saves) = saves.as_mut() {
+            if let Some(mut saves) = saves.take() {
                 saves.close();
-            }
-            if then == FileLock::Release {
-                *saves = None;
             }
             Ok(())
         };

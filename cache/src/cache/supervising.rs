@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!   caches (one_for_one)
-//!   ├── custodian      restarts the others after a restart of `caches`; saves all files when it stops
+//!   ├── custodian      restarts the others after a restart of `caches`
 //!   ├── server/NAME
 //!   └── file/NAME
 //! ```
@@ -16,12 +16,12 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use starlings_replication::{Service, detached_child};
 use starlings_runtime::{
-    Backoff, ChildError, ChildSpec, Cx, ExitReason, Node, Pid, Shutdown, StartChildError,
-    Supervisor, SupervisorSpec, actor, spec,
+    Backoff, ChildError, ChildSpec, Cx, ExitReason, Node, Pid, StartChildError, Supervisor,
+    SupervisorSpec, actor, spec,
 };
 
 use super::CacheError;
-use super::open::{FileLock, OpenCache};
+use super::open::OpenCache;
 use super::turns::Turns;
 
 /// The local name of the supervisor.
@@ -47,8 +47,7 @@ struct Supervised {
 /// The supervisor of the servers of open caches, a child of the supervisor of the node's own services.
 #[must_use]
 pub fn children() -> ChildSpec {
-    // The first child stops last. Its saves take as long as the disk does.
-    let custodian = spec::<Custodian>(()).id("custodian").shutdown(Shutdown::Infinity);
+    let custodian = spec::<Custodian>(()).id("custodian");
     // Giving up on one cache would stop all others, so delays limit the restarts instead.
     let supervisor = SupervisorSpec::one_for_one().intensity(usize::MAX, RESTART_DELAY_MAX);
     supervisor.name(SUPERVISOR).child(custodian).into_child("caches")
@@ -68,7 +67,7 @@ pub(super) async fn start(node: &Node, open: &OpenCache) -> Result<(), CacheErro
     started
 }
 
-/// Stops the actors of a cache that takes no more writes, and saves its file for the last time.
+/// Stops the actors of a cache.
 pub(super) async fn stop(node: &Node, open: &OpenCache) {
     let supervised = node.extension(Supervised::default);
     let _turn = supervised.turns.join(open.cache.name()).await;
@@ -79,7 +78,6 @@ pub(super) async fn stop(node: &Node, open: &OpenCache) {
             let _ = supervisor.delete_child(role.id(open)).await;
         }
     }
-    open.save_last(FileLock::Release).await;
     supervised.caches.lock().remove(open.cache.name());
 }
 
@@ -146,7 +144,7 @@ async fn restore(node: Node, name: String) {
     }
 }
 
-/// Acts for all caches when their supervisor starts and stops.
+/// Restores the actors of all caches when their supervisor starts.
 #[derive(Debug)]
 struct Custodian;
 
@@ -160,14 +158,5 @@ impl Custodian {
             node.run(restore(node.clone(), name));
         }
         Self
-    }
-
-    /// In a shutdown, the caches take no more writes by this time: the first of the node's services to stop has all say goodbye.
-    async fn terminate(&mut self, _reason: &ExitReason, cx: &mut Cx<Self>) {
-        let supervised = cx.node().extension(Supervised::default);
-        let caches: Vec<_> = supervised.caches.lock().values().cloned().collect();
-        for open in caches {
-            open.save_last(FileLock::Keep).await;
-        }
     }
 }

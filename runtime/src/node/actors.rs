@@ -230,8 +230,7 @@ impl Node {
         args: A::Args,
         mut spawn_reply: SpawnReply,
     ) -> Started<A> {
-        // The host of a key ends its actor, and serves the children that stop before it does.
-        if self.is_closing() && spawn_reply.options.handoff.is_none() {
+        if self.is_closing() && !self.starts_while_closing(&spawn_reply.options) {
             discard(args);
             let later = spawn_reply.defer();
             spawn_reply.fail(SpawnError::ShuttingDown);
@@ -260,6 +259,16 @@ impl Node {
         let life = Box::pin(Acting::new(serial, resident.live()));
         self.host(cell.core(), life, (A::ON_THREAD, A::ON_SERVICE_THREAD));
         Started { cell: Some(cell), later }
+    }
+
+    /// Whether an actor may start although the shutdown is stopping actors.
+    ///
+    /// The host of a key ends its actor, and serves the children that stop before it does. The shutdown needs the node's own
+    /// services, so they are restarted until their supervisor stops.
+    fn starts_while_closing(&self, options: &Options) -> bool {
+        let supervisor = options.parent.as_ref().filter(|pid| options.supervised && pid.is_local());
+        let supervisor = supervisor.and_then(|pid| self.cell(pid.serial()));
+        options.handoff.is_some() || supervisor.is_some_and(|cell| self.is_service(&cell))
     }
 
     /// Runs the life of an actor on the threads that its type asks for.

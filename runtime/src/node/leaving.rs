@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!   running ─▶ leaving ───────────────▶ refusing ─────────────────▶ closing
-//!              not picked; no spawns,   out of its groups; calls    no actor starts;
+//!              not picked; no spawns,   out of its groups; calls    only services start;
 //!              runs or standbys;        of other nodes get          all are stopped
 //!              finishes what came       `NoProc`; finishes what
 //!              before                   came before
@@ -100,7 +100,10 @@ impl Node {
         self.0.stage.has_reached(Stage::Leaving)
     }
 
-    pub(crate) fn is_closing(&self) -> bool {
+    /// Whether the shutdown has begun to stop actors. From then on, only the node's own services can start.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_closing(&self) -> bool {
         self.0.stage.has_reached(Stage::Closing)
     }
 

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use super::Node;
@@ -10,6 +11,7 @@ use super::leaving::Stage;
 use crate::life::cell::AnyCell;
 use crate::node::timers::moment;
 use crate::reason::ExitReason;
+use crate::remote::carrier::BoxFuture;
 use crate::supervisor::is_supervisor;
 
 /// How long actors without a supervisor may take to stop when the node shuts down.
@@ -17,6 +19,13 @@ const SHUTDOWN_GRACE: Duration = Duration::from_secs(5);
 
 /// How long to wait for killed actors. One that never awaits cannot be killed.
 const KILL_GRACE: Duration = Duration::from_secs(1);
+
+/// A step of the shutdown. It is a plain function, so it cannot keep its node in memory.
+type Step = fn(Node) -> BoxFuture<'static, ()>;
+
+/// The steps that were given to [`Node::after_services`].
+#[derive(Default)]
+struct LastSteps(Mutex<Vec<Step>>);
 
 /// Shutting down.
 impl Node {
@@ -37,6 +46,13 @@ impl Node {
     pub async fn shutdown(&self) {
         self.begin_shutdown(self.0.drain_time);
         self.is_shut_down().await;
+    }
+
+    /// Adds a step that the shutdown awaits after the node's services and sessions have ended. The step depends on no actor,
+    /// so it runs even if the services have failed. [`Node::shutdown_within`] does not wait for it beyond its time.
+    #[doc(hidden)]
+    pub fn after_services(&self, step: Step) {
+        self.extension(LastSteps::default).0.lock().push(step);
     }
 
     /// Runs the shutdown in a task of its own, so that stopping the caller does not end it.
@@ -134,6 +150,10 @@ impl Node {
         self.handed_on().await;
         self.stop_all(is_system).await;
         self.end_sessions().await;
+        let steps = self.find_extension::<LastSteps>().map(|steps| steps.0.lock().clone());
+        for step in steps.unwrap_or_default() {
+            step(self.clone()).await;
+        }
         self.stop_all(|_| true).await;
         self.let_go();
     }

@@ -264,6 +264,13 @@ impl ChildSpec {
         self
     }
 
+    /// Whether the child has this id.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn has_id(&self, id: &str) -> bool {
+        self.id == id
+    }
+
     /// Its cluster name, if it has one.
     pub(super) fn name_in_cluster(&self) -> Option<&str> {
         self.name.as_ref()?.in_cluster()

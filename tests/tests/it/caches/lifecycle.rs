@@ -278,3 +278,72 @@ async fn a_shutdown_waits_for_a_closing_that_is_under_way() {
     a.shutdown().await;
     assert_eq!((closing.await.unwrap(), there.get("key")), (Ok(()), Ok(Some(1))));
 }
+
+/// Method: the peer's server is stopped until after the kill, so only a restarted server can hand the write over.
+// promise: shutdown.order
+#[tokio::test]
+async fn a_kill_before_or_during_a_shutdown_loses_no_write() {
+    for victim in ["starlings.cache/c", "starlings.caches"] {
+        for is_during in [false, true] {
+            let folder = tempfile::tempdir().unwrap();
+            let file = folder.path().join("c");
+            let [a, b] = cluster(&MemoryNetwork::default(), ["a", "b"]).await;
+            let there = b.open_cache("c").await.unwrap();
+            let here = a.open_cache("c").stored_in(&file).await.unwrap();
+            here.confirm(Confirm::All, DEADLINE).await.unwrap();
+            let restart = stop_server(&b).await;
+            here.put("key", &7_u32).unwrap();
+            if is_during {
+                assert!(poll_once(pin!(a.shutdown())).await.is_pending());
+                refuses_writes(&here).await;
+            }
+            let victim_pid = a.whereis(victim).unwrap();
+            let ended = a.monitor(&victim_pid);
+            a.kill(&victim_pid);
+            assert!(poll_once(pin!(a.shutdown())).await.is_pending());
+            ended.await;
+            restart.await;
+            a.shutdown().await;
+            let found = (there.get("key"), stored("c", &file, "key").await);
+            assert_eq!(found, (Ok(Some(7)), Some(7)), "{victim}, during: {is_during}");
+        }
+    }
+}
+
+/// Method: the peer's server is stopped, so the goodbye lasts until the test lets it end.
+#[tokio::test(start_paused = true)]
+async fn nothing_opens_during_the_goodbye_of_a_node() {
+    let [a, b] = cluster(&MemoryNetwork::default(), ["a", "b"]).await;
+    let _there = b.open_cache("c").await.unwrap();
+    let here = a.open_cache("c").await.unwrap();
+    here.confirm(Confirm::All, DEADLINE).await.unwrap();
+    let restart = stop_server(&b).await;
+    here.put("key", &1).unwrap();
+    assert!(poll_once(pin!(a.shutdown())).await.is_pending());
+    refuses_writes(&here).await;
+    assert!(matches!(a.open_cache("late").await, Err(CacheError::NotStarted(_))));
+
+    let system = a.pid::<Supervisor>(a.system().unwrap());
+    system.terminate_child("groups/default".to_owned()).await.unwrap().unwrap();
+    system.restart_child("groups/default".to_owned()).await.unwrap().unwrap();
+    assert!(a.groups().join("group", &system).is_err(), "the restart has reopened the service");
+    restart.await;
+    a.shutdown().await;
+}
+
+// promise: cache.durable
+#[tokio::test]
+async fn the_last_changes_are_saved_after_the_services_have_failed() {
+    let folder = tempfile::tempdir().unwrap();
+    let file = folder.path().join("c");
+    let node = alone().await;
+    let cache = node.open_cache("c").stored_in(&file).await.unwrap();
+    let supervisor = node.pid::<Supervisor>(&node.whereis("starlings.caches").unwrap());
+    for id in ["file/c", "custodian"] {
+        supervisor.terminate_child(id.to_owned()).await.unwrap().unwrap();
+    }
+    cache.put("key", &7_u32).unwrap();
+    kill(&node, node.system().unwrap()).await;
+    node.shutdown().await;
+    assert_eq!(stored("c", &file, "key").await, Some(7));
+}
