@@ -261,6 +261,10 @@ impl Cache {
     ///
     /// # Errors
     /// `NotStarted` if the node is shutting down. `Storage` if its file does not take the latest changes: it stays open.
+    /// Writes fail with `NotOpen` during that save, and are accepted again after it has failed.
+    ///
+    /// A second save stores what other nodes have sent during the closing. If only that save fails, the error is `Storage`
+    /// too, but the cache is closed, and the file has all writes of this node.
     pub async fn close(self) -> Result<(), CacheError> {
         open::close(self).await
     }

@@ -315,6 +315,19 @@ impl<M: Machine, S: Effects<M>> Driver<M, S> {
         if self.phase.is(Phase::Open) { Ok(()) } else { Err(Closed) }
     }
 
+    /// Refuses commands until [`Driver::resume`], without telling other nodes.
+    #[doc(hidden)]
+    pub fn suspend(&self) {
+        self.read(|_| self.phase.change(Phase::Open, Phase::Suspended));
+    }
+
+    /// Takes commands again after [`Driver::suspend`], unless the goodbye has begun meanwhile.
+    #[doc(hidden)]
+    pub fn resume(&self) {
+        // Under the lock, so that `leave` cannot miss both phases.
+        self.read(|_| self.phase.change(Phase::Suspended, Phase::Open));
+    }
+
     /// Looks at the machine.
     pub fn read<T>(&self, look: impl FnOnce(&M) -> T) -> T {
         look(&self.machine.lock())
@@ -478,7 +491,9 @@ impl<M: Machine, S: Effects<M>> Service for Driver<M, S> {
     fn leave(&self) -> bool {
         // Under the lock, so that a second caller cannot ask `has_left` before the machine knows that it leaves.
         self.apply(|machine, now, outbox| {
-            if self.phase.change(Phase::Open, Phase::Leaving) {
+            if self.phase.change(Phase::Open, Phase::Leaving)
+                || self.phase.change(Phase::Suspended, Phase::Leaving)
+            {
                 machine.handle(now, Input::Leaving, outbox);
             }
             self.phase.is(Phase::Leaving)

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!   open    load the file ─▶ start the actors ─▶ take writes, tell other nodes ─▶ list
-//!   close   save ─▶ refuse writes, say goodbye ─▶ stop the actors, save ─▶ unlist
+//!   close   refuse writes, save ─▶ say goodbye ─▶ stop the actors, save ─▶ unlist
 //! ```
 //!
 //! The shutdown of the node saves the caches that are still open, in a step that needs no actor.
@@ -112,14 +112,16 @@ pub(super) async fn close(cache: Cache) -> Result<(), CacheError> {
         let Some(open) = of(&cache) else { return Ok(()) };
         #[cfg(feature = "durable")]
         if let Some(file) = &open.file {
-            file.save(&cache).await?;
+            // First, so that this save has every write that was acknowledged.
+            cache.driver.suspend();
+            file.save(&cache).await.inspect_err(|_| cache.driver.resume())?;
         }
         close_service(node, &cache.service()).await;
         supervising::stop(node, &open).await;
-        open.save_last().await;
+        let saved = open.save_last().await;
         Caches::of(node).open.lock().remove(cache.name());
         cache.end_streams();
-        Ok(())
+        saved
     })
     .await
 }
@@ -133,7 +135,8 @@ async fn save_at_shutdown(node: Node) {
         let Some(open) = caches.open.lock().get(&name).cloned() else { continue };
         // If the node's services have failed, the cache has not said goodbye and still takes writes.
         open.cache.driver.set_open(false);
-        open.save_last().await;
+        // A failure is logged.
+        let _ = open.save_last().await;
     }
 }
 
@@ -217,11 +220,12 @@ impl OpenCache {
     }
 
     /// Saves the remaining changes and unlocks the file, if the cache has one.
-    async fn save_last(&self) {
+    async fn save_last(&self) -> Result<(), CacheError> {
         #[cfg(feature = "durable")]
         if let Some(file) = &self.file {
-            file.save_last(&self.cache).await;
+            return file.save_last(&self.cache).await;
         }
+        Ok(())
     }
 }
 

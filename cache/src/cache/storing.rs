@@ -102,10 +102,10 @@ impl CacheFile {
         })
     }
 
-    /// Saves what has changed, closes the database so that it opens quickly next time, and unlocks the file. A failure is
-    /// logged.
-    pub(super) async fn save_last(&self, cache: &Cache) {
-        let _ = self.save(cache).await;
+    /// Saves what has changed, closes the database so that it opens quickly next time, and unlocks the file, even if the
+    /// save fails.
+    pub(super) async fn save_last(&self, cache: &Cache) -> Result<(), CacheError> {
+        let saved = self.save(cache).await;
         let mut saves = Arc::clone(&self.saves).lock_owned().await;
         let close = move || {
             if let Some(mut saves) = saves.take() {
@@ -114,6 +114,7 @@ impl CacheFile {
             Ok(())
         };
         let _ = blocking(cache.driver.node(), close).await;
+        saved
     }
 
     async fn is_moved(&self, node: &Node) -> bool {

@@ -2,6 +2,8 @@
 //!
 //! ```text
 //!   closed ─▶ open ─▶ leaving ─▶ closed
+//!              ⇅        ▲
+//!           suspended ──┘
 //! ```
 
 use std::sync::atomic::{AtomicU8, Ordering};
@@ -12,6 +14,8 @@ pub(super) enum Phase {
     Closed,
     /// The only phase in which the service takes commands.
     Open,
+    /// Commands are refused, but the goodbye has not begun, so the service can become `Open` again.
+    Suspended,
     /// The goodbye is under way.
     Leaving,
 }

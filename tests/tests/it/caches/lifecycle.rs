@@ -347,3 +347,54 @@ async fn the_last_changes_are_saved_after_the_services_have_failed() {
     node.shutdown().await;
     assert_eq!(stored("c", &file, "key").await, Some(7));
 }
+
+/// Puts another file in the place of a cache's file, so that its saves fail.
+fn replace(file: &Path) {
+    let other = file.with_extension("other");
+    std::fs::write(&other, "another file").unwrap();
+    std::fs::rename(other, file).unwrap();
+}
+
+/// Method: the only thread for blocking work is occupied, so the closing waits in its first save.
+#[test]
+fn a_closing_refuses_writes_during_its_save_and_accepts_them_if_that_fails() {
+    let mut builder = tokio::runtime::Builder::new_current_thread();
+    builder.max_blocking_threads(1).enable_all().build().unwrap().block_on(async {
+        let folder = tempfile::tempdir().unwrap();
+        let file = folder.path().join("c");
+        let node = alone().await;
+        let cache = node.open_cache("c").stored_in(&file).await.unwrap();
+        let (release, released) = std::sync::mpsc::channel::<()>();
+        tokio::task::spawn_blocking(move || released.recv());
+        let closing = tokio::spawn(cache.clone().close());
+        refuses_writes(&cache).await;
+        replace(&file);
+        drop(release);
+        assert!(matches!(closing.await.unwrap(), Err(CacheError::Storage { .. })));
+        cache.put("key", &7_u32).unwrap();
+        std::fs::remove_file(&file).unwrap();
+        cache.close().await.unwrap();
+        assert_eq!(stored("c", &file, "key").await, Some(7));
+    });
+}
+
+/// Method: the peer's server is stopped, so the file can be replaced between the two saves of a closing.
+#[tokio::test]
+async fn a_closing_reports_that_its_last_save_failed() {
+    let folder = tempfile::tempdir().unwrap();
+    let file = folder.path().join("c");
+    let [a, b] = cluster(&MemoryNetwork::default(), ["a", "b"]).await;
+    let _there = b.open_cache("c").await.unwrap();
+    let here = a.open_cache("c").stored_in(&file).await.unwrap();
+    here.confirm(Confirm::All, DEADLINE).await.unwrap();
+    let restart = stop_server(&b).await;
+    let supervisor = a.pid::<Supervisor>(&a.whereis("starlings.caches").unwrap());
+    supervisor.terminate_child("file/c".to_owned()).await.unwrap().unwrap();
+    here.put("key", &1).unwrap();
+    let closing = tokio::spawn(here.clone().close());
+    until(DEADLINE, async || here.stats().unsaved == 0).await.unwrap();
+    replace(&file);
+    restart.await;
+    assert!(matches!(closing.await.unwrap(), Err(CacheError::Storage { .. })));
+    assert!(a.cache("c").is_err());
+}
