@@ -3,12 +3,15 @@
 //! A stream is a watch whose events go into a queue instead of a mailbox, so no actor ever waits for its reader. An idle actor
 //! stands in as the subscriber. The stream ends when that actor exits: with the program's actors in a shutdown, or when the
 //! cache is closed.
+//!
+//! A stream whose queue was full may still be owed changes when it ends, so its last item is a snapshot.
 
 use std::collections::BTreeMap;
 use std::fmt;
 use std::future::poll_fn;
 use std::pin::Pin;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::{Context, Poll};
 
 use futures_core::Stream;
@@ -16,8 +19,10 @@ use parking_lot::Mutex;
 use starlings_runtime::{AnyPid, ExitReason, Node, actor};
 use tokio::sync::mpsc;
 
+use super::watch::{entries_of, snapshot};
 use super::{Cache, CacheChanged, CacheError, CacheLagged, Snapshot};
 use crate::proto::state::Keys;
+use crate::proto::table::Table;
 
 /// Changes that wait for the reader of a stream. Count; beyond it, the stream gives a new snapshot later. 64 Ki, as many as
 /// wait for the actor of a watch.
@@ -48,8 +53,17 @@ pub struct Changes {
     /// The first item, until it is read.
     first: Option<Snapshot>,
     changes: mpsc::Receiver<CacheChange>,
+    /// `None` once the stream has ended.
+    last: Option<LastSnapshot>,
     node: Node,
     subscriber: AnyPid,
+}
+
+/// What a stream needs to make its last item.
+struct LastSnapshot {
+    table: Arc<Table>,
+    keys: Keys,
+    has_lagged: Arc<AtomicBool>,
 }
 
 /// The sending ends of the streams of one cache, by the serial of their subscriber.
@@ -60,6 +74,8 @@ pub(super) struct Streams(Mutex<BTreeMap<u64, Queue>>);
 struct Queue {
     subscriber: AnyPid,
     sender: mpsc::Sender<CacheChange>,
+    /// Whether the queue has ever refused a change.
+    has_lagged: Arc<AtomicBool>,
 }
 
 /// An event of a watch, which is also an item of a stream.
@@ -86,7 +102,8 @@ impl Streams {
     /// Delivers an event to the stream of a subscriber, or else to its mailbox; `false` if there is no room.
     pub(super) fn offer(&self, node: &Node, subscriber: &AnyPid, event: impl WatchEvent) -> bool {
         if let Some(queue) = self.0.lock().get(&subscriber.serial()) {
-            return queue.sender.try_send(event.into_change()).is_ok();
+            let sent = queue.sender.try_send(event.into_change());
+            return sent.inspect_err(|_| queue.has_lagged.store(true, Ordering::Release)).is_ok();
         }
         node.offer(subscriber, event)
     }
@@ -113,10 +130,18 @@ impl Stream for Changes {
 
     fn poll_next(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<CacheChange>> {
         let this = self.get_mut();
-        match this.first.take() {
-            Some(snapshot) => Poll::Ready(Some(CacheChange::Snapshot(snapshot))),
-            None => this.changes.poll_recv(cx),
+        if let Some(first) = this.first.take() {
+            return Poll::Ready(Some(CacheChange::Snapshot(first)));
         }
+        this.changes.poll_recv(cx).map(|change| change.or_else(|| this.last.take()?.into_change()))
+    }
+}
+
+impl LastSnapshot {
+    /// `None` if the reader has received every change.
+    fn into_change(self) -> Option<CacheChange> {
+        let entries = || snapshot(entries_of(&self.table, &self.keys));
+        self.has_lagged.load(Ordering::Acquire).then(|| CacheChange::Snapshot(entries()))
     }
 }
 
@@ -162,7 +187,10 @@ impl Cache {
         let (sender, changes) = mpsc::channel(WAITING_MAX);
         let subscriber = node.spawn::<Subscriber>(()).await.map_err(not_started)?;
         let subscriber = subscriber.any().clone();
-        let queue = Queue { subscriber: subscriber.clone(), sender };
+        let has_lagged = Arc::new(AtomicBool::new(false));
+        let queue =
+            Queue { subscriber: subscriber.clone(), sender, has_lagged: Arc::clone(&has_lagged) };
+        let last = LastSnapshot { table: Arc::clone(&self.table), keys: keys.clone(), has_lagged };
         let serial = subscriber.serial();
         // Registered before the watch checks that the cache is open: either a closing finds the queue, or the watch fails.
         self.driver.effects().streams.0.lock().insert(serial, queue);
@@ -170,9 +198,9 @@ impl Cache {
         node.at_end(&subscriber, move || {
             cache.driver.effects().streams.0.lock().remove(&serial);
         });
-        let mut stream = Changes { first: None, changes, node, subscriber };
-        let (_, snapshot) = self.watch_keys(keys, &stream.subscriber).map_err(not_started)?;
-        stream.first = Some(snapshot);
+        let mut stream = Changes { first: None, changes, last: Some(last), node, subscriber };
+        let (_, first) = self.watch_keys(keys, &stream.subscriber).map_err(not_started)?;
+        stream.first = Some(first);
         Ok(stream)
     }
 }

@@ -9,6 +9,7 @@ use super::changes::WatchEvent;
 use super::{Cache, CacheEffects, CacheError};
 use crate::proto::entry::Entry;
 use crate::proto::state::{Keys, State};
+use crate::proto::table::Table;
 use crate::proto::watches::Changes;
 
 /// Watches of one cache on one node. Count; a further one is refused.
@@ -67,27 +68,17 @@ impl Cache {
             Ok::<_, TooMany>(watch)
         })??;
         self.driver.follow(&subscriber);
-        let mut entries = self.entries_of(&keys);
+        let mut entries = entries_of(&self.table, &keys);
         // From here on, changes are sent.
         bring_in(&mut entries, self.driver.apply(|state, _, _| state.release(watch, usize::MAX)));
         Ok((WatchId(watch), snapshot(entries)))
-    }
-
-    /// The entries of keys, in their order. Changes that are made meanwhile may be in it.
-    fn entries_of(&self, keys: &Keys) -> Vec<Entry> {
-        let mut entries = match keys {
-            Keys::One(key) => self.table.get(key).into_iter().collect(),
-            Keys::Prefix(prefix) => self.table.with_prefix(prefix),
-        };
-        entries.sort_unstable_by(|one, other| one.key().cmp(other.key()));
-        entries
     }
 
     /// Sends a subscriber that was too slow all entries, and then what has changed while they were collected.
     fn send_snapshot(&self, watch: u64) {
         let watched = |state: &State| state.watched(watch).map(|(keys, _)| keys.clone());
         let Some(keys) = self.driver.read(watched) else { return };
-        let mut entries = self.entries_of(&keys);
+        let mut entries = entries_of(&self.table, &keys);
         bring_in(&mut entries, self.driver.apply(|state, _, _| state.take_held(watch)));
         let (cache, entries) = (self.name().to_owned(), snapshot(entries));
         let lagged = CacheLagged { watch: WatchId(watch), cache, entries };
@@ -108,6 +99,16 @@ impl Cache {
     }
 }
 
+/// The entries of keys, in their order. Changes that are made meanwhile may be in it.
+pub(super) fn entries_of(table: &Table, keys: &Keys) -> Vec<Entry> {
+    let mut entries = match keys {
+        Keys::One(key) => table.get(key).into_iter().collect(),
+        Keys::Prefix(prefix) => table.with_prefix(prefix),
+    };
+    entries.sort_unstable_by(|one, other| one.key().cmp(other.key()));
+    entries
+}
+
 /// Has sorted entries be as they were after some changes.
 fn bring_in(entries: &mut Vec<Entry>, changes: Changes) {
     if !changes.is_empty() {
@@ -118,7 +119,7 @@ fn bring_in(entries: &mut Vec<Entry>, changes: Changes) {
     }
 }
 
-fn snapshot(entries: Vec<Entry>) -> Snapshot {
+pub(super) fn snapshot(entries: Vec<Entry>) -> Snapshot {
     entries.into_iter().map(|entry| (entry.key().into(), entry.value().into())).collect()
 }
 

@@ -398,3 +398,30 @@ async fn a_closing_reports_that_its_last_save_failed() {
     assert!(matches!(closing.await.unwrap(), Err(CacheError::Storage { .. })));
     assert!(a.cache("c").is_err());
 }
+
+// promise: cache.watch
+#[tokio::test]
+async fn a_stream_that_lags_ends_with_the_last_values() {
+    for is_closed in [true, false] {
+        let node = alone().await;
+        let cache = node.open_cache("c").await.unwrap();
+        let mut changes = cache.changes("k").await.unwrap();
+        // More than the queue of a stream holds.
+        for number in 0..70_000_u32 {
+            cache.put_bytes(b"key", &number.to_le_bytes(), None).unwrap();
+        }
+        cache.put_bytes(b"key", b"last", None).unwrap();
+        cache.put_bytes(b"other", b"not followed", None).unwrap();
+        if is_closed {
+            cache.close().await.unwrap();
+        } else {
+            node.shutdown().await;
+        }
+        let mut last = None;
+        while let Some(change) = changes.next().await {
+            last = Some(change);
+        }
+        let entry = (b"key"[..].into(), b"last"[..].into());
+        assert_eq!(last, Some(CacheChange::Snapshot(vec![entry])), "closed: {is_closed}");
+    }
+}
