@@ -2,6 +2,9 @@
 //!
 //! The key is the name of the collection, a zero byte, and the element. A zero byte within the name becomes one that no
 //! text has, so no collection has elements of another one.
+//!
+//! The entry of a set's element has no value, and its form is that of the element. Earlier builds pass that form on without
+//! using it, and write the form 0, which is read unchecked.
 
 use std::fmt;
 use std::marker::PhantomData;
@@ -9,7 +12,7 @@ use std::time::Duration;
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use starlings_runtime::{decode_kept, encode_kept};
+use starlings_runtime::{Form, decode_kept, encode_kept};
 
 use super::{Cache, CacheEntry, CacheError};
 use crate::proto::state::{Put, PutError};
@@ -26,6 +29,10 @@ fn prefix(name: &str) -> Vec<u8> {
 /// A set of values under one name. Made by [`Cache::set`]. Cheap to clone.
 ///
 /// An element that is added on one node while another one removes it stays.
+///
+/// An element is identified by its positional encoding, even with `named_values`, so an enum in it may only gain variants at
+/// the end. [`CacheSet::elements`] and [`CacheSet::contains`] refuse an element whose variant has moved, unless a release up
+/// to 0.1.2 inserted it.
 pub struct CacheSet<T> {
     cache: Cache,
     prefix: Vec<u8>,
@@ -60,9 +67,15 @@ impl Cache {
 }
 
 impl<T: Serialize + DeserializeOwned> CacheSet<T> {
-    fn key(&self, element: &T) -> Result<Vec<u8>, CacheError> {
-        let (element, _) = encode_kept(element).map_err(CacheError::BadValue)?;
-        Ok([&self.prefix[..], &element].concat())
+    /// The key of an element, and the form of its encoding.
+    fn key(&self, element: &T) -> Result<(Vec<u8>, Form), CacheError> {
+        let (element, form) = encode_kept(element).map_err(CacheError::BadValue)?;
+        Ok(([&self.prefix[..], &element].concat(), form))
+    }
+
+    fn element(&self, entry: &CacheEntry) -> Result<T, CacheError> {
+        let bytes = entry.key().get(self.prefix.len()..).unwrap_or_default();
+        decode_kept(bytes, entry.0.form()).map_err(CacheError::BadValue)
     }
 
     /// Adds an element; `false` if it was there.
@@ -82,8 +95,8 @@ impl<T: Serialize + DeserializeOwned> CacheSet<T> {
     }
 
     fn add(&self, element: &T, ttl: Option<Duration>) -> Result<bool, CacheError> {
-        let key = self.key(element)?;
-        let put = Put { value: &[], form: 0, ttl };
+        let (key, form) = self.key(element)?;
+        let put = Put { value: &[], form, ttl };
         // Also if it is there: another node may be removing it.
         let is_new = self.cache.apply(|state, now, outbox| {
             let current = state.table().get(&key);
@@ -98,15 +111,20 @@ impl<T: Serialize + DeserializeOwned> CacheSet<T> {
     /// # Errors
     /// `BadValue` if it does not serialize, and `NotOpen`.
     pub fn remove(&self, element: &T) -> Result<bool, CacheError> {
-        self.cache.try_remove_bytes(&self.key(element)?)
+        self.cache.try_remove_bytes(&self.key(element)?.0)
     }
 
     /// Whether an element is there.
     ///
     /// # Errors
-    /// `BadValue` if it does not serialize.
+    /// `BadValue` if it does not serialize, or if its bytes were inserted as another type or variant.
     pub fn contains(&self, element: &T) -> Result<bool, CacheError> {
-        Ok(self.cache.entry(&self.key(element)?).is_some())
+        let (key, form) = self.key(element)?;
+        let Some(entry) = self.cache.entry(&key) else { return Ok(false) };
+        if entry.has_type() && entry.0.form() != form {
+            self.element(&entry)?;
+        }
+        Ok(true)
     }
 
     /// The elements, in the order of their bytes.
@@ -114,12 +132,7 @@ impl<T: Serialize + DeserializeOwned> CacheSet<T> {
     /// # Errors
     /// `BadValue` if one is not a `T`.
     pub fn elements(&self) -> Result<Vec<T>, CacheError> {
-        let entries = self.cache.prefix(&self.prefix);
-        let element = |entry: &CacheEntry| {
-            let bytes = entry.key().get(self.prefix.len()..).unwrap_or_default();
-            decode_kept(bytes, 0).map_err(CacheError::BadValue)
-        };
-        entries.iter().map(element).collect()
+        self.cache.prefix(&self.prefix).iter().map(|entry| self.element(entry)).collect()
     }
 
     /// Removes the elements that are seen.

@@ -1,6 +1,7 @@
 //! Caches across processes.
 
 mod lifecycle;
+mod sets;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
