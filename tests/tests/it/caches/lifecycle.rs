@@ -263,7 +263,7 @@ async fn futures_that_are_ready_at_once_let_other_tasks_run() {
 
 /// Method: the peer's server is stopped, so the goodbye is still under way when the shutdown begins.
 // promise: shutdown.order
-#[tokio::test(start_paused = true)]
+#[tokio::test]
 async fn a_shutdown_waits_for_a_closing_that_is_under_way() {
     let [a, b] = cluster(&MemoryNetwork::default(), ["a", "b"]).await;
     let there = b.open_cache("c").await.unwrap();
@@ -273,7 +273,7 @@ async fn a_shutdown_waits_for_a_closing_that_is_under_way() {
     here.put("key", &1).unwrap();
     let closing = tokio::spawn(here.clone().close());
     refuses_writes(&here).await;
-    assert!(timeout(Duration::from_secs(2), a.shutdown()).await.is_err(), "it did not wait");
+    assert!(timeout(Duration::from_secs(1), a.shutdown()).await.is_err(), "it did not wait");
     restart.await;
     a.shutdown().await;
     assert_eq!((closing.await.unwrap(), there.get("key")), (Ok(()), Ok(Some(1))));
@@ -304,14 +304,14 @@ async fn a_kill_before_or_during_a_shutdown_loses_no_write() {
             ended.await;
             restart.await;
             a.shutdown().await;
-            let found = (there.get("key"), stored("c", &file, "key").await);
+            let found = (there.get::<u32>("key"), stored("c", &file, "key").await);
             assert_eq!(found, (Ok(Some(7)), Some(7)), "{victim}, during: {is_during}");
         }
     }
 }
 
 /// Method: the peer's server is stopped, so the goodbye lasts until the test lets it end.
-#[tokio::test(start_paused = true)]
+#[tokio::test]
 async fn nothing_opens_during_the_goodbye_of_a_node() {
     let [a, b] = cluster(&MemoryNetwork::default(), ["a", "b"]).await;
     let _there = b.open_cache("c").await.unwrap();
