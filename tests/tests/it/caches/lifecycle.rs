@@ -324,8 +324,13 @@ async fn nothing_opens_during_the_goodbye_of_a_node() {
     assert!(matches!(a.open_cache("late").await, Err(CacheError::NotStarted(_))));
 
     let system = a.pid::<Supervisor>(a.system().unwrap());
-    system.terminate_child("groups/default".to_owned()).await.unwrap().unwrap();
-    system.restart_child("groups/default".to_owned()).await.unwrap().unwrap();
+    let server = async || {
+        let children = system.which_children().await.unwrap();
+        let server = children.into_iter().find(|child| child.id == "groups/default");
+        server?.pid.filter(|pid| a.is_alive(pid))
+    };
+    kill(&a, &server().await.unwrap()).await;
+    until(DEADLINE, async || server().await.is_some()).await.unwrap();
     assert!(a.groups().join("group", &system).is_err(), "the restart has reopened the service");
     restart.await;
     a.shutdown().await;
