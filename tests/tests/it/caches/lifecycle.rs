@@ -49,6 +49,19 @@ async fn kill(node: &Node, pid: &AnyPid) {
     ended.await;
 }
 
+/// Stops the server of the cache `c`, so that its node takes no writes of peers until the returned future is awaited.
+async fn stop_server(node: &Node) -> impl Future<Output = ()> + use<> {
+    let supervisor = node.pid::<Supervisor>(&node.whereis("starlings.caches").unwrap());
+    supervisor.terminate_child("server/c".to_owned()).await.unwrap().unwrap();
+    async move {
+        supervisor.restart_child("server/c".to_owned()).await.unwrap().unwrap();
+    }
+}
+
+async fn refuses_writes(cache: &Cache) {
+    until(DEADLINE, async || cache.try_remove("absent").is_err()).await.unwrap();
+}
+
 // promise: cache.independent
 #[tokio::test]
 async fn names_that_look_like_the_actors_of_other_caches_work() {
@@ -246,4 +259,174 @@ async fn futures_that_are_ready_at_once_let_other_tasks_run() {
     }
     assert!(yields(async || drop(cache.clone().close().await)).await, "close");
     all_futures_yield(&cache).await;
+}
+
+/// Method: the peer's server is stopped, so the goodbye is still under way when the shutdown begins.
+// promise: shutdown.order
+#[tokio::test]
+async fn a_shutdown_waits_for_a_closing_that_is_under_way() {
+    let [a, b] = cluster(&MemoryNetwork::default(), ["a", "b"]).await;
+    let there = b.open_cache("c").await.unwrap();
+    let here = a.open_cache("c").await.unwrap();
+    here.confirm(Confirm::All, DEADLINE).await.unwrap();
+    let restart = stop_server(&b).await;
+    here.put("key", &1).unwrap();
+    let closing = tokio::spawn(here.clone().close());
+    refuses_writes(&here).await;
+    assert!(timeout(Duration::from_secs(1), a.shutdown()).await.is_err(), "it did not wait");
+    restart.await;
+    a.shutdown().await;
+    assert_eq!((closing.await.unwrap(), there.get("key")), (Ok(()), Ok(Some(1))));
+}
+
+/// Method: the peer's server is stopped until after the kill, so only a restarted server can hand the write over.
+// promise: shutdown.order
+#[tokio::test]
+async fn a_kill_before_or_during_a_shutdown_loses_no_write() {
+    for victim in ["starlings.cache/c", "starlings.caches"] {
+        for is_during in [false, true] {
+            let folder = tempfile::tempdir().unwrap();
+            let file = folder.path().join("c");
+            let [a, b] = cluster(&MemoryNetwork::default(), ["a", "b"]).await;
+            let there = b.open_cache("c").await.unwrap();
+            let here = a.open_cache("c").stored_in(&file).await.unwrap();
+            here.confirm(Confirm::All, DEADLINE).await.unwrap();
+            let restart = stop_server(&b).await;
+            here.put("key", &7_u32).unwrap();
+            if is_during {
+                assert!(poll_once(pin!(a.shutdown())).await.is_pending());
+                refuses_writes(&here).await;
+            }
+            let victim_pid = a.whereis(victim).unwrap();
+            let ended = a.monitor(&victim_pid);
+            a.kill(&victim_pid);
+            assert!(poll_once(pin!(a.shutdown())).await.is_pending());
+            ended.await;
+            restart.await;
+            a.shutdown().await;
+            let found = (there.get::<u32>("key"), stored("c", &file, "key").await);
+            assert_eq!(found, (Ok(Some(7)), Some(7)), "{victim}, during: {is_during}");
+        }
+    }
+}
+
+/// Method: the peer's server is stopped, so the goodbye lasts until the test lets it end.
+#[tokio::test]
+async fn nothing_opens_during_the_goodbye_of_a_node() {
+    let [a, b] = cluster(&MemoryNetwork::default(), ["a", "b"]).await;
+    let _there = b.open_cache("c").await.unwrap();
+    let here = a.open_cache("c").await.unwrap();
+    here.confirm(Confirm::All, DEADLINE).await.unwrap();
+    let restart = stop_server(&b).await;
+    here.put("key", &1).unwrap();
+    assert!(poll_once(pin!(a.shutdown())).await.is_pending());
+    refuses_writes(&here).await;
+    assert!(matches!(a.open_cache("late").await, Err(CacheError::NotStarted(_))));
+
+    let system = a.pid::<Supervisor>(a.system().unwrap());
+    let server = async || {
+        let children = system.which_children().await.unwrap();
+        let server = children.into_iter().find(|child| child.id == "groups/default");
+        server?.pid.filter(|pid| a.is_alive(pid))
+    };
+    kill(&a, &server().await.unwrap()).await;
+    until(DEADLINE, async || server().await.is_some()).await.unwrap();
+    assert!(a.groups().join("group", &system).is_err(), "the restart has reopened the service");
+    restart.await;
+    a.shutdown().await;
+}
+
+// promise: cache.durable
+#[tokio::test]
+async fn the_last_changes_are_saved_after_the_services_have_failed() {
+    let folder = tempfile::tempdir().unwrap();
+    let file = folder.path().join("c");
+    let node = alone().await;
+    let cache = node.open_cache("c").stored_in(&file).await.unwrap();
+    let supervisor = node.pid::<Supervisor>(&node.whereis("starlings.caches").unwrap());
+    for id in ["file/c", "custodian"] {
+        supervisor.terminate_child(id.to_owned()).await.unwrap().unwrap();
+    }
+    cache.put("key", &7_u32).unwrap();
+    kill(&node, node.system().unwrap()).await;
+    node.shutdown().await;
+    assert_eq!(stored("c", &file, "key").await, Some(7));
+}
+
+/// Puts another file in the place of a cache's file, so that its saves fail.
+fn replace(file: &Path) {
+    let other = file.with_extension("other");
+    std::fs::write(&other, "another file").unwrap();
+    std::fs::rename(other, file).unwrap();
+}
+
+/// Method: the only thread for blocking work is occupied, so the closing waits in its first save.
+#[test]
+fn a_closing_refuses_writes_during_its_save_and_accepts_them_if_that_fails() {
+    let mut builder = tokio::runtime::Builder::new_current_thread();
+    builder.max_blocking_threads(1).enable_all().build().unwrap().block_on(async {
+        let folder = tempfile::tempdir().unwrap();
+        let file = folder.path().join("c");
+        let node = alone().await;
+        let cache = node.open_cache("c").stored_in(&file).await.unwrap();
+        let (release, released) = std::sync::mpsc::channel::<()>();
+        tokio::task::spawn_blocking(move || released.recv());
+        let closing = tokio::spawn(cache.clone().close());
+        refuses_writes(&cache).await;
+        replace(&file);
+        drop(release);
+        assert!(matches!(closing.await.unwrap(), Err(CacheError::Storage { .. })));
+        cache.put("key", &7_u32).unwrap();
+        std::fs::remove_file(&file).unwrap();
+        cache.close().await.unwrap();
+        assert_eq!(stored("c", &file, "key").await, Some(7));
+    });
+}
+
+/// Method: the peer's server is stopped, so the file can be replaced between the two saves of a closing.
+#[tokio::test]
+async fn a_closing_reports_that_its_last_save_failed() {
+    let folder = tempfile::tempdir().unwrap();
+    let file = folder.path().join("c");
+    let [a, b] = cluster(&MemoryNetwork::default(), ["a", "b"]).await;
+    let _there = b.open_cache("c").await.unwrap();
+    let here = a.open_cache("c").stored_in(&file).await.unwrap();
+    here.confirm(Confirm::All, DEADLINE).await.unwrap();
+    let restart = stop_server(&b).await;
+    let supervisor = a.pid::<Supervisor>(&a.whereis("starlings.caches").unwrap());
+    supervisor.terminate_child("file/c".to_owned()).await.unwrap().unwrap();
+    here.put("key", &1).unwrap();
+    let closing = tokio::spawn(here.clone().close());
+    until(DEADLINE, async || here.stats().unsaved == 0).await.unwrap();
+    replace(&file);
+    restart.await;
+    assert!(matches!(closing.await.unwrap(), Err(CacheError::Storage { .. })));
+    assert!(a.cache("c").is_err());
+}
+
+// promise: cache.watch
+#[tokio::test]
+async fn a_stream_that_lags_ends_with_the_last_values() {
+    for is_closed in [true, false] {
+        let node = alone().await;
+        let cache = node.open_cache("c").await.unwrap();
+        let mut changes = cache.changes("k").await.unwrap();
+        // More than the queue of a stream holds.
+        for number in 0..70_000_u32 {
+            cache.put_bytes(b"key", &number.to_le_bytes(), None).unwrap();
+        }
+        cache.put_bytes(b"key", b"last", None).unwrap();
+        cache.put_bytes(b"other", b"not followed", None).unwrap();
+        if is_closed {
+            cache.close().await.unwrap();
+        } else {
+            node.shutdown().await;
+        }
+        let mut last = None;
+        while let Some(change) = changes.next().await {
+            last = Some(change);
+        }
+        let entry = (b"key"[..].into(), b"last"[..].into());
+        assert_eq!(last, Some(CacheChange::Snapshot(vec![entry])), "closed: {is_closed}");
+    }
 }
