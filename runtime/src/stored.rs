@@ -41,8 +41,11 @@ pub enum StoreError {
 pub struct ReadBack {
     type_name: &'static str,
     /// Decodes a value. If the type can be serialized and the caller asks for it, encodes the result with its names.
-    read: fn(&Node, Stored<'_>, EncodeAgain) -> Result<Option<Vec<u8>>, String>,
+    read: fn(&Node, Stored<'_>, EncodeAgain) -> Result<ReadOutcome, String>,
 }
+
+/// The named encoding of the value that was read, if it was encoded again.
+type ReadOutcome = Option<Vec<u8>>;
 
 #[derive(Clone, Copy)]
 struct Stored<'a> {
@@ -93,7 +96,7 @@ impl ReadBack {
         node: &Node,
         stored: Stored<'_>,
         again: EncodeAgain,
-    ) -> Result<Option<Vec<u8>>, String> {
+    ) -> Result<ReadOutcome, String> {
         catch_panic(|| (self.read)(node, stored, again))
             .unwrap_or_else(|reason| Err(format!("its `Deserialize` panicked: {reason}")))
     }
