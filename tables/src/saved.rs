@@ -57,7 +57,6 @@ pub trait SaveState {
     /// `Replaced` if another instance has taken the state over: this instance exits after the current handler.
     /// `BadValue` if the state could not be read back as any type that this instance has passed to `saved`. Without
     /// `named_values`, a state of another type than those is saved anyway, with a warning.
-
     /// `NotTakenOver` before [`SaveState::saved`]. Otherwise the errors of a transaction. An unknown outcome is settled
     /// internally, so `Unknown` and `Forgotten` mean that the outage has lasted for 15 s; it is safe to save again.
     fn save<T: Serialize + ?Sized>(&self, state: &T) -> BoxFuture<'static, Result<(), TableError>>;
