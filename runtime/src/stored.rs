@@ -22,7 +22,7 @@ use crate::remote::decoding::{Source, decode_from};
 use crate::remote::round_trip::are_alike;
 use crate::remote::wire::form::{self, Positional};
 use crate::remote::wire::named::{self, Named};
-use crate::remote::wire::{Form, NAMED_FORM, decode_kept};
+use crate::remote::wire::{Form, NAMED_FORM, Refused, decode_kept};
 
 /// Why a value cannot be stored.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -103,7 +103,9 @@ impl ReadBack {
 
     /// Whether this type is the written one or contains it, as `Vec<Item>` does for `&[Item]`.
     fn covers(&self, written_type: &str) -> bool {
-        self.type_name.contains(written_type.trim_matches(['&', '[', ']']))
+        let written = written_type.trim_matches(['&', '[', ']']);
+        let mut rests = self.type_name.split(written).skip(1);
+        rests.any(|rest| !rest.starts_with(|next: char| next.is_alphanumeric() || next == '_'))
     }
 }
 
@@ -210,16 +212,18 @@ impl Writer<'_> {
         if self.readers.is_empty() {
             return Ok((value.bytes, value.tolerant_form));
         }
-        let error = match self.named() {
-            Ok(named) => return Ok((named.bytes, NAMED_FORM)),
-            Err(error) => error,
-        };
+        // With names, a reader of another type might accept a value that it is meant to refuse.
+        let is_of_other_type = !self.readers.iter().any(|reader| reader.covers(self.type_name));
+        if !is_of_other_type || self.has_reader_that_needs_names(&value) {
+            return match self.named() {
+                Ok(named) => Ok((named.bytes, NAMED_FORM)),
+                Err(error) => {
+                    self.tolerant_form(&value).map(|form| (value.bytes, form)).ok_or(error)
+                }
+            };
+        }
         if let Some(form) = self.tolerant_form(&value) {
             return Ok((value.bytes, form));
-        }
-        let is_of_other_type = !self.readers.iter().any(|reader| reader.covers(self.type_name));
-        if !is_of_other_type || (self.encode_named)().is_err() {
-            return Err(error);
         }
         // A program that migrates its state may ask for the new type only after the old one has failed.
         if self.is_first_warning() {
@@ -239,6 +243,15 @@ impl Writer<'_> {
     fn tolerant_form(&self, value: &Positional) -> Option<Form> {
         let form = value.tolerant_form;
         (self.readers.is_empty() || self.is_readable(&value.bytes, form)).then_some(form)
+    }
+
+    /// Whether a reader asks what kind of value comes next, which postcard cannot tell it.
+    fn has_reader_that_needs_names(&self, value: &Positional) -> bool {
+        let stored = Stored { bytes: &value.bytes, form: value.strict_form };
+        let refusal = Refused::any().to_string();
+        self.readers.iter().any(|reader| {
+            reader.run(self.node, stored, EncodeAgain::No).is_err_and(|why| why.contains(&refusal))
+        })
     }
 
     fn is_readable(&self, bytes: &[u8], form: Form) -> bool {

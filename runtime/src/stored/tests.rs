@@ -178,16 +178,38 @@ async fn names_are_not_used_if_the_reader_would_drop_a_field_or_a_variant() {
 /// Goal: a released program can migrate its state by trying the old type first, and the new one if that fails.
 #[tokio::test]
 async fn without_the_setting_a_value_of_another_type_is_stored_for_a_later_reader() {
-    #[derive(Deserialize)]
-    struct Old {
-        #[expect(dead_code, reason = "the test shows that it is not read")]
-        x: u32,
+    /// By name, it would read a [`Point`].
+    #[derive(Debug, Serialize, Deserialize)]
+    struct PointV1 {
+        x: i32,
+        y: Option<u32>,
     }
     let node = node(false);
     let point = Point { x: 1, y: Some(2) };
-    let (bytes, form) = node.encode_stored(&point, BYTES_MAX, &[ReadBack::of::<Old>()]).unwrap();
-    assert!(node.read_kept::<Old>(&bytes, form).is_err());
+    let (bytes, form) =
+        node.encode_stored(&point, BYTES_MAX, &[ReadBack::of::<PointV1>()]).unwrap();
+    assert!(node.read_kept::<PointV1>(&bytes, form).is_err());
     assert_eq!(node.read_kept(&bytes, form), Ok(point));
+}
+
+#[test]
+fn a_reader_covers_its_own_type_and_the_slices_of_its_elements() {
+    let reader = |type_name| ReadBack { type_name, ..ReadBack::of::<()>() };
+    assert!(reader("shop::Cart").covers("&shop::Cart"));
+    assert!(reader("alloc::vec::Vec<shop::Cart>").covers("[shop::Cart]"));
+    assert!(!reader("shop::CartV1").covers("shop::Cart"));
+}
+
+#[tokio::test]
+async fn the_tag_of_a_struct_is_no_dropped_field() {
+    #[derive(Debug, PartialEq, Serialize, Deserialize)]
+    #[serde(tag = "type")]
+    struct Event {
+        id: u32,
+    }
+    for node in [node(false), node(true)] {
+        assert_eq!(loaded::<Event>(&node, &Event { id: 7 }), Event { id: 7 });
+    }
 }
 
 #[tokio::test]

@@ -276,7 +276,11 @@ fn check(pass: Pass, type_name: &'static str, read: &dyn Fn(&mut Pass)) -> Resul
                 )))
             }
         }
-        (Stored::Tolerant { .. }, _) if !have_several_moved(stored, &found) => Ok(()),
+        (Stored::Tolerant { .. }, _)
+            if !is_shifted(stored, &found) && !have_several_moved(stored, &found) =>
+        {
+            Ok(())
+        }
         (Stored::Strict { .. } | Stored::Tolerant { .. }, _) => Err(Refused::new(
             "a stored variant would be read as another one, since variants were inserted, removed, \
              reordered, or renamed without `#[serde(alias)]`",
@@ -344,7 +348,23 @@ fn is_any_written<'a>(
     sums.iter().any(|sum| stored.matches(*sum))
 }
 
-/// Whether the names that were written belong to variants near the ones that are read, as after an insertion.
+/// Whether some variant, and all later ones of its enum, have moved by the same distance, as after an insertion or a removal.
+fn is_shifted(stored: Stored, found: &[Found]) -> bool {
+    let sum = |first: &Place, distance: isize| {
+        found.iter().try_fold(0_u64, |sum, Found { place, weight, .. }| {
+            let has_moved = place.enum_name == first.enum_name && place.index >= first.index;
+            let index =
+                (place.index as usize).checked_add_signed(if has_moved { distance } else { 0 })?;
+            Some(sum.wrapping_add(term(*weight, place.variants.get(index)?)))
+        })
+    };
+    let shifts = found.iter().flat_map(|first| (-8..=8).map(move |distance| (first, distance)));
+    let mut sums =
+        shifts.take(COMBINATIONS_MAX).filter_map(|(first, distance)| sum(&first.place, distance));
+    sums.any(|sum| stored.matches(sum))
+}
+
+/// Whether the names that were written belong to variants near the ones that are read, as after a reordering.
 fn have_several_moved(stored: Stored, found: &[Found]) -> bool {
     let count = u32::try_from(found.len()).unwrap_or(u32::MAX);
     let fits = |width: &usize| width.checked_pow(count).is_some_and(|all| all <= COMBINATIONS_MAX);

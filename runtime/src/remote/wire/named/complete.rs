@@ -5,6 +5,7 @@
 
 use std::fmt;
 
+use serde::Deserialize as _;
 use serde::de::{
     DeserializeSeed, Deserializer, EnumAccess, Error, IntoDeserializer, MapAccess, SeqAccess,
     VariantAccess, Visitor,
@@ -15,10 +16,12 @@ pub(super) struct Complete<T> {
     inner: T,
     /// The names that the type knows, if the next value is an enum.
     variants: &'static [&'static str],
+    /// The struct whose fields are being read. `#[serde(tag)]` writes its name as a field that is never read.
+    struct_name: Option<&'static str>,
 }
 
 pub(super) const fn complete<T>(inner: T) -> Complete<T> {
-    Complete { inner, variants: &[] }
+    Complete { inner, variants: &[], struct_name: None }
 }
 
 macro_rules! forward_requests {
@@ -42,7 +45,6 @@ impl<'de, D: Deserializer<'de>> Deserializer<'de> for Complete<D> {
         deserialize_newtype_struct(name: &'static str)
         deserialize_tuple(len: usize)
         deserialize_tuple_struct(name: &'static str, len: usize)
-        deserialize_struct(name: &'static str, fields: &'static [&'static str])
     }
 
     fn deserialize_enum<V: Visitor<'de>>(
@@ -51,10 +53,26 @@ impl<'de, D: Deserializer<'de>> Deserializer<'de> for Complete<D> {
         variants: &'static [&'static str],
         visitor: V,
     ) -> Result<V::Value, D::Error> {
-        self.inner.deserialize_enum(name, variants, Complete { inner: visitor, variants })
+        self.inner.deserialize_enum(name, variants, Complete { variants, ..complete(visitor) })
     }
 
-    fn deserialize_ignored_any<V: Visitor<'de>>(self, _: V) -> Result<V::Value, D::Error> {
+    fn deserialize_struct<V: Visitor<'de>>(
+        self,
+        name: &'static str,
+        fields: &'static [&'static str],
+        visitor: V,
+    ) -> Result<V::Value, D::Error> {
+        self.inner.deserialize_struct(
+            name,
+            fields,
+            Complete { struct_name: Some(name), ..complete(visitor) },
+        )
+    }
+
+    fn deserialize_ignored_any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, D::Error> {
+        if <&str>::deserialize(self.inner).is_ok_and(|text| Some(text) == self.struct_name) {
+            return visitor.visit_unit();
+        }
         Err(Error::custom("the value has a field that this type would drop"))
     }
 
@@ -99,11 +117,11 @@ impl<'de, V: Visitor<'de>> Visitor<'de> for Complete<V> {
     }
 
     fn visit_map<A: MapAccess<'de>>(self, access: A) -> Result<V::Value, A::Error> {
-        self.inner.visit_map(complete(access))
+        self.inner.visit_map(Complete { struct_name: self.struct_name, ..complete(access) })
     }
 
     fn visit_enum<A: EnumAccess<'de>>(self, access: A) -> Result<V::Value, A::Error> {
-        self.inner.visit_enum(Complete { inner: access, variants: self.variants })
+        self.inner.visit_enum(Complete { variants: self.variants, ..complete(access) })
     }
 }
 
@@ -111,7 +129,7 @@ impl<'de, S: DeserializeSeed<'de>> DeserializeSeed<'de> for Complete<S> {
     type Value = S::Value;
 
     fn deserialize<D: Deserializer<'de>>(self, from: D) -> Result<S::Value, D::Error> {
-        self.inner.deserialize(complete(from))
+        self.inner.deserialize(Complete { struct_name: self.struct_name, ..complete(from) })
     }
 }
 
@@ -141,7 +159,7 @@ impl<'de, A: MapAccess<'de>> MapAccess<'de> for Complete<A> {
     }
 
     fn next_value_seed<S: DeserializeSeed<'de>>(&mut self, seed: S) -> Result<S::Value, A::Error> {
-        self.inner.next_value_seed(complete(seed))
+        self.inner.next_value_seed(Complete { struct_name: self.struct_name, ..complete(seed) })
     }
 
     fn size_hint(&self) -> Option<usize> {

@@ -139,6 +139,18 @@ fn a_tolerant_form_refuses_moved_variants_and_reads_renamed_ones() {
 }
 
 #[test]
+fn a_tolerant_form_refuses_an_insertion_among_many_variants() {
+    status! {
+        Many { A, B, C, D, E, F, G, H, I, J, K, Read, Write }
+        More { A, B, C, D, E, F, G, H, I, J, K, Delete, Grant, Read, Write }
+    }
+    use Many::{A, B, C, D, E, F, G, H, I, J, K, Read, Write};
+    let all = vec![A, B, C, D, E, F, G, H, I, J, K, Read, Write];
+    assert!(read_tolerant::<Vec<Many>>(&all).is_ok());
+    assert!(read_tolerant::<Vec<More>>(&all).is_err());
+}
+
+#[test]
 fn the_aliases_of_a_type_are_searched_once() {
     static READS: AtomicUsize = AtomicUsize::new(0);
     #[derive(Debug)]
