@@ -33,7 +33,7 @@ pub enum KeyedError {
     Start(SpawnError),
     /// The key is kept, or released, on its own node. No other node has confirmed that in time; they may have it later.
     #[error(
-        "the key was kept or released on its own node, but no other node confirmed the change in time"
+        "`keep` or `release` took effect on the key's node, but no other node confirmed it in time: it may be lost if that node fails"
     )]
     Unconfirmed,
     /// The call has failed.

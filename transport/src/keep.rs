@@ -143,7 +143,7 @@ mod tests {
             (ConnectError::Timeout(node.clone()), false),
             (differs("the cookies differ"), true),
             (differs("the cookies differ"), false),
-            (differs("the node there is c@h"), true),
+            (differs("the node at that address is named c@h"), true),
             (ConnectError::NoTransport, false),
             (refused("refused"), true),
         ] {

@@ -41,7 +41,7 @@ const SIZE_BYTES: usize = 4;
 pub(crate) enum UnpackError {
     #[error("received a compressed frame, but compression was not negotiated")]
     NotAgreed,
-    #[error("a compressed frame has an invalid size of {0} bytes when decompressed")]
+    #[error("a compressed frame would expand to {0} bytes, which is outside the allowed range")]
     TooLarge(usize),
     #[error("a compressed frame cannot be decompressed")]
     Malformed,

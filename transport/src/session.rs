@@ -227,7 +227,7 @@ impl Session {
                     if let Err(error) = ended {
                         // It is cancelled when the program's runtime ends.
                         if error.is_panic() {
-                            tracing::error!(%error, "a lane's task failed");
+                            tracing::error!(%error, "a task that serves a connection to a peer has failed");
                         }
                         self.handle(Input::Abandoned);
                     }

@@ -231,7 +231,7 @@ pub enum Refusal {
         version_max: u16,
     },
     /// The listener is not the node that the dialler wants to reach.
-    #[error("the node there is {0}")]
+    #[error("the node at that address is named {0}")]
     NotThisNode(NodeId),
     /// The proof does not hold.
     #[error("the cookies differ")]

@@ -65,7 +65,7 @@ pub(crate) const COMMANDS: &[Command] = commands! {
     now names::whereis: "whereis" "NAME" "shows the actor that has a local name";
     now names::unregister: "unregister" "NAME" "removes a local name; returns false if it was not registered";
     now names::list: "names" "" "lists the local names and their actors";
-    later names::global_register: "global register" "NAME PID [strong]" "gives a cluster name to any actor; with strong, a quorum grants it to a local actor";
+    later names::global_register: "global register" "NAME PID [strong]" "registers a cluster name; with strong, it needs a quorum and an actor on this node";
     later names::global_whereis: "global whereis" "NAME" "shows the actor that has a cluster name";
     later names::global_unregister: "global unregister" "NAME" "removes a cluster name";
     now names::global_list: "global names" "" "lists the cluster names and their actors";

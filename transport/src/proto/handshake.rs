@@ -114,7 +114,7 @@ pub enum Failure {
     #[error("this node refused the connection: {0}")]
     Refusing(Refusal),
     /// Another node than the one wanted answered.
-    #[error("the node there is {0}")]
+    #[error("the node at that address is named {0}")]
     OtherNode(NodeId),
     /// The listener chose a version that was not offered.
     #[error("the peer chose protocol version {0}, which this node did not offer")]

@@ -94,7 +94,7 @@ async fn where_another_node_answers_the_next_place_of_the_address_is_tried() {
         a.talks_to(node, "a word").await;
     }
     let error = a.connect_at("x@h".parse().unwrap(), "the service").await.unwrap_err();
-    assert!(error.to_string().contains("the node there is d@h"), "{error}");
+    assert!(error.to_string().contains("the node at that address is named d@h"), "{error}");
 }
 
 /// Sequence: a dial to the right address is in progress, and another caller asks for the node at a wrong one.

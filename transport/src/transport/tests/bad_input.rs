@@ -73,7 +73,9 @@ async fn bytes_that_break_the_protocol_end_their_session_only() {
     let cases: [(&str, u8, Vec<u8>); 26] = [
         (packs("a compressed frame cannot be decompressed"), 1, packed(&[1, 0, 0, 0, 0xff])),
         (
-            packs("a compressed frame has an invalid size of 4294967295 bytes when decompressed"),
+            packs(
+                "a compressed frame would expand to 4294967295 bytes, which is outside the allowed range",
+            ),
             1,
             packed(&bomb),
         ),
