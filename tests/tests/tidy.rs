@@ -162,8 +162,10 @@ fn nothing_is_static() {
                 .iter()
                 .any(|start| line.starts_with(start));
             // What a thread decodes for, handles and acts for right now, the buffer that it encodes into,
-            // a unit of tokio's budget, and the constants of the macros.
+            // a unit of tokio's budget, the constants of the macros, and the aliases of stored enums, which depend on types only.
             let excused = [
+                "runtime/src/remote/wire/form/variants.rs",
+                "runtime/src/remote/wire/form/variants/tests.rs",
                 "runtime/src/remote/decoding.rs",
                 "runtime/src/message/trace.rs",
                 "runtime/src/remote/sender.rs",

@@ -157,6 +157,16 @@ impl<R: Receiver> Hub<R> {
         self.handle(Input::Stop);
     }
 
+    /// Ends all sessions without a goodbye, and then all dials.
+    pub(crate) fn abort(self: &Arc<Self>) {
+        let sessions: Vec<_> =
+            self.board.lock().live.values().map(|live| Arc::clone(&live.session)).collect();
+        for session in sessions {
+            session.handle(session::Input::Abandoned);
+        }
+        self.stop();
+    }
+
     /// Whether a session with the node is live and not being closed.
     pub(crate) fn is_connected(&self, node: &NodeId) -> bool {
         self.board.lock().peers.is_connected(node)

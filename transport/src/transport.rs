@@ -416,6 +416,10 @@ impl Carrier for Transport {
         self.hub.book(|book| book.knows(node))
     }
 
+    fn abort(&self) {
+        self.hub.abort();
+    }
+
     fn shutdown(&self) -> BoxFuture<'static, ()> {
         let (hub, membership) = (self.hub.clone(), self.membership.clone());
         Box::pin(async move {

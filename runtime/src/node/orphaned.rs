@@ -31,6 +31,9 @@ impl Drop for RuntimeGuard {
             return;
         }
         tracing::debug!(node = %node.name(), "the tokio runtime ended before the node had shut down");
+        if let Some(carrier) = node.carrier() {
+            carrier.abort();
+        }
         for actor in node.actors() {
             actor.core().kill(ExitReason::Killed);
         }

@@ -78,6 +78,10 @@ pub trait Carrier: Send + Sync + fmt::Debug + 'static {
 
     /// Ends all sessions for [`DownReason::Shutdown`], flushed first, and stops listening.
     fn shutdown(&self) -> BoxFuture<'static, ()>;
+
+    /// Ends all sessions at once and without a goodbye, so that peers do not take the end for a graceful shutdown.
+    #[doc(hidden)]
+    fn abort(&self) {}
 }
 
 /// The sending side of one session.

@@ -75,7 +75,7 @@ async fn what_is_too_large_for_another_node_is_a_typed_error_of_its_sender() {
         other => panic!("a call: {other:?}"),
     }
     match store.swap(zeros(1), ENVELOPE_BYTES_MAX).await {
-        Err(CallError::BadMessage(why)) if why.starts_with("the reply") => {}
+        Err(CallError::BadMessage(why)) if why.starts_with("cannot send the reply") => {}
         other => panic!("a reply: {other:?}"),
     }
     match a.on(b.name()).spawn::<Store>(zeros(ENVELOPE_BYTES_MAX)).await {
