@@ -1,0 +1,1 @@
+//! Tests of `starlings-testing`, through its public API.
