@@ -3,19 +3,18 @@
 use std::fmt;
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::time::{Duration, UNIX_EPOCH};
+use std::time::Duration;
 
 use starlings_discovery::{Strategy, UrlError};
 use starlings_runtime::{
     BoxFuture, ConnectError, DuplicateType, Incarnation, Node, NodeId, NodeIdError, NodeInstance,
-    NodeParts, PeerLimits, RemoteFunction, SpawnError, Spawnable, spawn_boxed,
+    NodeParts, PeerLimits, Platform, RemoteFunction, Simulator, SpawnError, Spawnable,
 };
 use starlings_tables::{TableError, TablesConfig};
 use starlings_transport::{
     AllowPeers, AutoConnect, Compress, Cookie, MembershipConfig, Pipe, StartError, TcpPipe,
     TransportConfig,
 };
-use tokio::runtime::Handle;
 
 use crate::finding::Finding;
 use crate::system::{self, Connections};
@@ -58,6 +57,7 @@ impl StartNode for Node {
             tables: None,
             has_named_values: false,
             has_own_threads: true,
+            simulation: None,
         }
     }
 }
@@ -120,6 +120,19 @@ pub struct NodeBuilder {
     tables: Option<TablesConfig>,
     has_named_values: bool,
     has_own_threads: bool,
+    simulation: Option<Simulation>,
+}
+
+/// The surroundings of a simulated node. They replace what the program says about addresses, cookies and discovery.
+#[doc(hidden)]
+#[derive(Debug)]
+pub struct Simulation {
+    /// Runs the node's tasks, and provides its clock, random numbers and files.
+    pub simulator: Arc<dyn Simulator>,
+    /// The network, in which the address of a node is its name.
+    pub pipe: Arc<dyn Pipe>,
+    /// The nodes to stay connected with.
+    pub peers: Vec<NodeId>,
 }
 
 #[derive(Debug)]
@@ -170,6 +183,11 @@ pub enum StartNodeError {
     /// The list of voters is not one, or the file of the tables cannot be opened.
     #[error(transparent)]
     Tables(#[from] TableError),
+    /// A node in a `World` of `starlings-testing` was built with `gossip`.
+    #[error(
+        "gossip needs a real UDP socket, so it cannot run in a simulation: leave out `gossip` in this test"
+    )]
+    SimulatedGossip,
 }
 
 impl NodeBuilder {
@@ -404,6 +422,13 @@ impl NodeBuilder {
         self
     }
 
+    /// Runs the node in a simulator, whatever is set afterwards.
+    #[doc(hidden)]
+    pub fn simulated(mut self, simulation: Simulation) -> Self {
+        self.simulation = Some(simulation);
+        self
+    }
+
     /// Lets other nodes spawn `A` on this node.
     pub fn spawnable<A: Spawnable>(mut self) -> Self {
         self.types.push(NodeParts::add_spawnable::<A>);
@@ -481,8 +506,31 @@ impl NodeBuilder {
         Box::pin(self.run())
     }
 
-    async fn run(self) -> Result<Node, StartNodeError> {
-        let instance = NodeInstance { node: self.name.parse()?, incarnation: new_incarnation() };
+    /// Returns the platform of the node. In a simulation, replaces the settings that would reach outside of it.
+    fn take_platform(&mut self) -> Result<Platform, StartNodeError> {
+        let Some(Simulation { simulator, pipe, peers }) = self.simulation.take() else {
+            return Ok(Platform::current());
+        };
+        if self.gossip.is_some() {
+            return Err(StartNodeError::SimulatedGossip);
+        }
+        let kept = |node: NodeId| Peer {
+            node: node.to_string(),
+            address: node.to_string(),
+            is_kept: true,
+        };
+        self.peers = peers.into_iter().map(kept).collect();
+        self.pipe = pipe;
+        self.listen = Some(self.name.clone());
+        self.advertise = None;
+        self.cookie = Some(Cookie::new(b"the cookie of a simulation"));
+        Ok(Platform::simulated(simulator))
+    }
+
+    async fn run(mut self) -> Result<Node, StartNodeError> {
+        let platform = self.take_platform()?;
+        let instance =
+            NodeInstance { node: self.name.parse()?, incarnation: new_incarnation(&platform) };
         if self.hidden && self.tables.as_ref().is_some_and(TablesConfig::has_voters) {
             return Err(TableError::BadList(
                 "a hidden node cannot share tables: remove `hidden`, or the voters".to_owned(),
@@ -539,8 +587,8 @@ impl NodeBuilder {
         if self.has_named_values {
             parts.named_values();
         }
-        let node = parts.start();
-        let mut begun = Begun(Some((node.clone(), Handle::current())));
+        let node = parts.start_on(platform);
+        let mut begun = Begun(Some(node.clone()));
         let started = system::start(&node, connections, self.tables).await;
         if started.is_err() {
             node.shutdown().await;
@@ -551,12 +599,12 @@ impl NodeBuilder {
 }
 
 /// A node that is being started. Dropping it shuts the node down.
-struct Begun(Option<(Node, Handle)>);
+struct Begun(Option<Node>);
 
 impl Drop for Begun {
     fn drop(&mut self) {
-        if let Some((node, runtime)) = self.0.take() {
-            spawn_boxed(&runtime, Box::pin(async move { node.shutdown().await }));
+        if let Some(node) = self.0.take() {
+            node.clone().task(async move { node.shutdown().await });
         }
     }
 }
@@ -564,9 +612,6 @@ impl Drop for Begun {
 /// The microseconds of the wall clock, which rise from start to start of a node. If the clock was set back,
 /// peers refuse the incarnation as older while they have a session with the later one, and gossip does so
 /// until the later one is forgotten.
-#[expect(clippy::disallowed_methods, reason = "nothing else rises over restarts without a disc")]
-fn new_incarnation() -> Incarnation {
-    let now = std::time::SystemTime::now();
-    let since_epoch = now.duration_since(UNIX_EPOCH).unwrap_or_default();
-    Incarnation(u64::try_from(since_epoch.as_micros()).unwrap_or(u64::MAX))
+fn new_incarnation(platform: &Platform) -> Incarnation {
+    Incarnation(u64::try_from(platform.wall_clock().as_micros()).unwrap_or(u64::MAX))
 }

@@ -37,6 +37,10 @@ impl Finding {
         transport: &Arc<Transport>,
         advertise: Option<&String>,
     ) -> Result<Vec<ChildSpec>, UrlError> {
+        if node.platform().simulator().is_some() {
+            // The simulator connects the nodes.
+            return Ok(Vec::new());
+        }
         let Self { mut urls, mut strategies, names } = self;
         if urls.is_empty() && strategies.is_empty() {
             let found = std::env::var(DISCOVER).unwrap_or_default();

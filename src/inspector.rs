@@ -131,11 +131,11 @@ fn answer_with_tree(node: Node, reply: Reply<Vec<TreeNode>>) {
     let Ok(place) = Arc::clone(&node.extension(Walks::default).0).try_acquire_owned() else {
         return reply.fail(CallError::Overloaded);
     };
-    tokio::spawn(async move {
+    node.service_platform().spawn(Box::pin(async move {
         let lines = tree(&node, SUPERVISOR_WAIT_MAX).await;
         drop(place);
         reply.send(lines.into_iter().map(|(line, _)| line).collect());
-    });
+    }));
 }
 
 /// Room for the trees that the inspector of a node walks at once.
@@ -190,7 +190,12 @@ fn siblings(
     let ask = |(line, is_supervisor): (TreeNode, bool)| {
         let (node, depth) = (node.clone(), line.depth + 1);
         let supervisor = line.pid.clone().filter(|_| is_supervisor && depth <= DEPTH_MAX);
-        (line, supervisor.map(|pid| tokio::spawn(descendants(node, pid, depth, wait))))
+        (
+            line,
+            supervisor.map(|pid| {
+                node.service_platform().spawn(Box::pin(descendants(node, pid, depth, wait)))
+            }),
+        )
     };
     let asked: Vec<_> = lines.into_iter().map(ask).collect();
     Box::pin(async move {

@@ -174,6 +174,9 @@ pub use starlings_runtime::{Node, actor, remote};
 pub use until::{NeverTrue, until};
 
 #[doc(hidden)]
+pub use builder::Simulation;
+
+#[doc(hidden)]
 #[expect(deprecated, reason = "programs import them from here")]
 pub use node_ext::{address, inspector, set_heartbeat};
 

@@ -18,7 +18,7 @@ use starlings_registry::{DEFAULT_SCOPE, Groups, Names, STANDBYS_SCOPE, fanout};
 use starlings_replication::{Reports, Services, leaving, until_ready};
 use starlings_runtime::{
     BoxFuture, Carrier, Cx, ExitReason, Monitor, Node, NodeId, Pid, Supervisor,
-    SupervisorMethods as _, SupervisorSpec, actor, spawn_boxed, spec,
+    SupervisorMethods as _, SupervisorSpec, actor, spec,
 };
 use starlings_tables::TablesConfig;
 use starlings_transport::{Pipe, Spawner, StartError, Transport, TransportConfig, reconnect};
@@ -212,8 +212,7 @@ pub(crate) fn transport(node: &Node) -> Option<Arc<Transport>> {
 /// membership are left to [`Listener`] and [`Membership`], which can be restarted.
 fn supervised_on(node: &Node) -> Spawner {
     let (node, sessions) = (node.clone(), AtomicU64::new(1));
-    // The spawner is called from the transport's threads too.
-    let runtime = node.program_threads();
+
     Arc::new(move |what, future| match what {
         "listener" | "membership" => drop(future),
         "session" => {
@@ -221,7 +220,7 @@ fn supervised_on(node: &Node) -> Spawner {
             let hosted = Hosted(Arc::new(Mutex::new(Some(future))));
             node.run(supervise(node.clone(), id, hosted));
         }
-        _ => drop(spawn_boxed(&runtime, future)),
+        _ => drop(node.platform().spawn(future)),
     })
 }
 

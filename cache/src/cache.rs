@@ -845,7 +845,7 @@ impl Cache {
         &self,
         act: impl FnOnce(&mut State, Now, &mut Outbox) -> T,
     ) -> Result<T, CacheError> {
-        let wall_ms = wall_ms();
+        let wall_ms = wall_ms(self.driver.node());
         // Checked under the lock: what is written after the cache was closed would not be saved.
         self.driver.apply(|state, at, outbox| {
             self.check_open()?;

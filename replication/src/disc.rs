@@ -4,6 +4,7 @@
 //! that a damaged one stays as it is.
 
 mod kept;
+mod simulated;
 mod trial;
 
 use std::fs::{self, File, OpenOptions};
@@ -13,7 +14,7 @@ use std::path::{Path, PathBuf};
 
 pub use kept::{Kept, place_of};
 use redb::backends::FileBackend;
-use redb::{Builder, Database, DatabaseError, StorageBackend as _};
+use redb::{Builder, Database, DatabaseError, StorageBackend};
 use trial::Trial;
 
 /// Memory for pages of one file. Bytes. 16 MiB: what it holds is in memory anyway, so this only has to hold the upper
@@ -144,7 +145,12 @@ fn build(path: &Path) -> Result<(), Failure> {
     options.read(true).write(true).create_new(true);
     #[cfg(unix)]
     std::os::unix::fs::OpenOptionsExt::mode(&mut options, 0o600);
-    let database = builder().create_with_backend(FileBackend::new(options.open(path)?)?)?;
+    format(FileBackend::new(options.open(path)?)?)
+}
+
+/// Writes a database without entries to an empty file.
+fn format(file: impl StorageBackend) -> Result<(), Failure> {
+    let database = builder().create_with_backend(file)?;
     Ok(database.begin_write()?.commit()?)
 }
 

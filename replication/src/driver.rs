@@ -16,9 +16,9 @@ use std::time::Duration;
 use bytes::Bytes;
 use parking_lot::Mutex;
 use starlings_runtime::{
-    Alarm, AnyPid, CallError, ChildSpec, Node, NodeId, NodeInstance, Reply, spawn_boxed,
+    Alarm, AnyPid, CallError, ChildSpec, Node, NodeId, NodeInstance, Platform, Reply,
 };
-use tokio::runtime::Handle;
+
 use tokio::time::Instant;
 
 use crate::proto::batch::{self, Batch, Message, NOT_KNOWN, Need};
@@ -99,7 +99,7 @@ pub struct Driver<M: Machine, S: Effects<M>> {
     version: u32,
     machine: Mutex<M>,
     /// The runtime of the server.
-    threads: Handle,
+    threads: Platform,
     started: Instant,
     alarm: Alarm,
     /// When the server runs next, in a burst of changes.
@@ -242,9 +242,9 @@ impl<M: Machine, S: Effects<M>> Driver<M, S> {
             version,
             machine: Mutex::new(machine),
             threads: if S::ON_SERVICE_THREAD {
-                node.service_thread()
+                node.service_platform()
             } else {
-                node.program_threads()
+                node.platform().clone()
             },
             started: Instant::now(),
             alarm: Alarm::default(),
@@ -278,8 +278,9 @@ impl<M: Machine, S: Effects<M>> Driver<M, S> {
     }
 
     /// Runs a task on the threads of the server: for what takes time.
+    #[track_caller]
     pub fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
-        spawn_boxed(&self.threads, Box::pin(task));
+        self.threads.spawn(Box::pin(task));
     }
 
     /// Its node.
@@ -447,7 +448,8 @@ impl<M: Machine, S: Effects<M>> Driver<M, S> {
             return poke(&self.node, &self.name);
         }
         let (node, name) = (self.node.clone(), self.name.clone());
-        self.burst.set_on(&self.threads, Some(self.started + next), move || poke(&node, &name));
+        self.burst
+            .set_on_platform(&self.threads, Some(self.started + next), move || poke(&node, &name));
     }
 
     /// Logs once what a peer sent that this node cannot use, or the other way round.
@@ -560,7 +562,7 @@ impl<M: Machine, S: Effects<M>> Service for Driver<M, S> {
             return poke(&self.node, &self.name);
         }
         let driver = Arc::downgrade(&self);
-        self.alarm.set_on(
+        self.alarm.set_on_platform(
             &self.threads,
             deadline.map(|deadline| self.started + deadline),
             move || {

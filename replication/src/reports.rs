@@ -11,7 +11,7 @@ use bytes::Bytes;
 use parking_lot::RwLock;
 use starlings_runtime::{
     BoxFuture, CALL_TIMEOUT_DEFAULT, CallError, ChildSpec, ExitReason, Node, NodeId, NodeInstance,
-    Reply,
+    Platform, Reply,
 };
 use tokio::sync::Semaphore;
 use tokio::time::{Instant, timeout};
@@ -111,11 +111,12 @@ impl Reports {
             async move {
                 // The thread holds it: a question is given up after 5 s, and its thread is not.
                 let place = threads.acquire_owned().await;
+                let platform = node.service_platform();
                 let fill = move |rows: &mut Rows| {
                     let _place = place;
                     fill(&node, rows);
                 };
-                rows.aside(fill).await
+                rows.aside(&platform, fill).await
             }
         })
     }
@@ -187,7 +188,9 @@ impl Effects<()> for Sources {
 async fn fill(node: Node, source: &Source, rows: Rows) -> Result<Report, ReportError> {
     let fill = Arc::clone(&source.fill);
     // In a task of its own, so that a panic is seen.
-    match tokio::spawn(timeout(CALL_TIMEOUT_DEFAULT, async move { fill(node, rows).await })).await {
+    let platform = node.service_platform();
+    let filled = timeout(CALL_TIMEOUT_DEFAULT, async move { fill(node, rows).await });
+    match platform.spawn(Box::pin(filled)).await {
         Ok(Ok(rows)) => Ok(rows.finish()),
         Ok(Err(_)) => Err(CallError::Timeout.into()),
         Err(error) => Err(CallError::Down(ExitReason::error(error)).into()),
@@ -197,8 +200,12 @@ async fn fill(node: Node, source: &Source, rows: Rows) -> Result<Report, ReportE
 impl Rows {
     /// Pushes rows on a thread for blocking work, so that the service thread goes on.
     #[doc(hidden)]
-    pub async fn aside(mut self, fill: impl FnOnce(&mut Self) + Send + 'static) -> Self {
-        let filled = tokio::task::spawn_blocking(move || {
+    pub async fn aside(
+        mut self,
+        platform: &Platform,
+        fill: impl FnOnce(&mut Self) + Send + 'static,
+    ) -> Self {
+        let filled = platform.spawn_blocking(move || {
             let began = Instant::now();
             fill(&mut self);
             self.note_cost(began.elapsed());

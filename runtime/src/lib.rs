@@ -31,6 +31,7 @@ mod node;
 mod panics;
 mod pid;
 mod plain;
+mod platform;
 mod proto;
 mod reason;
 mod remote;
@@ -94,6 +95,8 @@ pub use node::types::DuplicateType;
 pub use node::{Node, PidTextError};
 pub use pid::{AnyPid, Pid, PidParseError, PidText};
 pub use plain::Plain;
+#[doc(hidden)]
+pub use platform::{Platform, ScheduledTask, SimulatedFile, Simulator, TaskOrigin};
 pub use postcard::Error as WireError;
 pub use proto::supervision::{
     AutoShutdown, Backoff, ChildError, Intensity, Restart, Shutdown, SpecError, Strategy,
@@ -122,6 +125,8 @@ pub use remote::on::On;
 #[doc(hidden)]
 pub use remote::round_trip::RoundTrip;
 pub use remote::route::KEPT_ENVELOPE_BYTES_MAX;
+#[doc(hidden)]
+pub use remote::sender::NumberedSenders;
 #[doc(hidden)]
 pub use remote::travels::Travels;
 #[doc(hidden)]

@@ -34,7 +34,6 @@ use crate::bond::signal::Signal;
 use crate::error::CallError;
 use crate::identity::{NodeId, NodeInstance};
 use crate::life::cell::AnyCell;
-use crate::life::hosting::spawn_boxed;
 use crate::life::spawn::Spawn;
 use crate::node::counters::Counters;
 use crate::node::followers::Follower;
@@ -45,6 +44,7 @@ use crate::node::names::{NameTable, RegisterError};
 use crate::node::registry::RegistryPort;
 use crate::node::types::{SpawnableType, TypeTable};
 use crate::pid::{AnyPid, Pid, PidParseError, PidText};
+use crate::platform::Platform;
 use crate::reason::ExitReason;
 use crate::remote::carrier::{Carrier, LaneKey};
 use crate::remote::limits::PeerLimits;
@@ -106,7 +106,7 @@ pub(crate) struct NodeInner {
     is_shut_down: watch::Sender<bool>,
     needs: Needs,
     followers: RwLock<Arc<Vec<Arc<dyn Follower>>>>,
-    runtime: tokio::runtime::Handle,
+    platform: Platform,
     system: OnceLock<AnyPid>,
 }
 
@@ -149,6 +149,18 @@ impl Node {
     /// Spawns an actor on this node.
     pub fn spawn<A: Actor>(&self, args: A::Args) -> Spawn<A> {
         Spawn::local(self.clone(), args)
+    }
+
+    /// Runs a future as a tokio task that belongs to this node. It can be called from any thread.
+    ///
+    /// In production this is like `tokio::spawn`, and the task is not stopped by a shutdown. In a test with
+    /// `starlings-testing`, the task pauses and crashes together with its node, which a task from `tokio::spawn` does not.
+    #[track_caller]
+    pub fn task<F>(&self, future: F) -> tokio::task::JoinHandle<F::Output>
+    where
+        F: Future<Output: Send> + Send + 'static,
+    {
+        self.platform().spawn(Box::pin(future))
     }
 
     /// Selects a node by name, to spawn or find actors on it. It may be this node.
@@ -252,36 +264,32 @@ impl Node {
         Arc::ptr_eq(&self.0, &other.0)
     }
 
-    /// Runs a task on the node's runtime, from whichever thread this is called.
+    /// The same as [`Node::task`].
     #[doc(hidden)]
+    #[track_caller]
     pub fn run<F>(&self, task: F) -> tokio::task::JoinHandle<F::Output>
     where
         F: Future<Output: Send> + Send + 'static,
     {
-        spawn_boxed(&self.0.runtime, Box::pin(task))
+        self.task(task)
     }
 
-    /// The runtime of the services that go on while the program blocks its threads. It is the program's in a node without
-    /// a transport.
+    /// Where the services run that continue while the program blocks its threads. In a node without a transport, these
+    /// are the program's threads.
     #[doc(hidden)]
     #[must_use]
-    pub fn service_thread(&self) -> tokio::runtime::Handle {
-        self.carrier().and_then(|it| it.service_thread()).unwrap_or_else(|| self.program_threads())
+    pub fn service_platform(&self) -> Platform {
+        match self.carrier().and_then(|carrier| carrier.service_thread()) {
+            Some(runtime) => self.platform().on(runtime),
+            None => self.platform().clone(),
+        }
     }
 
-    /// The runtime of the program's actors.
+    /// Where the program's actors run.
     #[doc(hidden)]
     #[must_use]
-    pub fn program_threads(&self) -> tokio::runtime::Handle {
-        self.0.runtime.clone()
-    }
-
-    /// Runs blocking work on a thread that is meant for it.
-    pub(crate) fn run_blocking<T: Send + 'static>(
-        &self,
-        work: impl FnOnce() -> T + Send + 'static,
-    ) -> tokio::task::JoinHandle<T> {
-        self.0.runtime.spawn_blocking(work)
+    pub fn platform(&self) -> &Platform {
+        &self.0.platform
     }
 
     pub(crate) fn membership(&self) -> &Mutex<Membership> {

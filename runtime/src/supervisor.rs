@@ -108,7 +108,7 @@ impl Supervisor {
         }
         let mut this = Self {
             rules: spec.rules,
-            state: State::new(cx.node().name().clone(), spec.rules, performing::seed(cx.node())),
+            state: State::new(cx.node().name().clone(), spec.rules, cx.node().platform().random()),
             specs: BTreeMap::new(),
             placed: Placed::default(),
             started: Instant::now(),

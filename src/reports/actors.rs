@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use starlings_replication::{Cell, Reports, Rows};
-use starlings_runtime::{Node, Seen, spawn_boxed};
+use starlings_runtime::{Node, Seen};
 use tokio::time::Instant;
 
 /// Least time over which a rate is measured. 500 ms: looks that come sooner repeat it.
@@ -155,7 +155,7 @@ impl Earlier {
             visit(&seen, Pace { rate: passed.map(|_| progress.rate), busy });
         });
         if is_new && earlier.replace(Look { at: now, actors }).is_none() {
-            spawn_boxed(&node.service_thread(), Box::pin(forget(Arc::downgrade(self))));
+            node.service_platform().spawn(Box::pin(forget(Arc::downgrade(self))));
         }
     }
 }

@@ -74,12 +74,14 @@ impl File {
     /// Opens the file, or makes it, and reads it without a change to it.
     pub(crate) async fn load(
         path: PathBuf,
-        node: &NodeId,
+        node: &Node,
         is_alone: bool,
     ) -> Result<(Arc<Self>, Option<Saved>), TableError> {
-        let (place, name) = (path.clone(), node.clone());
+        let place = path.clone();
+        let name = node.name().clone();
+        let platform = node.platform().clone();
         let load = move || -> Result<_, Failure> {
-            let file = Kept::open_or_make(&place)?;
+            let file = Kept::open_on(&platform, &place)?;
             match disc::read(&file, |database| read(database, &name, is_alone)) {
                 Ok(saved) => Ok((saved, file)),
                 Err(disc::Refusal::Unfit(why)) => Err(why),
@@ -89,13 +91,13 @@ impl File {
             }
         };
         let loaded =
-            tokio::task::spawn_blocking(load).await.unwrap_or_else(|error| Err(error.into()));
+            node.platform().spawn_blocking(load).await.unwrap_or_else(|error| Err(error.into()));
         let (saved, file) = loaded
             .map_err(|why| TableError::Storage { path: path.clone(), why: why.to_string() })?;
         let rows = saved.as_ref().map(|saved| saved.snapshot.rows.clone()).unwrap_or_default();
         let (open, (due, failure)) =
             (Mutex::new(Some(Open { file, database: None, rows })), Default::default());
-        Ok((Arc::new(Self { path, node: node.clone(), due, failure, open }), saved))
+        Ok((Arc::new(Self { path, node: node.name().clone(), due, failure, open }), saved))
     }
 
     /// Has the actor make a save. Without an actor, its successor does.
@@ -251,7 +253,8 @@ struct Writer {
     retry: Option<Timeout>,
 }
 
-#[actor(thread = true, crate = starlings_runtime)]
+// With both options, it has a thread of its own unless the clock is paused.
+#[actor(thread = true, service_thread = true, crate = starlings_runtime)]
 impl Writer {
     fn init(args: (Tables, Arc<File>), cx: &mut Cx<Self>) -> Result<Self, RegisterError> {
         cx.node().register(WRITER, &cx.pid())?;
@@ -260,8 +263,9 @@ impl Writer {
     }
 
     #[info]
-    fn due(&mut self, _due: Due, cx: &mut Cx<Self>) {
+    async fn due(&mut self, _due: Due, cx: &mut Cx<Self>) {
         let Some(save) = self.file.due.lock().clone() else { return };
+        cx.node().platform().disk_latency().await;
         let failure = self.file.save(&save).err().map(|why| why.to_string());
         let (node, path) = (cx.node().name(), self.file.path.display());
         match (std::mem::replace(&mut *self.file.failure.lock(), failure.clone()), &failure) {

@@ -176,8 +176,8 @@ impl Lock {
         let (time, granted, tables) =
             (time.min(FAR), Arc::downgrade(&self.0), &self.0.holder.tables);
         self.0.until.store(micros(tables.driver().now() + time), Ordering::Release);
-        self.0.alarm.set_on(
-            &tables.node().service_thread(),
+        self.0.alarm.set_on_platform(
+            &tables.node().service_platform(),
             Some(Instant::now() + time),
             move || {
                 granted.upgrade().inspect(|granted| granted.holder.release(Hold::Lost));

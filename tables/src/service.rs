@@ -4,8 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use rand::TryRng as _;
-use rand::rngs::SysRng;
+
 use starlings_replication::Driver;
 use starlings_runtime::{ChildSpec, Node, NodeId};
 use tokio::sync::{OnceCell, oneshot};
@@ -84,7 +83,7 @@ pub async fn children(node: &Node, config: TablesConfig) -> Result<Vec<ChildSpec
     };
     #[cfg(feature = "durable")]
     if let Some(path) = config.path.clone() {
-        let (file, saved) = crate::file::File::load(path, node.name(), list.is_empty()).await?;
+        let (file, saved) = crate::file::File::load(path, node, list.is_empty()).await?;
         let storage = Storage::File { file: Arc::clone(&file), saved: saved.map(Box::new) };
         let tables = node.extension(|| configured(storage));
         return Ok(vec![crate::file::child(Tables::clone(&tables), file), tables.child()]);
@@ -113,7 +112,7 @@ impl Tables {
             }
         };
         let me = node.instance().clone();
-        let seed = SysRng.try_next_u64().unwrap_or(me.incarnation.0);
+        let seed = node.platform().random();
         let state =
             State::new(Duration::ZERO, Setup { me, list, file, seed, sizes: Sizes::default() });
         let driver = Driver::new(node, TABLES.to_owned(), 1, state, shared);

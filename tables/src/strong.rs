@@ -42,6 +42,7 @@ impl Tables {
         let (ended, kept, name) = (node.monitor(&pid), lock.clone(), name.to_owned());
         self.driver().spawn(async move {
             tokio::select! {
+                biased;
                 _ = ended => drop(kept.unlock().await),
                 hold = kept.ended() => if hold == Hold::Lost {
                     node.kill_for(&pid, ExitReason::custom(ExitReason::NAME_CONFLICT, format!("{name} is lost: no quorum")));

@@ -201,12 +201,10 @@ fn ractor_has_one_door() {
 /// Goal: a wall clock that jumps ends no session, and moves no timer.
 // promise: node.clock
 #[test]
-fn the_wall_clock_has_three_readers() {
+fn the_wall_clock_has_one_reader() {
     let mut complaints = Vec::new();
     for (path, text) in sources(&product()) {
-        // The incarnation of a node, the moment of its heartbeats within a second, and the stamps of a cache.
-        let readers = ["src/builder.rs", "transport/src/clock.rs", "cache/src/cache/wall.rs"];
-        if !readers.contains(&&*path) {
+        if path != "runtime/src/platform.rs" {
             let monotonic = "tokio::time::Instant";
             let wall = [("SystemTime", monotonic), ("coarsetime::Clock", monotonic)];
             complaints.extend(find(&path, &text, &wall));

@@ -8,6 +8,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 
 use parking_lot::Mutex;
+use starlings_runtime::{BoxFuture, Platform};
 use tokio::task::{AbortHandle, JoinSet};
 
 use crate::clock::Clock;
@@ -22,6 +23,8 @@ pub struct Arrivals<T> {
     tasks: JoinSet<(T, Arc<Place>)>,
     shared: Arc<Mutex<Shared>>,
     clock: Clock,
+    /// The node that the handshakes belong to, if that may be simulated.
+    platform: Option<Platform>,
 }
 
 #[derive(Debug)]
@@ -44,7 +47,13 @@ impl<T: Send + 'static> Arrivals<T> {
         let places = Places::new(places_max);
         let shared = Shared { places, tasks: BTreeMap::new(), places_max };
         let shared = Arc::new(Mutex::new(shared));
-        Self { tasks: JoinSet::new(), shared, clock: Clock::start() }
+        Self { tasks: JoinSet::new(), shared, clock: Clock::start(), platform: None }
+    }
+
+    /// Runs the handshakes as tasks of this platform.
+    pub(crate) fn on(mut self, platform: Platform) -> Self {
+        self.platform = Some(platform);
+        self
     }
 
     /// Whether there is room for one more connection.
@@ -85,11 +94,15 @@ impl<T: Send + 'static> Arrivals<T> {
         }
         let place = Arc::new(Place { number: entered.number, shared: self.shared.clone() });
         let handshake = handshake(place.clone());
-        let task = self.tasks.spawn(async move {
+        let task: BoxFuture<'static, _> = Box::pin(async move {
             let outcome = handshake.await;
             // It gives way to no other handshake until the outcome is taken.
             place.prove();
             (outcome, place)
+        });
+        let task = self.tasks.spawn(match &self.platform {
+            Some(platform) => platform.adopt(task),
+            None => task,
         });
         let mut shared = self.shared.lock();
         // The handshake may be over already.

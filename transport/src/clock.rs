@@ -1,6 +1,6 @@
 //! The clock that the pure state machines are driven by.
 
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::Duration;
 
 use tokio::time::Instant;
 
@@ -9,12 +9,15 @@ use tokio::time::Instant;
 pub(crate) struct Clock(Instant);
 
 impl Clock {
+    /// Counts from now.
+    pub(crate) fn start() -> Self {
+        Self(Instant::now())
+    }
+
     /// Counts from the last whole second of the machine, so that the heartbeats of all nodes fall together, and a node
     /// wakes once for many.
-    pub(crate) fn start() -> Self {
-        #[expect(clippy::disallowed_methods, reason = "no time is compared with this one")]
-        let since_epoch = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-        let within_second = Duration::from_nanos(since_epoch.subsec_nanos().into());
+    pub(crate) fn aligned(wall_clock: Duration) -> Self {
+        let within_second = Duration::from_nanos(wall_clock.subsec_nanos().into());
         let now = Instant::now();
         Self(now.checked_sub(within_second).unwrap_or(now))
     }

@@ -130,14 +130,15 @@ impl<R: Receiver> DialLoop<R> {
         while !self.is_over {
             let tried = asked.borrow_and_update().clone();
             self.is_over = tokio::select! {
+                biased;
+                () = hub.stopped() => return,
+                changed = asked.changed() => changed.is_err(),
                 outcome = self.dial(&tried) => match outcome {
                     None => true,
                     Some(error) => {
                         hub.dial_failed(&self.node, &self.asked, error, Some(&tried))
                     }
                 },
-                changed = asked.changed() => changed.is_err(),
-                () = hub.stopped() => return,
             };
         }
     }
@@ -166,10 +167,7 @@ impl<R: Receiver> DialLoop<R> {
         let mut pause = PAUSE_MIN;
         let mut last = ConnectError::Timeout(self.node.clone());
         while Instant::now() < deadline {
-            let id = match greet::session_id() {
-                Ok(id) => id,
-                Err(error) => return Some(handshake_failed(&self.node, &error.to_string())),
-            };
+            let id = self.hub.settings.random();
             match self.hub.next_step(&self.node, id) {
                 Step::Done if self.hub.dial_done(&self.node, &self.asked) => return None,
                 Step::Done => continue,

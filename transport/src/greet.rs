@@ -76,8 +76,3 @@ pub(crate) fn nonce() -> io::Result<[u8; NONCE_BYTES]> {
     SysRng.try_fill_bytes(&mut nonce).map_err(io::Error::other)?;
     Ok(nonce)
 }
-
-/// A random number for a session.
-pub(crate) fn session_id() -> io::Result<u64> {
-    SysRng.try_next_u64().map_err(io::Error::other)
-}

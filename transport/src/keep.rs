@@ -3,8 +3,6 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use rand::TryRng;
-use rand::rngs::SysRng;
 use starlings_runtime::{Backoff, ConnectError, NodeId};
 use tokio::time::Instant;
 
@@ -74,12 +72,13 @@ pub(crate) async fn keep<R: Receiver>(hub: Arc<Hub<R>>, node: NodeId, backoff: B
         if !hub.book(|book| book.is_kept(&node)) {
             continue;
         }
-        let pause = backoff.delay(streak, chance());
+        let pause = backoff.delay(streak, fraction(hub.settings.random()));
         streak = streak.saturating_add(1);
         tokio::select! {
-            () = tokio::time::sleep(pause) => {}
-            () = hub.asked_again(&node, asks) => streak = 0,
+            biased;
             () = hub.stopped() => return,
+            () = hub.asked_again(&node, asks) => streak = 0,
+            () = tokio::time::sleep(pause) => {}
         }
     }
 }
@@ -114,10 +113,9 @@ impl Told {
     }
 }
 
-/// A number from 0 to 1.
-fn chance() -> f64 {
-    let number = SysRng.try_next_u32().unwrap_or_default();
-    f64::from(number) / f64::from(u32::MAX)
+/// Turns a random number into one from 0 to 1.
+fn fraction(random: u64) -> f64 {
+    random as f64 / u64::MAX as f64
 }
 
 #[cfg(test)]

@@ -33,13 +33,25 @@ const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
 /// # Cancel safety
 /// Handshakes in progress are dropped; the bound socket and the sessions live on.
 pub(crate) async fn drive_listener<R: Receiver>(hub: Arc<Hub<R>>) {
-    let mut handshakes = Arrivals::new(HANDSHAKES_MAX);
+    let mut handshakes = Arrivals::new(HANDSHAKES_MAX).on(hub.settings.threads.own().clone());
     let mut stopped = std::pin::pin!(hub.stopped());
     let mut round = interval_at(Instant::now() + ROUND, ROUND);
     loop {
         let room = handshakes.room();
         let opens = handshakes.opens(room);
         tokio::select! {
+            biased;
+            () = &mut stopped => return,
+            _ = round.tick() => hub.refusals.report(),
+            () = hub.clock.sleep_until(hub.deadline()) => {
+                hub.handle(Input::Elapsed);
+            }
+            Some(ended) = handshakes.next() => {
+                if ended.is_none() {
+                    hub.refusals.add(SILENT, "", &SILENT);
+                }
+            }
+            () = opens, if room != Room::Now => {}
             accepted = next(&hub), if room == Room::Now => match accepted {
                 Ok(connection) => {
                     let (hub, remote) = (hub.clone(), connection.remote_address.clone());
@@ -50,17 +62,6 @@ pub(crate) async fn drive_listener<R: Receiver>(hub: Arc<Hub<R>>) {
                     sleep(ACCEPT_PAUSE).await;
                 }
             },
-            () = opens, if room != Room::Now => {}
-            Some(ended) = handshakes.next() => {
-                if ended.is_none() {
-                    hub.refusals.add(SILENT, "", &SILENT);
-                }
-            }
-            _ = round.tick() => hub.refusals.report(),
-            () = hub.clock.sleep_until(hub.deadline()) => {
-                hub.handle(Input::Elapsed);
-            }
-            () = &mut stopped => return,
         }
     }
 }

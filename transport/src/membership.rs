@@ -133,7 +133,7 @@ impl<R: Receiver> Membership<R> {
         }
         let seeds: Result<_, _> = config.seeds.iter().map(|seed| checked(seed)).collect();
         let socket = UdpSocket::bind(&listens).await.map_err(bind)?;
-        let seed = greet::session_id().map_err(bind)?;
+        let seed = hub.settings.random();
         let (now, me) = (hub.clock.now(), hub.receiver().local().clone());
         let mut state = State::new(now, me, advertised, &cookie, config.timings, seed);
         // Asks nobody yet: that takes the driver.

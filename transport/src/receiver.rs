@@ -3,7 +3,8 @@
 use std::sync::Arc;
 
 use starlings_runtime::{
-    DownReason, Ingress, NodeInstance, Outlet, ProtocolViolation, SessionInfo, SessionIngress,
+    DownReason, Ingress, NodeInstance, Outlet, Platform, ProtocolViolation, SessionInfo,
+    SessionIngress,
 };
 
 use crate::frame::Envelopes;
@@ -14,6 +15,9 @@ pub(crate) trait Receiver: Send + Sync + 'static {
     type Session: SessionReceiver;
 
     fn local(&self) -> &NodeInstance;
+
+    /// Where the transport runs: in the current runtime, and under the simulator of the node if it has one.
+    fn platform(&self) -> Platform;
 
     /// The greeting for a session of this version.
     fn greeting(&self, version: u16) -> Vec<u8>;
@@ -52,6 +56,10 @@ impl Receiver for Ingress {
 
     fn local(&self) -> &NodeInstance {
         self.local()
+    }
+
+    fn platform(&self) -> Platform {
+        self.platform()
     }
 
     fn greeting(&self, version: u16) -> Vec<u8> {

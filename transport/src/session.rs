@@ -221,7 +221,7 @@ impl Session {
         while self.closed.get().is_none() {
             let deadline = self.state.lock().deadline();
             tokio::select! {
-                () = self.changed.notified() => {}
+                biased;
                 () = self.clock.sleep_until(deadline) => self.handle(Input::Elapsed),
                 Some(ended) = tasks.join_next() => {
                     if let Err(error) = ended {
@@ -232,6 +232,7 @@ impl Session {
                         self.handle(Input::Abandoned);
                     }
                 }
+                () = self.changed.notified() => {}
             }
         }
     }
@@ -396,13 +397,15 @@ pub(crate) async fn drive_session<R: Receiver>(
             LaneKind::User | LaneKind::Bulk => threads.program(),
         };
         let moved = {
-            let _there = place.enter();
+            let _there = place.runtime().enter();
             connection.rehome()
         };
         match moved {
             Ok(Connection { read, write, .. }) => {
-                tasks.spawn_on(Reader::new(&delivery, lane).drive(read), place);
-                tasks.spawn_on(writer::drive_writer(session.clone(), lane, write), place);
+                let reader = Reader::new(&delivery, lane).drive(read);
+                tasks.spawn_on(place.adopt(Box::pin(reader)), place.runtime());
+                let writer = writer::drive_writer(session.clone(), lane, write, place.clone());
+                tasks.spawn_on(place.adopt(Box::pin(writer)), place.runtime());
             }
             Err(error) => {
                 tracing::warn!(lane, %error, "closing the session: cannot move a connection to its network thread");
@@ -410,7 +413,8 @@ pub(crate) async fn drive_session<R: Receiver>(
             }
         }
     }
-    tasks.spawn_on(drive_confirmations(session.clone()), threads.own());
+    let confirmations = Box::pin(drive_confirmations(session.clone()));
+    tasks.spawn_on(threads.own().adopt(confirmations), threads.own().runtime());
     session.drive(&mut tasks).await;
     // The tasks are not awaited: the program may block their threads. Those that deliver keep the `Delivery`
     // alive.

@@ -85,6 +85,10 @@ impl Receiver for FakeRuntime {
         &self.local
     }
 
+    fn platform(&self) -> starlings_runtime::Platform {
+        starlings_runtime::Platform::current()
+    }
+
     fn greeting(&self, _: u16) -> Vec<u8> {
         self.greeting.clone()
     }

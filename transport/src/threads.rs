@@ -8,51 +8,50 @@
 use std::future::Future;
 use std::io;
 
-use starlings_runtime::BoxFuture;
-use tokio::runtime::{Builder, Handle, Runtime};
+use starlings_runtime::{BoxFuture, Platform};
+use tokio::runtime::{Builder, Runtime};
 use tokio::task::JoinHandle;
 
 /// The runtimes of the transport of one node. Dropping it ends the tasks on its own threads.
 #[derive(Debug)]
 pub(crate) struct Threads {
-    program: Handle,
-    own: Handle,
-    services: Handle,
+    program: Platform,
+    own: Platform,
+    services: Platform,
     /// The runtimes of `own` and `services`, unless those are the program's.
     runtimes: Vec<Runtime>,
 }
 
 impl Threads {
-    /// Starts this many threads, and the service thread. With 0, the transport and the services share the threads of
-    /// the runtime that it is started in.
-    pub(crate) fn start(count: usize) -> io::Result<Self> {
-        let program = Handle::current();
+    /// Starts this many threads, and the service thread. With 0, or under a paused clock, the transport and the
+    /// services share the threads of the program.
+    pub(crate) fn start(count: usize, program: Platform) -> io::Result<Self> {
         let (own, services) = (program.clone(), program.clone());
         let mut threads = Self { program, own, services, runtimes: Vec::new() };
-        if count > 0 {
+        if count > 0 && !threads.program.has_paused_clock() {
             threads.own = threads.add("starlings-net", count)?;
             threads.services = threads.add("starlings-serve", 1)?;
         }
         Ok(threads)
     }
 
-    fn add(&mut self, name: &str, count: usize) -> io::Result<Handle> {
+    fn add(&mut self, name: &str, count: usize) -> io::Result<Platform> {
         let mut builder = Builder::new_multi_thread();
         let runtime = builder.worker_threads(count).thread_name(name).enable_all().build()?;
-        let handle = runtime.handle().clone();
+        let platform = self.program.on(runtime.handle().clone());
         self.runtimes.push(runtime);
-        Ok(handle)
+        Ok(platform)
     }
 
-    pub(crate) fn services(&self) -> &Handle {
+    pub(crate) fn services(&self) -> &Platform {
         &self.services
     }
 
-    pub(crate) fn own(&self) -> &Handle {
+    pub(crate) fn own(&self) -> &Platform {
         &self.own
     }
 
-    pub(crate) fn program(&self) -> &Handle {
+    pub(crate) fn program(&self) -> &Platform {
         &self.program
     }
 
@@ -82,8 +81,8 @@ impl Threads {
 /// them may be waiting for the outcome.
 #[derive(Debug, Clone)]
 pub(crate) struct Aside {
-    own: Handle,
-    program: Handle,
+    own: Platform,
+    program: Platform,
 }
 
 impl Aside {
@@ -94,17 +93,17 @@ impl Aside {
     ) -> JoinHandle<T> {
         let program = self.program.clone();
         self.own.spawn_blocking(move || {
-            let _there = program.enter();
+            let _there = program.runtime().enter();
             work()
         })
     }
 }
 
 fn begin<T: Send + 'static>(
-    own: &Handle,
+    own: &Platform,
     future: impl Future<Output = T> + Send + 'static,
 ) -> BoxFuture<'static, Option<T>> {
-    let mut task = Task(own.spawn(future));
+    let mut task = Task(own.spawn(Box::pin(future)));
     // The task fails only if it panics, which tokio has reported.
     Box::pin(async move { (&mut task.0).await.ok() })
 }

@@ -8,7 +8,9 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use starlings_runtime::{Backoff, BoxFuture, Carrier, ConnectError, Ingress, NodeId, NodeInstance};
+use starlings_runtime::{
+    Backoff, BoxFuture, Carrier, ConnectError, Ingress, NodeId, NodeInstance, Platform,
+};
 use tokio::runtime::Handle;
 use tokio::time::timeout;
 
@@ -366,7 +368,7 @@ impl Transport {
 
 impl Carrier for Transport {
     fn service_thread(&self) -> Option<Handle> {
-        Some(self.hub.settings.threads.services().clone())
+        Some(self.hub.settings.threads.services().runtime().clone())
     }
 
     fn connect(
@@ -464,7 +466,8 @@ pub(crate) async fn open<R: Receiver>(
         tracing::warn!(node = %receiver.local().node,
             "the cookie has fewer than 16 bytes, and can be guessed: generate one with `openssl rand -hex 32`");
     }
-    let threads = Threads::start(config.threads).map_err(StartError::Threads)?;
+    let threads =
+        Threads::start(config.threads, receiver.platform()).map_err(StartError::Threads)?;
     let listener = match config.listen {
         Some(address) => {
             let listening = threads.run(pipe.listen(&address)).await;
@@ -489,7 +492,7 @@ pub(crate) async fn open<R: Receiver>(
         cookie: config.cookie,
         connect_timeout: config.connect_timeout.min(CONNECT_TIMEOUT_MAX),
         pipe,
-        spawner: config.spawner.unwrap_or_else(tokio_spawner),
+        spawner: config.spawner.unwrap_or_else(|| task_spawner(threads.program().clone())),
         threads,
         compress: config.compress,
         close_idle: config.close_idle.map(|after| after.max(CLOSE_IDLE_MIN)),
@@ -510,9 +513,6 @@ pub(crate) async fn shut_down<R: Receiver>(hub: Arc<Hub<R>>) {
     }
 }
 
-fn tokio_spawner() -> Spawner {
-    let runtime = Handle::current();
-    Arc::new(move |_, future| {
-        starlings_runtime::spawn_boxed(&runtime, future);
-    })
+fn task_spawner(platform: Platform) -> Spawner {
+    Arc::new(move |_, future| drop(platform.spawn(future)))
 }

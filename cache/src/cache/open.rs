@@ -11,7 +11,7 @@
 //! take turns. A handle refers to one opening of a name, and has no effect on later ones.
 
 use std::collections::BTreeMap;
-use std::hash::{BuildHasher, RandomState};
+
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
@@ -192,7 +192,7 @@ async fn open_new(node: &Node, name: String, options: &Options) -> Result<Cache,
 
 impl Options {
     fn apply(&self, cache: &Cache) {
-        let wall_ms = wall_ms();
+        let wall_ms = wall_ms(cache.driver.node());
         cache.driver.apply(|state, at, outbox| {
             state.note_time(Now { at, wall_ms });
             if let Some(limit) = self.limit {
@@ -241,7 +241,7 @@ impl Caches {
     /// another run with the same incarnation are not mistaken for these.
     fn next_start(&self, node: &Node) -> u64 {
         let starts = self.starts.fetch_add(1, Ordering::Relaxed) + 1;
-        let random = RandomState::new().hash_one(node.instance());
+        let random = node.platform().random();
         (starts << 32) | (random >> 32)
     }
 }

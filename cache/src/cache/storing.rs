@@ -53,7 +53,7 @@ pub(super) async fn load(
         let name = name.to_owned();
         let path = path.to_owned();
         move || {
-            let (state, kept, mark) = file::load(&path, &name, node.instance(), start)?;
+            let (state, kept, mark) = file::load(&path, &name, &node, start)?;
             let place = kept.path().to_owned();
             let saves = Arc::new(Mutex::new(Some(Saves::new(kept, mark))));
             let file = Some(CacheFile { path, place, saves });
@@ -95,6 +95,7 @@ impl CacheFile {
         if saves.is_none() {
             return Err(CacheError::NotOpen(cache.name().to_owned()));
         }
+        cache.driver.node().platform().disk_latency().await;
         let saved = cache.clone();
         let save = move || saves.as_mut().map_or(Ok(()), |saves| saves.save(&saved));
         blocking(cache.driver.node(), save).await.map_err(|error| {
@@ -198,5 +199,5 @@ async fn blocking<T: Send + 'static>(
     node: &Node,
     work: impl FnOnce() -> Result<T, Failure> + Send + 'static,
 ) -> Result<T, Failure> {
-    node.program_threads().spawn_blocking(work).await.map_err(Failure::from).flatten()
+    node.platform().spawn_blocking(work).await.map_err(Failure::from).flatten()
 }

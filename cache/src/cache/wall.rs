@@ -1,10 +1,8 @@
 //! The wall clock, for the stamps of writes.
 
-use std::time::{SystemTime, UNIX_EPOCH};
+use starlings_runtime::Node;
 
-/// Milliseconds since 1970. May jump: the hybrid clock sees to that.
-#[expect(clippy::disallowed_methods, reason = "the hybrid clock wants the wall clock")]
-pub(super) fn wall_ms() -> u64 {
-    let since_epoch = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-    u64::try_from(since_epoch.as_millis()).unwrap_or(u64::MAX)
+/// Milliseconds since 1970. It may jump, which the hybrid clock tolerates.
+pub(super) fn wall_ms(node: &Node) -> u64 {
+    u64::try_from(node.platform().wall_clock().as_millis()).unwrap_or(u64::MAX)
 }

@@ -170,7 +170,7 @@ pub(super) fn catch_up(node: &Node, state: &mut State, cache: &Cache, watches: V
             state.hold(watch);
             let cache = cache.clone();
             // It takes long, and the state is locked here.
-            tokio::task::spawn_blocking(move || cache.send_snapshot(watch));
+            node.platform().spawn_blocking(move || cache.send_snapshot(watch));
         }
     }
 }

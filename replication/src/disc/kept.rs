@@ -11,6 +11,9 @@ use std::sync::Arc;
 use parking_lot::Mutex;
 use redb::backends::FileBackend;
 use redb::{BackendError, DatabaseError, StorageBackend};
+use starlings_runtime::Platform;
+
+use super::simulated;
 
 /// Links that are followed to the file. Count.
 const LINKS_MAX: usize = 40;
@@ -25,8 +28,9 @@ pub struct Kept(Arc<Inner>);
 #[derive(Debug)]
 struct Inner {
     path: PathBuf,
-    file: File,
-    backend: FileBackend,
+    /// `None` on a simulated disk, where files are not moved.
+    file: Option<File>,
+    backend: Box<dyn StorageBackend>,
     /// What the database has locked. It is not let go before the file is closed.
     locked: Mutex<HashSet<Range>>,
 }
@@ -59,15 +63,27 @@ impl Kept {
         Ok(Self::open(&path)?)
     }
 
+    /// Like [`Kept::open_or_make`], on the disk of a node that may be simulated.
+    ///
+    /// # Errors
+    /// Those of the system.
+    #[doc(hidden)]
+    pub fn open_on(platform: &Platform, path: &Path) -> std::result::Result<Self, super::Failure> {
+        let Some(simulator) = platform.simulator() else { return Self::open_or_make(path) };
+        let path = place_of(path)?;
+        let backend = Box::new(simulated::open_or_make(simulator, &path)?);
+        Ok(Self(Arc::new(Inner { path, file: None, backend, locked: Mutex::default() })))
+    }
+
     /// Opens a file.
     ///
     /// # Errors
     /// Those of the system.
     pub fn open(path: &Path) -> std::result::Result<Self, DatabaseError> {
         let file = OpenOptions::new().read(true).write(true).open(path)?;
-        let backend = FileBackend::new(file.try_clone()?)?;
+        let backend = Box::new(FileBackend::new(file.try_clone()?)?);
         let locked = Mutex::default();
-        Ok(Self(Arc::new(Inner { path: path.to_owned(), file, backend, locked })))
+        Ok(Self(Arc::new(Inner { path: path.to_owned(), file: Some(file), backend, locked })))
     }
 
     /// Where it was opened.
@@ -81,8 +97,9 @@ impl Kept {
     /// # Errors
     /// Those of the system.
     pub fn is_in_place(&self) -> Result<Option<bool>> {
+        let Some(file) = &self.0.file else { return Ok(Some(true)) };
         match fs::metadata(&self.0.path) {
-            Ok(there) => Ok(Some(is_same(&there, &self.0.file.metadata()?))),
+            Ok(there) => Ok(Some(is_same(&there, &file.metadata()?))),
             Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
             Err(error) => Err(error),
         }
@@ -178,7 +195,7 @@ mod tests {
         let opens = || disc::read(&Kept::open(&path).unwrap(), |_| Ok(())).is_ok();
         let file = Kept::open_or_make(&path).unwrap();
         disc::close(disc::open(&file).unwrap());
-        let _inherited = file.0.file.try_clone().unwrap();
+        let _inherited = file.0.file.as_ref().unwrap().try_clone().unwrap();
         let opens_while_kept = opens();
         drop(file);
         let opens_afterwards = opens();

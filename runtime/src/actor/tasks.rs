@@ -128,7 +128,7 @@ impl Tasks {
         let task = TaskRef(node.next_ref());
         let mut running = self.set().running.lock();
         let chain = Chain::current();
-        let work = node.run_blocking(move || {
+        let work = node.platform().spawn_blocking(move || {
             let _entered = chain.enter();
             tell(&*cell, task, catch_panic(work));
         });

@@ -11,6 +11,7 @@ use tokio::runtime::Handle;
 use tokio::sync::Notify;
 use tokio::task::{AbortHandle, JoinHandle};
 
+use crate::platform::Platform;
 use crate::remote::carrier::BoxFuture;
 
 /// Ends a hosted future at its next await point, by dropping it.
@@ -40,8 +41,12 @@ pub fn spawn_boxed<T: Send + 'static>(
 }
 
 /// Runs `resident` as a task.
-pub(crate) fn host(runtime: &Handle, resident: BoxFuture<'static, ()>) -> KillSwitch {
-    KillSwitch::Task(spawn_boxed(runtime, resident).abort_handle())
+pub(crate) fn host(
+    platform: &Platform,
+    name: &'static str,
+    resident: BoxFuture<'static, ()>,
+) -> KillSwitch {
+    KillSwitch::Task(platform.spawn_actor(name, resident).abort_handle())
 }
 
 /// Runs `resident` on a thread of its own, where it may block.

@@ -6,6 +6,7 @@ use tokio::sync::Notify;
 use tokio::task::AbortHandle;
 
 use crate::life::slice::Last;
+use crate::platform::Platform;
 
 /// Moves one task to the end of its thread's queue, behind all tasks that are ready to run.
 ///
@@ -31,14 +32,21 @@ impl Requeue {
     /// Outside of a runtime.
     #[must_use]
     pub fn spawn() -> Self {
+        Self::spawn_on(&Platform::current())
+    }
+
+    /// For a task of this platform.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn spawn_on(platform: &Platform) -> Self {
         let steps = Arc::<Steps>::default();
         let helped = Arc::clone(&steps);
-        let helper = tokio::spawn(async move {
+        let helper = platform.spawn(Box::pin(async move {
             loop {
                 Last::new(helped.asked.notified(), || true).await;
                 helped.led.notify_one();
             }
-        });
+        }));
         Self { steps, helper: helper.abort_handle() }
     }
 

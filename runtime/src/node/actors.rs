@@ -280,12 +280,16 @@ impl Node {
         life: BoxFuture<'static, ()>,
         (on_thread, on_service_thread): (bool, bool),
     ) {
-        let switch = if on_thread {
-            hosting::host_on_thread(&self.0.runtime, core.type_name(), life)
+        let platform = self.platform();
+        // A program's actor keeps its thread under a paused clock, since it may block until the test acts.
+        let is_threadless =
+            platform.simulator().is_some() || on_service_thread && platform.has_paused_clock();
+        let switch = if on_thread && !is_threadless {
+            hosting::host_on_thread(platform.runtime(), core.type_name(), life)
         } else if on_service_thread {
-            Ok(hosting::host(&self.service_thread(), life))
+            Ok(hosting::host(&self.service_platform(), core.type_name(), life))
         } else {
-            Ok(hosting::host(&self.0.runtime, life))
+            Ok(hosting::host(platform, core.type_name(), life))
         };
         match switch {
             Ok(switch) => core.set_kill_switch(switch),
@@ -298,7 +302,7 @@ impl Node {
 
     /// Whether the calling thread is in the tokio runtime that the node's actors run in.
     fn is_entered(&self) -> bool {
-        Handle::try_current().is_ok_and(|here| here.id() == self.0.runtime.id())
+        Handle::try_current().is_ok_and(|here| here.id() == self.platform().runtime().id())
     }
 
     /// Sets up what an actor has before its `init` runs: its name, its half of the link, and its handoff.

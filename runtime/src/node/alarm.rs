@@ -7,6 +7,8 @@ use tokio::time::Instant;
 
 use crate::life::hosting::spawn_boxed;
 use crate::node::Node;
+use crate::platform::Platform;
+use crate::remote::carrier::BoxFuture;
 
 /// Runs an action once at a given time, unless it is set anew before. Drivers use it for the deadline of
 /// their state machine.
@@ -19,7 +21,7 @@ impl Alarm {
     /// Sets the alarm to `at`, in place of the earlier time; `None` cancels it. Setting the same time again
     /// costs nothing. `ring` runs on the node's runtime.
     pub fn set(&self, node: &Node, at: Option<Instant>, ring: impl FnOnce() + Send + 'static) {
-        self.set_on(&node.0.runtime, at, ring);
+        self.set_on_platform(node.platform(), at, ring);
     }
 
     /// As [`Alarm::set`]; `ring` runs on this runtime.
@@ -29,6 +31,21 @@ impl Alarm {
         at: Option<Instant>,
         ring: impl FnOnce() + Send + 'static,
     ) {
+        self.replace(at, |at| spawn_boxed(runtime, ring_at(at, Box::new(ring))).abort_handle());
+    }
+
+    /// As [`Alarm::set`]; `ring` runs on this platform.
+    #[doc(hidden)]
+    pub fn set_on_platform(
+        &self,
+        platform: &Platform,
+        at: Option<Instant>,
+        ring: impl FnOnce() + Send + 'static,
+    ) {
+        self.replace(at, |at| platform.spawn(ring_at(at, Box::new(ring))).abort_handle());
+    }
+
+    fn replace(&self, at: Option<Instant>, spawn: impl FnOnce(Instant) -> AbortHandle) {
         let mut set = self.0.lock();
         if set.as_ref().map(|(at, _)| *at) == at {
             return;
@@ -36,16 +53,15 @@ impl Alarm {
         if let Some((_, task)) = set.take() {
             task.abort();
         }
-        *set = at.map(|at| (at, ring_at(runtime, at, Box::new(ring))));
+        *set = at.map(|at| (at, spawn(at)));
     }
 }
 
-fn ring_at(runtime: &Handle, at: Instant, ring: Box<dyn FnOnce() + Send>) -> AbortHandle {
-    let task = async move {
+fn ring_at(at: Instant, ring: Box<dyn FnOnce() + Send>) -> BoxFuture<'static, ()> {
+    Box::pin(async move {
         tokio::time::sleep_until(at).await;
         ring();
-    };
-    spawn_boxed(runtime, Box::pin(task)).abort_handle()
+    })
 }
 
 impl Drop for Alarm {

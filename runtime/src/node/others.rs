@@ -76,7 +76,9 @@ impl Node {
         // Collected first: pending requests are notified of this, and the code that waits for them may look
         // up peers. Not left to the task of the dial: messages sent from now on would be kept for that
         // dial, and lost with it.
-        for peer in lives.map(|peer| Arc::clone(&peer)).collect::<Vec<_>>() {
+        let mut peers: Vec<_> = lives.map(|peer| Arc::clone(&peer)).collect();
+        peers.sort_unstable_by_key(|peer| peer.instance().incarnation);
+        for peer in peers {
             peer.given_up(self);
         }
         had_session

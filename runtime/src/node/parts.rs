@@ -18,6 +18,7 @@ use crate::node::names::NameTable;
 use crate::node::others::PEERS_PRUNE;
 use crate::node::timers::Timers;
 use crate::node::types::{DuplicateType, TypeTable};
+use crate::platform::Platform;
 use crate::remote::limits::PeerLimits;
 use crate::remote::needs::Needs;
 use crate::remote::peer::Peer;
@@ -92,8 +93,14 @@ impl NodeParts {
     /// Outside of a tokio runtime.
     #[must_use]
     pub fn start(self) -> Node {
-        let runtime = tokio::runtime::Handle::current();
-        let timers = Arc::new(Timers::new(runtime.clone()));
+        self.start_on(Platform::current())
+    }
+
+    /// Like [`NodeParts::start`], on a platform that may be simulated.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn start_on(self, platform: Platform) -> Node {
+        let timers = Arc::new(Timers::new(platform.clone()));
         let node = Node(Arc::new_cyclic(|weak| NodeInner {
             me: Arc::new(Peer::new(self.instance, true, weak.clone(), Some(timers))),
             serials: AtomicU64::new(1),
@@ -117,7 +124,7 @@ impl NodeParts {
             is_shut_down: watch::Sender::new(false),
             needs: Needs::default(),
             followers: RwLock::default(),
-            runtime,
+            platform,
             system: OnceLock::new(),
         }));
         node.end_with_runtime();

@@ -19,7 +19,7 @@ use std::time::Duration;
 pub(crate) use deadline::{Deadline, Timed};
 use parking_lot::Mutex;
 use together::Together;
-use tokio::runtime::Handle;
+
 use tokio::sync::Notify;
 use tokio::task::AbortHandle;
 use tokio::time::Instant;
@@ -29,9 +29,9 @@ use wheel::Wheel;
 
 use crate::actor::timing::{self, TimerRef};
 use crate::life::cell::AnyCell;
-use crate::life::hosting::spawn_boxed;
 use crate::node::Node;
 use crate::panics::{discard, wake};
+use crate::platform::Platform;
 
 /// Timers that ring before the task yields. Count.
 const RUNG_AT_ONCE: usize = 1024;
@@ -55,7 +55,7 @@ pub(crate) enum Ring {
 #[derive(Debug)]
 pub(crate) struct Timers {
     shared: Arc<Shared>,
-    runtime: Handle,
+    platform: Platform,
     ticker: OnceLock<AbortHandle>,
 }
 
@@ -73,14 +73,14 @@ struct Set {
 }
 
 impl Timers {
-    pub(crate) fn new(runtime: Handle) -> Self {
+    pub(crate) fn new(platform: Platform) -> Self {
         let shared = Shared {
             epoch: Instant::now(),
             together: Together::default(),
             set: Mutex::default(),
             earlier: Notify::new(),
         };
-        Self { shared: Arc::new(shared), runtime, ticker: OnceLock::new() }
+        Self { shared: Arc::new(shared), platform, ticker: OnceLock::new() }
     }
 
     /// Sets a timer. It rings within a millisecond after `at`, on the node's runtime.
@@ -124,7 +124,7 @@ impl Timers {
     /// Has the task compute anew when it has to wake.
     fn rouse(&self) {
         let ticker =
-            || spawn_boxed(&self.runtime, Box::pin(drive(Arc::clone(&self.shared)))).abort_handle();
+            || self.platform.spawn(Box::pin(drive(Arc::clone(&self.shared)))).abort_handle();
         self.ticker.get_or_init(ticker);
         self.shared.earlier.notify_one();
     }

@@ -108,7 +108,7 @@ impl Drop for Askers<'_> {
 
 #[cfg(test)]
 mod tests {
-    use tokio::runtime::Handle;
+    use crate::platform::Platform;
     use tokio::task::yield_now;
 
     use super::*;
@@ -131,7 +131,7 @@ mod tests {
 
     #[tokio::test]
     async fn askers_are_woken_together_unless_something_else_came_with_their_answers() {
-        let (timers, woken) = (Arc::new(Timers::new(Handle::current())), Arc::<Woken>::default());
+        let (timers, woken) = (Arc::new(Timers::new(Platform::current())), Arc::<Woken>::default());
         let asker = || Some(Waker::from(Arc::clone(&woken)));
         let read = |answers: usize, others: usize| {
             let mut askers = Askers::new(&timers);

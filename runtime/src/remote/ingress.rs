@@ -57,6 +57,13 @@ impl Ingress {
         self.node.instance()
     }
 
+    /// The platform of this node, in the runtime in which this is called.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn platform(&self) -> crate::Platform {
+        self.node.platform().on(tokio::runtime::Handle::current())
+    }
+
     /// Opaque bytes that the transport gives to the other side when a session opens. Every build reads them.
     #[must_use]
     pub fn greeting(&self) -> Vec<u8> {

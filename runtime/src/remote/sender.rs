@@ -13,14 +13,18 @@
 //!
 //! Two senders may share a key by chance: then each waits for the other's long messages.
 
-use std::cell::Cell;
+use std::cell::{Cell, RefCell};
+use std::collections::HashMap;
 use std::future::Future;
 use std::hash::{BuildHasher, Hash};
+use std::marker::PhantomData;
 use std::pin::Pin;
 use std::task::{Context, Poll};
 
 use foldhash::fast::FixedState;
 use pin_project_lite::pin_project;
+
+use tokio::task;
 
 use crate::actor::Actor;
 use crate::remote::carrier::LaneKey;
@@ -34,6 +38,8 @@ thread_local! {
     static ACTOR: Cell<u64> = const { Cell::new(0) };
     /// Whether that actor is just beginning, on the stack of the task that spawned it.
     static BEGINS: Cell<bool> = const { Cell::new(false) };
+    /// The numbers of the tasks that have sent something, while a [`NumberedSenders`] exists on this thread.
+    static NUMBERS: RefCell<Option<HashMap<Option<task::Id>, usize>>> = const { RefCell::new(None) };
 }
 
 /// Hashed before the number of a task or a thread, as both are numbered from 1. These are numbers because
@@ -102,7 +108,11 @@ impl LaneKey {
     }
 
     fn of_stranger() -> Self {
-        match tokio::task::try_id() {
+        let task = task::try_id();
+        if let Some(number) = NumberedSenders::number_of(task) {
+            return Self::hashed(TASKS, number);
+        }
+        match task {
             Some(task) => Self::hashed(TASKS, task),
             None => Self::hashed(THREADS, std::thread::current().id()),
         }
@@ -114,6 +124,37 @@ impl LaneKey {
 
     const fn of_hash(hash: u64) -> Self {
         Self(NO_ACTOR | hash & !FOR_SERVICES)
+    }
+}
+
+/// While this exists, the tasks of this thread are numbered in the order in which they first send. A simulator needs
+/// that: tokio's task ids depend on what other tests in the process do, and so would the lane of a message.
+#[derive(Debug)]
+pub struct NumberedSenders(PhantomData<*const ()>);
+
+impl NumberedSenders {
+    /// Begins to count from zero.
+    #[must_use]
+    pub fn begin() -> Self {
+        NUMBERS.set(Some(HashMap::new()));
+        Self(PhantomData)
+    }
+
+    fn number_of(task: Option<task::Id>) -> Option<usize> {
+        let number = |numbers: &RefCell<Option<HashMap<_, _>>>| {
+            let mut numbers = numbers.borrow_mut();
+            let numbers = numbers.as_mut()?;
+            let next = numbers.len();
+            Some(*numbers.entry(task).or_insert(next))
+        };
+        // A value that is dropped with its thread may still send.
+        NUMBERS.try_with(number).ok().flatten()
+    }
+}
+
+impl Drop for NumberedSenders {
+    fn drop(&mut self) {
+        NUMBERS.set(None);
     }
 }
 

@@ -206,9 +206,3 @@ impl Supervisor {
         });
     }
 }
-
-/// A seed for jitter, from the random keys that the system gives to hash tables.
-pub(super) fn seed(node: &Node) -> u64 {
-    use std::hash::{BuildHasher, RandomState};
-    RandomState::new().hash_one(node.instance())
-}

@@ -45,6 +45,7 @@ impl<'a, R: Receiver> Attempt<'a, R> {
         abandoned: oneshot::Receiver<()>,
     ) -> Result<(), TryError> {
         let made = tokio::select! {
+            biased;
             made = self.dial_lanes(address) => made,
             _ = abandoned => Err(TryError::Abandoned),
         };

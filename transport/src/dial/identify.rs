@@ -22,7 +22,7 @@ pub(crate) async fn identify<R: Receiver>(
         DialError::Unreachable(error) => error.to_string(),
         DialError::BadAddress(why) | DialError::Handshake(why) => why,
     })?;
-    let session = greet::session_id().map_err(text)?;
+    let session = settings.random();
     let nobody: NodeId = format!("{session:016x}@nowhere")
         .parse()
         .map_err(|error: starlings_runtime::NodeIdError| error.to_string())?;

@@ -38,6 +38,11 @@ impl Settings {
         Party { pulse: *self.pulse.lock(), ..self.party.clone() }
     }
 
+    /// A random number, for the id of a session or for jitter.
+    pub(crate) fn random(&self) -> u64 {
+        self.threads.own().random()
+    }
+
     /// The settings of new sessions.
     pub(crate) fn terms(&self) -> Terms {
         Terms { compress: self.compress, close_idle: self.close_idle }

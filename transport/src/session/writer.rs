@@ -4,7 +4,7 @@
 use std::io::{self, IoSlice};
 use std::sync::Arc;
 
-use starlings_runtime::{Last, Requeue};
+use starlings_runtime::{Last, Platform, Requeue};
 use tokio::io::{AsyncWrite, AsyncWriteExt};
 
 use super::{LaneKind, Session};
@@ -15,12 +15,17 @@ use crate::proto::bulk::Piece;
 use crate::proto::session::Input;
 use crate::wire::FrameKind;
 
-pub(super) async fn drive_writer(session: Arc<Session>, lane: u8, mut to: impl AsyncWrite + Unpin) {
+pub(super) async fn drive_writer(
+    session: Arc<Session>,
+    lane: u8,
+    mut to: impl AsyncWrite + Unpin,
+    platform: Platform,
+) {
     let Some(out) = session.lanes.get(usize::from(lane)) else {
         debug_assert!(false, "a lane too many");
         return;
     };
-    if let Err(error) = write_all(&session, lane, out, &mut to).await {
+    if let Err(error) = write_all(&session, lane, out, &mut to, &platform).await {
         tracing::debug!(lane, %error, "writing failed");
         session.handle(Input::LaneEnded { lane });
     }
@@ -34,6 +39,7 @@ async fn write_all(
     lane: u8,
     out: &Lane,
     to: &mut (impl AsyncWrite + Unpin),
+    platform: &Platform,
 ) -> io::Result<()> {
     let lane_kind = session.lane_kind(lane);
     let above = session.packs_above(lane_kind);
@@ -72,7 +78,7 @@ async fn write_all(
             }
             None => {
                 out.has_work().await;
-                gathering.wait().await;
+                gathering.wait(platform).await;
                 continue;
             }
         }
@@ -112,12 +118,12 @@ impl Gathering {
     ///
     /// Otherwise each wake-up would write only the envelope that caused it: with 64 callers, 1.8 calls a
     /// write, and three times the processor time. A timer would delay a lone call.
-    async fn wait(&mut self) {
+    async fn wait(&mut self, platform: &Platform) {
         if self.busy_for == 0 {
             return;
         }
         if self.written < WORTH_A_THREAD {
-            self.requeue.get_or_insert_with(Requeue::spawn).wait().await;
+            self.requeue.get_or_insert_with(|| Requeue::spawn_on(platform)).wait().await;
         } else {
             // `yield_now` has tokio wake another thread.
             tokio::task::yield_now().await;

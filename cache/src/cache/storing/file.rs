@@ -25,11 +25,11 @@ use redb::{
 };
 use serde::{Deserialize, Serialize};
 use starlings_replication::disc::{self, Failure, Kept, Refusal};
-use starlings_runtime::NodeInstance;
+use starlings_runtime::Node;
 
 use crate::cache::wall::wall_ms;
 use crate::proto::entry::Dot;
-use crate::proto::state::{Saved, State, Unsaved};
+use crate::proto::state::{Now, Saved, State, Unsaved};
 use crate::proto::table::hash;
 use crate::proto::{Gone, ReplicaId};
 
@@ -78,11 +78,11 @@ pub(super) struct Store(Database);
 pub(super) fn load(
     path: &Path,
     name: &str,
-    instance: &NodeInstance,
+    node: &Node,
     start: u64,
 ) -> Result<(State, Kept, u64), Failure> {
-    let file = Kept::open_or_make(path)?;
-    let (state, mark) = disc::read(&file, |database| read(database, name, instance, start))?;
+    let file = Kept::open_on(node.platform(), path)?;
+    let (state, mark) = disc::read(&file, |database| read(database, name, node, start))?;
     Ok((state, file, mark))
 }
 
@@ -94,18 +94,13 @@ pub(super) fn mark_of(file: &Kept) -> Result<u64, Failure> {
     })?)
 }
 
-fn read(
-    database: &Database,
-    name: &str,
-    instance: &NodeInstance,
-    start: u64,
-) -> Result<(State, u64), Refusal> {
+fn read(database: &Database, name: &str, node: &Node, start: u64) -> Result<(State, u64), Refusal> {
     let unfit = |why: String| Refusal::Unfit(why.into());
     let reading = database.begin_read()?;
     let about = match reading.open_table(ABOUT) {
         Ok(about) => about,
         Err(TableError::TableDoesNotExist(_)) => {
-            let mut state = State::new(instance.clone(), start);
+            let mut state = State::new(node.instance().clone(), start);
             state.note_changes();
             return Ok((state, 0));
         }
@@ -153,8 +148,8 @@ fn read(
     let (gone, missing) = (gone.collect(), missing.collect());
     let writes = BTreeMap::new();
     let saved = Unsaved { writes, replicas, past, gone, removed, ahead, missing, unsure };
-    let mut state = State::restored(saved, instance.clone(), start);
-    let (now_ms, writes, mut count) = (wall_ms(), reading.open_table(WRITES)?, 0);
+    let mut state = State::restored(saved, node.instance().clone(), start);
+    let (now_ms, writes, mut count) = (wall_ms(node), reading.open_table(WRITES)?, 0);
     for stored in writes.iter()? {
         let (dot, write) = stored?;
         restore(&mut state, dot.value(), write.value(), now_ms)?;
@@ -231,7 +226,7 @@ impl Store {
     pub(super) fn save(
         &self,
         cache: &str,
-        now: Duration,
+        now: Now,
         mark: u64,
         unsaved: &Unsaved,
     ) -> Result<(), Failure> {
@@ -249,14 +244,14 @@ impl Store {
             for of_format_1 in ["past", "gone", "partial"] {
                 about.remove(of_format_1)?;
             }
-            let (mut writes, saved_ms) = (writing.open_table(WRITES)?, wall_ms());
+            let (mut writes, saved_ms) = (writing.open_table(WRITES)?, now.wall_ms);
             for (dot, change) in &unsaved.writes {
                 let dot = (dot.replica, dot.number);
                 let Some(entry) = &change.write else {
                     writes.remove(dot)?;
                     continue;
                 };
-                let left = |end: Duration| end.saturating_sub(now).as_millis().saturating_add(1);
+                let left = |end: Duration| end.saturating_sub(now.at).as_millis().saturating_add(1);
                 let left_ms = entry.end().map_or(0, left);
                 let stored = Stored {
                     stamp: entry.stamp().0,

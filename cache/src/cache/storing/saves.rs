@@ -4,14 +4,15 @@
 //! If the last mark is not found when the database is opened again, another file lies there, and it stays as it is.
 
 use std::collections::BTreeMap;
-use std::hash::{BuildHasher as _, RandomState};
 use std::sync::atomic::Ordering::Relaxed;
 
 use starlings_replication::disc::{self, Failure, Kept};
 
 use super::file::{self, Store};
 use crate::cache::Cache;
+use crate::cache::wall::wall_ms;
 use crate::proto::entry::Dot;
+use crate::proto::state::Now;
 use crate::proto::table::PARTS;
 use crate::proto::{Change, with_later};
 
@@ -56,8 +57,8 @@ impl Saves {
             return Ok(());
         };
         unsaved.writes = with_later(owed, unsaved.writes);
-        let mark = RandomState::new().hash_one(self.mark);
-        let now = cache.driver.now();
+        let mark = cache.driver.node().platform().random();
+        let now = Now { at: cache.driver.now(), wall_ms: wall_ms(cache.driver.node()) };
         let saved = disc::caught(|| store.save(cache.name(), now, mark, &unsaved));
         match saved {
             Ok(()) => (self.store, self.mark) = (Some(store), mark),

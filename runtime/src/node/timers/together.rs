@@ -104,7 +104,7 @@ impl Drop for WhenIdle {
 mod tests {
     use std::sync::mpsc;
 
-    use tokio::runtime::Handle;
+    use crate::platform::Platform;
     use tokio::task::yield_now;
 
     use super::*;
@@ -119,7 +119,7 @@ mod tests {
 
     #[tokio::test]
     async fn tasks_are_woken_when_the_thread_has_nothing_else() {
-        let (timers, woken) = (Timers::new(Handle::current()), Arc::<Woken>::default());
+        let (timers, woken) = (Timers::new(Platform::current()), Arc::<Woken>::default());
         assert_eq!(wake_two(&woken, &timers), 0);
         yield_now().await;
         assert_eq!(woken.count(), 2);
@@ -127,7 +127,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn after_a_thread_was_busy_tasks_are_woken_at_once_for_ten_times_as_long() {
-        let (timers, woken) = (Timers::new(Handle::current()), Arc::<Woken>::default());
+        let (timers, woken) = (Timers::new(Platform::current()), Arc::<Woken>::default());
         assert_eq!(wake_two(&woken, &timers), 0);
         tokio::time::advance(Duration::from_millis(100)).await;
         yield_now().await;
@@ -150,7 +150,7 @@ mod tests {
             }
         }
 
-        let timers = Timers::new(Handle::current());
+        let timers = Timers::new(Platform::current());
         let mut waits = Deadline::patient(Duration::from_secs(60));
         assert!(waits.poll(&timers, &mut Context::from_waker(Waker::noop())).is_pending());
         let blocked = tokio::spawn(async move {
@@ -169,7 +169,7 @@ mod tests {
     fn tasks_are_woken_with_the_end_of_their_runtime_and_outside_of_one() {
         let woken = Arc::<Woken>::default();
         let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build().unwrap();
-        let timers = Timers::new(runtime.handle().clone());
+        let timers = Timers::new(runtime.block_on(async { Platform::current() }));
         assert_eq!(runtime.block_on(async { wake_two(&woken, &timers) }), 0);
         assert_eq!(woken.count(), 2);
         assert_eq!(wake_two(&woken, &timers), 4);

@@ -1,0 +1,147 @@
+//! The disk of a machine. Each file is a synced image and a list of later changes, which a loss of power may drop or tear.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::ops::RangeInclusive;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use rand::RngExt as _;
+
+use crate::random::{Random, whole_millis};
+use crate::scheduler::ProcessId;
+
+/// A torn write keeps whole sectors of this size.
+const SECTOR_BYTES: usize = 512;
+
+/// How long a save takes, unless the test slows the disk down.
+pub(crate) const LATENCY_DEFAULT: RangeInclusive<Duration> =
+    Duration::ZERO..=Duration::from_millis(2);
+
+#[derive(Debug)]
+pub(crate) struct Disk {
+    random: Random,
+    pub(crate) latency: RangeInclusive<Duration>,
+    pub(crate) files: BTreeMap<PathBuf, Arc<Mutex<File>>>,
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct File {
+    /// The process that has the file open.
+    pub(crate) locked_by: Option<ProcessId>,
+    /// What a reader sees.
+    current: Vec<u8>,
+    synced: Vec<u8>,
+    unsynced: Vec<Change>,
+}
+
+#[derive(Debug)]
+pub(crate) enum Change {
+    Write { offset: usize, bytes: Vec<u8> },
+    SetLen(usize),
+}
+
+impl Disk {
+    pub(crate) const fn new(random: Random) -> Self {
+        Self { random, latency: LATENCY_DEFAULT, files: BTreeMap::new() }
+    }
+
+    pub(crate) fn draw_latency(&mut self) -> Duration {
+        whole_millis(&mut self.random, &self.latency)
+    }
+
+    /// Releases the locks of a process that has ended.
+    pub(crate) fn unlock_all(&self, process: ProcessId) {
+        for file in self.files.values() {
+            file.lock().locked_by.take_if(|owner| *owner == process);
+        }
+    }
+
+    pub(crate) fn lose_power(&mut self) {
+        for file in self.files.values() {
+            file.lock().lose_power(&mut self.random);
+        }
+    }
+}
+
+impl File {
+    pub(crate) const fn len(&self) -> usize {
+        self.current.len()
+    }
+
+    pub(crate) fn read(&self, offset: usize, out: &mut [u8]) -> io::Result<()> {
+        let bytes = self.current.get(offset..offset.saturating_add(out.len()));
+        out.copy_from_slice(bytes.ok_or(io::ErrorKind::UnexpectedEof)?);
+        Ok(())
+    }
+
+    pub(crate) fn change(&mut self, change: Change) {
+        change.apply(&mut self.current);
+        self.unsynced.push(change);
+    }
+
+    pub(crate) fn sync(&mut self) {
+        for change in self.unsynced.drain(..) {
+            change.apply(&mut self.synced);
+        }
+    }
+
+    /// Keeps, drops or tears each change that was not synced.
+    fn lose_power(&mut self, random: &mut Random) {
+        self.unsynced.retain_mut(|change| match (random.random_range(0..3), change) {
+            (0, _) => false,
+            (1, Change::Write { bytes, .. }) => {
+                bytes.truncate(random.random_range(0..=bytes.len() / SECTOR_BYTES) * SECTOR_BYTES);
+                !bytes.is_empty()
+            }
+            _ => true,
+        });
+        self.sync();
+        self.current.clone_from(&self.synced);
+    }
+}
+
+impl Change {
+    fn apply(&self, image: &mut Vec<u8>) {
+        match self {
+            Self::SetLen(len) => set_len(image, *len),
+            Self::Write { offset, bytes } => {
+                let end = offset + bytes.len();
+                set_len(image, image.len().max(end));
+                if let Some(target) = image.get_mut(*offset..end) {
+                    target.copy_from_slice(bytes);
+                }
+            }
+        }
+    }
+}
+
+/// Like `Vec::resize`, which is slow in a debug build because it writes byte by byte.
+fn set_len(image: &mut Vec<u8>, len: usize) {
+    image.truncate(len);
+    image.extend_from_slice(&vec![0; len - image.len()]);
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use super::*;
+
+    #[test]
+    fn a_loss_of_power_keeps_synced_writes_and_keeps_drops_or_tears_the_others() {
+        let mut lengths = BTreeSet::new();
+        for seed in 0..50 {
+            let mut file = File::default();
+            file.change(Change::Write { offset: 0, bytes: vec![1; 10] });
+            file.sync();
+            file.change(Change::Write { offset: 10, bytes: vec![2; 2 * SECTOR_BYTES] });
+            file.lose_power(&mut crate::random::of_seed(seed));
+            assert_eq!(file.current[..10], [1; 10]);
+            lengths.insert(file.len() - 10);
+        }
+        assert_eq!(lengths, [0, SECTOR_BYTES, 2 * SECTOR_BYTES].into());
+    }
+}

@@ -1,0 +1,117 @@
+//! One run of a test: its runtime and its limits.
+
+use std::error::Error;
+use std::panic::{AssertUnwindSafe, Location, catch_unwind};
+use std::pin::Pin;
+use std::sync::Arc;
+use std::time::Duration;
+
+use starlings_runtime::NumberedSenders;
+use tokio::runtime::Builder;
+use tokio::task::LocalSet;
+
+use crate::failure::{Event, panic_text};
+use crate::random;
+use crate::record::Record;
+use crate::scheduler::Scheduler;
+use crate::world::World;
+
+/// A future that need not be `Send`, and may fail with any error.
+pub(crate) type Fallible<'a, T> = Pin<Box<dyn Future<Output = Result<T, Box<dyn Error>>> + 'a>>;
+
+/// A test, without its type, so that the rest of this crate is compiled only once.
+pub(crate) struct Test<'a> {
+    pub(crate) origin: &'static Location<'static>,
+    pub(crate) start: &'a dyn Fn(World) -> Fallible<'a, ()>,
+}
+
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Limits {
+    pub(crate) time: Duration,
+    pub(crate) polls_per_instant: u64,
+}
+
+impl Default for Limits {
+    fn default() -> Self {
+        Self { time: Duration::from_secs(60 * 60), polls_per_instant: 10_000_000 }
+    }
+}
+
+#[derive(Debug)]
+pub(crate) struct Outcome {
+    /// Why the run failed, if it did.
+    pub(crate) cause: Option<String>,
+    pub(crate) elapsed: Duration,
+    pub(crate) record: Record,
+    pub(crate) events: Vec<Event>,
+}
+
+/// Why a run ended before the test had passed.
+enum Stop {
+    Failed(String),
+    OutOfTime,
+}
+
+pub(crate) fn run_once(seed: u64, limits: Limits, test: &Test<'_>) -> Outcome {
+    let _numbered = NumberedSenders::begin();
+    let runtime = match Builder::new_current_thread().enable_all().start_paused(true).build() {
+        Ok(runtime) => runtime,
+        Err(error) => panic!("cannot start a tokio runtime: {error}"),
+    };
+    let entered = runtime.enter();
+    let mut random = random::of_seed(seed);
+    let scheduler = Scheduler::new(random::fork(&mut random), limits.polls_per_instant);
+    let world = World::new(seed, random, Arc::clone(&scheduler));
+    let local = LocalSet::new();
+    let supervised = supervise(&world, &scheduler, limits.time, test);
+    let ended = catch_unwind(AssertUnwindSafe(|| local.block_on(&runtime, supervised)));
+    let ended = ended.unwrap_or_else(|panic| {
+        Err(Stop::Failed(format!("the test panicked: {}", panic_text(&*panic))))
+    });
+    let record = scheduler.take_record();
+    let cause = ended.err().map(|stop| match stop {
+        Stop::Failed(cause) => cause,
+        Stop::OutOfTime => format!(
+            "the test did not finish in time; `max_time` changes this limit.{}\n{}",
+            world.describe_frozen_nodes(),
+            record.busiest_tasks()
+        ),
+    });
+    let outcome = Outcome { cause, elapsed: scheduler.elapsed(), record, events: world.finish() };
+    // What the nodes log while they are dropped is not part of the run.
+    tracing::subscriber::with_default(tracing::subscriber::NoSubscriber::new(), move || {
+        drop(local);
+        drop(entered);
+        drop(runtime);
+    });
+    outcome
+}
+
+async fn supervise(
+    world: &World,
+    scheduler: &Arc<Scheduler>,
+    time: Duration,
+    test: &Test<'_>,
+) -> Result<(), Stop> {
+    let scheduler = Arc::clone(scheduler);
+    let dispatcher = tokio::spawn(async move { scheduler.dispatch().await });
+    let test = world.add_test_task(test.origin).run(Box::pin((test.start)(world.clone())));
+    tokio::select! {
+        biased;
+        failure = dispatcher => Err(Stop::Failed(failure.unwrap_or_else(|error| error.to_string()))),
+        outcome = test => outcome.map_err(|error| Stop::Failed(with_sources(&*error))),
+        () = tokio::time::sleep(time) => Err(Stop::OutOfTime),
+    }
+}
+
+/// The text of an error, followed by those of its sources that it does not contain already.
+fn with_sources(error: &dyn Error) -> String {
+    let mut text = error.to_string();
+    for source in std::iter::successors(error.source(), |error| (*error).source()) {
+        let source = source.to_string();
+        if !text.contains(&source) {
+            text = format!("{text}: {source}");
+        }
+    }
+    text
+}

@@ -1,0 +1,152 @@
+//! Runs a test with one seed after another, and checks that a seed repeats.
+
+use std::error::Error;
+use std::ops::RangeInclusive;
+use std::panic::Location;
+use std::time::Duration;
+
+use crate::failure::Failure;
+use crate::run::{Limits, Outcome, Test, run_once};
+use crate::world::World;
+
+/// Selects a single seed.
+pub(crate) const SEED_VARIABLE: &str = "STARLINGS_SEED";
+
+/// Replaces the number of seeds.
+const SEEDS_VARIABLE: &str = "STARLINGS_SEEDS";
+
+/// The seeds and limits of a test. [`World::seeds`] makes one.
+#[derive(Debug, Clone)]
+#[must_use = "nothing is tested until `run` is called"]
+pub struct Runs {
+    seeds: RangeInclusive<u64>,
+    limits: Limits,
+}
+
+/// A run that passed.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Passed {
+    /// The seed.
+    pub seed: u64,
+    /// The virtual time that the run took.
+    pub elapsed: Duration,
+    /// How often tasks were polled.
+    pub polls: u64,
+    /// A hash of which task was polled when. The same seed and build give the same digest.
+    pub digest: u64,
+}
+
+impl World {
+    /// Prepares to run a test with the seeds from 1 to `count`.
+    ///
+    /// Two environment variables override `count`: `STARLINGS_SEED=7` runs only seed 7, and `STARLINGS_SEEDS=1000` runs the
+    /// first 1,000 seeds.
+    ///
+    /// # Panics
+    /// If the number of seeds is zero, or one of the variables is not a number.
+    #[track_caller]
+    pub fn seeds(count: u64) -> Runs {
+        assert!(count > 0, "a test needs at least one seed");
+        if let Some(seed) = variable(SEED_VARIABLE) {
+            return Self::only_seed(seed);
+        }
+        let count = variable(SEEDS_VARIABLE).unwrap_or(count);
+        assert!(count > 0, "{SEEDS_VARIABLE} must be at least 1");
+        Runs { seeds: 1..=count, limits: Limits::default() }
+    }
+
+    /// Prepares to run a test with one seed, whatever the environment says.
+    ///
+    /// A seed leads to the same run only as long as the code is unchanged, so it is a poor regression test.
+    pub fn only_seed(seed: u64) -> Runs {
+        Runs { seeds: seed..=seed, limits: Limits::default() }
+    }
+}
+
+impl Runs {
+    /// Sets the virtual time after which a run fails. The default is one hour.
+    pub const fn max_time(mut self, time: Duration) -> Self {
+        self.limits.time = time;
+        self
+    }
+
+    /// Sets how often tasks may be polled while no virtual time passes, before a run fails. The default is ten million.
+    pub const fn max_polls_per_instant(mut self, polls: u64) -> Self {
+        self.limits.polls_per_instant = polls;
+        self
+    }
+
+    /// Runs the test once for each seed, each time in a new world.
+    ///
+    /// The first seed and a seed that fails are run twice, to check that they repeat.
+    ///
+    /// # Panics
+    /// With the text of the [`Failure`], if the test returns an error, a task panics, a limit is exceeded, or a seed does not
+    /// repeat. Also if it is called within a tokio runtime: use `#[test]`, not `#[tokio::test]`.
+    #[track_caller]
+    pub fn run(self, test: impl AsyncFn(World) -> Result<(), Box<dyn Error>>) {
+        if let Err(failure) = self.try_run(test) {
+            panic!("{failure}");
+        }
+    }
+
+    /// Like [`Runs::run`], but returns a summary of each run.
+    ///
+    /// # Errors
+    /// The first seed that fails or does not repeat.
+    ///
+    /// # Panics
+    /// If it is called within a tokio runtime.
+    #[track_caller]
+    pub fn try_run(
+        self,
+        test: impl AsyncFn(World) -> Result<(), Box<dyn Error>>,
+    ) -> Result<Vec<Passed>, Failure> {
+        assert!(
+            tokio::runtime::Handle::try_current().is_err(),
+            "a world has its own tokio runtime: mark this test with `#[test]` instead of `#[tokio::test]`"
+        );
+        self.run_each(&Test { origin: Location::caller(), start: &|world| Box::pin(test(world)) })
+    }
+
+    fn run_each(&self, test: &Test<'_>) -> Result<Vec<Passed>, Failure> {
+        let mut passed = Vec::new();
+        for seed in self.seeds.clone() {
+            let outcome = run_once(seed, self.limits, test);
+            let is_repeated = passed.is_empty() || outcome.cause.is_some();
+            let second = is_repeated.then(|| run_once(seed, self.limits, test));
+            let difference = second.and_then(|second| difference(&outcome, &second));
+            let Outcome { cause, elapsed, record, events } = outcome;
+            if cause.is_some() || difference.is_some() {
+                return Err(Failure { seed, at: elapsed, cause, difference, events });
+            }
+            passed.push(Passed { seed, elapsed, polls: record.polls(), digest: record.digest() });
+        }
+        Ok(passed)
+    }
+}
+
+fn difference(first: &Outcome, second: &Outcome) -> Option<String> {
+    first.record.first_difference(&second.record).or_else(|| match (&first.cause, &second.cause) {
+        (Some(_), None) => Some("the second run passed, with the same order of tasks".to_owned()),
+        (None, Some(cause)) => {
+            Some(format!("only the second run failed, with the same order of tasks: {cause}"))
+        }
+        (Some(_), Some(_)) | (None, None) => None,
+    })
+}
+
+/// Reads a number from the environment. An empty variable counts as unset.
+#[track_caller]
+fn variable(name: &str) -> Option<u64> {
+    let value = std::env::var_os(name)?;
+    let text = value.to_string_lossy();
+    if text.trim().is_empty() {
+        return None;
+    }
+    match text.trim().replace('_', "").parse() {
+        Ok(number) => Some(number),
+        Err(_) => panic!("{name} must be a whole number that is not negative, but it is {text:?}"),
+    }
+}

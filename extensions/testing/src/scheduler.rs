@@ -1,0 +1,300 @@
+//! Decides by the seed which task runs next.
+//!
+//! tokio still runs the tasks, but each has a waker of this scheduler. A woken task enters the ready set, the seed picks
+//! one task of that set, and only then is it woken in tokio. So the order of the wake-ups, which is random for a `watch`
+//! channel, has no effect. The tasks of a frozen process are not picked.
+
+use std::future::poll_fn;
+use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
+use std::sync::{Arc, Weak};
+use std::task::{Context, Poll, Wake, Waker};
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use rand::RngExt as _;
+use starlings_runtime::{ScheduledTask, TaskOrigin};
+use tokio::time::Instant;
+
+use crate::failure::panic_text;
+use crate::random::Random;
+use crate::record::{Record, TaskId, TaskName};
+
+/// Identifies the test itself, or one incarnation of a node.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct ProcessId(usize);
+
+#[derive(Debug)]
+pub(crate) struct Scheduler {
+    started: Instant,
+    /// The polls that may pass without the clock advancing.
+    polls_per_instant_max: u64,
+    state: Mutex<State>,
+}
+
+#[derive(Debug)]
+struct State {
+    random: Random,
+    processes: Vec<Process>,
+    /// All tasks of the run, by their id.
+    tasks: Vec<Task>,
+    alive: usize,
+    /// The tasks that were woken since the last pick, in an order that must not matter.
+    woken: Vec<TaskId>,
+    ready: Vec<TaskId>,
+    /// The task that was picked, and has not finished its poll yet.
+    turn: Option<TaskId>,
+    /// Wakes [`Scheduler::dispatch`].
+    dispatcher: Option<Waker>,
+    /// The time of the last poll, and the number of polls at that time.
+    instant: Duration,
+    polls_in_instant: u64,
+    /// Why the run must stop.
+    failure: Option<String>,
+    record: Record,
+}
+
+#[derive(Debug)]
+struct Process {
+    name: Arc<str>,
+    is_frozen: bool,
+    /// The tasks that were picked while the process was frozen.
+    held: Vec<TaskId>,
+}
+
+#[derive(Debug)]
+struct Task {
+    process: ProcessId,
+    /// tokio's waker. It is `None` before the first poll, and after the task was dropped.
+    waker: Option<Waker>,
+    /// Whether the task is in one of the lists `woken`, `ready` and `held`.
+    is_listed: bool,
+}
+
+impl Scheduler {
+    pub(crate) fn new(random: Random, polls_per_instant_max: u64) -> Arc<Self> {
+        let state = State {
+            random,
+            processes: Vec::new(),
+            tasks: Vec::new(),
+            alive: 0,
+            woken: Vec::new(),
+            ready: Vec::new(),
+            turn: None,
+            dispatcher: None,
+            instant: Duration::ZERO,
+            polls_in_instant: 0,
+            failure: None,
+            record: Record::default(),
+        };
+        Arc::new(Self { started: Instant::now(), polls_per_instant_max, state: Mutex::new(state) })
+    }
+
+    /// The virtual time since the run began.
+    pub(crate) fn elapsed(&self) -> Duration {
+        self.started.elapsed()
+    }
+
+    pub(crate) fn add_process(&self, name: &str) -> ProcessId {
+        let processes = &mut self.state.lock().processes;
+        processes.push(Process { name: name.into(), is_frozen: false, held: Vec::new() });
+        ProcessId(processes.len() - 1)
+    }
+
+    pub(crate) fn add_task(self: &Arc<Self>, process: ProcessId, origin: TaskOrigin) -> TaskHandle {
+        let mut state = self.state.lock();
+        let owner =
+            state.processes.get(process.0).map(|it| Arc::clone(&it.name)).unwrap_or_default();
+        let id = state.record.add_task(TaskName { owner, origin });
+        state.tasks.push(Task { process, waker: None, is_listed: false });
+        state.alive += 1;
+        let waker = Waker::from(Arc::new(TaskWaker { scheduler: Arc::downgrade(self), id }));
+        TaskHandle { scheduler: Arc::clone(self), id, waker }
+    }
+
+    /// Stops running the tasks of a process, or runs them again.
+    pub(crate) fn set_frozen(&self, process: ProcessId, is_frozen: bool) {
+        let mut state = self.state.lock();
+        let Some(process) = state.processes.get_mut(process.0) else { return };
+        process.is_frozen = is_frozen;
+        if !is_frozen {
+            let held = std::mem::take(&mut process.held);
+            state.woken.extend(held);
+            state.wake_dispatcher();
+        }
+    }
+
+    /// The number of tasks that were added and not yet dropped.
+    pub(crate) fn alive(&self) -> usize {
+        self.state.lock().alive
+    }
+
+    /// Picks a task whenever none has the turn. Returns only if the run must stop, with the reason.
+    ///
+    /// A task passes the turn on by itself. This is for tasks that a timer wakes: they are all in the set by the time this
+    /// runs.
+    pub(crate) async fn dispatch(&self) -> String {
+        poll_fn(|context| {
+            let mut state = self.state.lock();
+            if let Some(failure) = &state.failure {
+                return Poll::Ready(failure.clone());
+            }
+            state.dispatcher = Some(context.waker().clone());
+            if state.turn.is_none() {
+                state.pass_turn();
+            }
+            Poll::Pending
+        })
+        .await
+    }
+
+    pub(crate) fn take_record(&self) -> Record {
+        std::mem::take(&mut self.state.lock().record)
+    }
+
+    /// Called when tokio polls a task. Returns whether it is that task's turn.
+    fn begin_poll(&self, id: TaskId, waker: &Waker) -> bool {
+        let mut state = self.state.lock();
+        let Some(task) = state.tasks.get_mut(id) else { return false };
+        match &mut task.waker {
+            Some(known) => known.clone_from(waker),
+            None => {
+                task.waker = Some(waker.clone());
+                state.wake(id);
+            }
+        }
+        if state.turn != Some(id) {
+            return false;
+        }
+        let now = self.elapsed();
+        state.record.add_poll(now, id);
+        if std::mem::replace(&mut state.instant, now) != now {
+            state.polls_in_instant = 0;
+        }
+        state.polls_in_instant += 1;
+        if state.polls_in_instant > self.polls_per_instant_max {
+            let failure = format!(
+                "tasks were polled {} times while no virtual time passed. Time advances only when all tasks wait, so \
+                 add a `sleep` to a loop that never waits, or raise `max_polls_per_instant`.\n{}",
+                self.polls_per_instant_max,
+                state.record.busiest_tasks()
+            );
+            state.fail(failure);
+        }
+        true
+    }
+}
+
+impl State {
+    fn wake(&mut self, id: TaskId) {
+        let Some(task) = self.tasks.get_mut(id) else { return };
+        if !task.is_listed {
+            task.is_listed = true;
+            self.woken.push(id);
+            self.wake_dispatcher();
+        }
+    }
+
+    fn wake_dispatcher(&mut self) {
+        if self.turn.is_none()
+            && let Some(dispatcher) = self.dispatcher.take()
+        {
+            dispatcher.wake();
+        }
+    }
+
+    fn fail(&mut self, failure: String) {
+        self.failure.get_or_insert(failure);
+        if let Some(dispatcher) = self.dispatcher.take() {
+            dispatcher.wake();
+        }
+    }
+
+    /// Gives the turn to a random ready task, if there is one.
+    fn pass_turn(&mut self) {
+        self.turn = None;
+        self.woken.sort_unstable();
+        self.ready.append(&mut self.woken);
+        while self.failure.is_none() && !self.ready.is_empty() {
+            let id = self.ready.swap_remove(self.random.random_range(0..self.ready.len()));
+            let Some(task) = self.tasks.get_mut(id) else { continue };
+            let Some(waker) = &task.waker else { continue };
+            match self.processes.get_mut(task.process.0) {
+                Some(process) if process.is_frozen => process.held.push(id),
+                _ => {
+                    task.is_listed = false;
+                    self.turn = Some(id);
+                    return waker.wake_by_ref();
+                }
+            }
+        }
+    }
+}
+
+/// The scheduler's side of a task. Dropping it removes the task.
+#[derive(Debug)]
+pub(crate) struct TaskHandle {
+    scheduler: Arc<Scheduler>,
+    id: TaskId,
+    waker: Waker,
+}
+
+impl TaskHandle {
+    /// Runs a future as this task.
+    pub(crate) async fn run<F: Future>(mut self, mut future: std::pin::Pin<Box<F>>) -> F::Output {
+        poll_fn(|context| {
+            let mut outcome = Poll::Pending;
+            self.poll(context, &mut |context| outcome = future.as_mut().poll(context));
+            outcome
+        })
+        .await
+    }
+}
+
+impl ScheduledTask for TaskHandle {
+    fn poll(&mut self, context: &mut Context<'_>, poll: &mut dyn FnMut(&mut Context<'_>)) {
+        if !self.scheduler.begin_poll(self.id, context.waker()) {
+            return;
+        }
+        let polled = catch_unwind(AssertUnwindSafe(|| poll(&mut Context::from_waker(&self.waker))));
+        let mut state = self.scheduler.state.lock();
+        if let Err(panic) = polled {
+            let failure =
+                format!("{} panicked: {}", state.record.name(self.id), panic_text(&*panic));
+            state.fail(failure);
+            drop(state);
+            resume_unwind(panic);
+        }
+        state.pass_turn();
+    }
+}
+
+impl Drop for TaskHandle {
+    fn drop(&mut self) {
+        let mut state = self.scheduler.state.lock();
+        state.alive -= 1;
+        let waker = state.tasks.get_mut(self.id).and_then(|task| task.waker.take());
+        // The task was aborted after it had been picked.
+        if state.turn == Some(self.id) {
+            state.pass_turn();
+        }
+        drop(state);
+        drop(waker);
+    }
+}
+
+struct TaskWaker {
+    scheduler: Weak<Scheduler>,
+    id: TaskId,
+}
+
+impl Wake for TaskWaker {
+    fn wake(self: Arc<Self>) {
+        self.wake_by_ref();
+    }
+
+    fn wake_by_ref(self: &Arc<Self>) {
+        if let Some(scheduler) = self.scheduler.upgrade() {
+            scheduler.state.lock().wake(self.id);
+        }
+    }
+}

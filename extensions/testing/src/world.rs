@@ -1,0 +1,203 @@
+//! The handle that a test gets: its nodes, its random numbers and its own tasks.
+
+mod faults;
+mod starting;
+
+use std::cell::{Cell, RefCell};
+use std::collections::BTreeMap;
+use std::fmt::{self, Write as _};
+use std::panic::Location;
+use std::rc::Rc;
+use std::sync::Arc;
+use std::time::Duration;
+
+use rand::RngExt as _;
+use rand::distr::uniform::{SampleRange, SampleUniform};
+use starlings::{Node, NodeId};
+use starlings_runtime::TaskOrigin;
+use starting::Startup;
+use tokio::task::JoinHandle;
+
+use crate::failure::Event;
+use crate::network::{Network, Traffic};
+use crate::process::{Machine, Process, Status};
+use crate::random::{self, Random};
+use crate::scheduler::{ProcessId, Scheduler, TaskHandle};
+
+/// A simulated cluster: machines with disks, the network between them, and one virtual clock.
+///
+/// [`World::seeds`] runs a test with a new world for each seed. The test starts real nodes in it with [`World::start`],
+/// and injects faults such as [`World::partition`] and [`World::crash`]. Clones refer to the same world.
+///
+/// Methods that take a [`Node`] use only its name, so a handle from before a restart also refers to the restarted node.
+/// They panic if that node was not started in this world.
+#[doc(alias("simulation", "deterministic", "DST"))]
+#[derive(Clone)]
+pub struct World(Rc<Inner>);
+
+struct Inner {
+    seed: u64,
+    scheduler: Arc<Scheduler>,
+    /// The owner of the test's own tasks.
+    test: ProcessId,
+    network: Network,
+    /// The stream of the test's own draws.
+    test_random: RefCell<Random>,
+    /// The stream from which machines and processes get theirs, and from which faults are drawn.
+    random: RefCell<Random>,
+    members: RefCell<BTreeMap<NodeId, Member>>,
+    events: RefCell<Vec<Event>>,
+    /// The tasks of the test that have not ended. tokio does not count them as tasks of its runtime.
+    test_tasks: Rc<()>,
+    has_warned_of_strays: Cell<bool>,
+}
+
+/// A machine and the node that ran on it last.
+#[derive(Clone)]
+struct Member {
+    machine: Machine,
+    process: Process,
+    startup: Startup,
+    /// `None` until the startup function has returned.
+    node: Option<Node>,
+}
+
+impl World {
+    pub(crate) fn new(seed: u64, mut random: Random, scheduler: Arc<Scheduler>) -> Self {
+        Self(Rc::new(Inner {
+            seed,
+            test: scheduler.add_process("the test"),
+            scheduler,
+            network: Network::new(random::fork(&mut random)),
+            test_random: RefCell::new(random::fork(&mut random)),
+            random: RefCell::new(random),
+            members: RefCell::default(),
+            events: RefCell::default(),
+            test_tasks: Rc::new(()),
+            has_warned_of_strays: Cell::new(false),
+        }))
+    }
+
+    /// The seed of this run.
+    #[must_use]
+    pub fn seed(&self) -> u64 {
+        self.0.seed
+    }
+
+    /// The virtual time since this run began.
+    #[must_use]
+    pub fn elapsed(&self) -> Duration {
+        self.0.scheduler.elapsed()
+    }
+
+    /// Draws a number or a `Duration` from a range, as the seed decides.
+    ///
+    /// # Panics
+    /// If the range is empty.
+    #[track_caller]
+    pub fn random<T: SampleUniform>(&self, range: impl SampleRange<T>) -> T {
+        assert!(!range.is_empty(), "cannot draw from an empty range");
+        self.0.test_random.borrow_mut().random_range(range)
+    }
+
+    /// Runs a future beside the test, such as a client or a source of faults. It belongs to no node, so no fault stops it.
+    ///
+    /// The future need not be `Send`, so it can use a clone of the world. If it panics, the run fails. To run a future that
+    /// pauses and crashes with a node, use [`Node::task`].
+    #[track_caller]
+    pub fn spawn<F: Future + 'static>(&self, future: F) -> JoinHandle<F::Output> {
+        let task = self.add_test_task(Location::caller()).run(Box::pin(future));
+        let counted = Rc::clone(&self.0.test_tasks);
+        tokio::task::spawn_local(async move {
+            let _counted = counted;
+            task.await
+        })
+    }
+
+    /// Returns the nodes that are running, sorted by name. Nodes that are starting, paused, crashed or shutting down are
+    /// left out.
+    #[must_use]
+    pub fn nodes(&self) -> Vec<Node> {
+        let members = self.0.members.borrow();
+        let running = members.values().filter(|member| member.process.status() == Status::Running);
+        running.filter_map(|member| member.node.clone()).filter(|node| !node.is_leaving()).collect()
+    }
+
+    /// Returns how much a node has sent to the others.
+    #[must_use]
+    #[track_caller]
+    pub fn traffic(&self, node: &Node) -> Traffic {
+        self.0.network.sent_by(self.member(node).machine.id)
+    }
+
+    /// Adds a line to the list of faults that the report of a failed run shows, and logs it.
+    pub fn note(&self, text: impl fmt::Display) {
+        let event = Event { at: self.elapsed(), text: text.to_string() };
+        tracing::info!(seed = self.seed(), at = ?event.at, "{}", event.text);
+        self.0.events.borrow_mut().push(event);
+    }
+
+    pub(crate) fn add_test_task(&self, origin: &'static Location<'static>) -> TaskHandle {
+        self.0.scheduler.add_task(self.0.test, TaskOrigin::Spawned(origin))
+    }
+
+    /// Names the nodes that a test may be waiting for in vain.
+    pub(crate) fn describe_frozen_nodes(&self) -> String {
+        let mut text = String::new();
+        for (name, member) in &*self.0.members.borrow() {
+            let state = match member.process.status() {
+                Status::Running => continue,
+                Status::Paused => "is paused",
+                Status::Dead => "has crashed",
+            };
+            let _ = write!(
+                text,
+                "\n{name} {state}, so calls that are made through its handles do not return."
+            );
+        }
+        if self.0.events.borrow().iter().any(|event| event.text.starts_with(starting::RESTART)) {
+            text.push_str("\nAfter a restart, use the `Node` that `restart` returns, and get pids and tables from it again.");
+        }
+        text
+    }
+
+    /// Releases the nodes and startup functions, which may refer to this world, and returns the events.
+    pub(crate) fn finish(&self) -> Vec<Event> {
+        drop(self.0.members.take());
+        self.0.events.take()
+    }
+
+    #[track_caller]
+    fn member(&self, node: &Node) -> Member {
+        let member = self.0.members.borrow().get(node.name()).cloned();
+        match member {
+            Some(member) => member,
+            None => panic!(
+                "the node {} was not started by this world: start it with `World::start`",
+                node.name()
+            ),
+        }
+    }
+
+    /// Warns once if tasks from `tokio::spawn` exist. They belong to no node, so they keep running when theirs stops.
+    fn warn_of_stray_tasks(&self) {
+        // The test itself and the dispatcher are each counted on one side only, and cancel out.
+        let scheduled = self.0.scheduler.alive() - (Rc::strong_count(&self.0.test_tasks) - 1);
+        let alive = tokio::runtime::Handle::current().metrics().num_alive_tasks();
+        if alive > scheduled && !self.0.has_warned_of_strays.replace(true) {
+            let text = format!(
+                "tasks from `tokio::spawn` keep running when a node pauses or crashes, and there are {} of them: use \
+                 `cx.task`, `node.task` or `world.spawn` instead",
+                alive - scheduled
+            );
+            tracing::warn!(seed = self.seed(), "{text}");
+            self.0.events.borrow_mut().push(Event { at: self.elapsed(), text });
+        }
+    }
+}
+
+impl fmt::Debug for World {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("World").field("seed", &self.0.seed).finish_non_exhaustive()
+    }
+}

@@ -1,0 +1,220 @@
+//! Starting and restarting nodes.
+
+use std::collections::BTreeSet;
+use std::error::Error;
+use std::future::poll_fn;
+use std::rc::Rc;
+use std::sync::Arc;
+use std::task::Poll;
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use starlings::{Node, NodeBuilder, NodeId, Simulation, StartNode as _};
+
+use super::{Member, World};
+use crate::disk::Disk;
+use crate::process::{Machine, Process, Status};
+use crate::random;
+use crate::run::Fallible;
+
+/// The host part of a node name that has none.
+const HOST: &str = "test";
+
+/// How long a process takes to start. Incarnations come from the wall clock, so some time must pass between two of them.
+const PROCESS_START: Duration = Duration::from_millis(1);
+
+/// How the event of a restart begins.
+pub(super) const RESTART: &str = "restart ";
+
+/// The program's startup function.
+pub(super) type Startup = Rc<dyn Fn(NodeBuilder) -> Fallible<'static, Node>>;
+
+/// Starting nodes.
+impl World {
+    /// Starts nodes at the same time, each on a machine of its own, and returns them when all have started.
+    ///
+    /// `startup` is the program's own startup function. It gets a builder with the node's name, and must start that builder.
+    /// A name without a host gets the host `test`, so `"a"` becomes `a@test`.
+    ///
+    /// The world connects each node to all others. It ignores what `startup` says about addresses, cookies, transports and
+    /// discovery. The files of tables and caches are kept on the machine's simulated disk, so all nodes can use the same path.
+    ///
+    /// A node that has crashed or shut down can be started again with another function, which simulates an upgrade. It keeps
+    /// its disk.
+    ///
+    /// # Errors
+    /// The first error that `startup` returns. The processes that had not finished starting are then killed.
+    ///
+    /// # Panics
+    /// If a name is invalid, occurs twice, or belongs to a node that is running.
+    pub async fn start<const N: usize, E: Into<Box<dyn Error>>>(
+        &self,
+        names: [&str; N],
+        startup: impl AsyncFn(NodeBuilder) -> Result<Node, E> + 'static,
+    ) -> Result<[Node; N], Box<dyn Error>> {
+        let nodes = self.start_all(names, startup).await?;
+        nodes.try_into().map_err(|_| "the number of nodes differs from the number of names".into())
+    }
+
+    /// Like [`World::start`], for a number of nodes that is not known at compile time.
+    ///
+    /// # Errors
+    /// Those of [`World::start`].
+    pub async fn start_all<E: Into<Box<dyn Error>>>(
+        &self,
+        names: impl IntoIterator<Item = impl AsRef<str>>,
+        startup: impl AsyncFn(NodeBuilder) -> Result<Node, E> + 'static,
+    ) -> Result<Vec<Node>, Box<dyn Error>> {
+        let names: Vec<_> = names.into_iter().map(|name| node_name(name.as_ref())).collect();
+        let startup = Rc::new(startup);
+        let startup: Startup = Rc::new(move |builder| {
+            let startup = Rc::clone(&startup);
+            Box::pin(async move { startup(builder).await.map_err(Into::into) })
+        });
+        let listed: Vec<_> = names.iter().map(NodeId::as_str).collect();
+        self.note(format_args!("start {}", listed.join(", ")));
+        self.launch(&names, &startup).await
+    }
+
+    /// Starts a node again that has crashed or shut down, with its startup function and its disk.
+    ///
+    /// Use the returned node from then on. The old handle, and the pids, tables and caches that came from it, belong to the
+    /// dead process, and calls through them never return.
+    ///
+    /// # Errors
+    /// The error of the startup function.
+    ///
+    /// # Panics
+    /// If the node is still running.
+    pub async fn restart(&self, node: &Node) -> Result<Node, Box<dyn Error>> {
+        let startup = self.member(node).startup;
+        self.note(format_args!("{RESTART}{}", node.name()));
+        let mut nodes = self.launch(std::slice::from_ref(node.name()), &startup).await?;
+        nodes.pop().ok_or_else(|| "no node was started".into())
+    }
+
+    async fn launch(
+        &self,
+        names: &[NodeId],
+        startup: &Startup,
+    ) -> Result<Vec<Node>, Box<dyn Error>> {
+        let mut seen = BTreeSet::new();
+        for name in names {
+            assert!(seen.insert(name), "the node name {name} is given twice");
+            self.end_previous_process(name).await;
+        }
+        tokio::time::sleep(PROCESS_START).await;
+        let starting: Vec<_> = names.iter().map(|name| self.add_process(name, startup)).collect();
+        let starts =
+            starting.into_iter().map(|it| Box::pin(self.run_startup(it)) as Fallible<'_, Node>);
+        all(starts.collect()).await
+    }
+
+    /// Waits for the shutdown of the node that has this name, if there is one, and ends its process.
+    async fn end_previous_process(&self, name: &NodeId) {
+        let member = self.0.members.borrow().get(name).cloned();
+        let Some(Member { process, node: Some(node), .. }) = member else { return };
+        if process.status() == Status::Running && node.is_leaving() {
+            tokio::select! {
+                biased;
+                () = process.died() => {}
+                () = node.shutdown() => process.kill(),
+            }
+        }
+    }
+
+    fn add_process(&self, name: &NodeId, startup: &Startup) -> Starting {
+        let mut members = self.0.members.borrow_mut();
+        let random = &mut *self.0.random.borrow_mut();
+        let machine = match members.get(name) {
+            Some(Member { machine, process, .. }) => {
+                let is_dead = process.status() == Status::Dead;
+                assert!(
+                    is_dead,
+                    "the node {name} is still running: crash it or shut it down before you start it again"
+                );
+                machine.clone()
+            }
+            None => Machine {
+                id: self.0.network.add_machine(name.clone()),
+                scheduler: Arc::clone(&self.0.scheduler),
+                network: self.0.network.clone(),
+                disk: Arc::new(Mutex::new(Disk::new(random::fork(random)))),
+            },
+        };
+        let process = Process::start(&machine, name.as_str(), random::fork(random));
+        let member =
+            Member { machine, process: process.clone(), startup: Rc::clone(startup), node: None };
+        members.insert(name.clone(), member);
+        Starting { name: name.clone(), process, startup: Rc::clone(startup), has_started: false }
+    }
+
+    async fn run_startup(&self, mut starting: Starting) -> Result<Node, Box<dyn Error>> {
+        let Starting { name, process, startup, .. } = &starting;
+        let peers = self.0.members.borrow().keys().filter(|peer| *peer != name).cloned().collect();
+        let simulation = Simulation {
+            simulator: Arc::new(process.clone()),
+            pipe: Arc::new(process.pipe()),
+            peers,
+        };
+        let node = tokio::select! {
+            biased;
+            () = process.died() => return Err(format!("the node {name} crashed while it was starting").into()),
+            node = startup(Node::builder(name.as_str()).simulated(simulation)) => node?,
+        };
+        if node.name() != name || node.platform().simulator().is_none() {
+            let text = format!(
+                "the startup function of {name} must start the builder that it is given, and return that node"
+            );
+            return Err(text.into());
+        }
+        if let Some(member) = self.0.members.borrow_mut().get_mut(name) {
+            member.node = Some(node.clone());
+        }
+        starting.has_started = true;
+        Ok(node)
+    }
+}
+
+/// A process whose startup function runs. If that fails or is cancelled, the process is killed.
+struct Starting {
+    name: NodeId,
+    process: Process,
+    startup: Startup,
+    has_started: bool,
+}
+
+impl Drop for Starting {
+    fn drop(&mut self) {
+        if !self.has_started {
+            self.process.kill();
+        }
+    }
+}
+
+fn node_name(name: &str) -> NodeId {
+    let full = if name.contains('@') { name.to_owned() } else { format!("{name}@{HOST}") };
+    match full.parse() {
+        Ok(name) => name,
+        Err(error) => panic!("{name:?} cannot be the name of a node: {error}"),
+    }
+}
+
+/// Runs futures concurrently, until all have succeeded or one has failed. It polls them in a fixed order.
+async fn all<T>(mut futures: Vec<Fallible<'_, T>>) -> Result<Vec<T>, Box<dyn Error>> {
+    let mut outputs: Vec<_> = futures.iter().map(|_| None).collect();
+    poll_fn(|context| {
+        for (future, output) in futures.iter_mut().zip(&mut outputs) {
+            if output.is_none()
+                && let Poll::Ready(outcome) = future.as_mut().poll(context)
+            {
+                *output = Some(outcome?);
+            }
+        }
+        if outputs.iter().any(Option::is_none) {
+            return Poll::Pending;
+        }
+        Poll::Ready(Ok(outputs.drain(..).flatten().collect()))
+    })
+    .await
+}

@@ -1,0 +1,156 @@
+//! All that a node takes from its surroundings apart from the network: tasks, threads, the wall clock, random numbers
+//! and files. A [`Simulator`] can replace them, so that a test repeats exactly.
+//!
+//! The monotonic clock is not here, since tokio can pause its own.
+
+mod simulator;
+
+use std::hash::{BuildHasher as _, RandomState};
+use std::panic::Location;
+use std::sync::Arc;
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+
+use simulator::Scheduled;
+pub use simulator::{ScheduledTask, SimulatedFile, Simulator, TaskOrigin};
+use tokio::runtime::Handle;
+use tokio::task::JoinHandle;
+
+use crate::life::hosting::spawn_boxed;
+use crate::remote::carrier::BoxFuture;
+
+/// A tokio runtime on which a node runs tasks, and the simulator that controls the node in a test.
+#[derive(Debug, Clone)]
+pub struct Platform {
+    runtime: Handle,
+    simulator: Option<Arc<dyn Simulator>>,
+    has_paused_clock: bool,
+}
+
+impl Platform {
+    /// The runtime in which this is called.
+    ///
+    /// # Panics
+    /// Outside of a tokio runtime.
+    #[must_use]
+    pub fn current() -> Self {
+        Self { runtime: Handle::current(), simulator: None, has_paused_clock: is_clock_paused() }
+    }
+
+    /// The runtime in which this is called, under the control of a simulator.
+    ///
+    /// # Panics
+    /// Outside of a tokio runtime.
+    #[must_use]
+    pub fn simulated(simulator: Arc<dyn Simulator>) -> Self {
+        Self { runtime: Handle::current(), simulator: Some(simulator), has_paused_clock: true }
+    }
+
+    /// The same platform with another runtime of the node.
+    #[must_use]
+    pub fn on(&self, runtime: Handle) -> Self {
+        Self { runtime, simulator: self.simulator.clone(), ..*self }
+    }
+
+    /// The runtime. Pass a task through [`Platform::adopt`] before you spawn it there.
+    #[must_use]
+    pub const fn runtime(&self) -> &Handle {
+        &self.runtime
+    }
+
+    /// The simulator, if the node runs in one.
+    #[must_use]
+    pub fn simulator(&self) -> Option<&dyn Simulator> {
+        self.simulator.as_deref()
+    }
+
+    /// Whether tokio's clock was paused when the node started. The node's services then use no threads of their own,
+    /// because the clock would jump ahead while those threads work.
+    #[must_use]
+    pub const fn has_paused_clock(&self) -> bool {
+        self.has_paused_clock
+    }
+
+    /// Runs a future as a task of the node.
+    #[track_caller]
+    pub fn spawn<T: Send + 'static>(&self, task: BoxFuture<'static, T>) -> JoinHandle<T> {
+        spawn_boxed(&self.runtime, self.adopt(task))
+    }
+
+    /// Makes a future a task of the node, for a caller that spawns it in a `JoinSet`.
+    #[track_caller]
+    #[must_use]
+    pub fn adopt<T: 'static>(&self, task: BoxFuture<'static, T>) -> BoxFuture<'static, T> {
+        self.schedule(TaskOrigin::Spawned(Location::caller()), task)
+    }
+
+    /// Runs an actor of this type as a task of the node.
+    pub(crate) fn spawn_actor(
+        &self,
+        name: &'static str,
+        life: BoxFuture<'static, ()>,
+    ) -> JoinHandle<()> {
+        spawn_boxed(&self.runtime, self.schedule(TaskOrigin::Actor(name), life))
+    }
+
+    fn schedule<T: 'static>(
+        &self,
+        origin: TaskOrigin,
+        task: BoxFuture<'static, T>,
+    ) -> BoxFuture<'static, T> {
+        match &self.simulator {
+            None => task,
+            Some(simulator) => Box::pin(Scheduled::new(task, simulator.add_task(origin))),
+        }
+    }
+
+    /// Runs blocking work on a thread that is meant for it. In a simulator, it runs as a task.
+    #[track_caller]
+    pub fn spawn_blocking<T: Send + 'static>(
+        &self,
+        work: impl FnOnce() -> T + Send + 'static,
+    ) -> JoinHandle<T> {
+        match self.simulator {
+            None => self.runtime.spawn_blocking(work),
+            Some(_) => self.spawn(Box::pin(async move { work() })),
+        }
+    }
+
+    /// Waits for as long as a simulated disk takes to save something. A real disk blocks its caller instead.
+    pub async fn disk_latency(&self) {
+        let latency = self.simulator().map(Simulator::disk_latency).unwrap_or_default();
+        if !latency.is_zero() {
+            tokio::time::sleep(latency).await;
+        }
+    }
+
+    /// The time since 1970. It may jump in either direction.
+    #[must_use]
+    #[expect(clippy::disallowed_methods, reason = "this is the only reader of the wall clock")]
+    pub fn wall_clock(&self) -> Duration {
+        match &self.simulator {
+            None => SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default(),
+            Some(simulator) => simulator.wall_clock(),
+        }
+    }
+
+    /// A random number for ids and jitter, but not for secrets.
+    #[must_use]
+    pub fn random(&self) -> u64 {
+        match &self.simulator {
+            // The system gives random keys to hash tables, and each table gets other ones.
+            None => RandomState::new().hash_one(()),
+            Some(simulator) => simulator.random(),
+        }
+    }
+}
+
+/// tokio has no function for this, so this compares its clock with the system's.
+#[expect(clippy::disallowed_methods, reason = "it only waits for one tick of the system's clock")]
+fn is_clock_paused() -> bool {
+    let before = tokio::time::Instant::now();
+    let real = std::time::Instant::now();
+    while real.elapsed().is_zero() {
+        std::hint::spin_loop();
+    }
+    before.elapsed().is_zero()
+}

@@ -1,0 +1,93 @@
+//! What a simulator provides to one incarnation of a node. `starlings-testing` implements it.
+
+use std::fmt::Debug;
+use std::io;
+use std::panic::Location;
+use std::path::Path;
+use std::pin::Pin;
+use std::task::{Context, Poll};
+use std::time::Duration;
+
+use crate::remote::carrier::BoxFuture;
+
+/// Replaces the surroundings of a node.
+pub trait Simulator: Send + Sync + Debug {
+    /// Registers a task.
+    fn add_task(&self, origin: TaskOrigin) -> Box<dyn ScheduledTask>;
+
+    /// The time since 1970.
+    fn wall_clock(&self) -> Duration;
+
+    /// The next number of the node's random stream.
+    fn random(&self) -> u64;
+
+    /// How long the next save to the disk takes.
+    fn disk_latency(&self) -> Duration;
+
+    /// Opens and locks a file. If there is none at `path`, returns an empty file that has no name until it is
+    /// [linked](SimulatedFile::link).
+    ///
+    /// # Errors
+    /// The file is already open, or the node has crashed.
+    fn open_file(&self, path: &Path) -> io::Result<Box<dyn SimulatedFile>>;
+}
+
+/// What a task runs, for the reports of a simulator.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum TaskOrigin {
+    /// An actor of this type.
+    Actor(&'static str),
+    /// A future that was spawned at this place in the code.
+    Spawned(&'static Location<'static>),
+}
+
+/// The simulator's side of one task. It is dropped with the task.
+pub trait ScheduledTask: Send {
+    /// Called whenever tokio polls the task. Calls `poll` if it is this task's turn.
+    fn poll(&mut self, context: &mut Context<'_>, poll: &mut dyn FnMut(&mut Context<'_>));
+}
+
+/// An open file on a simulated disk. All its operations fail once its node has crashed.
+#[expect(clippy::len_without_is_empty, reason = "these are the operations of redb's backend")]
+pub trait SimulatedFile: Send + Sync + Debug {
+    /// The length in bytes.
+    fn len(&self) -> io::Result<u64>;
+
+    /// Fills `out` with the bytes at `offset`.
+    fn read(&self, offset: u64, out: &mut [u8]) -> io::Result<()>;
+
+    /// Writes `data` at `offset`.
+    fn write(&self, offset: u64, data: &[u8]) -> io::Result<()>;
+
+    /// Truncates the file, or extends it with zeros.
+    fn set_len(&self, len: u64) -> io::Result<()>;
+
+    /// Makes all earlier changes survive a crash.
+    fn sync(&self) -> io::Result<()>;
+
+    /// Gives a new file its name, durably and in one step.
+    fn link(&self) -> io::Result<()>;
+}
+
+/// A future that is polled only when the simulator gives it its turn.
+pub(super) struct Scheduled<T> {
+    future: BoxFuture<'static, T>,
+    task: Box<dyn ScheduledTask>,
+}
+
+impl<T> Scheduled<T> {
+    pub(super) const fn new(future: BoxFuture<'static, T>, task: Box<dyn ScheduledTask>) -> Self {
+        Self { future, task }
+    }
+}
+
+impl<T> Future for Scheduled<T> {
+    type Output = T;
+
+    fn poll(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<T> {
+        let Self { future, task } = self.get_mut();
+        let mut outcome = Poll::Pending;
+        task.poll(context, &mut |context| outcome = future.as_mut().poll(context));
+        outcome
+    }
+}
