@@ -485,7 +485,8 @@ impl NodeBuilder {
         let instance = NodeInstance { node: self.name.parse()?, incarnation: new_incarnation() };
         if self.hidden && self.tables.as_ref().is_some_and(TablesConfig::has_voters) {
             return Err(TableError::BadList(
-                "a hidden node cannot share tables: remove `hidden`, or the voters".to_owned(),
+                "a hidden node cannot share tables: remove either `hidden` or the list of voters"
+                    .to_owned(),
             )
             .into());
         }

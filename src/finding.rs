@@ -100,7 +100,7 @@ fn named_place() -> Result<Option<Option<SocketAddr>>, UrlError> {
     }
     let place = text.parse().map_err(|_| UrlError::Bad {
         url: format!("{NAMES}={text}"),
-        why: "it must be `off`, or an address such as 127.0.0.1:4368".to_owned(),
+        why: "the variable must be `off`, or an address such as 127.0.0.1:4368".to_owned(),
     })?;
     Ok(Some(Some(place)))
 }

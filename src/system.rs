@@ -316,7 +316,11 @@ impl Membership {
 
 /// The exit reason of a service that the transport runs for as long as the node lives.
 fn over(transport: &Transport) -> ExitReason {
-    if transport.is_stopping() { ExitReason::Shutdown } else { ExitReason::error("it panicked") }
+    if transport.is_stopping() {
+        ExitReason::Shutdown
+    } else {
+        ExitReason::error("a background task of the transport panicked")
+    }
 }
 
 /// Ends all sessions in order when the node shuts down. First the services say goodbye; then queues are flushed, and

@@ -106,7 +106,7 @@ pub enum CacheError {
     #[error(transparent)]
     Refused(#[from] PutError),
     /// The value does not encode, or what is stored is not of the type asked for.
-    #[error("bad value: {}", Plain(.0))]
+    #[error("cannot encode or decode the cache value: {}", Plain(.0))]
     BadValue(String),
     /// The key of a group is refused. Caches do not give this.
     #[error(transparent)]
@@ -126,7 +126,7 @@ pub enum CacheError {
     #[error("the cache {0:?} has no file on this node: open it with `stored_in`")]
     NoFile(String),
     /// There are too many watches.
-    #[error("the cache has reached its limit of {WATCHES_MAX} watches: cancel unused ones")]
+    #[error("the cache has reached its limit of {WATCHES_MAX} watches: cancel unused watches")]
     TooManyWatches,
     /// Too few nodes have said in time that they have what was written. It stays written here.
     #[error(
@@ -177,7 +177,7 @@ impl Effects<State> for CacheEffects {
             Event::Confirmed => self.confirmed.notify_waiters(),
             Event::Kept { is_more: true, .. } => {}
             Event::Kept { .. } => {
-                let why = "entries that were removed while this node was disconnected may have reappeared: it could catch up only from replicas with a size limit, which do not remember all removals";
+                let why = "removed cache entries may have reappeared: after a disconnection, this node could resynchronize only with size-limited replicas, which do not remember all removals";
                 tracing::warn!(cache = self.cache, "{why}");
             }
         }

@@ -207,7 +207,7 @@ impl Finder {
                 // Gossip connects with nodes when they are used.
                 Output::Follow(..) if discovery.transport.has_gossip() => {}
                 Output::Follow(node, address) => {
-                    tracing::info!(node = %cx.node().name(), peer = %node, address, "node found");
+                    tracing::info!(node = %cx.node().name(), peer = %node, address, "discovery found a node");
                     discovery.transport.follow(node, Some(address), discovery.backoff);
                 }
             }
@@ -242,7 +242,7 @@ impl Finder {
         let look = async move {
             let found = tokio::time::timeout(LOOK_MAX, used.look(&here)).await;
             let mut found = found.map_err(|_| {
-                DiscoveryError(format!("the strategy gave no answer within {LOOK_MAX:?}"))
+                DiscoveryError(format!("the discovery strategy did not answer within {LOOK_MAX:?}"))
             })??;
             let mut refused = None;
             found.retain(|Place { address, .. }| {

@@ -231,7 +231,7 @@ impl Mapper {
     /// Why this node does not dial where an entry leads that its cluster has not sealed.
     fn doubt(&self, entry: &Entry) -> &'static str {
         if entry.named.cluster == self.cluster {
-            "its name is not authenticated with this node's cookie: if it is older than 0.1.2, connect to it by address"
+            "its port mapper entry is not authenticated with this node's cookie: if that node runs a release before 0.1.2, connect to it by address"
         } else {
             "the cookies differ"
         }
@@ -240,7 +240,10 @@ impl Mapper {
     async fn explain(self: Arc<Self>, node: NodeId) -> Option<String> {
         let entries = self.entries(None).await.ok()?;
         let same = entries.iter().find(|entry| entry.named.node == node.as_str())?;
-        Some(format!("a process on this machine has this name, but {}", self.doubt(same)))
+        Some(format!(
+            "a process on this machine is registered under that node name, but {}",
+            self.doubt(same)
+        ))
     }
 
     async fn drive(self: Arc<Self>) {
@@ -320,7 +323,7 @@ impl Mapper {
                 && life.is_some_and(|life| life != self.node.incarnation)
         };
         if entries.iter().any(is_namesake) && self.strangers.lock().insert(node.clone()) {
-            tracing::warn!(%node, "another process on this machine has the name of this node: rename one");
+            tracing::warn!(%node, "another process on this machine has the name of this node: give each process a unique node name");
         }
     }
 }

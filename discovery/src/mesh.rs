@@ -99,7 +99,7 @@ impl Effects<State> for Dialler {
             Wish::SeenAt(address) if is_local(address.ip()) => {}
             Wish::SeenAt(address) => {
                 tracing::warn!(node = %node.name(), %address,
-                    "peers see this node at an address that is not on its machine: if they cannot dial it there, set `advertise`");
+                    "peers see this node at an address that does not belong to this machine, as happens behind NAT: if they cannot connect to that address, call `advertise` on the node builder");
             }
         }
     }

@@ -10,9 +10,7 @@ use crate::proto::KIND_BYTES_MAX;
 #[non_exhaustive]
 pub enum KeyedError {
     /// The name of the kind is not valid: see [`Keyed::into_child`](crate::Keyed::into_child).
-    #[error(
-        "the name of a kind of keyed actors must have 1 to {KIND_BYTES_MAX} bytes, and no slash"
-    )]
+    #[error("the name of a keyed actor kind must have 1 to {KIND_BYTES_MAX} bytes, and no slash")]
     BadKind,
     /// The key is empty, or too long.
     #[error(transparent)]
@@ -23,17 +21,19 @@ pub enum KeyedError {
     )]
     Unavailable(String),
     /// Two nodes have declared the kind with different slots or actors, or the caller has named another actor.
-    #[error("the declarations of this kind of keyed actors do not match: {}", Plain(.0))]
+    #[error("this keyed actor kind is declared in two different ways: {}", Plain(.0))]
     Mismatch(String),
     /// The node of the key runs as many actors of the kind as its `max_actors` allows.
-    #[error("{0} has reached `max_actors` for this kind: add nodes, or raise the limit")]
+    #[error(
+        "{0} has reached `max_actors` for this keyed actor kind: add nodes, or raise the limit"
+    )]
     Full(NodeId),
     /// The actor did not start. Messages to its key get this error for 1 s; the next one starts it again.
     #[error("the keyed actor did not start: {0}")]
     Start(SpawnError),
     /// The key is kept, or released, on its own node. No other node has confirmed that in time; they may have it later.
     #[error(
-        "`keep` or `release` took effect on the key's node, but no other node confirmed it in time: it may be lost if that node fails"
+        "`keep` or `release` took effect on the node that hosts the key, but no other node confirmed the change in time: the change may be lost if the hosting node fails"
     )]
     Unconfirmed,
     /// The call has failed.

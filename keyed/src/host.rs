@@ -98,7 +98,10 @@ struct Stop(ExitReason);
 impl Host {
     async fn init(rules: Rules, cx: &mut Cx<Self>) -> Result<Self> {
         let refused = |why: &dyn std::fmt::Display| {
-            ExitReason::error(format_args!("the kind \"{}\": {why}", Plain(&rules.kind)))
+            ExitReason::error(format_args!(
+                "cannot start the keyed actor kind \"{}\": {why}",
+                Plain(&rules.kind)
+            ))
         };
         let kind = kind_of(&rules.kind).ok_or_else(|| refused(&KeyedError::BadKind))?;
         rules.fault().map_or(Ok(()), |fault| Err(refused(&fault)))?;
@@ -213,7 +216,7 @@ impl Host {
 
     #[info]
     fn overran(&mut self, overrun: Overrun, cx: &mut Cx<Self>) {
-        let why = "its remaining messages are dropped, and it is killed if it exceeds the `shutdown` time again";
+        let why = "the actor's remaining messages are dropped, and the actor will be killed if it is still running after a second `shutdown` period";
         self.troubles.note(Trouble::Overrun, 1, (Some(&overrun.0), &why), cx.node());
     }
 
@@ -266,7 +269,7 @@ impl Host {
     fn end_if_done(&mut self, cx: &Cx<Self>) {
         let [lives_len, ..] = self.table.counts();
         if !self.is_candidate && lives_len == 0 {
-            let gave_way = "another node had declared the kind differently before";
+            let gave_way = "another node declared this keyed actor kind first, with a different actor type or number of slots: use the same declaration on all nodes";
             cx.stop(self.stops.take().unwrap_or_else(|| ExitReason::error(gave_way)));
         }
     }

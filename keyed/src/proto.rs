@@ -85,7 +85,9 @@ pub enum Order {
 #[non_exhaustive]
 pub enum DeclareError {
     /// A node has one host for a kind.
-    #[error("this node already runs keyed actors of this kind: add them to only one supervisor")]
+    #[error(
+        "this node already runs keyed actors of this kind: add the kind to only one supervisor on each node"
+    )]
     Twice,
     /// Another node has declared it differently.
     #[error("{0}")]

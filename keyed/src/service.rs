@@ -35,7 +35,7 @@ impl Effects<State> for Kinds {
             Event::Shaped(kind, shape) => {
                 if let Some(Err(why)) = &shape {
                     tracing::error!(node = %node.name(), kind = %Plain(&kind), %why,
-                        "two nodes declare a kind of keyed actors differently: its keys are unreachable until the node that declared it later has stopped the kind");
+                        "two nodes declare the same keyed actor kind differently: these actors are unreachable until the node with the later declaration has stopped hosting the kind");
                 }
                 self.routes(&kind).set_shape(shape);
             }

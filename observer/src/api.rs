@@ -57,8 +57,9 @@ fn parse(parameters: &str) -> Result<(Query, Option<String>), &'static str> {
         let mut pairs = form_urlencoded::parse(parameters.as_bytes());
         pairs.find(|(name, _)| name == wanted).map(|(_, value)| value.into_owned())
     };
-    let mut query =
-        Query::new(find("name").ok_or("the parameter `name` is missing: it names the report")?);
+    let mut query = Query::new(
+        find("name").ok_or("the parameter `name` is missing: set it to the name of a report")?,
+    );
     if let Some(column) = find("sort") {
         query = query.sort_by(column);
     }

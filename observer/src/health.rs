@@ -71,7 +71,7 @@ impl Check {
                 Ok(Ok(Err(_))) | Err(_) => "has panicked",
                 Ok(Err(_)) => "did not finish in time",
             };
-            Err(format!("the check \"{}\" {why}", Plain(&self.name)))
+            Err(format!("the health check \"{}\" {why}", Plain(&self.name)))
         }
     }
 }
@@ -144,7 +144,7 @@ impl Health {
             let is_over = self.started.lock().is_some_and(|at| at.elapsed() >= SHARED_WAIT_MAX);
             if !is_over && timeout(Duration::ZERO, self.node.ready()).await.is_err() {
                 return Err(
-                    "names, groups or caches of other nodes have not arrived yet".to_owned()
+                    "this node has not yet received the names, groups or cache entries of its peers".to_owned()
                 );
             }
             self.is_informed.store(true, Ordering::Relaxed);

@@ -21,7 +21,7 @@ const TOKEN_VARIABLE: &str = "STARLINGS_OBSERVER_TOKEN";
 
 /// The settings of an observer.
 #[derive(Debug)]
-#[must_use = "nothing listens before `start`"]
+#[must_use = "the observer does not listen until `start` is called"]
 pub struct Observer {
     address: String,
     token: Option<Token>,

@@ -73,7 +73,7 @@ pub enum NamesError {
     #[error("no such actor: it has exited")]
     NoProc,
     /// The node that owns the name, or that the actor lives on, did not answer.
-    #[error("the owner's node did not answer: {0}")]
+    #[error("the node of the name's owner did not answer: {0}")]
     Call(#[from] CallError),
     /// The actor that was to get the name did not start.
     #[error(transparent)]
@@ -131,7 +131,7 @@ impl Effects<State> for NamesEffects {
             Event::Moved { name, from, to } => {
                 self.policies.lock().remove(&name);
                 tracing::info!(name = %Plain(&name), ?from, ?to, "a cluster name moved to another actor");
-                let why = format_args!("{to} has taken it");
+                let why = format_args!("{to} has taken over the name");
                 node.journal().note((Topic::Names, "Moved"), &name, Some(&from), &why);
             }
         }

@@ -43,7 +43,7 @@ impl From<Refusal> for Failure {
         match refusal {
             Refusal::Unfit(why) => why,
             Refusal::Damaged(why) => format!(
-                "it is damaged ({why}): move it away or restore a backup, and open it again"
+                "the file is damaged ({why}): move it away or restore a backup, then try again"
             )
             .into(),
         }
@@ -52,7 +52,7 @@ impl From<Refusal> for Failure {
 
 /// The database has panicked, which it does at some damages.
 #[derive(Debug, thiserror::Error)]
-#[error("its internal structure is inconsistent")]
+#[error("the storage engine panicked on the file's contents, which are probably corrupt")]
 pub struct Panicked;
 
 fn builder() -> Builder {
@@ -71,7 +71,7 @@ pub fn read<T>(
 ) -> Result<T, Refusal> {
     glance(file, |database| match database.check_integrity()? {
         true => read(database),
-        false => Err(Refusal::Damaged("it failed the integrity check".into())),
+        false => Err(Refusal::Damaged("the database's integrity check failed".into())),
     })
 }
 
@@ -151,14 +151,14 @@ fn build(path: &Path) -> Result<(), Failure> {
 /// Opens the database of a file without a change to it.
 fn try_out(file: &Kept) -> Result<Database, Refusal> {
     if file.len()? == 0 {
-        return Err(Refusal::Damaged("it is empty".into()));
+        return Err(Refusal::Damaged("the file is empty".into()));
     }
     builder().create_with_backend(Trial::new(file.clone())?).map_err(refusal)
 }
 
 fn refusal(error: DatabaseError) -> Refusal {
     if matches!(error, DatabaseError::DatabaseAlreadyOpen) {
-        return Refusal::Unfit("it is already open in another process, node or cache".into());
+        return Refusal::Unfit("the file is already open in another process, node or cache".into());
     }
     Refusal::Damaged(error.into())
 }

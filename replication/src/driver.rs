@@ -86,7 +86,9 @@ pub trait Effects<M: Machine>: Send + Sync + fmt::Debug + Sized + 'static {
 
 /// This node does not run the service: it has not been started, or it was stopped.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-#[error("the service is not running on this node: it was never started, or has stopped")]
+#[error(
+    "the cache, name registry, group scope or other replicated service that this operation needs is not running on this node: it was never started or has stopped"
+)]
 pub struct Closed;
 
 /// A service of one node.
@@ -144,7 +146,7 @@ impl Reported {
         {
             reported.insert(at, refusal);
             drop(reported);
-            tracing::warn!(service, %peer, number, why, "a service cannot process a message from a peer");
+            tracing::warn!(service, %peer, number, why, "a replication message between this node and a peer could not be processed");
         }
     }
 }
@@ -458,7 +460,7 @@ impl<M: Machine, S: Effects<M>> Driver<M, S> {
     fn on_message(&self, from: &NodeInstance, message: Message<'_>) {
         if message.number == NOT_KNOWN {
             let number = message.read::<u32>().map_or(NOT_KNOWN, |(number, _)| number);
-            let why = "the peer runs a different release, which does not know this message from this node";
+            let why = "the peer runs a different release, and does not understand a message that this node sent";
             return self.report(&from.node, number, why);
         }
         self.handle(Input::Received { from, message });

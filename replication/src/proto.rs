@@ -163,7 +163,7 @@ impl<E> Output<E> {
     #[must_use]
     pub fn unknown(from: &NodeInstance, message: &Message<'_>) -> Option<Self> {
         let refusal =
-            || Self::refusal(from, message, "its message type is unknown to this release");
+            || Self::refusal(from, message, "the message type is unknown to this node's release");
         message.is_required.then(refusal)
     }
 

@@ -68,7 +68,7 @@ pub(crate) async fn leave(node: &Node, services: &[Arc<dyn Service>]) {
         let waiting = leaving.iter().filter(|service| !service.has_left());
         let services: Vec<_> = waiting.map(|service| service.name()).collect();
         tracing::warn!(node = %node.name(), ?services,
-            "stopping services before other nodes have received all of their data: data that only this node has may be lost");
+            "stopping replication before the peers have received all of this node's changes: data that exists only on this node may be lost");
     }
     for service in leaving {
         service.on_left();
@@ -288,7 +288,7 @@ impl Services {
             if directory.open(service.name(), service.version(), outbox).is_err() {
                 tracing::error!(
                     service = service.name(),
-                    "this node runs too many services, so other nodes will not see this one: use fewer caches or scopes"
+                    "cannot announce a cache or scope to other nodes, because this node already runs too many: use fewer caches or scopes"
                 );
             }
         });

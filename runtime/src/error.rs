@@ -152,7 +152,7 @@ impl From<CastError> for CallError {
 pub enum SpawnError {
     /// That node does not know the type, or the function.
     #[error(
-        "{name:?} is not spawnable on {node}: register it with `spawnable` on that node's builder; it knows: {}",
+        "{name:?} is not spawnable on {node}: register it with `spawnable` on that node's builder; registered there: {}",
         Listed(known)
     )]
     NotSpawnable {
@@ -164,7 +164,9 @@ pub enum SpawnError {
         known: Vec<String>,
     },
     /// That node does not spawn this type for us.
-    #[error("{0} does not allow this node to spawn this actor type: check its `allow_spawn`")]
+    #[error(
+        "{0} does not allow this node to spawn this actor type: check `allow_spawn` on that node's builder"
+    )]
     NotAllowed(NodeId),
     /// `init` failed, panicked or was killed.
     #[error("init failed: {0}")]
@@ -180,7 +182,7 @@ pub enum SpawnError {
     NoConnection(NodeId),
     /// The lane to that node is full, or it has as many actors of this node as it allows.
     #[error(
-        "overloaded: the send queue to that node is full, or its `peer_limits` allow no more actors from this node"
+        "overloaded: the send queue to the target node is full, or that node's `peer_limits` allow no more actors from this node"
     )]
     Overloaded,
     /// `init` did not finish in time. The child is killed if the timeout expired on its own node.

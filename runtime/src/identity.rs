@@ -53,10 +53,10 @@ impl FromStr for NodeId {
     fn from_str(text: &str) -> Result<Self, NodeIdError> {
         let refuse = |why| Err(NodeIdError { text: text.chars().take(64).collect(), why });
         if text.len() > NODE_NAME_BYTES_MAX {
-            return refuse("it is longer than 255 bytes");
+            return refuse("a node name must have at most 255 bytes");
         }
         let Some((name, host)) = text.split_once('@') else {
-            return refuse("it must have the form name@host");
+            return refuse("a node name must have the form name@host");
         };
         let named =
             |part: &str| part.chars().all(|c| c.is_ascii_alphanumeric() || "-_".contains(c));

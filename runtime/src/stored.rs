@@ -68,7 +68,7 @@ impl ReadBack {
             read: |node, Stored { bytes, form }, _| {
                 if form == NAMED_FORM {
                     node.with_own_pids(|| named::check_complete::<T>(bytes)).map_err(|why| {
-                        format!("it cannot be read as `{}`: {why}", type_name::<T>())
+                        format!("the value cannot be read as `{}`: {why}", type_name::<T>())
                     })?;
                 } else {
                     node.read_kept::<T>(bytes, form)?;
@@ -98,7 +98,7 @@ impl ReadBack {
         again: EncodeAgain,
     ) -> Result<ReadOutcome, String> {
         catch_panic(|| (self.read)(node, stored, again))
-            .unwrap_or_else(|reason| Err(format!("its `Deserialize` panicked: {reason}")))
+            .unwrap_or_else(|reason| Err(format!("the type's `Deserialize` panicked: {reason}")))
     }
 
     /// Whether this type is the written one or contains it, as `Vec<Item>` does for `&[Item]`.
@@ -172,11 +172,15 @@ impl Writer<'_> {
         let why = match &named {
             // Without a reader, nothing shows that the positional encoding would do better.
             Ok(named) if !named.loses_some || self.readers.is_empty() => None,
-            Ok(_) => Some("a `Some(None)` or `Some(())` in it would be read as `None`"),
+            Ok(_) => Some(
+                "with field names, a `Some(None)` or `Some(())` in the value would be read as `None`",
+            ),
             Err(StoreError::BadValue(_)) => {
-                Some("it is nested too deeply, or cannot be read back by name")
+                Some("with field names, the value is nested too deeply or cannot be read back")
             }
-            Err(StoreError::TooLarge { .. }) => Some("it would be too large with its names"),
+            Err(StoreError::TooLarge { .. }) => {
+                Some("with field names, the value would exceed the size limit")
+            }
         };
         if let Some(reason) = why
             && let Ok(value) = self.positional()
@@ -184,7 +188,7 @@ impl Writer<'_> {
         {
             if self.is_first_warning() {
                 tracing::warn!(node = %self.node.name(), kind = self.type_name, reason,
-                    "a value is stored without its names, so it will be unreadable if its type changes");
+                    "a value is stored without its field and variant names, so it will be unreadable if its type changes");
             }
             return Ok((value.bytes, form));
         }
@@ -228,7 +232,7 @@ impl Writer<'_> {
         // A program that migrates its state may ask for the new type only after the old one has failed.
         if self.is_first_warning() {
             tracing::warn!(node = %self.node.name(), kind = self.type_name,
-                "a state is saved that no type passed to `saved` can read: make sure that the next instance asks for this type");
+                "an actor saved its state as a type that none of its calls to `saved` can read: make sure that its next instance calls `saved` with this type");
         }
         Ok((value.bytes, value.tolerant_form))
     }
@@ -297,7 +301,7 @@ impl Writer<'_> {
             return Ok(());
         }
         Err(format!(
-            "the `Deserialize` of `{}` returns another value than was written",
+            "the `Deserialize` of `{}` returns a value that differs from the one written",
             reader.type_name
         ))
     }

@@ -214,7 +214,7 @@ impl Supervisor {
         let Exit { pid, reason, linked } = exit;
         let (node, supervisor) = (cx.node().name(), cx.pid());
         if !linked {
-            tracing::warn!(%node, %supervisor, %pid, %reason, "ignored an exit that did not come from a link");
+            tracing::warn!(%node, %supervisor, %pid, %reason, "the supervisor ignored an exit signal that was sent with `exit` instead of through a link");
             return;
         }
         let input = Input::Exited { pid: pid.clone(), reason: reason.clone() };

@@ -51,8 +51,8 @@ pub(crate) struct Session {
 }
 
 /// What a hidden shell says with answers that would be others with the nodes that it looks at.
-const HIDDEN: &str = "this shell is hidden, so it does not share the cluster's caches, groups, global names or keyed actors. \
-    `holdings NODE` counts those of a node, and a shell without --hidden sees them";
+const HIDDEN: &str = "this shell is hidden, so it does not share the cluster's caches, groups, global names or \
+    keyed actors. Use `holdings NODE` to count them on a node, or start a shell without --hidden";
 
 impl Session {
     pub(crate) async fn start(node: Node, is_hidden: bool) -> Result<Self, SpawnError> {

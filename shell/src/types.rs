@@ -24,13 +24,13 @@ pub(crate) const TYPES: &[TypeHelp] = &[
     TypeHelp {
         name: "burner",
         args: "",
-        about: "blocks its thread, like a careless handler",
+        about: "blocks its thread, to simulate a blocking handler",
         methods: &["burn MS"],
     },
     TypeHelp {
         name: "counter",
         args: "START",
-        about: "keeps a number",
+        about: "a counter that holds one number",
         methods: &["add N", "get"],
     },
     TypeHelp {
@@ -48,7 +48,7 @@ pub(crate) const TYPES: &[TypeHelp] = &[
     TypeHelp {
         name: "leader",
         args: "NAME",
-        about: "supervises a singleton counter with this cluster name, which hands its value to its successor",
+        about: "supervises a singleton counter with this cluster name, which keeps its value through state handoff",
         methods: &[],
     },
     TypeHelp {

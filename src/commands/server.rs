@@ -122,7 +122,7 @@ impl CommandServer {
     ) {
         let Ok(place) = Arc::clone(&self.room).try_acquire_owned() else {
             let why = format!(
-                "{RUNNING_MAX} shell commands are still running, which is the limit; the node's log names them"
+                "the node is already running its limit of {RUNNING_MAX} shell commands: see its log for which ones, and try again later"
             );
             return reply.send(Err(Refusal::new("Overloaded", why)));
         };

@@ -70,11 +70,11 @@ impl TablesConfig {
         list.sort();
         list.dedup();
         if list.len() < voters.len() {
-            return Err(TableError::BadList("it names a node twice".to_owned()));
+            return Err(TableError::BadList("a node is listed twice".to_owned()));
         }
         if !(1..=VOTERS_MAX).contains(&list.len()) {
             return Err(TableError::BadList(format!(
-                "it has {} nodes, but must have 1 to {VOTERS_MAX}",
+                "the list has {} nodes, but must have 1 to {VOTERS_MAX}",
                 list.len()
             )));
         }

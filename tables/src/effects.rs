@@ -96,7 +96,7 @@ impl Effects<State> for Shared {
                 self.waiters.wake_all();
                 if state.expects_to_stay() {
                     tracing::warn!(node = %node.name(),
-                        "the shutdown is waiting for other voters: this voter has no file, and the tables have no quorum without it");
+                        "the shutdown is waiting for other voters: this voter keeps its tables only in memory, and they would lose their quorum if it stopped now");
                 }
             }
             Event::Apart(peer) if state.list().is_empty() => {
@@ -106,7 +106,7 @@ impl Effects<State> for Shared {
             Event::Apart(peer) => tracing::warn!(node = %node.name(), %peer,
                 "the peer does not share this node's tables: the two lists of voters have no node in common"),
             Event::OtherGroup(peer) => tracing::error!(node = %node.name(), %peer,
-                "the peer has the rows of a different Raft group: start one of the two nodes without its file"),
+                "the peer's tables belong to a different Raft group: decide which node's data to keep, and restart the other node without its tables file"),
         }
     }
 
@@ -119,7 +119,7 @@ impl Effects<State> for Shared {
     fn on_left(&self, node: &Node, state: &State) {
         if state.breaks_quorum() {
             tracing::error!(node = %node.name(),
-                "this voter has no file and leaves the tables without a quorum: run `reform` on a node that still has the rows, or they are lost");
+                "this in-memory voter is stopping, which leaves the tables without a quorum: to avoid losing the data, run `reform` on a node that still has it");
         }
     }
 

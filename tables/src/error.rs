@@ -47,10 +47,12 @@ pub enum TableError {
         size_max: usize,
     },
     /// The write waited for room behind other writes of this node, and none of those got an outcome for 5 s.
-    #[error("the write was not sent: this node's write queue is full, and has not moved for 5 s")]
+    #[error(
+        "the write was not sent: this node's write queue is full, and no queued write has finished for 5 s"
+    )]
     Overloaded,
     /// A value does not encode, or is of another type.
-    #[error("bad value: {}", Plain(.0))]
+    #[error("cannot encode or decode a stored value: {}", Plain(.0))]
     BadValue(String),
     /// A name is empty, too long or reserved, or has a control character.
     #[error(
@@ -69,7 +71,7 @@ pub enum TableError {
     #[error("cannot reset a table that has rows or an index: remove them first")]
     NotEmpty,
     /// The table has an index that this node has not declared, so it could not write it along.
-    #[error("the table has the index {}, which this node has not declared: declare it before writing", Plain(.0))]
+    #[error("the table has the index {}, which this node has not declared: declare the index before writing", Plain(.0))]
     UndeclaredIndex(String),
     /// The index is not whole: [`Index::build`](crate::Index::build) has not finished.
     #[error("the index {} is not built: call `build` on it, and wait for that to finish", Plain(.0))]
@@ -86,7 +88,7 @@ pub enum TableError {
     #[error("the lock is no longer held")]
     LockLost,
     /// The actor is not one of this node, or has ended.
-    #[error("no such actor on this node")]
+    #[error("no such actor on this node: it has exited, or runs on another node")]
     NoProc,
     /// The actor was started with neither a cluster name nor a key, so no later life could find its state.
     #[error("only an actor that was started with a cluster name or a key can save its state")]

@@ -37,7 +37,7 @@ const LOG: TableDefinition<'_, u64, &[u8]> = TableDefinition::new("log");
 const FORMAT: u32 = 1;
 
 /// What to do about a damaged file. A backup lacks what the voter has promised, and the others may not notice.
-const DAMAGED: &str = "move it away, and the node will copy the rows from the other nodes; restore a backup only if no other node has a file";
+const DAMAGED: &str = "move the file away, and the node will copy the rows from the other nodes; restore a backup only if no other node has a tables file";
 
 /// The local name of the actor.
 const WRITER: &str = "starlings.tables.file";
@@ -84,7 +84,7 @@ impl File {
                 Ok(saved) => Ok((saved, file)),
                 Err(disc::Refusal::Unfit(why)) => Err(why),
                 Err(disc::Refusal::Damaged(why)) => {
-                    Err(format!("it is damaged ({why}): {DAMAGED}").into())
+                    Err(format!("the file is damaged ({why}): {DAMAGED}").into())
                 }
             }
         };
@@ -121,9 +121,9 @@ impl File {
 
     fn save(&self, save: &Save) -> Result<(), Failure> {
         let mut open = self.open.lock();
-        let Open { file, database, rows } = open.as_mut().ok_or("it is closed")?;
+        let Open { file, database, rows } = open.as_mut().ok_or("the file is closed")?;
         if file.is_in_place()? != Some(true) {
-            return Err("it was moved or removed: put it back".into());
+            return Err("the file was moved or removed: put it back".into());
         }
         let opened = database.take().map_or_else(|| disc::open(file), Ok)?;
         if let Err(why) = disc::caught(|| write(&opened, &self.node, rows, save)) {
@@ -147,11 +147,11 @@ fn read(
     }
     let about = reading
         .open_table(ABOUT)
-        .map_err(|_| unfit("it is not a Starlings tables file".to_owned()))?;
+        .map_err(|_| unfit("the file is not a Starlings tables file".to_owned()))?;
     let field = |key: &str| -> Result<Vec<u8>, disc::Refusal> {
         Ok(about
             .get(key)?
-            .ok_or_else(|| unfit("it is not a Starlings tables file".to_owned()))?
+            .ok_or_else(|| unfit("the file is not a Starlings tables file".to_owned()))?
             .value()
             .to_vec())
     };
@@ -159,14 +159,14 @@ fn read(
         (String::from_utf8(field("node")?)?, u32::from_le_bytes(field("format")?[..].try_into()?));
     if format > FORMAT {
         return Err(unfit(format!(
-            "it has format {format}, but this build reads only formats up to {FORMAT}: use a newer release"
+            "the file has format {format}, but this build reads only formats up to {FORMAT}: use a newer release"
         )));
     }
     let (identity, mut snapshot): (Identity, _) =
         (decode(&field("identity")?)?, Snapshot::of(decode(&field("head")?)?));
     // Two nodes with copies of one file would vote as one member. A node on its own may have another name at each start.
     if name != node.as_str() && !is_alone {
-        return Err(unfit(format!("it belongs to the node {name}")));
+        return Err(unfit(format!("the file belongs to the node {name}")));
     }
     let damaged = |why: &str| disc::Refusal::Damaged(why.into());
     for row in reading.open_table(ROWS)?.iter()? {
@@ -182,7 +182,7 @@ fn read(
         entries.push(
             Some(decode::<Entry>(entry.value())?)
                 .filter(|_| index.value() == wanted)
-                .ok_or_else(|| damaged("the log has a gap"))?,
+                .ok_or_else(|| damaged("the Raft log has a gap"))?,
         );
     }
     Ok(Some(Saved { identity, snapshot, entries }))
@@ -266,7 +266,9 @@ impl Writer {
         let (node, path) = (cx.node().name(), self.file.path.display());
         match (std::mem::replace(&mut *self.file.failure.lock(), failure.clone()), &failure) {
             (None, Some(why)) => tracing::error!(%node, %path, why, "the tables cannot be saved"),
-            (Some(_), None) => tracing::info!(%node, %path, "saving the tables works again"),
+            (Some(_), None) => {
+                tracing::info!(%node, %path, "the tables can be saved to their file again")
+            }
             (None, None) | (Some(_), Some(_)) => {}
         }
         self.retry = failure.is_some().then(|| cx.timeout(RETRY, Due));

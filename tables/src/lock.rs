@@ -273,7 +273,7 @@ impl Holders {
 
     pub(crate) fn on_lost(&self, node: &Node, number: u64) {
         if let Some(key) = self.end(number, Hold::Lost).filter(|_| !node.is_leaving()) {
-            tracing::warn!(node = %node.name(), key = %Plain(&key), "a lock or a strong name is lost: its lease was not renewed");
+            tracing::warn!(node = %node.name(), key = %Plain(&key), "a lock or a strong name is lost: this node could not renew the lease in time");
         }
     }
 

@@ -141,12 +141,12 @@ pub enum Event {
 pub enum Halt {
     /// Other nodes have seen its file further on.
     #[error(
-        "the file is from a backup, and lacks votes or writes that this node has acknowledged: move it away, and the node will rejoin"
+        "the tables file is an old copy, and lacks votes or writes that this node has acknowledged: move the file away and restart the node, which will then rejoin"
     )]
     Backup,
     /// The leader lacks an entry that is committed here.
     #[error(
-        "the leader lacks a committed write: the file of some voter was replaced by an older one"
+        "the leader lacks a committed write: some voter's tables file was replaced by an older copy"
     )]
     Diverged,
     /// The log has an operation that this build does not know.
@@ -154,7 +154,7 @@ pub enum Halt {
     LaterBuild,
     /// Another node is the same member.
     #[error(
-        "another node has a copy of the same file: keep one of the two, and start the other node without its file"
+        "this node and another node were started from copies of the same tables file: restart one of them without its file"
     )]
     Twin,
 }
@@ -171,7 +171,7 @@ pub enum Cause {
     ListsDiffer(NodeId),
     /// This node has the rows of another group.
     #[error(
-        "{0} has the rows of a different Raft group: start one of the two nodes without its file"
+        "the tables of {0} belong to a different Raft group: decide which node's data to keep, and restart the other node without its tables file"
     )]
     OtherGroup(NodeId),
     /// Most voters have lost their memory or their file.
@@ -185,7 +185,7 @@ pub enum Cause {
     )]
     NoCopy,
     /// The file of this node, or of a voter that a majority needs, has taken no save for 5 s.
-    #[error("{0} cannot save its tables: its log says why")]
+    #[error("{0} cannot save its tables: see that node's log for the cause")]
     Stuck(NodeId),
     /// A majority is connected, and has not answered in time.
     #[error("the voters are connected, but have not answered in time")]
@@ -195,7 +195,7 @@ pub enum Cause {
     CatchingUp,
     /// No node has a group, and [`TablesConfig::bootstrap`](crate::TablesConfig::bootstrap) forbids creating one.
     #[error(
-        "no node has any rows, and `bootstrap(false)` forbids starting with empty tables: check that the nodes have their files"
+        "no node has any rows, and `bootstrap(false)` forbids starting with empty tables: check that the nodes have their tables files"
     )]
     NoGroup,
 }
@@ -214,7 +214,9 @@ pub enum ReformError {
     )]
     NoRows,
     /// A quorum is connected and has had less than 15 s to elect a leader, or a leader was heard within 5 s.
-    #[error("the Raft group is not lost: a quorum is connected, or it had a leader moments ago")]
+    #[error(
+        "`reform` was refused because the Raft group is not lost: a quorum is connected, or the group had a leader moments ago"
+    )]
     NotLost,
     /// That node has a longer log, or knows a leader.
     #[error("{0} has more recent data: run `reform` there instead")]

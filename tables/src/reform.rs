@@ -87,7 +87,7 @@ impl Tables {
         });
         let Ok(attempt) = attempt else { return Attempt::Failed(TableError::Closed) };
         if matches!(attempt, Attempt::Reformed) {
-            tracing::warn!(node = %self.node().name(), "the tables are reformed, with this node as their only voter");
+            tracing::warn!(node = %self.node().name(), "the tables are reformed: this node is the only voter of a new Raft group");
             return self.fresh_view().await.map_or_else(Attempt::Failed, |_| Attempt::Reformed);
         }
         attempt.map(|refusal| refusal.map_or_else(|| self.trouble(), TableError::Reform))
@@ -99,10 +99,10 @@ impl Tables {
         };
         match self.driver().ask(node, Batch::of(REFORM, Need::Required, &())).await {
             Ok(answer) => read(&answer).unwrap_or_else(|| {
-                failed("NotSupported", format!("{node} runs a release that cannot be reformed from outside: call `reform` in its program"))
+                failed("NotSupported", format!("{node} runs a release that does not accept `reform` from another node: call `reform` in that node's own program"))
             }),
             Err(CallError::NoProc) => failed("NoRows", format!("{node} does not run tables")),
-            Err(error) => failed(error.kind(), format!("it is not known whether {node} was reformed ({error}): check `voters`")),
+            Err(error) => failed(error.kind(), format!("it is not known whether `reform` took effect on {node} ({error}): check `voters`")),
         }
     }
 }
@@ -149,7 +149,7 @@ pub(crate) fn on_question(
     driver.spawn(async move {
         let attempt = tables.try_reform().await;
         if matches!(attempt, Attempt::Reformed) {
-            tracing::warn!(node = %tables.node().name(), %peer, "the reform was requested by this peer");
+            tracing::warn!(node = %tables.node().name(), %peer, "the tables were reformed at the request of a peer");
         }
         let attempt = attempt.map(|error| RemoteReformError { kind: error.kind().to_owned(), message: error.to_string() });
         reply.send(Batch::of(REFORM, Need::Required, &attempt));

@@ -44,7 +44,7 @@ impl Tables {
             tokio::select! {
                 _ = ended => drop(kept.unlock().await),
                 hold = kept.ended() => if hold == Hold::Lost {
-                    node.kill_for(&pid, ExitReason::custom(ExitReason::NAME_CONFLICT, format!("{name} is lost: no quorum")));
+                    node.kill_for(&pid, ExitReason::custom(ExitReason::NAME_CONFLICT, format!("the actor lost the strong name {name}: no quorum renewed its lease in time")));
                 },
             }
         });

@@ -93,13 +93,15 @@ async fn accept<R: Receiver>(hub: Arc<Hub<R>>, connection: Connection, place: Ar
             let _ = timeout_at(deadline, connection.write.shutdown()).await;
         }
         Ok(Err(error)) if error.kind() == io::ErrorKind::PermissionDenied => {
-            hub.refusals.add("its certificate belongs to another node", &remote, &error);
+            hub.refusals.add("the client's certificate belongs to another node", &remote, &error);
         }
         Ok(Err(error)) if has_left(&error) => {
             hub.refusals.add_silently();
             tracing::debug!(remote, error = %Plain(&error), "an incoming connection closed during the handshake");
         }
-        Ok(Err(error)) => hub.refusals.add("it does not follow the protocol", &remote, &error),
+        Ok(Err(error)) => {
+            hub.refusals.add("the client does not follow the protocol", &remote, &error)
+        }
         Err(_) => hub.refusals.add(SILENT, &remote, &SILENT),
     }
 }

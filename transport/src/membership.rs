@@ -71,7 +71,7 @@ pub enum MembershipError {
     NotListening,
     /// The pipe of the node has no UDP port for gossip, which works over TCP and TLS.
     #[error(
-        "gossip works only over TCP and TLS, but this node listens at {0:?}: remove `gossip`, or change `pipe`"
+        "gossip works only over TCP and TLS, but this node listens at {0:?}: remove `gossip`, or choose another transport with `pipe`"
     )]
     NoDatagrams(String),
     /// The node listens on all addresses of its host, and advertises none.
@@ -199,7 +199,7 @@ impl<R: Receiver> Membership<R> {
                 }
                 Output::Down { member, reason } => self.lose(&member, &reason),
                 Output::Superseded { by } => {
-                    tracing::warn!(%by, "another process with this node's name has joined the gossip: if both are running, rename one");
+                    tracing::warn!(%by, "another process with this node's name has joined the cluster through gossip: if both are running, give each a unique node name");
                 }
                 Output::Left => {
                     self.left.send_replace(true);

@@ -18,7 +18,7 @@ pub(crate) const ROUND: Duration = Duration::from_secs(60);
 const KINDS_MAX: usize = 32;
 
 /// The kind of those that had to go because they did not prove themselves in time.
-pub(crate) const SILENT: &str = "it did not authenticate in time";
+pub(crate) const SILENT: &str = "the client did not authenticate in time";
 
 /// Whether the other end has closed the connection.
 pub(crate) fn has_left(error: &io::Error) -> bool {

@@ -51,7 +51,7 @@ pub enum StartError {
     BadVersion(u16),
     /// The heartbeat, or the silent period that follows from it, is zero or too long.
     #[error(
-        "invalid `heartbeat`: the interval, and the time of all missed heartbeats, must be between 1 ms and 49 days"
+        "invalid `heartbeat`: both the interval and the total time of the allowed missed heartbeats must be between 1 ms and 49 days"
     )]
     BadHeartbeat,
     /// The system does not start threads.
@@ -228,7 +228,7 @@ impl Transport {
             match asked.await {
                 Some(Ok(answer)) => answer,
                 Some(Err(_)) => Err(format!("no answer within {limit:?}")),
-                None => Err("the pipe panicked".to_owned()),
+                None => Err("the transport's `Pipe` implementation panicked".to_owned()),
             }
         })
     }
@@ -468,7 +468,7 @@ pub(crate) async fn open<R: Receiver>(
     let listener = match config.listen {
         Some(address) => {
             let listening = threads.run(pipe.listen(&address)).await;
-            let ended = || Err(io::Error::other("the pipe panicked"));
+            let ended = || Err(io::Error::other("the transport's `Pipe` implementation panicked"));
             match listening.unwrap_or_else(ended) {
                 Ok(listener) => Some(Arc::from(listener)),
                 Err(why) => return Err(StartError::Listen { address, why }),

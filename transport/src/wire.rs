@@ -223,7 +223,7 @@ pub enum Handshake {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 pub enum Refusal {
     /// The listener speaks other versions.
-    #[error("it supports only protocol versions {version_min} to {version_max}")]
+    #[error("the listening node supports only protocol versions {version_min} to {version_max}")]
     Version {
         /// The lowest version that it speaks.
         version_min: u16,
@@ -237,7 +237,7 @@ pub enum Refusal {
     #[error("the cookies differ")]
     WrongCookie,
     /// The dialler sent a message that the protocol does not have, or not at this point.
-    #[error("it did not understand the handshake")]
+    #[error("the listening node did not understand the handshake")]
     Malformed,
     /// The listener has a session with this very incarnation. Worth another try: that session may be about to
     /// end.
@@ -247,19 +247,23 @@ pub enum Refusal {
     #[error("both nodes dialled at the same moment, and the other connection is used")]
     SimultaneousDial,
     /// The listener knows a later incarnation of the dialler.
-    #[error("it knows a later process with the name of this node")]
+    #[error(
+        "the listening node knows a newer process with the same name as the connecting node: give each process a unique node name"
+    )]
     OlderIncarnation,
     /// The lane belongs to no session that is being made.
-    #[error("the connection belongs to no session that is being opened")]
+    #[error(
+        "the connection was meant to join a session that the listening node is not establishing"
+    )]
     UnknownSession,
     /// The listener is shutting down.
-    #[error("it is shutting down")]
+    #[error("the listening node is shutting down")]
     ShuttingDown,
     /// The dialler is not in the listener's list of allowed peers.
-    #[error("this node is not allowed there")]
+    #[error("the connecting node is not allowed by the listening node's `allow_peers`")]
     NotAllowed,
     /// The listener has as many peers as it may have. An earlier release takes this for a broken message.
-    #[error("it has reached its limit of connected nodes")]
+    #[error("the listening node has reached its limit of connected nodes")]
     Full,
 }
 

@@ -140,7 +140,7 @@ async fn restore(node: Node, name: String) {
         let _ = tokio::time::timeout(ENDING_MAX, node.monitor(&ending)).await;
     }
     if let Err(error) = start_children(&node, &open).await {
-        tracing::error!(cache = name, %error, "cannot restart the actors that run a cache");
+        tracing::error!(cache = name, %error, "cannot restart the internal actors of a cache");
     }
 }
 

@@ -640,7 +640,7 @@ impl Machine for State {
                     _ => return outbox.extend(Output::unknown(from, &message)),
                 };
                 if done.is_none() {
-                    outbox.push(Output::refusal(from, &message, "it is malformed"));
+                    outbox.push(Output::refusal(from, &message, "the message is malformed"));
                 }
                 self.ask_anew(now);
                 self.note_met(now);

@@ -125,7 +125,7 @@ async fn a_name_without_the_cookie_leads_nowhere() {
     let (asks, b) = (asks(place), node("b", 1).node);
     assert_eq!(asks.locate(&b).unwrap().await, None);
     let why = asks.explain(&b).await.unwrap();
-    assert!(why.contains("older than 0.1.2"), "{why}");
+    assert!(why.contains("before 0.1.2"), "{why}");
     let _other = register(
         place,
         Request::Register(NamedNode { node: "c@localhost".to_owned(), ..named(2) }),

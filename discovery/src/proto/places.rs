@@ -226,7 +226,11 @@ impl State {
         let Some(source) = self.sources.get_mut(strategy) else { return };
         let found = places.len();
         places.truncate(PLACES_MAX);
-        let why = || format!("found {found} addresses, and uses only {PLACES_MAX}");
+        let why = || {
+            format!(
+                "the strategy found {found} addresses, but only the first {PLACES_MAX} are used"
+            )
+        };
         source.error = refused.or_else(|| (found > PLACES_MAX).then(why));
         (source.failures, source.has_looked) = (0, true);
         source.next = Some(now + again_after.max(AGAIN_MIN));

@@ -34,7 +34,9 @@ impl Hosts {
 
     pub(super) fn parse(text: &str) -> Result<Self, String> {
         if text.is_empty() {
-            return Err("a list of addresses, or the path of a file, is missing".to_owned());
+            return Err(
+                "`hosts:` must be followed by a list of addresses or the path of a file".to_owned()
+            );
         }
         // Shells replace it at the start of a word only.
         if let (Some(path), Some(home)) = (text.strip_prefix("~/"), std::env::home_dir()) {

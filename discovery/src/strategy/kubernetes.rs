@@ -142,7 +142,9 @@ impl Kubernetes {
         };
         let is_service = |name: &str| name.chars().all(|at| at.is_alphanumeric() || at == '-');
         let mut parsed = match port {
-            _ if name.is_empty() => return Err("the name of the service is missing".to_owned()),
+            _ if name.is_empty() => {
+                return Err("the name of the Kubernetes service is missing".to_owned());
+            }
             Some(port) if is_selector => Self::pods(name, port),
             _ if is_service(name) => Self::service(name),
             _ => {
@@ -218,7 +220,9 @@ impl Query {
                 );
                 let asked = timeout_at(end, self.ask(&query)).await;
                 let answer = asked.map_err(|_| {
-                    DiscoveryError("the API server did not answer a watch".to_owned())
+                    DiscoveryError(
+                        "the Kubernetes API server did not answer a watch request".to_owned(),
+                    )
                 })??;
                 none.insert((answer, Instant::now()))
             }
@@ -233,9 +237,9 @@ impl Query {
                     continue;
                 }
                 Err(_) if since.elapsed() < WATCH + ROUND => return Ok(()),
-                Err(_) | Ok(Ok(None)) => {
-                    DiscoveryError("the API server closed the watch immediately".to_owned())
-                }
+                Err(_) | Ok(Ok(None)) => DiscoveryError(
+                    "the Kubernetes API server closed the watch immediately".to_owned(),
+                ),
                 Ok(Err(error)) => error,
             };
             if since.elapsed() < WATCH_MIN {

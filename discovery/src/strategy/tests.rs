@@ -48,7 +48,7 @@ fn what_is_wrong_is_named() {
     assert!(why("dns:shop.internal").contains("port"));
     assert!(why("dns:shop:99999").contains("65535"));
     assert!(why("dns::1").contains("name"));
-    assert!(why("hosts:").contains("missing"));
+    assert!(why("hosts:").contains("must be followed by"));
     assert!(why("hosts:no-at=h:1").contains("no-at"));
     assert!(why("multicast:10.0.0.1:1").contains("group"));
     for url in

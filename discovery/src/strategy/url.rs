@@ -101,7 +101,7 @@ pub(super) fn options<'a>(
             return Err(format!("unknown option {name:?}; the options are: {}", known.join(", ")));
         }
         if value.is_empty() {
-            return Err(format!("the value of {name} is missing"));
+            return Err(format!("the option {name} has no value"));
         }
         options.insert(name, value);
     }

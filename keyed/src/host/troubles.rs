@@ -52,7 +52,9 @@ impl Troubles {
         *logged_at = Some(Instant::now());
         let what = match trouble {
             Trouble::FailedStart => "a keyed actor did not start",
-            Trouble::DroppedValue => "dropped the state that idle keyed actors had handed on",
+            Trouble::DroppedValue => {
+                "dropped the handoff state of passivated keyed actors: they will restart without that state"
+            }
             Trouble::NoRoom => "cannot start a keyed actor: this node is full",
             Trouble::Overrun => "a keyed actor did not stop in time",
             Trouble::Crash => "a keyed actor crashed",

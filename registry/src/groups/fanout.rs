@@ -95,7 +95,9 @@ impl Machine for Receiver {
             let cast = (message.number == CAST).then(|| Received::read(&message));
             outbox.extend(match cast {
                 None => Output::unknown(from, &message),
-                Some(None) => Some(Output::refusal(from, &message, "the cast is malformed")),
+                Some(None) => {
+                    Some(Output::refusal(from, &message, "the cast to a group is malformed"))
+                }
                 Some(Some(cast)) => Some(Output::Event(cast)),
             });
         }

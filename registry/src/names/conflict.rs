@@ -70,8 +70,8 @@ impl Policy {
 
     /// Carries it out, beside whatever calls this.
     pub(super) fn apply(self, node: &Node, name: Key, loser: AnyPid, winner: AnyPid) {
-        tracing::warn!(name = %Plain(&name), %loser, %winner, "name conflict lost: two actors had the same cluster name, and the other one keeps it");
-        let why = format_args!("{winner} had registered it too, and keeps it");
+        tracing::warn!(name = %Plain(&name), %loser, %winner, "name conflict lost: two actors had registered the same cluster name, and only `winner` keeps the name");
+        let why = format_args!("{winner} had registered the same name, and won the conflict");
         node.journal().note((Topic::Names, "Conflict"), &name, Some(&loser), &why);
         let reason =
             ExitReason::custom(ExitReason::NAME_CONFLICT, format!("{name} belongs to {winner}"));

@@ -44,7 +44,7 @@ impl Successors {
 /// Logs that values are lost.
 #[doc(hidden)]
 pub fn log_dropped(node: &Node, name: &Key, count: usize, why: &str) {
-    tracing::warn!(node = %node.name(), name = %Plain(name), count, why, "state that was handed on is lost before a successor received it");
+    tracing::warn!(node = %node.name(), name = %Plain(name), count, why, "an actor's handoff state was lost before a successor received it");
 }
 
 impl Names {

@@ -131,7 +131,9 @@ pub enum NameError {
     #[error("the name is not registered")]
     NotRegistered,
     /// A pid of another node has the name: ask that node.
-    #[error("the name belongs to {owner}, which runs on another node: make the request there")]
+    #[error(
+        "the name belongs to {owner}, which runs on another node: make the request on that node"
+    )]
     OwnedElsewhere {
         /// The actor that has the name.
         owner: AnyPid,

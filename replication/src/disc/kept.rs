@@ -103,7 +103,7 @@ impl Drop for Inner {
     /// and the locks last as long as any copy.
     fn drop(&mut self) {
         if let Err(error) = self.backend.close() {
-            tracing::warn!(path = %self.path.display(), %error, "a file could not be unlocked");
+            tracing::warn!(path = %self.path.display(), %error, "cannot release the lock on a cache or tables file");
         }
     }
 }

@@ -54,13 +54,17 @@ pub struct Message<'a> {
 #[non_exhaustive]
 pub enum BadBatch {
     /// The whole format is another one.
-    #[error("the batch has format version {0}, but this release reads version {VERSION}")]
+    #[error(
+        "the batch of replication messages has format version {0}, but this release reads version {VERSION}"
+    )]
     Version(u8),
     /// A length or a number does not fit.
-    #[error("the batch is truncated, or has an invalid length or message number")]
+    #[error(
+        "the batch of replication messages is truncated, or has an invalid length or message number"
+    )]
     Malformed,
     /// There are more than [`MESSAGES_MAX`].
-    #[error("the batch has more than {MESSAGES_MAX} messages")]
+    #[error("the batch has more than {MESSAGES_MAX} replication messages")]
     TooMany,
 }
 

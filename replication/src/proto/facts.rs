@@ -85,7 +85,7 @@ impl Home {
 
 /// The node owns [`FACTS_MAX`] facts already, or they would exceed [`FACTS_BYTES_MAX`]; nothing was changed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-#[error("this node has reached its limit of {FACTS_MAX} registrations (such as names or group memberships), or of {} MiB for them", FACTS_BYTES_MAX >> 20)]
+#[error("this node has reached its limit for registrations such as names or group memberships ({FACTS_MAX} entries or {} MiB): remove unused registrations", FACTS_BYTES_MAX >> 20)]
 pub struct TooManyFacts;
 
 #[doc(hidden)]
@@ -335,12 +335,20 @@ where
                         self.early.insert(from.clone());
                     }
                 } else if !self.on_changes(now, from, message, outbox) {
-                    outbox.push(Output::refusal(from, message, "its changes are malformed"));
+                    outbox.push(Output::refusal(
+                        from,
+                        message,
+                        "the registration changes in the message are malformed",
+                    ));
                 }
             }
             HAVE => match message.read::<Have>() {
                 Some((have, _)) => self.own.on_have(now, from, have),
-                None => outbox.push(Output::refusal(from, message, "its cursor is malformed")),
+                None => outbox.push(Output::refusal(
+                    from,
+                    message,
+                    "the replication cursor in the message is malformed",
+                )),
             },
             _ => return false,
         }
@@ -377,7 +385,7 @@ where
             }
         }
         if skipped > 0 {
-            let why = "some of the peer's registrations were left out: they come from a newer release or exceed a limit of this node";
+            let why = "some of the peer's registrations (such as names or group memberships) were ignored: they come from a newer release or exceed a limit of this node";
             outbox.push(Output::refusal(from, &Message { is_required: false, ..*message }, why));
         }
         true

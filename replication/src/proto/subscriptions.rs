@@ -17,7 +17,7 @@ const LAG_LOOK: Duration = Duration::from_millis(100);
 
 /// There are [`SUBSCRIPTIONS_MAX`] subscriptions already.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-#[error("the limit of {SUBSCRIPTIONS_MAX} subscriptions is reached: cancel unused ones")]
+#[error("the limit of {SUBSCRIPTIONS_MAX} subscriptions is reached: cancel unused subscriptions")]
 pub struct TooMany;
 
 /// The subscriptions to one service, by topic. A number is never used twice.

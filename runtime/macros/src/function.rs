@@ -31,7 +31,7 @@ pub(crate) fn remote(options: TokenStream, item: TokenStream) -> Result<TokenStr
     let options: Options = parse2(options)?;
     let function: ItemFn = parse2(item).map_err(|error| {
         let help =
-            "#[remote] stands on a function: #[remote] async fn total(items: Vec<u32>) -> u32";
+            "#[remote] must be placed on a function: #[remote] async fn total(items: Vec<u32>) -> u32";
         Error::new(error.span(), help)
     })?;
     check(&function)?;
@@ -71,23 +71,29 @@ impl Parse for Options {
 fn check(function: &ItemFn) -> Result<()> {
     let signature = &function.sig;
     if !signature.generics.params.is_empty() || signature.generics.where_clause.is_some() {
-        let help = "a remote function has concrete types, no generics and no lifetimes: \
-                    write one that calls the generic function";
+        let help = "a remote function must not have generic or lifetime parameters: write a \
+                    non-generic wrapper that calls this function";
         return Err(Error::new(signature.generics.span(), help));
     }
     if let Some(token) = &signature.constness {
-        return Err(Error::new(token.span(), "a remote function is fn or async fn"));
+        return Err(Error::new(
+            token.span(),
+            "a remote function must be a plain fn or async fn, not const or extern",
+        ));
     }
     if let Some(abi) = &signature.abi {
-        return Err(Error::new(abi.span(), "a remote function is fn or async fn"));
+        return Err(Error::new(
+            abi.span(),
+            "a remote function must be a plain fn or async fn, not const or extern",
+        ));
     }
     Ok(())
 }
 
 fn param(input: &FnArg) -> Result<Param> {
     let FnArg::Typed(typed) = input else {
-        let help = "a remote function is a free function, outside of an impl block: \
-                    what it needs are its arguments, and node: &Node if it asks for it";
+        let help = "a remote function must be a free function without self: pass its data as \
+                    arguments, and add node: &Node if it needs the node";
         return Err(Error::new(input.span(), help));
     };
     if let Type::Reference(reference) = &*typed.ty
@@ -111,14 +117,15 @@ fn owned(ty: &Type, what: &str) -> Result<()> {
     match ty {
         Type::Reference(_) => {
             let help = format!(
-                "a remote function owns {what}: take String for &str, Vec<T> for &[T], T for &T; \
-                 only the node is borrowed, node: &Node"
+                "a remote function must own {what}: use String for &str, Vec<T> for &[T], T for \
+                 &T; only node: &Node may be a reference"
             );
             Err(Error::new(ty.span(), help))
         }
         Type::ImplTrait(_) => {
-            let help =
-                format!("name the type of {what} in place of impl: it is part of the schema");
+            let help = format!(
+                "a remote function must not use impl Trait for {what}: name the concrete type, which is part of the wire schema"
+            );
             Err(Error::new(ty.span(), help))
         }
         _ => Ok(()),

@@ -69,8 +69,8 @@ pub(crate) enum Kind {
 pub(crate) fn actor(options: TokenStream, item: TokenStream) -> Result<Actor> {
     let options: Options = parse2(options)?;
     let mut block: ItemImpl = parse2(item).map_err(|error| {
-        let help = "#[actor] stands on the inherent impl block of the actor: \
-                    #[actor] impl Counter { … }";
+        let help = "#[actor] must be placed on the inherent impl block of the actor: #[actor] \
+                    impl Counter { … }";
         Error::new(error.span(), help)
     })?;
     check_block(&block)?;
@@ -87,7 +87,8 @@ pub(crate) fn actor(options: TokenStream, item: TokenStream) -> Result<Actor> {
         check_evolve(evolve.as_ref(), mark.as_ref().map(|(mark, _)| *mark))?;
         match (mark, name.as_str()) {
             (Some((Mark::Info, Guard(Some(guard)))), _) => {
-                let help = "an #[info] method has no guard: events are handled as they come";
+                let help =
+                    "an #[info] method must not have a `when` guard: events cannot be postponed";
                 return Err(Error::new(guard.span(), help));
             }
             (Some((Mark::Info, Guard(None))), _) => infos.push(info(item)?),
@@ -98,8 +99,8 @@ pub(crate) fn actor(options: TokenStream, item: TokenStream) -> Result<Actor> {
         }
     }
     let Some(init) = init else {
-        let help = "an actor needs a function that makes its state: \
-                    async fn init(args: Args) -> Self, with or without arguments";
+        let help = "an actor must have an init function that creates its state: async fn \
+                    init(args: Args) -> Self, with or without arguments";
         return Err(Error::new(ident.span(), help));
     };
     Ok(Actor { options, block, ty, ident, init, methods, infos, terminate })
@@ -107,11 +108,11 @@ pub(crate) fn actor(options: TokenStream, item: TokenStream) -> Result<Actor> {
 
 fn check_block(block: &ItemImpl) -> Result<()> {
     if let Some((path, _)) = &block.trait_ {
-        let help = "#[actor] stands on an inherent impl block, not on the impl of a trait";
+        let help = "#[actor] must be placed on an inherent impl block, not on a trait impl";
         return Err(Error::new(path.span(), help));
     }
     if !block.generics.params.is_empty() {
-        let help = "#[actor] does not take generic types: implement starlings::Actor by hand, \
+        let help = "#[actor] does not support generic types: implement starlings::Actor by hand, \
                     or name a concrete type";
         return Err(Error::new(block.generics.span(), help));
     }
@@ -123,7 +124,7 @@ fn type_ident(ty: &Type) -> Result<Ident> {
         Type::Path(path) => path.path.segments.last().map(|segment| segment.ident.clone()),
         _ => None,
     };
-    ident.ok_or_else(|| Error::new(ty.span(), "an actor is a struct or an enum"))
+    ident.ok_or_else(|| Error::new(ty.span(), "an actor must be a struct or an enum"))
 }
 
 fn method(
@@ -142,7 +143,7 @@ fn method(
     let kind = match (mark, reply) {
         (Mark::Cast, None) => Kind::Cast,
         (Mark::Cast, Some(ty)) => {
-            return Err(Error::new(ty.span(), "a #[cast] has no reply: make it a #[call]"));
+            return Err(Error::new(ty.span(), "a #[cast] method cannot reply: make it a #[call]"));
         }
         (_, Some(ty)) => Kind::Call(ty),
         (_, None) => Kind::Call(function.output.clone()),
@@ -156,27 +157,27 @@ fn info(item: &ImplItemFn) -> Result<Function> {
     if function.arguments().count() == 1 {
         return Ok(function);
     }
-    let help = "an #[info] method takes one event, by its type: \
-                fn down(&mut self, down: Down) or (&mut self, down: Down, cx: &mut Cx<Self>)";
+    let help = "an #[info] method must take exactly one event, whose type selects the method: fn \
+                down(&mut self, down: Down) or (&mut self, down: Down, cx: &mut Cx<Self>)";
     Err(Error::new(function.ident.span(), help))
 }
 
 fn init(item: &ImplItemFn) -> Result<Function> {
     let function = function(item)?;
     if function.takes_self {
-        let help = "init makes the state, so it cannot take self: \
-                    async fn init(args: Args, cx: &mut Cx<Self>) -> Self";
+        let help = "init creates the actor's state, so it must not take self: async fn \
+                    init(args: Args, cx: &mut Cx<Self>) -> Self";
         return Err(Error::new(item.sig.span(), help));
     }
     if matches!(item.sig.output, ReturnType::Default) {
-        let help = "init returns the state: -> Self, or -> Result<Self>";
+        let help = "init must return the actor's state: -> Self, or -> Result<Self>";
         return Err(Error::new(item.sig.span(), help));
     }
     Ok(function)
 }
 
 fn terminate(item: &ImplItemFn) -> Result<Function> {
-    let help = "terminate is fn terminate(&mut self, reason: &ExitReason), \
+    let help = "terminate must have the signature fn terminate(&mut self, reason: &ExitReason), \
                 with or without cx: &mut Cx<Self>";
     let wrong = || Error::new(item.sig.span(), help);
     let mut item = item.clone();
@@ -199,14 +200,15 @@ fn needs_self(function: &Function, what: &str) -> Result<()> {
     if function.takes_self {
         return Ok(());
     }
-    let help = format!("{what} takes &self or &mut self");
+    let help = format!("{what} must take &self or &mut self");
     Err(Error::new(function.ident.span(), help))
 }
 
 fn function(item: &ImplItemFn) -> Result<Function> {
     let signature = &item.sig;
     if !signature.generics.params.is_empty() {
-        let help = "messages have concrete types: no generics and no lifetimes here";
+        let help =
+            "this actor method must not have generic or lifetime parameters: use concrete types";
         return Err(Error::new(signature.generics.span(), help));
     }
     let mut takes_self = false;
@@ -239,14 +241,16 @@ fn param(pat: &Pat, ty: &Type, at: usize) -> Result<Param> {
         }
         let is_static = reference.lifetime.as_ref().is_some_and(|l| l.ident == "static");
         if !is_static || reference.mutability.is_some() {
-            let help =
-                "a message owns its arguments: take String for &str, Vec<T> for &[T], T for &T";
+            let help = "the arguments of a message must be owned: use String for &str, Vec<T> for &[T], T for &T";
             return Err(Error::new(ty.span(), help));
         }
     }
     if let Some(segment) = last_segment(ty).filter(|segment| segment.ident == "Reply") {
         let PathArguments::AngleBracketed(arguments) = &segment.arguments else {
-            return Err(Error::new(ty.span(), "a reply has a type: Reply<Answer>"));
+            return Err(Error::new(
+                ty.span(),
+                "Reply must name the type of the answer, as in Reply<u32>",
+            ));
         };
         if let Some(GenericArgument::Type(reply)) = arguments.args.first() {
             return Ok(Param::Reply(reply.clone()));
@@ -263,7 +267,10 @@ fn param(pat: &Pat, ty: &Type, at: usize) -> Result<Param> {
             let name = format!("unused_{at}");
             Ok(Param::Argument(Ident::new(&name, wild.underscore_token.span), ty.clone()))
         }
-        other => Err(Error::new(other.span(), "an argument of a message has a plain name")),
+        other => Err(Error::new(
+            other.span(),
+            "an argument of a message must be a plain name, not a pattern",
+        )),
     }
 }
 

@@ -226,7 +226,7 @@ impl<A: Actor> Cx<A> {
         let handoff = self.handoff().ok_or(HandOnError::NoSuccessor);
         handoff.and_then(|handoff| handoff.leave(&self.node, value)).inspect_err(|error| {
             let (node, pid, kind) = (self.node.name(), self.me(), self.cell.core().type_name());
-            tracing::warn!(%node, %pid, kind, %error, "cannot hand an actor's state on to its successor");
+            tracing::warn!(%node, %pid, kind, %error, "state handoff failed: the actor's successor will not receive this state");
         })
     }
 

@@ -14,7 +14,7 @@ use crate::reason::ExitReason;
 pub enum RunError {
     /// That node does not know the function. The function did not run.
     #[error(
-        "{name:?} is not a function of {node}: register it with `function` on that node's builder; it knows: {}",
+        "{name:?} is not a function of {node}: register it with `function` on that node's builder; registered there: {}",
         Listed(known)
     )]
     NotRunnable {
@@ -31,7 +31,7 @@ pub enum RunError {
     BadArguments(String),
     /// The lane to that node is full, or it runs as many functions for this node as it allows. The function did not run.
     #[error(
-        "overloaded: the send queue to that node is full, or its `peer_limits` allow no more function calls from this node"
+        "overloaded: the send queue to the target node is full, or that node's `peer_limits` allow no more function calls from this node"
     )]
     Overloaded,
     /// That node is shutting down. The function did not run.
@@ -54,7 +54,9 @@ pub enum RunError {
     #[error("no answer within the timeout: the function may have run, or may still be running")]
     Timeout,
     /// That node does not allow this one to run the function. The function did not run.
-    #[error("{0} does not allow this node to run this function: check its `allow_spawn`")]
+    #[error(
+        "{0} does not allow this node to run this function: check `allow_spawn` on that node's builder"
+    )]
     NotAllowed(NodeId),
 }
 

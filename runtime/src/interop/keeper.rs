@@ -51,7 +51,7 @@ pub(super) fn watch(node: &Node, pid: &AnyPid, actor: &ActorCell, keeper: &Kept)
         node.run(async move {
             // Without a timeout `wait` does not fail.
             let _ = actor.wait(None).await;
-            let reason = ExitReason::custom("Unknown", "only its ractor supervisor was told why");
+            let reason = ExitReason::custom("Unknown", "the ractor actor has exited, and ractor reports the reason only to the actor's own supervisor");
             here.notify(&pid, Ended(reason));
         });
     }

@@ -162,7 +162,7 @@ async fn forward<A: Actor>(
         (0..lost).for_each(|_| node.counters().note_undeliverable());
         let (kind, name) = (Plain(&origin.kind), Plain(&origin.name));
         tracing::warn!(node = %node.name(), %kind, %name, lost,
-            "casts to a replaced actor are lost: no successor accepted them in time");
+            "dropped the casts queued for a replaced actor instance: no new instance accepted them in time");
     }
 }
 

@@ -127,5 +127,8 @@ impl<M: Send + 'static> Gated<M> {
 
 /// The exit reason of an instance whose gate has answered [`Admission::Replaced`].
 pub(crate) fn replaced() -> ExitReason {
-    ExitReason::custom(ExitReason::REPLACED, "another instance has taken over the saved state")
+    ExitReason::custom(
+        ExitReason::REPLACED,
+        "another instance of this actor has taken over the saved state",
+    )
 }

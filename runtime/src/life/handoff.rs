@@ -35,11 +35,13 @@ pub const HAND_ON_BYTES_MAX: usize = 8 << 20;
 #[non_exhaustive]
 pub enum HandOnError {
     /// No earlier life has left a value.
-    #[error("no earlier instance of the actor has handed on a value")]
+    #[error(
+        "there is no handoff state: no earlier instance of the actor has left any with `hand_on`"
+    )]
     Nothing,
     /// The actor has no next life in the cluster.
     #[error(
-        "the actor has no successor: only an actor that was started with a cluster name or a key can hand on its state"
+        "the actor has no successor: only an actor that was started with a cluster name or a key can use state handoff"
     )]
     NoSuccessor,
     /// The encoded value is larger than [`HAND_ON_BYTES_MAX`].
@@ -51,7 +53,7 @@ pub enum HandOnError {
         bytes_max: usize,
     },
     /// The value does not encode, or is of another type.
-    #[error("bad value: {}", Plain(.0))]
+    #[error("cannot encode or decode the actor's handoff state: {}", Plain(.0))]
     BadValue(String),
 }
 
@@ -71,7 +73,7 @@ impl HandedOn {
     /// `BadValue`: it is not a `T`. That is logged, since the value goes with this event.
     pub fn read<T: DeserializeOwned>(&self) -> Result<T, HandOnError> {
         self.value.read(&self.node).inspect_err(|error| {
-            tracing::warn!(node = %self.node.name(), %error, "cannot decode the state that an earlier instance handed on");
+            tracing::warn!(node = %self.node.name(), %error, "cannot decode the handoff state from another instance of the actor");
         })
     }
 }
@@ -251,7 +253,12 @@ impl Handoff {
 
     /// The exit reason of the actor if it is drained, unless that is the usual one.
     pub(crate) fn drain_reason(&self) -> Option<ExitReason> {
-        self.0.lock().is_idle.then(|| ExitReason::custom("Idle", "no message has come"))
+        self.0.lock().is_idle.then(|| {
+            ExitReason::custom(
+                "Idle",
+                "the actor was passivated, because it received no message within its `idle` time",
+            )
+        })
     }
 }
 

@@ -28,7 +28,7 @@ const STANDSTILL_MIN: Duration = Duration::from_millis(100);
 /// Take it as a parameter of a `#[call]` method to reply after the handler has returned, for example from a task. If it
 /// is dropped without being sent, the caller gets `Down(reason)` when the actor exits, or `Timeout` if the actor keeps
 /// running. Source: `gen_server:reply/2`.
-#[must_use = "a caller waits for this reply"]
+#[must_use = "a caller is waiting for this reply"]
 pub struct Reply<R> {
     to: Option<To<R>>,
 }

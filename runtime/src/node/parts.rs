@@ -124,8 +124,9 @@ impl NodeParts {
         if cfg!(panic = "abort") {
             tracing::warn!(
                 node = %node.name(),
-                "built with `panic = \"abort\"`: a panic in any actor ends the whole process, and no supervisor \
-                 can restart the actor; remove that setting from the Cargo profile"
+                "built with `panic = \"abort\"`: a panic in any actor aborts the whole process, \
+                 and no supervisor can restart the actor; remove that setting from the Cargo \
+                 profile"
             );
         }
         node

@@ -170,7 +170,7 @@ impl Node {
         self.0.stage.advance(Stage::Released);
         if let count @ 1.. = self.registry().map_or(0, |registry| registry.count_values(self)) {
             let why = "this node shut down before another node took over";
-            tracing::warn!(node = %self.name(), count, why, "state that was handed on is lost before a successor received it");
+            tracing::warn!(node = %self.name(), count, why, "an actor's handoff state was lost before a successor received it");
         }
         let mut extensions = Vec::new();
         self.0.extensions.retain(|_, extension| {

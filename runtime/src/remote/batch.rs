@@ -108,7 +108,8 @@ impl Batch<'_> {
         let Some(context) = header.context() else {
             if !check.0.is_empty() && !header.has_trace() {
                 return Err(ProtocolViolation(
-                    "received a schema check for an envelope that has no method".to_owned(),
+                    "received a schema fingerprint on a message that does not invoke a method"
+                        .to_owned(),
                 ));
             }
             return self.session.on_header(header, check, tail, &mut self.askers);
@@ -117,7 +118,7 @@ impl Batch<'_> {
         let (header, tail) = split(tail)?;
         if !header.has_trace() {
             return Err(ProtocolViolation(
-                "received a trace context for an envelope that cannot have one".to_owned(),
+                "received a trace context on a type of message that cannot carry one".to_owned(),
             ));
         }
         self.session.on_header(header, check, tail, &mut self.askers)

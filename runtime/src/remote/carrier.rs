@@ -144,10 +144,10 @@ pub enum OutletError {
         bytes_max: usize,
     },
     /// The lane is above its soft limit. The lane is unchanged.
-    #[error("the send queue to that node is full")]
+    #[error("the send queue to the target node is full")]
     Overloaded,
     /// The session has ended.
-    #[error("the session is closed")]
+    #[error("the session with the target node is closed")]
     Closed,
     /// The session is being closed because it is idle. Keep this envelope and all that follow it until
     /// [`SessionIngress::resumed`](crate::SessionIngress::resumed). If the session ends with
@@ -163,7 +163,7 @@ pub enum OutletError {
 pub enum ConnectError {
     /// No address of that node is known, and none was given.
     #[error(
-        "no address of {0} is known: give one with `peer`, `keep_connected` or `connect_to(..).at(..)`"
+        "no address of {0} is known: provide one with `peer`, `keep_connected` or `connect_to(..).at(..)`"
     )]
     NoAddress(NodeId),
     /// The text is not an address, or cannot be resolved.

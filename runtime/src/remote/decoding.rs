@@ -81,7 +81,7 @@ pub(crate) fn decode_value<T>(
     match catch_unwind(AssertUnwindSafe(decode)) {
         Ok(Ok(value)) => Ok(value),
         Ok(Err(error)) => Err(error.to_string()),
-        Err(_) => Err("its `Deserialize` panicked".to_owned()),
+        Err(_) => Err("the type's `Deserialize` panicked".to_owned()),
     }
 }
 

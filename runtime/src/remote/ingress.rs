@@ -220,7 +220,7 @@ impl SessionIngress {
             Header::Traced(_) | Header::TracedWide(_) => {}
             Header::Checked => {
                 return Err(ProtocolViolation(
-                    "an envelope lacks the schema check that it announces".to_owned(),
+                    "received a message whose header announces a schema fingerprint that is missing".to_owned(),
                 ));
             }
         }

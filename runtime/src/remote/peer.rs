@@ -185,7 +185,7 @@ impl Peer {
         let found = found.ok_or_else(|| {
             let node = &self.instance.node;
             CastError::BadMessage(format!(
-                "{} has another schema on {node}: the two builds define this method differently",
+                "{} has a different schema on {node}: the two builds define this method differently",
                 method.type_name
             ))
         })?;

@@ -165,8 +165,8 @@ fn why(choices: &Choices<'_>, source: &Source) -> Refused {
     let type_name = source.type_name;
     if let Some((name, _, variant)) = choices.variants.iter().find(is_shifted) {
         return Refused::new(format_args!(
-            "`{name}::{variant}` in `{type_name}` would be read as another variant, or not at all: variants with \
-             `#[serde(skip)]` must come after all others"
+            "`{name}::{variant}` in `{type_name}` would be read as another variant, or fail to \
+             decode: variants with `#[serde(skip)]` must come after all others"
         ));
     }
     if survey.asks_any {
@@ -176,8 +176,9 @@ fn why(choices: &Choices<'_>, source: &Source) -> Refused {
         ));
     }
     Refused::new(format_args!(
-        "`{type_name}` would be read as something else, or not at all: its `Deserialize` does not read what its \
-         `Serialize` writes, as when a field has only one of `#[serde(skip_serializing)]` and `#[serde(skip_deserializing)]`"
+        "`{type_name}` would be read as a different value, or fail to decode: its `Deserialize` \
+         does not match its `Serialize`, for example because a field has only one of \
+         `#[serde(skip_serializing)]` and `#[serde(skip_deserializing)]`"
     ))
 }
 

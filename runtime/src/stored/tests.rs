@@ -128,7 +128,9 @@ async fn a_value_that_no_encoding_returns_is_refused() {
     }
     for node in [node(false), node(true)] {
         assert!(refusal(store(&node, &Lossy { secret: 1 })).contains("missing field `secret`"));
-        assert!(refusal(store(&node, &Overlapping::Long { x: 1, y: 2 })).contains("another value"));
+        assert!(
+            refusal(store(&node, &Overlapping::Long { x: 1, y: 2 })).contains("value that differs")
+        );
         assert!(refusal(store(&node, &Panicking)).contains("panicked"));
         let too_large = store(&node, &"x".repeat(BYTES_MAX));
         assert!(matches!(too_large, Err(StoreError::TooLarge { bytes }) if bytes > BYTES_MAX));

@@ -38,7 +38,7 @@ impl Adopted {
                 node = %supervisor.node(),
                 %supervisor,
                 child,
-                "caught a panic while dropping a child's arguments or its handed-over state"
+                "caught a panic while dropping a child's arguments or the state kept for its restart"
             );
         }
     }

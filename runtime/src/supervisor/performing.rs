@@ -170,7 +170,11 @@ impl Supervisor {
                 let (node, supervisor) = (cx.node().name(), cx.pid());
                 if cause == EndCause::Intensity {
                     tracing::warn!(%node, %supervisor, "supervisor gives up: its children needed more restarts than allowed by `intensity`");
-                    self.note("GaveUp", "", &"more restarts than allowed");
+                    self.note(
+                        "GaveUp",
+                        "",
+                        &"the children needed more restarts than allowed by `intensity`",
+                    );
                 }
                 if matches!(cause, EndCause::Asked | EndCause::AutoShutdown) {
                     tracing::debug!(%node, %supervisor, %reason, ?cause, "supervisor exiting");

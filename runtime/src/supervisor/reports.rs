@@ -116,7 +116,9 @@ impl Reporter {
 impl Drop for Reporter {
     fn drop(&mut self) {
         if !self.is_done {
-            let error = SpawnError::InitFailed(ExitReason::error("its start was cut short"));
+            let error = SpawnError::InitFailed(ExitReason::error(
+                "the child's start was interrupted before it finished",
+            ));
             self.reports.push(Report::Start(Input::StartFailed { key: self.key, error }));
         }
     }

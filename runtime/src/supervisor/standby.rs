@@ -43,7 +43,7 @@ impl Supervisor {
         let is_taken = matches!(report, Input::StartFailed { error: SpawnError::NameTaken(_), .. });
         if let Input::Started { pid, .. } = report {
             if let Some(name) = self.cluster_name_of(key) {
-                let why = format_args!("its supervisor has started it on {}", pid.node());
+                let why = format_args!("a supervisor has started the singleton on {}", pid.node());
                 cx.node().journal().note((Topic::Names, "Taken"), &name, Some(pid), &why);
             }
             self.follow(key, cx);
@@ -51,7 +51,7 @@ impl Supervisor {
         } else if is_taken {
             if self.follow(key, cx) && self.state.takes_turns(key) {
                 let (node, supervisor, child) = (cx.node().name(), cx.pid(), self.id_of(key));
-                tracing::info!(%node, %supervisor, child, "another actor has the cluster name: the child is a standby");
+                tracing::info!(%node, %supervisor, child, "another actor holds the singleton's cluster name: this child waits as a standby");
             }
         } else {
             self.turns.note_failed(self.started.elapsed(), key);

@@ -139,7 +139,7 @@ impl Supervisor {
                 self.note("Restarted", child.unwrap_or_default(), &"");
             }
             Input::Ignored { .. } => {
-                tracing::info!(%node, %supervisor, child, "child declined to start again");
+                tracing::info!(%node, %supervisor, child, "child declined to restart: its `init` exited with `Normal`");
             }
             Input::StartFailed { error, .. }
                 if self.state.children().get(key).is_some_and(|child| child.expects(error)) =>

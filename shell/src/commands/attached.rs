@@ -205,7 +205,10 @@ pub(crate) async fn holder(
     match in_scope(Cell::Empty).or_else(|| in_scope(DEFAULT_SCOPE.into())) {
         None if names.total > names.rows.len() as u64 => Err(Failure::new(
             "TooMany",
-            format!("{} names contain {name:?}: use the pid", names.total),
+            format!(
+                "too many names ({}) contain {name:?} to look it up: use the actor's pid instead",
+                names.total
+            ),
         )),
         found => Ok(found),
     }

@@ -177,7 +177,7 @@ impl<'a> Request<'a> {
             }
             None => {
                 let message = format!(
-                    "this shell does not know the methods of a {type_name}: its program can offer them with `Commands::actor`"
+                    "this shell does not know the methods of a {type_name}: register the type with `Commands::actor` in the program that runs it"
                 );
                 Failure::new("UnknownType", message)
             }

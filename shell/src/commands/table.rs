@@ -35,7 +35,7 @@ pub(crate) const COMMANDS: &[Command] = commands! {
     ["Inspection"]
     later troubles::top: "top" "[NODE]" "samples for a second, and shows the stuck, backlogged and busiest actors";
     later reports::events: "events" "[NODE] [filter TEXT] [limit N]" "shows recent events: sessions, failures, restarts and name changes";
-    later troubles::why: "why" "NODE" "explains why a node left or lost sessions, according to its peers and itself";
+    later troubles::why: "why" "NODE" "explains why a node left or lost connections, as reported by the node and its peers";
     later inspect::tree: "tree" "[NODE]" "shows a node's supervision tree";
     later inspect::info: "info" "PID" "shows an actor's type, mailbox, links and names";
     later inspect::stats: "stats" "[NODE]" "shows a node's counters";
@@ -46,7 +46,7 @@ pub(crate) const COMMANDS: &[Command] = commands! {
     later nodes::types: "types" "[NODE]" "lists the actor types that a node can spawn";
     later spawning::spawn: "spawn" "TYPE ARGS… [on NODE] [link] [monitor] [name NAME] [timeout MS]" "starts an actor, on this node or another";
     now actors::me: "self" "" "shows this shell's own pid";
-    later actors::send: "send" "PID TEXT" "sends a text to a shell or a relay actor";
+    later actors::send: "send" "PID TEXT" "sends text to a shell or a relay actor";
     later methods::cast: "cast" "PID|NAME METHOD ARGS…" "sends a message to an actor, without waiting for a reply";
     later methods::call: "call" "PID|NAME METHOD ARGS… [timeout MS]" "calls an actor and shows its reply";
     later methods::run: "run" "NODE MS [timeout MS]" "runs a test function on a node, which sleeps for MS and returns where it ran";
@@ -56,7 +56,7 @@ pub(crate) const COMMANDS: &[Command] = commands! {
     later actors::link: "link" "PID" "links this shell to an actor; flush then shows the actor's exit as an Exit";
     later actors::unlink: "unlink" "PID" "removes a link";
     later actors::monitor: "monitor" "PID" "monitors an actor; flush then shows the actor's exit as a Down";
-    later actors::demonitor: "demonitor" "REF" "cancels a monitor; returns false if it had already ended";
+    later actors::demonitor: "demonitor" "REF" "cancels a monitor; returns false if the monitor was no longer active";
     later actors::exit: "exit" "PID REASON" "sends an exit signal: Normal, Shutdown, Killed, kill, or any other text as an Error";
     later actors::kill: "kill" "PID" "kills an actor";
 
@@ -65,14 +65,14 @@ pub(crate) const COMMANDS: &[Command] = commands! {
     now names::whereis: "whereis" "NAME" "shows the actor that has a local name";
     now names::unregister: "unregister" "NAME" "removes a local name; returns false if it was not registered";
     now names::list: "names" "" "lists the local names and their actors";
-    later names::global_register: "global register" "NAME PID [strong]" "registers a cluster name; with strong, it needs a quorum and an actor on this node";
+    later names::global_register: "global register" "NAME PID [strong]" "registers a cluster name; with strong, the name is granted by a quorum and the actor must be local";
     later names::global_whereis: "global whereis" "NAME" "shows the actor that has a cluster name";
     later names::global_unregister: "global unregister" "NAME" "removes a cluster name";
     now names::global_list: "global names" "" "lists the cluster names and their actors";
 
     ["Process groups"]
     later groups::join: "group join" "GROUP [PID]" "adds a local actor to a group; by default, this shell";
-    later groups::leave: "group leave" "GROUP [PID]" "undoes one join";
+    later groups::leave: "group leave" "GROUP [PID]" "undoes one group join of an actor; by default, this shell";
     now groups::members: "group members" "GROUP" "lists the members on all connected nodes";
     now groups::local: "group local" "GROUP" "lists the members on this node";
     now groups::list: "group list" "" "lists the groups that have members";
@@ -83,9 +83,9 @@ pub(crate) const COMMANDS: &[Command] = commands! {
     ["Singletons and keyed actors"]
     later placed::placed: "placed" "[NAME]" "shows each singleton's owner and standbys, and each node's slots (shards) of keyed actors";
     later placed::spread: "spread" "[KIND]" "starts rebalancing the slots of keyed actors immediately";
-    later placed::open: "keyed open" "KIND" "hosts a share of a kind of keyed counters on this node; they keep their value when they move";
+    later placed::open: "keyed open" "KIND" "hosts keyed counters of this kind on this node; a counter keeps its value when it moves to another node";
     later placed::call: "keyed call" "KIND KEY METHOD ARGS…" "calls the counter of a key: add N, or get";
-    later placed::cast: "keyed cast" "KIND KEY METHOD ARGS…" "sends add N to the counter of a key, without waiting";
+    later placed::cast: "keyed cast" "KIND KEY METHOD ARGS…" "sends `add N` to the counter of a key, without waiting";
     later placed::keep: "keyed keep" "KIND KEY" "keeps the counter of a key running, even when it is idle";
     later placed::release: "keyed release" "KIND KEY" "undoes keyed keep, so that the counter can be passivated when idle";
 
@@ -95,7 +95,7 @@ pub(crate) const COMMANDS: &[Command] = commands! {
     later caches::put: "cache put" "CACHE KEY JSON [ttl MS] [consistency LEVEL]" "sets a key, and waits until LEVEL nodes have it: majority, all or a number";
     now caches::new: "cache new" "CACHE KEY JSON" "sets a key only if it has no value; returns false if it has one";
     now caches::count: "cache count" "CACHE KEY N" "adds N to a counter, and shows its value";
-    later caches::fill: "cache fill" "CACHE FROM TO" "sets each key from FROM to TO to its own number";
+    later caches::fill: "cache fill" "CACHE FROM TO" "fills a cache with test data: the keys FROM to TO, each with its number as the value";
     now caches::get: "cache get" "CACHE KEY" "reads a key from this node's replica";
     now caches::del: "cache del" "CACHE KEY" "removes a key; returns false if it had no value";
     now caches::keys: "cache keys" "CACHE" "lists the keys";
@@ -104,7 +104,7 @@ pub(crate) const COMMANDS: &[Command] = commands! {
     now caches::watch: "cache watch" "CACHE [PREFIX]" "lists the entries; flush then shows changes as CacheChanged";
 
     ["Tables and locks"]
-    later tables::open: "table open" "TABLE" "opens a table, as any first use does, and waits up to 5 s for its rows";
+    later tables::open: "table open" "TABLE" "opens a table and waits up to 5 s for its rows; other table commands open it implicitly";
     later tables::put: "table put" "TABLE KEY JSON" "sets a key, and waits until a quorum of the voters has it";
     later tables::get: "table get" "TABLE KEY [fresh]" "reads a key from this node's replica; with fresh, the read is linearizable";
     later tables::del: "table del" "TABLE KEY" "removes a key; returns false if it had no value";
@@ -112,11 +112,11 @@ pub(crate) const COMMANDS: &[Command] = commands! {
     later tables::range: "table range" "TABLE FROM TO [N]" "lists up to N rows (default 1000) from FROM to just before TO; an empty TO means no end";
     later tables::watch: "table watch" "TABLE [FROM TO]" "lists the rows; flush then shows changes as TableChanged";
     later tables::stats: "table stats" "TABLE" "shows the row count, the size, and the version of the last change";
-    later tables::reset: "table reset" "TABLE" "lets an empty table take a different key type";
-    later tables::lock: "lock" "KEY… [timeout MS]" "locks all of the keys or none, until unlock or this shell exits";
+    later tables::reset: "table reset" "TABLE" "clears the key type of an empty table, so that it can be used with another";
+    later tables::lock: "lock" "KEY… [timeout MS]" "locks all of the keys atomically; the lock is held until unlock, or until this shell exits";
     later tables::unlock: "unlock" "KEY…" "releases each lock that includes one of the keys; returns false if this shell holds none";
     now tables::voters: "voters" "" "lists the replicas of the tables: which vote, which are up, and which leads";
-    later tables::reform: "reform" "" "forms a new Raft group from this node's rows, after a quorum is lost for good; can lose writes";
+    later tables::reform: "reform" "" "forms a new Raft group from this node's rows, after the quorum is permanently lost; can lose writes";
 
     ["Shell"]
     now control::help: "help" "[COMMAND]" "lists the commands, or explains one";

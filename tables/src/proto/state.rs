@@ -387,7 +387,9 @@ impl State {
             }),
             _ => return outbox.extend(Output::unknown(from, message)),
         };
-        outbox.extend(is_read.is_none().then(|| Output::refusal(from, message, "it is malformed")));
+        outbox.extend(
+            is_read.is_none().then(|| Output::refusal(from, message, "the message is malformed")),
+        );
     }
 
     fn on_hello(

@@ -165,7 +165,7 @@ impl Instance {
         }
         if let Some(Err(Err(error))) = newest.map(|caller| caller.send(outcome)) {
             tracing::warn!(node = %self.tables.node().name(), pid = %self.pid, %error,
-                "a save that nobody awaits has failed");
+                "saving an actor's state failed, and the actor will not notice because it did not await `save`");
         }
     }
 

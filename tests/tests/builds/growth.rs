@@ -217,6 +217,6 @@ async fn a_build_that_says_more_works_with_the_one_before() {
     let [refused] = &log.about(&before)[..] else { panic!("{:?}", log.about(&before)) };
     assert!(refused.contains("WARN") && refused.contains(&format!("number={ORDER}")), "{refused}");
     let [left_out, unknown] = &log.about(&after)[..] else { panic!("{:?}", log.about(&after)) };
-    assert!(left_out.contains("left out"), "{left_out}");
+    assert!(left_out.contains("were ignored"), "{left_out}");
     assert!(unknown.contains(&format!("number={ORDER}")), "{unknown}");
 }

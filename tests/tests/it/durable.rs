@@ -75,7 +75,7 @@ async fn a_file_that_is_torn_or_of_another_cache_is_refused() {
     assert!(refused(open(&second, &file).await).contains("already open"));
     cache.close().await.unwrap();
     let other = second.open_cache("other").stored_in(&file).await;
-    assert_eq!(refused(other), "it belongs to the cache \"c\"");
+    assert_eq!(refused(other), "the file belongs to the cache \"c\"");
 
     let whole = std::fs::read(&file).unwrap();
     for (what, bytes) in

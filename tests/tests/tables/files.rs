@@ -164,7 +164,7 @@ async fn a_file_that_is_in_use_torn_or_of_another_node_is_refused() {
     assert!(refused(alone_in(&file).await).contains("already open"));
     node.shutdown().await;
     let other = Group::default().builder("b").tables(stored(folder.path(), "a")).start().await;
-    assert_eq!(refused(other), "it belongs to the node a@h");
+    assert_eq!(refused(other), "the file belongs to the node a@h");
     let whole = std::fs::read(&file).unwrap();
     let cache = include_bytes!("../it/durable/format-2-all.redb");
     for bytes in [&whole[..whole.len() / 3], b"no database", b"", cache] {
@@ -269,7 +269,7 @@ async fn damage_to_the_last_write_before_a_kill_is_noticed() {
     bytes[at] ^= 1;
     std::fs::write(&image, bytes).unwrap();
     assert_fails!(alone_in(&image).await, StartNodeError::Tables(TableError::Storage { why, .. })
-        if why.contains("only if no other node has a file"));
+        if why.contains("only if no other node has a tables file"));
 }
 
 /// Sequence: a copy of a file is opened by a node without a list, which may have any name, and then gets the list.

@@ -21,7 +21,7 @@ impl<R: Receiver> Hub<R> {
         if let Some(before) = before {
             let node = &self.settings.party.me.node;
             tracing::warn!(%node, %peer, before, remote,
-                "a new process has replaced a connected peer with the same node name: if both are running, rename one");
+                "a new process has replaced a connected peer with the same node name: if both are running, give each a unique node name");
         }
     }
 
@@ -37,7 +37,7 @@ impl<R: Receiver> Hub<R> {
             let (node, here) = (&self.settings.party.me.node, self.listener());
             let here = here.map(|listener| listener.local_address());
             tracing::warn!(%node, here, %peer, address,
-                "a later process with this node's name has taken its place: rename one");
+                "a newer process with the same node name has replaced this node in the cluster: give each process a unique node name");
         }
     }
 }

@@ -104,7 +104,7 @@ impl Pipe for MemoryPipe {
     fn check(&self, address: &str) -> Result<(), String> {
         match address.strip_prefix(SCHEME) {
             Some(name) if !name.is_empty() => Ok(()),
-            Some(_) | None => Err("it must have the form memory:NAME".to_owned()),
+            Some(_) | None => Err("the address must have the form memory:NAME".to_owned()),
         }
     }
 

@@ -94,7 +94,9 @@ pub(super) fn rehome(
     }
     let halves = (read.into_any().downcast(), write.into_any().downcast());
     let (Ok(read), Ok(write)) = halves else {
-        return Err(io::Error::other("halves of different connections"));
+        return Err(io::Error::other(
+            "the read half and the write half belong to different connections",
+        ));
     };
     let (read, write): (Box<OwnedReadHalf>, Box<OwnedWriteHalf>) = (read, write);
     let stream = read.reunite(*write).map_err(io::Error::other)?;
@@ -130,7 +132,7 @@ fn range(address: &str) -> Option<&'static str> {
 /// Whether an address has the form `host:port`.
 pub(crate) fn check(address: &str) -> Result<(), String> {
     let Some((host, port)) = address.rsplit_once(':') else {
-        return Err("it must have the form host:port".to_owned());
+        return Err("the address must have the form host:port".to_owned());
     };
     if let Some(why) = range(address) {
         return Err(why.to_owned());

@@ -72,7 +72,7 @@ fn path(address: &str) -> Result<PathBuf, String> {
             Err(format!("the path is longer than {PATH_BYTES_MAX} bytes"))
         }
         Some(path) if !path.is_empty() && !path.contains('\0') => Ok(path.into()),
-        Some(_) | None => Err("it must have the form unix:PATH".to_owned()),
+        Some(_) | None => Err("the address must have the form unix:PATH".to_owned()),
     }
 }
 

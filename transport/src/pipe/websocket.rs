@@ -110,7 +110,10 @@ impl WebSocketPipe {
         match (&self.credentials, url.is_secure) {
             (Some(_), true) => return server_name(&url.place).map(|_| url),
             (Some(_), false) => {
-                return Err("a pipe with credentials can dial only wss:// addresses".to_owned());
+                return Err(
+                    "a WebSocket transport with TLS credentials can dial only wss:// addresses"
+                        .to_owned(),
+                );
             }
             (None, _) => {}
         }

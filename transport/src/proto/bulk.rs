@@ -361,7 +361,7 @@ pub enum FragmentError {
     #[error("a fragment of message {0} is out of order")]
     OutOfOrder(u32),
     /// It is empty, or longer than the rest of its message.
-    #[error("a fragment of message {0} does not fit")]
+    #[error("a fragment of message {0} is empty, or longer than the rest of the message")]
     Misfit(u32),
 }
 

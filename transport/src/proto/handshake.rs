@@ -108,7 +108,7 @@ pub struct Agreement {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Failure {
     /// The listener refused.
-    #[error("refused: {0}")]
+    #[error("the peer refused: {0}")]
     Refused(Refusal),
     /// This end refused the dialler, and told it the reason.
     #[error("this node refused the connection: {0}")]

@@ -298,14 +298,17 @@ impl State {
                 outbox.push(Output::Goodbye(Goodbye::Idle));
             }
             Next::Violated => {
-                self.violated("the peer tried to close the session out of turn", outbox);
+                self.violated("the peer sent an unexpected message while negotiating the close of an idle session", outbox);
             }
         }
     }
 
     fn on_goodbye(&mut self, now: Duration, lane: u8, goodbye: Goodbye, outbox: &mut Vec<Output>) {
         if goodbye.since() > self.version {
-            return self.violated("the peer sent a goodbye from a later protocol version", outbox);
+            return self.violated(
+                "the peer sent a close message that the negotiated protocol version does not have",
+                outbox,
+            );
         }
         self.on_lane(lane, |lane| lane.has_ended = true);
         if matches!(self.phase, Phase::Open) {

@@ -154,7 +154,10 @@ impl<R: Receiver> Reader<R> {
         let bytes = whole.bytes.len();
         if let Some(after) = whole.after {
             if self.session.lane_kind(after.lane) != LaneKind::User {
-                return Err(format!("a message that waits for lane {}", after.lane));
+                return Err(format!(
+                    "received a large message that is ordered after connection {} of the session, which carries no actor messages",
+                    after.lane
+                ));
             }
             self.session.delivered(after.lane, after.frames).await;
         }
@@ -180,7 +183,10 @@ fn deliver_some<R: Receiver>(
 ) -> Result<Next, String> {
     let session = &*delivery.session;
     let lane_kind = session.lane_kind(lane);
-    let receiver = delivery.receiver.get().ok_or("readers start with the session")?;
+    let receiver = delivery
+        .receiver
+        .get()
+        .ok_or("internal error: a connection was read before its session had started")?;
     let mut receive = (lane_kind == LaneKind::User).then(|| receiver.batch());
     while let Some(frame) = inflow.frames.next().map_err(|error| error.to_string())? {
         check(session, &mut inflow.sequence, &frame)?;
@@ -196,7 +202,9 @@ fn deliver_some<R: Receiver>(
                 let mut envelopes = Envelopes::new(body);
                 receive(&mut envelopes).map_err(|violation| violation.to_string())?;
                 if envelopes.is_broken() {
-                    return Err("an envelope that ends outside of its frame".to_owned());
+                    return Err(
+                        "received a message that extends past the end of its frame".to_owned()
+                    );
                 }
             }
             (FrameKind::Fragment, None) if lane_kind == LaneKind::Bulk => {
@@ -219,7 +227,9 @@ fn deliver_some<R: Receiver>(
                 }
             }
             (FrameKind::Heartbeat, _) if body.is_empty() => {}
-            (FrameKind::Heartbeat, _) => return Err("a heartbeat with a body".to_owned()),
+            (FrameKind::Heartbeat, _) => {
+                return Err("received a heartbeat frame that is not empty".to_owned());
+            }
             (FrameKind::Goodbye, _) => return on_goodbye(session, lane, body),
             (
                 FrameKind::Envelopes
@@ -229,7 +239,10 @@ fn deliver_some<R: Receiver>(
                 | FrameKind::Idle,
                 _,
             ) => {
-                return Err(format!("{:?} on lane {lane}", frame.kind));
+                return Err(format!(
+                    "frame type {:?} is not allowed on connection {lane} of the session",
+                    frame.kind
+                ));
             }
         }
         session.note_delivered(lane);
@@ -244,7 +257,10 @@ fn deliver_some<R: Receiver>(
 fn check(session: &Session, sequence: &mut Sequence, frame: &Frame<'_>) -> Result<(), String> {
     sequence.take(frame.seq).map_err(|gap| gap.to_string())?;
     if frame.kind.since() > session.version {
-        return Err(format!("{:?} in a session of version {}", frame.kind, session.version));
+        return Err(format!(
+            "frame type {:?} is not allowed in protocol version {}",
+            frame.kind, session.version
+        ));
     }
     Ok(())
 }
@@ -294,7 +310,10 @@ impl Inflow {
 impl<R: Receiver> Delivery<R> {
     /// Hands a complete message to the runtime, which decodes it.
     fn deliver(&self, envelope: Vec<u8>) -> Result<(), String> {
-        let receiver = self.receiver.get().ok_or("readers start with the session")?;
+        let receiver = self
+            .receiver
+            .get()
+            .ok_or("internal error: a connection was read before its session had started")?;
         receiver.one(envelope).map_err(|violation| violation.to_string())
     }
 }
@@ -303,22 +322,25 @@ impl<R: Receiver> Delivery<R> {
 fn hear(session: &Session, kind: FrameKind, body: &[u8]) -> Result<(), String> {
     match kind {
         FrameKind::Delivered => {
-            let message = wire::decode(body).ok_or("a message number that cannot be decoded")?;
+            let message = wire::decode(body)
+                .ok_or("cannot decode the message number in the peer's acknowledgement")?;
             if !session.bulk.on_delivered(message) {
-                return Err(format!("message {message} was never sent"));
+                return Err(format!(
+                    "the peer acknowledged message {message}, which this node never sent"
+                ));
             }
         }
         FrameKind::Pulse => {
             let new: NewPulse =
-                wire::decode(body).ok_or("heartbeat settings that cannot be decoded")?;
+                wire::decode(body).ok_or("cannot decode the peer's heartbeat settings")?;
             if !new.pulse.is_possible() {
-                return Err("invalid heartbeat settings".to_owned());
+                return Err("the peer sent invalid heartbeat settings".to_owned());
             }
             session.handle(Input::PulseHeard(new));
         }
         FrameKind::Idle => {
             let said = wire::decode(body)
-                .ok_or("a request to close the session that cannot be decoded")?;
+                .ok_or("cannot decode the peer's request to close the idle session")?;
             session.hear_idle(said);
         }
         FrameKind::Envelopes | FrameKind::Heartbeat | FrameKind::Goodbye | FrameKind::Fragment => {}
@@ -327,7 +349,7 @@ fn hear(session: &Session, kind: FrameKind, body: &[u8]) -> Result<(), String> {
 }
 
 fn on_goodbye(session: &Session, lane: u8, body: &[u8]) -> Result<Next, String> {
-    let goodbye = wire::decode(body).ok_or("a goodbye that cannot be decoded")?;
+    let goodbye = wire::decode(body).ok_or("cannot decode the peer's close message")?;
     session.handle(Input::GoodbyeHeard { lane, goodbye });
     Ok(Next::End)
 }

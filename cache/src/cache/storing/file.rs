@@ -120,12 +120,12 @@ fn read(
     let format = u32::from_le_bytes(field("format")?.as_slice().try_into()?);
     if format > FORMAT {
         return Err(unfit(format!(
-            "it has format {format}, but this build reads only formats up to {FORMAT}: use a newer release"
+            "the file has format {format}, but this build reads only formats up to {FORMAT}: use a newer release"
         )));
     }
     let stored = String::from_utf8(field("cache")?)?;
     if stored != name {
-        return Err(unfit(format!("it belongs to the cache {stored:?}")));
+        return Err(unfit(format!("the file belongs to the cache {stored:?}")));
     }
     let replicas: Vec<Option<(ReplicaId, u64)>> = postcard::from_bytes(&field("replicas")?)?;
     let known = if format == 1 {
@@ -162,7 +162,7 @@ fn read(
     }
     if count != writes.len()? {
         return Err(Refusal::Damaged(
-            format!("only {count} of its {} entries can be read", writes.len()?).into(),
+            format!("only {count} of the file's {} entries can be read", writes.len()?).into(),
         ));
     }
     state.note_changes();

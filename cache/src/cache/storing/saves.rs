@@ -87,7 +87,7 @@ impl Saves {
     fn open(&mut self) -> Result<Store, Failure> {
         let mark = file::mark_of(&self.file)?;
         if mark != self.mark && Some(mark) != self.tried {
-            return Err("something else has written to it: move it away, and the cache will write a new file".into());
+            return Err("the file was modified from outside this cache: move it away, and the cache will write a new file".into());
         }
         if self.tried.take() == Some(mark) {
             self.owed.clear();
@@ -101,7 +101,7 @@ impl Saves {
         match self.file.is_in_place()? {
             Some(true) => return Ok(()),
             Some(false) => {
-                let why = "it was replaced by another file: move that file away, and the cache will write a new one";
+                let why = "the cache's file was replaced by another file: move that file away, and the cache will write a new one";
                 return Err(why.into());
             }
             None => {}

@@ -262,7 +262,7 @@ impl State {
         if let Some((from, body)) = unread {
             let message = Message { number: PART, is_required: true, body: &body };
             if self.read_part(now, &from, &message, outbox).is_none() {
-                outbox.push(Output::refusal(&from, &message, "it is malformed"));
+                outbox.push(Output::refusal(&from, &message, "the message is malformed"));
             }
         } else if self.copies.copying.as_ref().is_some_and(|copying| copying.retry_at <= now) {
             self.ask_for_copy(now, outbox);

@@ -194,7 +194,7 @@ impl State {
         let peer = self.peers.get_mut(from)?;
         let is_relay = replica.inflow.relay() == Some(from);
         if place == self.me {
-            let why = "it relays this node's own operations back to this node";
+            let why = "the peer sent this node's own cache writes back to this node";
             outbox.push(Output::refusal(from, &Message { is_required: false, ..*message }, why));
         }
         // A relay may go on for a moment after it was told to stop.

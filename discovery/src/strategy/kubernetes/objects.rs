@@ -128,8 +128,9 @@ impl Objects {
 
     /// Notes what a line of a watch says; whether the places may have changed.
     pub(super) fn apply(&mut self, line: &[u8]) -> Result<bool, DiscoveryError> {
-        let event = serde_json::from_slice(line)
-            .map_err(|error| DiscoveryError(format!("cannot parse a watch event: {error}")))?;
+        let event = serde_json::from_slice(line).map_err(|error| {
+            DiscoveryError(format!("cannot parse a Kubernetes watch event: {error}"))
+        })?;
         let (object, is_there) = match event {
             Event::Added(object) | Event::Modified(object) => (object, true),
             Event::Deleted(object) => (object, false),
@@ -198,7 +199,7 @@ impl Hosts {
             let names = all.iter().filter_map(|port| port.name.as_deref()).collect::<Vec<_>>();
             let has = if names.is_empty() { "no port".into() } else { names.join(", ") };
             DiscoveryError(format!(
-                "the service has {has}: name one of its ports {PORT_NAME:?}, or write `kubernetes:NAME:PORT`"
+                "cannot choose a port of the service (it has {has}): name one of its ports {PORT_NAME:?}, or write `kubernetes:NAME:PORT`"
             ))
         })
     }

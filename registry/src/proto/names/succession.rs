@@ -35,7 +35,7 @@ impl State {
     pub fn hand_on(&mut self, name: &Key, values: Vec<Value>) {
         self.hand_on_unbounded(name, values);
         while let Some(oldest) = self.handoffs.surplus() {
-            self.drop_values(&oldest, "too many values are waiting for a successor");
+            self.drop_values(&oldest, "too many handoff states are waiting for a successor");
         }
     }
 
@@ -144,7 +144,11 @@ impl State {
             }
             Input::Received { from, message } if message.number == VALUES => {
                 let Some((values, _)) = message.read() else {
-                    outbox.push(Output::refusal(from, message, "its values are malformed"));
+                    outbox.push(Output::refusal(
+                        from,
+                        message,
+                        "the handoff state in the message is malformed",
+                    ));
                     return true;
                 };
                 let (names, me) = (&self.names, self.facts.me().instance());

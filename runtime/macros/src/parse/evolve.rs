@@ -27,8 +27,8 @@ pub(super) fn take_evolve(item: &mut ImplItemFn) -> Result<Option<Evolve>> {
     let Some(attribute) = found else {
         return Ok(None);
     };
-    let help = "#[evolve] says how many arguments every version of the method has: #[evolve(2)]; \
-                without a number, all that it has now";
+    let help = "expected #[evolve] or #[evolve(N)], where N is the number of arguments that all \
+                versions of the method share; without N, all current arguments are shared";
     let fixed = match &attribute.meta {
         Meta::Path(_) => None,
         Meta::List(_) => {
@@ -44,7 +44,7 @@ pub(super) fn check_evolve(evolve: Option<&Evolve>, mark: Option<Mark>) -> Resul
     match (evolve, mark) {
         (None, _) | (Some(_), Some(Mark::Cast | Mark::Call)) => Ok(()),
         (Some((_, span)), Some(Mark::Info) | None) => {
-            Err(Error::new(*span, "#[evolve] stands on a #[cast] or #[call] method"))
+            Err(Error::new(*span, "#[evolve] must be placed on a #[cast] or #[call] method"))
         }
     }
 }
@@ -57,8 +57,9 @@ pub(super) fn evolves((fixed, span): Evolve, function: &Function) -> Result<Evol
         Some(literal) => literal.base10_parse()?,
     };
     if fixed > arguments {
-        let help =
-            format!("it has {arguments} arguments, and cannot have {fixed} in every version");
+        let help = format!(
+            "the number in #[evolve({fixed})] must not exceed the method's number of arguments, which is {arguments}"
+        );
         return Err(Error::new(span, help));
     }
     Ok(Evolves { fixed })

@@ -16,7 +16,7 @@ pub(super) struct Guard(pub(super) Option<Ident>);
 
 impl Parse for Guard {
     fn parse(input: ParseStream<'_>) -> Result<Self> {
-        let help = "a #[cast] or #[call] may have a guard: #[cast(when = is_open)], \
+        let help = "the only option of #[cast] and #[call] is a guard: #[cast(when = is_open)], \
                     with fn is_open(&self) -> bool";
         let option: Ident = input.parse().map_err(|e| Error::new(e.span(), help))?;
         if option != "when" {
@@ -43,7 +43,7 @@ pub(super) fn take_mark(item: &mut ImplItemFn) -> Result<Option<(Mark, Guard)>> 
         return Ok(None);
     };
     if let Some((_, second)) = marks.next() {
-        let help = "a method is one of #[cast], #[call] and #[info]";
+        let help = "a method must have only one of #[cast], #[call] and #[info]";
         return Err(Error::new(second.span(), help));
     }
     let guard = match &attribute.meta {

@@ -156,7 +156,9 @@ impl ReplySlot for SpawnSlot {
         let error = match answer {
             Err(CallError::NoConnection(node)) => SpawnError::NoConnection(node),
             Err(error) => SpawnError::InitFailed(ExitReason::error(error)),
-            Ok(_) => SpawnError::InitFailed(ExitReason::error("a call was answered")),
+            Ok(_) => SpawnError::InitFailed(ExitReason::error(
+                "the peer replied to the spawn request as if it were a call",
+            )),
         };
         self.spawned(source, Err(error))
     }

@@ -175,13 +175,11 @@ pub enum SpecError {
     #[error("the supervisor has more than {0} children: raise `max_children`")]
     MaxChildren(usize),
     /// A child is significant, and the supervisor's auto-shutdown is `Never`.
-    #[error(
-        "the child {0:?} is significant, but its supervisor never shuts down automatically: set `auto_shutdown`"
-    )]
+    #[error("the child {0:?} is marked `significant`, so its supervisor must set `auto_shutdown`")]
     SignificantUnderNever(String),
     /// A permanent child cannot be significant: it never ends for good.
     #[error(
-        "the child {0:?} is significant, so it must be transient or temporary instead of permanent"
+        "the child {0:?} is marked `significant`, so it must be transient or temporary instead of permanent"
     )]
     SignificantPermanent(String),
     /// Its backoff has a zero base, a maximum below the base, or a jitter outside of 0 to 1.

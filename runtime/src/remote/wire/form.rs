@@ -35,7 +35,7 @@ pub const NAMED_FORM: Form = 1;
 const VARIANT_BITS: u32 = 40;
 
 /// Why a value was refused by the bound on the stack.
-const TOO_DEEP: &str = "it is nested too deeply";
+const TOO_DEEP: &str = "the value is nested too deeply";
 
 /// A value in postcard.
 pub(crate) struct Positional {
@@ -138,7 +138,7 @@ pub(crate) fn encode<T: Serialize + ?Sized>(value: &T) -> Result<Positional, Str
         Ok(Ok(())) => {}
         Ok(Err(refused)) if refused.is(&SerializeBufferFull) => return Err(TOO_DEEP.to_owned()),
         Ok(Err(refused)) => return Err(refused.to_string()),
-        Err(reason) => return Err(format!("its `Serialize` panicked: {reason}")),
+        Err(reason) => return Err(format!("the type's `Serialize` panicked: {reason}")),
     }
     let Structure { kinds, variants } = encoder.notes;
     let kinds = kinds.bits() << VARIANT_BITS;
@@ -158,9 +158,8 @@ pub fn decode_kept<T: DeserializeOwned>(bytes: &[u8], form: Form) -> Result<T, S
     let type_name = std::any::type_name::<T>();
     match form {
         0 => decode(bytes).map_err(|error| error.to_string()),
-        NAMED_FORM => {
-            named::decode(bytes).map_err(|why| format!("it cannot be read as `{type_name}`: {why}"))
-        }
+        NAMED_FORM => named::decode(bytes)
+            .map_err(|why| format!("the value cannot be read as `{type_name}`: {why}")),
         _ => variants::read_checked(form, type_name, |pass| read(bytes, form, pass))
             .map_err(|refused| explain(type_name, &refused)),
     }
@@ -180,11 +179,12 @@ fn read<T: DeserializeOwned>(bytes: &[u8], form: Form, pass: &mut Pass) -> Resul
 #[cold]
 fn explain(type_name: &str, refused: &Refused) -> String {
     if refused.is(&DeserializeBadEncoding) {
-        return format!("it cannot be read as `{type_name}`: {TOO_DEEP}");
+        return format!("the value cannot be read as `{type_name}`: {TOO_DEEP}");
     }
     format!(
-        "it cannot be read as `{type_name}`: {refused}; it was stored without the names of its fields \
-         and variants, which `named_values()` on the node builder adds to later writes"
+        "the value cannot be read as `{type_name}`: {refused}; it was stored without field and \
+         variant names: call `named_values()` on the node builder so that future writes include \
+         them"
     )
 }
 

@@ -63,7 +63,7 @@ impl<'de> Deserialize<'de> for MethodRef {
             type Value = MethodRef;
 
             fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-                f.write_str("a place in the list of methods, or 0 and a key")
+                f.write_str("a method's position in the method list, or 0 followed by a method key")
             }
 
             fn visit_seq<A: SeqAccess<'de>>(self, mut parts: A) -> Result<MethodRef, A::Error> {

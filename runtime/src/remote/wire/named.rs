@@ -32,7 +32,7 @@ pub(crate) fn encode<T: Serialize + ?Sized>(value: &T) -> Result<Named, String> 
         scan::check(&bytes)?;
         Ok(Named { bytes, loses_some })
     });
-    encoded.unwrap_or_else(|reason| Err(format!("its `Serialize` panicked: {reason}")))
+    encoded.unwrap_or_else(|reason| Err(format!("the type's `Serialize` panicked: {reason}")))
 }
 
 /// Encodes a value whose depth is known to be within the limit.
@@ -56,7 +56,7 @@ pub(crate) fn check_complete<T: DeserializeOwned>(bytes: &[u8]) -> Result<(), St
 }
 
 fn too_deep() -> String {
-    format!("it is nested too deeply: the limit is {DEPTH_MAX} levels")
+    format!("the value is nested too deeply: the limit is {DEPTH_MAX} levels")
 }
 
 #[cfg(test)]

@@ -26,8 +26,9 @@ impl Refused {
     #[cold]
     pub(crate) fn any() -> Self {
         Self::new(
-            "its `Deserialize` calls `deserialize_any`, which needs a self-describing format; avoid \
-             `#[serde(untagged)]`, `#[serde(tag = \"..\")]` and `serde_json::Value`",
+            "the type's `Deserialize` calls `deserialize_any`, which needs a self-describing \
+             format; avoid `#[serde(untagged)]`, `#[serde(tag = \"..\")]` and \
+             `serde_json::Value`",
         )
     }
 

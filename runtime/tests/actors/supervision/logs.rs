@@ -86,7 +86,7 @@ async fn a_drop_that_panics_is_logged() {
     assert_one(
         &listener,
         "WARN",
-        "caught a panic while dropping a child's arguments or its handed-over state",
+        "caught a panic while dropping a child's arguments or the state kept for its restart",
         &fields,
     );
 }

@@ -19,7 +19,7 @@ struct Probe {
 
 impl io::Write for Probe {
     fn write(&mut self, line: &[u8]) -> io::Result<usize> {
-        if String::from_utf8_lossy(line).contains("node found") {
+        if String::from_utf8_lossy(line).contains("discovery found a node") {
             let node = self.node.lock().unwrap().clone().unwrap();
             let poll = pin!(node.ready()).poll(&mut Context::from_waker(Waker::noop()));
             self.answers.lock().unwrap().push(poll.is_ready());

@@ -57,7 +57,8 @@ impl Proxy {
                 }
             }
         };
-        let failed = |why: String| DialError::Handshake(format!("the proxy: {why}"));
+        let failed =
+            |why: String| DialError::Handshake(format!("cannot connect through the proxy: {why}"));
         let answer = answer.await.map_err(|error| failed(error.to_string()))?;
         check(&answer).map_err(failed)
     }
@@ -82,7 +83,7 @@ pub(super) fn check(answer: &[u8]) -> Result<(), String> {
     let is_http = words.next().is_some_and(|version| version.starts_with("HTTP/1."));
     match words.next() {
         Some(status) if is_http && status.len() == 3 && status.starts_with('2') => Ok(()),
-        Some(_) | None => Err(format!("it answered {first:?}")),
+        Some(_) | None => Err(format!("the proxy answered {first:?}")),
     }
 }
 
@@ -91,7 +92,10 @@ pub(super) async fn answer(stream: &mut (impl AsyncRead + Unpin)) -> io::Result<
     let mut answer = Vec::new();
     while !answer.ends_with(b"\r\n\r\n") {
         if answer.len() == PROXY_ANSWER_BYTES_MAX {
-            return Err(io::Error::new(io::ErrorKind::InvalidData, "its response is too long"));
+            return Err(io::Error::new(
+                io::ErrorKind::InvalidData,
+                "the HTTP response is too long",
+            ));
         }
         answer.push(stream.read_u8().await?);
     }

@@ -17,7 +17,7 @@ pub(super) struct Url {
 impl Url {
     /// Parses `ws://host:port/path?query`; everything after the host may be left out.
     pub(super) fn parse(address: &str) -> Result<Self, String> {
-        let form = "it must have the form ws://host:port/path or wss://host:port/path";
+        let form = "the address must have the form ws://host:port/path or wss://host:port/path";
         let (scheme, rest) = address.split_once("://").ok_or(form)?;
         let (is_secure, port) = match scheme {
             "ws" => (false, "80"),
@@ -26,7 +26,7 @@ impl Url {
         };
         let (authority, path) = rest.split_at(rest.find(['/', '?']).unwrap_or(rest.len()));
         if authority.contains('@') || rest.contains('#') {
-            return Err("it must not contain a user name, password or fragment".to_owned());
+            return Err("the address must not contain a user name, password or fragment".to_owned());
         }
         let has_port = authority.contains(':') && !authority.ends_with(']');
         let place = match has_port {

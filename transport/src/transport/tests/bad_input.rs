@@ -87,15 +87,23 @@ async fn bytes_that_break_the_protocol_end_their_session_only() {
         ("unknown frame kind 77", 1, unknown),
         ("received frame 1, but expected frame 0", 1, envelopes(1, &[b"x"])),
         ("received frame 0, but expected frame 1", 1, envelope().repeat(2)),
-        ("an envelope that ends outside of its frame", 1, frame(0, FrameKind::Envelopes, &[2, 7])),
         (
-            "an envelope that ends outside of its frame",
+            "received a message that extends past the end of its frame",
+            1,
+            frame(0, FrameKind::Envelopes, &[2, 7]),
+        ),
+        (
+            "received a message that extends past the end of its frame",
             1,
             frame(0, FrameKind::Envelopes, &[0xff; 9]),
         ),
-        ("Envelopes on lane 0", 0, envelope()),
-        ("Envelopes on lane 2", 2, envelope()),
-        ("Fragment on lane 1", 1, fragment(0, 0, Some(1), b"x")),
+        ("frame type Envelopes is not allowed on connection 0 of the session", 0, envelope()),
+        ("frame type Envelopes is not allowed on connection 2 of the session", 2, envelope()),
+        (
+            "frame type Fragment is not allowed on connection 1 of the session",
+            1,
+            fragment(0, 0, Some(1), b"x"),
+        ),
         ("Hit the end of buffer, expected more data", 2, frame(0, FrameKind::Fragment, b"")),
         ("a fragment of message 0 is out of order", 2, fragment(0, 0, None, b"x")),
         (
@@ -103,18 +111,38 @@ async fn bytes_that_break_the_protocol_end_their_session_only() {
             2,
             fragment(0, 0, Some(u32::MAX), b"x"),
         ),
-        ("a fragment of message 0 does not fit", 2, fragment(0, 0, Some(1), b"xx")),
-        ("Delivered on lane 1", 1, frame(0, FrameKind::Delivered, &[0])),
-        ("message 0 was never sent", 0, frame(0, FrameKind::Delivered, &[0])),
-        ("a heartbeat with a body", 0, frame(0, FrameKind::Heartbeat, b"x")),
-        ("Idle on lane 1", 1, frame(0, FrameKind::Idle, &[2])),
-        ("the peer tried to close the session out of turn", 0, frame(0, FrameKind::Idle, &[2])),
+        (
+            "a fragment of message 0 is empty, or longer than the rest of the message",
+            2,
+            fragment(0, 0, Some(1), b"xx"),
+        ),
+        (
+            "frame type Delivered is not allowed on connection 1 of the session",
+            1,
+            frame(0, FrameKind::Delivered, &[0]),
+        ),
+        (
+            "the peer acknowledged message 0, which this node never sent",
+            0,
+            frame(0, FrameKind::Delivered, &[0]),
+        ),
+        ("received a heartbeat frame that is not empty", 0, frame(0, FrameKind::Heartbeat, b"x")),
+        (
+            "frame type Idle is not allowed on connection 1 of the session",
+            1,
+            frame(0, FrameKind::Idle, &[2]),
+        ),
+        (
+            "the peer sent an unexpected message while negotiating the close of an idle session",
+            0,
+            frame(0, FrameKind::Idle, &[2]),
+        ),
         (
             "the peer closed a session as idle while it was in use",
             0,
             frame(0, FrameKind::Goodbye, &[2]),
         ),
-        ("a goodbye that cannot be decoded", 0, frame(0, FrameKind::Goodbye, b"\xff")),
+        ("cannot decode the peer's close message", 0, frame(0, FrameKind::Goodbye, b"\xff")),
     ];
     for net in Net::all() {
         let (a, b) = bystanders(&net).await;
@@ -168,7 +196,7 @@ async fn wrong_cookie_is_refused_at_both_ends() {
         let Err(ConnectError::HandshakeFailed { why, .. }) = refused else {
             panic!("{refused:?}");
         };
-        assert_eq!(why, "refused: the cookies differ");
+        assert_eq!(why, "the peer refused: the cookies differ");
         a.talks_to(&b, "undisturbed").await;
         assert_eq!(a.infos().len(), 1);
     }

@@ -61,7 +61,7 @@ fn the_oldest_values_are_dropped_when_too_many_wait() {
     };
     assert_eq!(hand_on("older", vec![mebibyte.clone(); 2]), []);
     assert_eq!(hand_on("newer", vec![mebibyte; len - 2]), []);
-    let why = "too many values are waiting for a successor";
+    let why = "too many handoff states are waiting for a successor";
     let dropped = News::Dropped { name: Key::of("older"), count: 2, why };
     assert_eq!(hand_on("last", vec![value("")]), [dropped]);
     let left = names.facts().own().range(..).map(|((_, name), _)| name.as_str());

@@ -28,7 +28,7 @@ impl<'de> Reader<'de> {
         if self.from.finalize()?.is_empty() {
             Ok(self.kinds)
         } else {
-            Err(Refused::new("the stored value has more parts than this type"))
+            Err(Refused::new("the stored value has more data than this type reads"))
         }
     }
 }

@@ -282,8 +282,8 @@ fn check(pass: Pass, type_name: &'static str, read: &dyn Fn(&mut Pass)) -> Resul
             Ok(())
         }
         (Stored::Strict { .. } | Stored::Tolerant { .. }, _) => Err(Refused::new(
-            "a stored variant would be read as another one, since variants were inserted, removed, \
-             reordered, or renamed without `#[serde(alias)]`",
+            "a stored enum variant would be read as another one, because variants were inserted, \
+             removed, reordered, or renamed without `#[serde(alias)]`",
         )),
     }
 }
