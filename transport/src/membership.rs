@@ -17,7 +17,6 @@ use tokio::sync::{Notify, watch};
 use tokio::time::sleep;
 
 use crate::cookie::Cookie;
-use crate::greet;
 use crate::hub::Hub;
 use crate::pipe::is_unspecified;
 use crate::pipe::tcp::check;

@@ -58,7 +58,8 @@ pub(crate) fn run_once(seed: u64, limits: Limits, test: &Test<'_>) -> Outcome {
         Ok(runtime) => runtime,
         Err(error) => panic!("cannot start a tokio runtime: {error}"),
     };
-    let entered = runtime.enter();
+    let handle = runtime.handle().clone();
+    let entered = handle.enter();
     let mut random = random::of_seed(seed);
     let scheduler = Scheduler::new(random::fork(&mut random), limits.polls_per_instant);
     let world = World::new(seed, random, Arc::clone(&scheduler));

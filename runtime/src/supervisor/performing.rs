@@ -10,7 +10,6 @@ use super::child::ChildSpec;
 use super::reports::Report;
 use super::{Asker, Supervisor, tell};
 use crate::actor::context::Cx;
-use crate::node::Node;
 use crate::node::journal::Topic;
 use crate::node::timers::moment;
 use crate::proto::supervision::{ChildKey, EndCause, Input, Output, Request, RequestId, StopInput};

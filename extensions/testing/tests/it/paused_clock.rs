@@ -1,0 +1,27 @@
+//! Without a world, the tables and locks of one node work under tokio's paused clock.
+
+use starlings::prelude::*;
+use tokio::time::{sleep, timeout};
+
+use crate::shop::secs;
+
+#[tokio::test(start_paused = true)]
+async fn tables_with_a_real_file_take_writes() {
+    let folder = tempfile::tempdir().unwrap();
+    let tables = TablesConfig::alone().stored_in(folder.path().join("tables"));
+    let node = Node::builder("a@test").tables(tables).start().await.unwrap();
+    node.open_table::<u8, u8>("numbers").await.unwrap().put(&1, &1).await.unwrap();
+    node.shutdown().await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_listening_node_keeps_its_lock_and_loses_its_lease_on_time() {
+    let builder = Node::builder("a@test").cookie("the cookie of this test").port_mapper(None);
+    let node = builder.listen("127.0.0.1:0").tables(["a@test"]).start().await.unwrap();
+    let lock = node.lock(["kept"]).await.unwrap();
+    let lease = node.tables().lease(["leased"], secs(5)).await.unwrap();
+    timeout(secs(7), lease.lost()).await.unwrap();
+    sleep(secs(60)).await;
+    assert!(lock.is_held());
+    node.shutdown().await;
+}

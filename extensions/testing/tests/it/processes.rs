@@ -1,0 +1,137 @@
+//! Pauses, crashes and restarts have their effects.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU32, Ordering};
+
+use starlings::prelude::*;
+use starlings::{DownReason, until};
+use starlings_testing::World;
+use tokio::time::{Instant, sleep};
+
+use crate::networks::{Ends, InboxMethods as _, inbox, next_down};
+use crate::shop::{DEADLINE, millis, plain, secs};
+
+/// Counts its `terminate` and its drop.
+struct Witness(Arc<AtomicU32>);
+
+#[actor(thread = true)]
+impl Witness {
+    fn init(count: Arc<AtomicU32>) -> Self {
+        Self(count)
+    }
+
+    fn terminate(&mut self, _reason: &ExitReason) {
+        self.0.fetch_add(1, Ordering::Relaxed);
+    }
+}
+
+impl Drop for Witness {
+    fn drop(&mut self) {
+        self.0.fetch_add(1, Ordering::Relaxed);
+    }
+}
+
+/// Counts once a second, in a task of the node.
+fn ticker(node: &Node) -> impl Fn() -> u32 + use<> {
+    let ticks = Arc::new(AtomicU32::new(0));
+    let counted = Arc::clone(&ticks);
+    node.task(async move {
+        loop {
+            sleep(secs(1)).await;
+            counted.fetch_add(1, Ordering::Relaxed);
+        }
+    });
+    move || ticks.load(Ordering::Relaxed)
+}
+
+#[test]
+fn a_paused_node_runs_nothing_and_continues_where_it_was() {
+    World::seeds(10).run(async |world| {
+        let [a, b] = world.start(["a", "b"], plain).await?;
+        let Ends { remote, .. } = inbox(&b, &a).await?;
+        let ticks = ticker(&b);
+        world.pause(&b);
+        let began = Instant::now();
+        let answer = world.spawn(async move { remote.numbers().await });
+        sleep(secs(2)).await;
+        assert_eq!(ticks(), 0);
+        assert_eq!(world.nodes().len(), 1);
+        world.resume(&b);
+        answer.await??;
+        assert!(began.elapsed() >= secs(2));
+        Ok(until(DEADLINE, async || ticks() > 0).await?)
+    });
+}
+
+#[test]
+fn a_crashed_node_runs_no_terminate_no_destructor_and_no_task() {
+    World::seeds(10).run(async |world| {
+        let [a, _b] = world.start(["a", "b"], plain).await?;
+        let count = Arc::new(AtomicU32::new(0));
+        a.spawn::<Witness>(Arc::clone(&count)).await?;
+        let ticks = ticker(&a);
+        world.crash(&a);
+        world.restart(&a).await?;
+        sleep(secs(30)).await;
+        assert_eq!((count.load(Ordering::Relaxed), ticks()), (0, 0));
+        Ok(())
+    });
+}
+
+#[test]
+fn peers_notice_a_kill_at_once_and_a_loss_of_power_by_silence() {
+    World::seeds(10).run(async |world| {
+        let [a, b, c] = world.start(["a", "b", "c"], plain).await?;
+        let (down, began) = (next_down(&a), Instant::now());
+        world.kill(&b);
+        assert_eq!(down.await, DownReason::Closed);
+        assert!(began.elapsed() < secs(2));
+
+        let down = next_down(&a);
+        world.power_off(&c);
+        assert_eq!(down.await, DownReason::HeartbeatTimeout);
+        Ok(())
+    });
+}
+
+#[test]
+fn a_restarted_node_is_a_new_incarnation_that_the_others_connect_to() {
+    World::seeds(10).run(async |world| {
+        let [a, mut b] = world.start(["a", "b"], plain).await?;
+        for _ in 0..3 {
+            let before = b.instance().incarnation;
+            world.crash(&b);
+            sleep(world.random(millis(0)..secs(10))).await;
+            b = world.restart(&b).await?;
+            assert!(b.instance().incarnation > before);
+            let Ends { remote, .. } = inbox(&b, &a).await?;
+            until(DEADLINE, async || remote.numbers().await.is_ok()).await?;
+        }
+        Ok(())
+    });
+}
+
+#[test]
+fn a_node_that_has_shut_down_starts_again_with_another_function() {
+    World::seeds(10).run(async |world| {
+        let [a, b] = world.start(["a", "b"], plain).await?;
+        let down = next_down(&a);
+        b.shutdown().await;
+        assert_eq!(down.await, DownReason::Shutdown);
+        let upgraded = async |builder: starlings::NodeBuilder| {
+            plain(builder.spawnable::<crate::networks::Inbox>()).await
+        };
+        let [b] = world.start(["b"], upgraded).await?;
+        a.on(b.name()).spawn::<crate::networks::Inbox>(()).await?;
+        Ok(())
+    });
+}
+
+#[test]
+fn reports_and_the_inspector_answer_across_nodes() {
+    World::seeds(3).run(async |world| {
+        let [a, b] = world.start(["a", "b"], plain).await?;
+        assert!(!a.on(b.name()).report("tree").await?.rows().is_empty());
+        Ok(())
+    });
+}

@@ -1,0 +1,250 @@
+//! The faults, and what an operator does. Several can be in effect at once.
+//!
+//! The operator keeps to the manual: a voter loses its rows only while all others have theirs.
+
+use std::time::Duration;
+
+use starlings::prelude::*;
+use starlings_testing::World;
+use tokio::task::JoinHandle;
+use tokio::time::{sleep, timeout};
+
+use crate::company::Company;
+use crate::plan::NODES_MAX;
+use crate::{Fallible, RECOVERY};
+
+/// A graceful shutdown that takes longer is stuck.
+const SHUTDOWN_MAX: Duration = Duration::from_secs(120);
+
+pub(crate) struct Faults {
+    world: World,
+    company: Company,
+    /// The tasks that resume or restart a node.
+    recoveries: Vec<JoinHandle<Fallible<()>>>,
+    /// The nodes that were ever started.
+    started: usize,
+    /// Whether this run has only operations that should lose nothing.
+    is_gentle: bool,
+    count: usize,
+}
+
+impl Faults {
+    pub(crate) fn new(world: World, company: Company) -> Self {
+        let is_gentle = world.random(0..6) == 0;
+        company.history.records().has_losses = !is_gentle;
+        Self {
+            started: company.plan.nodes,
+            world,
+            company,
+            recoveries: Vec::new(),
+            is_gentle,
+            count: 0,
+        }
+    }
+
+    pub(crate) const fn count(&self) -> usize {
+        self.count
+    }
+
+    pub(crate) async fn inject_for(&mut self, duration: Duration) -> Fallible<()> {
+        let end = self.world.elapsed() + duration;
+        while self.world.elapsed() < end {
+            sleep(self.up_to(8)).await;
+            let mut nodes = self.world.nodes();
+            if !nodes.is_empty() {
+                let node = nodes.remove(self.world.random(0..nodes.len()));
+                self.count += 1;
+                self.inject(node, &nodes).await?;
+            }
+        }
+        Ok(())
+    }
+
+    async fn inject(&mut self, node: Node, others: &[Node]) -> Fallible<()> {
+        match self.world.random(if self.is_gentle { 0..3 } else { 0..16 }) {
+            0 => self.rolling_restart().await?,
+            1 => self.scale_out().await?,
+            2 => self.scale_in(&node).await?,
+            3 => self.replace_disk(node.name()).await?,
+            4..6 => self.crash(node).await?,
+            6..8 => self.pause(node),
+            8 => self.world.slow_disk(&node, Duration::ZERO..=self.up_to(3)),
+            9..11 => self.world.heal(),
+            _ if others.is_empty() => {}
+            _ => self.break_network(&node, others),
+        }
+        Ok(())
+    }
+
+    fn break_network(&self, node: &Node, others: &[Node]) {
+        let other = &others[self.world.random(0..others.len())];
+        match self.world.random(0..6) {
+            0 => self.world.one_way(node, other),
+            1 => self.world.delay(node, other, Duration::ZERO..=self.up_to(2)),
+            2 => self.world.reset(node, other),
+            3 => self.world.partition(&[node], &[other]),
+            _ => {
+                let (with, against) =
+                    others.split_at(self.world.random(0..others.len().div_ceil(2)));
+                self.world.partition(
+                    &Vec::from_iter(with.iter().chain([node])),
+                    &Vec::from_iter(against),
+                );
+            }
+        }
+    }
+
+    fn pause(&mut self, node: Node) {
+        let (world, time) = (self.world.clone(), self.up_to(20));
+        world.pause(&node);
+        self.recoveries.push(self.world.spawn(async move {
+            sleep(time).await;
+            world.resume(&node);
+            Ok(())
+        }));
+    }
+
+    async fn crash(&mut self, mut node: Node) -> Fallible<()> {
+        if !self.company.plan.has_files && self.company.is_voter(&node) {
+            node = self.make_whole(node.name()).await?;
+            self.world.crash(&node);
+            sleep(self.up_to(15)).await;
+            self.world.restart(&node).await?;
+            return self.make_whole(node.name()).await.map(drop);
+        }
+        let is_during_write = self.world.random(0..3) == 0;
+        if !is_during_write
+            || timeout(self.up_to(2), self.world.crash_during_write(&node)).await.is_err()
+        {
+            self.world.crash(&node);
+        }
+        let (world, time) = (self.world.clone(), self.up_to(15));
+        self.recoveries.push(self.world.spawn(async move {
+            sleep(time).await;
+            restart_until_it_starts(&world, &node).await
+        }));
+        Ok(())
+    }
+
+    async fn replace_disk(&mut self, name: &NodeId) -> Fallible<()> {
+        if self.company.plan.voters < 3 {
+            return Ok(());
+        }
+        let node = self.make_whole(name).await?;
+        self.world.crash(&node);
+        self.world.wipe_disk(&node);
+        self.company.history.records().cached.was_wiped = true;
+        restart_until_it_starts(&self.world, &node).await?;
+        self.make_whole(name).await.map(drop)
+    }
+
+    /// Restarts each node as soon as the one before it is ready, as Kubernetes does.
+    async fn rolling_restart(&mut self) -> Fallible<()> {
+        let first = self.world.nodes().remove(0);
+        self.make_whole(first.name()).await?;
+        for node in self.world.nodes() {
+            self.shut_down(&node).await?;
+            sleep(self.up_to(2)).await;
+            restart_until_it_starts(&self.world, &node).await?;
+        }
+        Ok(())
+    }
+
+    async fn scale_out(&mut self) -> Fallible<()> {
+        if self.started < NODES_MAX {
+            self.repair().await?;
+            self.started += 1;
+            self.company.start(&self.world, self.started - 1..self.started).await?;
+        }
+        Ok(())
+    }
+
+    async fn scale_in(&mut self, node: &Node) -> Fallible<()> {
+        if !self.company.is_voter(node) {
+            // A node that is cut off could not pass on its cache's writes.
+            let node = self.make_whole(node.name()).await?;
+            self.shut_down(&node).await?;
+        }
+        Ok(())
+    }
+
+    async fn shut_down(&self, node: &Node) -> Fallible<()> {
+        self.world.note(format_args!("shut down {}", node.name()));
+        Ok(timeout(SHUTDOWN_MAX, node.shutdown())
+            .await
+            .map_err(|_| format!("the shutdown of {} is stuck", node.name()))?)
+    }
+
+    /// Heals the network, and waits until all nodes that were paused or crashed run again.
+    pub(crate) async fn repair(&mut self) -> Fallible<()> {
+        self.world.heal();
+        for recovery in self.recoveries.drain(..) {
+            timeout(2 * RECOVERY, recovery).await.map_err(|_| "a restart is stuck")???;
+        }
+        Ok(())
+    }
+
+    /// Repairs the cluster, waits until all voters have the rows, and returns the running node with this name.
+    async fn make_whole(&mut self, name: &NodeId) -> Fallible<Node> {
+        self.repair().await?;
+        let nodes = self.world.nodes();
+        for node in &nodes {
+            let whole = timeout(RECOVERY, node.tables().whole()).await;
+            whole.map_err(|_| {
+                format!("the voters do not recover: {:?}", node.tables().voters())
+            })??;
+        }
+        Ok(nodes
+            .into_iter()
+            .find(|node| node.name() == name)
+            .ok_or("a node has stopped by itself")?)
+    }
+
+    /// Stops all nodes at once, gracefully or not, and starts them again if they have files.
+    pub(crate) async fn restart_all(&mut self) -> Fallible<()> {
+        let nodes = self.world.nodes();
+        if self.company.plan.has_files && self.world.random(0..2) == 0 {
+            nodes.iter().for_each(|node| self.world.power_off(node));
+        } else {
+            self.world.note("shut down all nodes");
+            let shutdowns = nodes
+                .iter()
+                .cloned()
+                .map(|node| self.world.spawn(async move { node.shutdown().await }));
+            for shutdown in Vec::from_iter(shutdowns) {
+                timeout(SHUTDOWN_MAX, shutdown)
+                    .await
+                    .map_err(|_| "the shutdown of all nodes is stuck")??;
+            }
+        }
+        if self.company.plan.has_files {
+            for node in nodes {
+                let world = self.world.clone();
+                self.recoveries.push(
+                    self.world.spawn(async move { restart_until_it_starts(&world, &node).await }),
+                );
+            }
+            self.repair().await?;
+            sleep(RECOVERY / 2).await;
+        }
+        Ok(())
+    }
+
+    fn up_to(&self, seconds: u64) -> Duration {
+        Duration::from_millis(self.world.random(0..=seconds * 1000))
+    }
+}
+
+/// Like a service manager. The program does not start without a quorum, since its singleton loads its state in `init`.
+async fn restart_until_it_starts(world: &World, node: &Node) -> Fallible<()> {
+    loop {
+        match world.restart(node).await {
+            Ok(_) => return Ok(()),
+            Err(error) if error.is::<SpawnError>() => {
+                world.note(format_args!("{} did not start: {error}", node.name()))
+            }
+            Err(error) => return Err(error),
+        }
+        sleep(Duration::from_secs(1)).await;
+    }
+}

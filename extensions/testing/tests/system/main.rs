@@ -1,0 +1,91 @@
+//! The whole-system test: one program that uses all features together, under faults, judged from its clients' side.
+//!
+//! A seed draws a [`Plan`](plan::Plan): the size of the cluster, its settings and its load. Clients then run on all nodes
+//! while faults happen. When the faults have stopped, the answers that the clients got are compared with what the cluster
+//! holds. `docs/contributing/testing.md` says how to run more seeds, and how a new feature joins.
+
+#![allow(clippy::unwrap_used, clippy::indexing_slicing, reason = "a test fails by panicking")]
+
+mod accounts;
+mod bank;
+mod cached;
+mod company;
+mod faults;
+mod history;
+mod load;
+mod locks;
+mod plan;
+mod services;
+
+use std::error::Error;
+use std::time::Duration;
+
+use company::Company;
+use faults::Faults;
+use history::History;
+use plan::Plan;
+use starlings::Node;
+use starlings_testing::World;
+use tokio::time::sleep;
+
+type Fallible<T> = Result<T, Box<dyn Error>>;
+
+/// The seeds that run by default.
+const SEEDS: u64 = 8;
+
+/// How long the cluster may take to recover once the faults have stopped.
+const RECOVERY: Duration = Duration::from_secs(60);
+
+#[test]
+fn the_guarantees_hold_under_faults() {
+    let filter = tracing_subscriber::EnvFilter::builder()
+        .parse_lossy(std::env::var("RUST_LOG").unwrap_or_default());
+    let log = tracing_subscriber::fmt().with_env_filter(filter).without_time().with_test_writer();
+    let _log = tracing::subscriber::set_default(log.finish());
+    World::seeds(SEEDS).run(run);
+}
+
+async fn run(world: World) -> Fallible<()> {
+    let plan = Plan::draw(&world);
+    world.note(format_args!("{plan:?}"));
+    let company = Company { plan, history: History::default() };
+    company.start(&world, 0..plan.nodes).await?;
+    bank::open_accounts(&world.nodes()[0]).await?;
+
+    let load = world.spawn(load::generate(world.clone(), company.clone()));
+    let mut faults = Faults::new(world.clone(), company.clone());
+    faults.inject_for(plan.duration).await?;
+    load.abort();
+    faults.repair().await?;
+    sleep(RECOVERY).await;
+
+    world.note("check after the faults");
+    check(&world.nodes(), &company).await?;
+    faults.restart_all().await?;
+    if plan.has_files {
+        world.note("check after a restart of all nodes");
+        let nodes = world.nodes();
+        accounts::check(&nodes, &company.history).await?;
+        bank::check(&nodes, &company.history).await?;
+    }
+    println!(
+        "seed {}: {} nodes, {} faults, {}",
+        world.seed(),
+        plan.nodes,
+        faults.count(),
+        company.history.summary()
+    );
+    Ok(())
+}
+
+async fn check(nodes: &[Node], company: &Company) -> Fallible<()> {
+    let history = &company.history;
+    history.check_no_violation()?;
+    history.check_none_stuck(nodes)?;
+    accounts::check(nodes, history).await?;
+    bank::check(nodes, history).await?;
+    bank::check_watchers(nodes).await?;
+    locks::check(nodes, history).await?;
+    cached::check(nodes, history).await?;
+    services::check(nodes).await
+}
