@@ -354,7 +354,7 @@ impl Cache {
     ///
     /// # Errors
     /// The same as [`Cache::put`].
-    #[deprecated = "use `put_with_ttl`, or `put` in place of `None`"]
+    #[deprecated = "use `put_with_ttl`, or `put` for an entry that does not expire"]
     pub fn put_for<T: Serialize + ?Sized>(
         &self,
         key: &str,
@@ -444,7 +444,7 @@ impl Cache {
     ///
     /// # Errors
     /// `NotOpen`.
-    #[deprecated = "use `set_ttl`, or `clear_ttl` in place of `None`"]
+    #[deprecated = "use `set_ttl`, or `clear_ttl` to remove the expiry"]
     pub fn touch(&self, key: &str, ttl: Option<Duration>) -> Result<bool, CacheError> {
         self.put_again(key, ttl)
     }

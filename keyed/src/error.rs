@@ -10,7 +10,9 @@ use crate::proto::KIND_BYTES_MAX;
 #[non_exhaustive]
 pub enum KeyedError {
     /// The name of the kind is not valid: see [`Keyed::into_child`](crate::Keyed::into_child).
-    #[error("the name of a keyed actor kind must have 1 to {KIND_BYTES_MAX} bytes, and no slash")]
+    #[error(
+        "the name of a keyed actor kind must have 1 to {KIND_BYTES_MAX} bytes, and must not contain a slash"
+    )]
     BadKind,
     /// The key is empty, or too long.
     #[error(transparent)]

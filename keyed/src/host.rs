@@ -216,7 +216,7 @@ impl Host {
 
     #[info]
     fn overran(&mut self, overrun: Overrun, cx: &mut Cx<Self>) {
-        let why = "the actor's remaining messages are dropped, and the actor will be killed if it is still running after a second `shutdown` period";
+        let why = "the actor's remaining messages are dropped, and the actor will be killed unless it stops within one more `shutdown` period";
         self.troubles.note(Trouble::Overrun, 1, (Some(&overrun.0), &why), cx.node());
     }
 

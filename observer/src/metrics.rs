@@ -62,34 +62,34 @@ const METRICS: &[Metric] = metrics! {
     "starlings_actors_spawned_total" = "node" "spawned" Sum, "Actors that were started.";
     "starlings_actors_ended_total" = "node" "exited" Sum, "Actors that have exited, for any reason.";
     "starlings_actors_failed_total" = "totals" "count" Topic("failures"), "Actors that have exited abnormally.";
-    "starlings_actor_busy_seconds" = "types" "busy" Greatest, "The longest time that an actor has been busy with its current message.";
-    "starlings_child_events_total" = "totals" "count" Topic("children"), "Failures and restarts of children, and supervisors that gave up.";
-    "starlings_messages_handled_total" = "node" "messages" Sum, "Messages that actors have handled, counted in steps of 64.";
-    "starlings_messages_refused_total" = "node" "refused" Sum, "Casts from other nodes that could not be decoded or found a full mailbox.";
-    "starlings_messages_undeliverable_total" = "node" "undeliverable" Sum, "Casts from other nodes to actors that had exited.";
-    "starlings_mailbox_overflows_total" = "node" "overflows" Sum, "Messages that found a full mailbox.";
-    "starlings_calls_given_up_total" = "node" "given_up" Sum, "Calls that were skipped because their callers had given up.";
+    "starlings_actor_busy_seconds" = "types" "busy" Greatest, "The longest time that any actor has spent so far on the message that it is handling now.";
+    "starlings_child_events_total" = "totals" "count" Topic("children"), "Supervision events, by kind: a child failed, restarted or did not start, or a supervisor gave up.";
+    "starlings_messages_handled_total" = "node" "messages" Sum, "Messages that actors have handled. Each actor adds to this counter after every 64 messages, and when the actor exits.";
+    "starlings_messages_refused_total" = "node" "refused" Sum, "Casts from other nodes that were dropped because they could not be decoded or the mailbox was full.";
+    "starlings_messages_undeliverable_total" = "node" "undeliverable" Sum, "Casts from other nodes that were dropped because the receiving actor had exited.";
+    "starlings_mailbox_overflows_total" = "node" "overflows" Sum, "Messages that arrived when the receiver's mailbox was full.";
+    "starlings_calls_given_up_total" = "node" "given_up" Sum, "Calls that were not handled because the caller had already stopped waiting for the reply.";
     "starlings_mailbox_messages" = "types" "mailbox" By("type"), "Messages waiting in mailboxes.";
-    "starlings_mailbox_bytes" = "types" "bytes" Sum, "Size of the messages waiting in mailboxes, without the heap data of local messages.";
-    "starlings_mailbox_oldest_seconds" = "types" "oldest" Greatest, "How long the oldest message has waited.";
+    "starlings_mailbox_bytes" = "types" "bytes" Sum, "Size of the messages waiting in mailboxes. For messages sent on this node, heap allocations are not counted.";
+    "starlings_mailbox_oldest_seconds" = "types" "oldest" Greatest, "How long the oldest message in any mailbox has been waiting.";
     "starlings_peers" = "node" "peers" Sum, "Connected nodes that are not hidden.";
-    "starlings_session_events_total" = "totals" "count" Topic("sessions"), "Sessions that were opened, and sessions that ended, by reason.";
+    "starlings_session_events_total" = "totals" "count" Topic("sessions"), "Sessions with other nodes that were opened or closed. Closed sessions are counted by reason.";
     "starlings_connections_refused_total" = "node" "refused_connections" Sum, "Incoming connections that were rejected.";
     "starlings_sent_bytes_total" = "lanes" "sent" By("lane"), "Bytes that were written to other nodes.";
     "starlings_received_bytes_total" = "lanes" "received" By("lane"), "Bytes that were read from other nodes.";
     "starlings_sent_messages_total" = "lanes" "messages" By("lane"), "Messages, replies and signals sent to other nodes.";
     "starlings_queued_bytes" = "lanes" "queued" By("lane"), "Bytes waiting to be written to other nodes.";
     "starlings_answers_awaited" = "node" "awaited" Sum, "Calls, spawns and remote function calls that other nodes have not answered yet.";
-    "starlings_timers" = "node" "timers" Sum, "Timers that are set.";
-    "starlings_name_events_total" = "totals" "count" Topic("names"), "Cluster names that were taken, moved, or lost in a conflict.";
+    "starlings_timers" = "node" "timers" Sum, "Timers that are currently pending.";
+    "starlings_name_events_total" = "totals" "count" Topic("names"), "Cluster name events, by kind: a supervisor started a singleton, a name moved to another actor, or an actor lost a name conflict.";
     "starlings_service_facts" = "services" "own" By("service"), "Names, group memberships and cache entries that originate from this node.";
     "starlings_cache_entries" = "caches" "entries" By("cache"), "Entries of a cache on this node.";
     "starlings_cache_bytes" = "caches" "bytes" By("cache"), "Size of a cache's keys and values on this node, plus 64 bytes per entry.";
     "starlings_table_rows" = "tables" "rows" By("table"), "Rows of a table on this node.";
     "starlings_table_bytes" = "tables" "bytes" By("table"), "Size of a table's keys and values on this node.";
-    "starlings_tables_leaders" = "voters" "leads" Sum, "1 while this node knows a leader of the tables, else 0.";
-    "starlings_tables_voters_down" = "voters" "votes" Unless("is_up"), "Voters of the tables that are disconnected or not participating.";
-    "starlings_tables_voters_missing" = "voters" "is_listed" Unless("votes"), "Nodes on the list of voters that do not vote.";
+    "starlings_tables_leaders" = "voters" "leads" Sum, "1 if this node knows the current leader of the tables' Raft group, otherwise 0.";
+    "starlings_tables_voters_down" = "voters" "votes" Unless("is_up"), "Voting members of the tables' Raft group that are disconnected from this node or not participating.";
+    "starlings_tables_voters_missing" = "voters" "is_listed" Unless("votes"), "Nodes that are configured as voters, but are not currently voting members of the Raft group.";
     "starlings_process_resident_memory_bytes" = "node" "resident" Sum, "Resident memory of the process.";
     "starlings_process_cpu_seconds_total" = "node" "cpu" Sum, "CPU time used by the process.";
     "starlings_uptime_seconds" = "node" "uptime" Sum, "Time since the node started.";
@@ -148,13 +148,20 @@ pub(crate) async fn text(answers: &Answers, health: &Health) -> String {
 
 impl Collector for Scrape {
     fn encode(&self, mut encoder: DescriptorEncoder<'_>) -> fmt::Result {
-        let help = "How long all of the program's threads have been blocked.";
+        let help = "How long all of the program's threads have been blocked at the same time.";
         let blocked = [(None, self.blocked.as_secs_f64())];
         put(&mut encoder, ("starlings_blocked_seconds", help), &blocked)?;
-        let help = "Reports that failed during this scrape, whose metrics are therefore missing.";
+        let help = "Internal reports that could not be collected for this scrape. The metrics based on those reports are missing.";
         put(&mut encoder, ("starlings_reports_failed", help), &[(None, self.failed.into())])?;
         let build = [(Some(("version", env!("CARGO_PKG_VERSION"))), 1.0)];
-        put(&mut encoder, ("starlings_build_info", "The release of Starlings."), &build)?;
+        put(
+            &mut encoder,
+            (
+                "starlings_build_info",
+                "Always 1. The version label is the Starlings release that this node runs.",
+            ),
+            &build,
+        )?;
         for metric in METRICS {
             let series = self.reports.get(metric.report).map(|report| metric.series(report));
             if let Some(series) = series.filter(|series| !series.is_empty()) {

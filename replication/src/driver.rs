@@ -87,7 +87,7 @@ pub trait Effects<M: Machine>: Send + Sync + fmt::Debug + Sized + 'static {
 /// This node does not run the service: it has not been started, or it was stopped.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "the cache, name registry, group scope or other replicated service that this operation needs is not running on this node: it was never started or has stopped"
+    "this operation needs a replicated service (such as a cache, the name registry or a group scope) that is not running on this node: the service was never started or has stopped"
 )]
 pub struct Closed;
 

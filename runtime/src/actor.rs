@@ -157,7 +157,7 @@ pub trait Actor: Sized + Send + 'static {
 #[diagnostic::on_unimplemented(
     message = "other nodes cannot send to `{Self}`",
     label = "this actor type has no name that identifies it to other nodes",
-    note = "give it one: `#[actor(name = \"shop.counter\")]`"
+    note = "give the actor type a name: `#[actor(name = \"shop.counter\")]`"
 )]
 pub trait Remote: Actor {
     /// Its stable name in the cluster. Choose it once; moving or renaming the type must not change it.

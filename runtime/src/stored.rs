@@ -232,7 +232,7 @@ impl Writer<'_> {
         // A program that migrates its state may ask for the new type only after the old one has failed.
         if self.is_first_warning() {
             tracing::warn!(node = %self.node.name(), kind = self.type_name,
-                "an actor saved its state as a type that none of its calls to `saved` can read: make sure that its next instance calls `saved` with this type");
+                "an actor saved its state as a type that none of its calls to `saved` can read: use the same type for `save` and `saved`, or the actor's next instance may be unable to load the state");
         }
         Ok((value.bytes, value.tolerant_form))
     }

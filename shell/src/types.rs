@@ -48,7 +48,7 @@ pub(crate) const TYPES: &[TypeHelp] = &[
     TypeHelp {
         name: "leader",
         args: "NAME",
-        about: "supervises a singleton counter with this cluster name, which keeps its value through state handoff",
+        about: "supervises a singleton counter with the cluster name NAME; the counter keeps its value through state handoff",
         methods: &[],
     },
     TypeHelp {

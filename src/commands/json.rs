@@ -29,7 +29,10 @@ pub(super) fn send<A: Remote>(
     typed: &Typed,
     timeout: Duration,
 ) -> BoxFuture<'static, Answer> {
-    let outcome = Err(Refusal::new("UnknownMethod", "the type was not written with #[actor]"));
+    let outcome = Err(Refusal::new(
+        "UnknownMethod",
+        "the shell cannot send to this actor, because its type was not defined with #[actor]",
+    ));
     let (pid, args) = (node.pid::<A>(&typed.pid), typed.args.iter());
     let mut sending = Sending { node, from, pid, typed, args, timeout, outcome };
     let method = A::methods().iter().position(|method| method.name == typed.method);
@@ -46,7 +49,7 @@ impl<A: Actor> Sending<'_, A> {
             let kind = if is_call { "call" } else { "cast" };
             return Err(Refusal::new(
                 "UnknownMethod",
-                format!("{method} is a {kind}: send it with `{kind}`"),
+                format!("{method} is a {kind} method: use the `{kind}` command"),
             ));
         }
         if self.args.len() > 0 {

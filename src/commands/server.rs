@@ -158,7 +158,10 @@ impl Commands {
             return Err(Refusal::new("UnknownType", why));
         };
         if !known.methods.contains(&method) {
-            let why = format!("a {name} has no such method; it has: {}", known.methods.join(", "));
+            let why = format!(
+                "the actor type {name} has no such method; its methods are: {}",
+                known.methods.join(", ")
+            );
             return Err(Refusal::new("UnknownMethod", why));
         }
         self.admit(node, from, &format!("{name} {method}"))?;

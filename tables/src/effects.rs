@@ -101,7 +101,7 @@ impl Effects<State> for Shared {
             }
             Event::Apart(peer) if state.list().is_empty() => {
                 tracing::warn!(node = %node.name(), %peer,
-                "this node and a peer each have their own tables: to share them, give each node `.tables([..])` with the names of the voters");
+                "this node and a peer each have their own tables: to share them, call `.tables([..])` on both node builders with the same list of voters");
             }
             Event::Apart(peer) => tracing::warn!(node = %node.name(), %peer,
                 "the peer does not share this node's tables: the two lists of voters have no node in common"),

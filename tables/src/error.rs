@@ -56,11 +56,14 @@ pub enum TableError {
     BadValue(String),
     /// A name is empty, too long or reserved, or has a control character.
     #[error(
-        "a name must have 1 to 255 bytes and no control character, and must not begin with `starlings.`"
+        "invalid name: it must have 1 to 255 bytes, contain no control characters, and not begin with `starlings.`"
     )]
     BadName,
     /// The table, or its index, has another kind of key.
-    #[error("wrong key type: the keys are {}, not {wanted}", Plain(stored))]
+    #[error(
+        "wrong key type: the stored keys are {}, but the caller expects {wanted}",
+        Plain(stored)
+    )]
     WrongKey {
         /// The kind that it has.
         stored: String,

@@ -265,7 +265,9 @@ impl Writer {
         let failure = self.file.save(&save).err().map(|why| why.to_string());
         let (node, path) = (cx.node().name(), self.file.path.display());
         match (std::mem::replace(&mut *self.file.failure.lock(), failure.clone()), &failure) {
-            (None, Some(why)) => tracing::error!(%node, %path, why, "the tables cannot be saved"),
+            (None, Some(why)) => {
+                tracing::error!(%node, %path, why, "the tables cannot be saved to their file; this node retries every second")
+            }
             (Some(_), None) => {
                 tracing::info!(%node, %path, "the tables can be saved to their file again")
             }

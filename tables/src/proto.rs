@@ -164,7 +164,7 @@ pub enum Halt {
 #[non_exhaustive]
 pub enum Cause {
     /// These nodes of the list are not connected, or do not run tables.
-    #[error("this node cannot reach the tables of {}", names(.0))]
+    #[error("these voters are not connected to this node, or do not run tables: {}", names(.0))]
     Missing(Vec<NodeId>),
     /// This node lists other voters.
     #[error("{0} has a different list of voters: give all nodes the same list")]

@@ -138,7 +138,8 @@ struct Batch {
 impl Rewrite<'_> {
     async fn run(&self, mut span: Span) -> Result<usize, TableError> {
         if !self.tables.node().has_named_values() {
-            let why = "rewriting needs `named_values()` on the node builder";
+            let why =
+                "to rewrite stored values, you must call `named_values()` on the node builder";
             return Err(TableError::BadValue(why.to_owned()));
         }
         self.tables.fresh_view().await?;

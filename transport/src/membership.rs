@@ -85,7 +85,9 @@ pub enum MembershipError {
     )]
     BadTimings,
     /// A text that is not an address.
-    #[error("{0:?} is not an address for gossip: it must be host:port, in 1 to 255 bytes")]
+    #[error(
+        "{0:?} is not a valid gossip address: it must have the form host:port, and at most 255 bytes"
+    )]
     BadAddress(String),
     /// The UDP port of this address cannot be bound.
     #[error("cannot bind the UDP port for gossip at {address:?}: {why}")]

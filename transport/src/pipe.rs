@@ -250,7 +250,7 @@ impl fmt::Debug for Connection {
 #[derive(Debug, thiserror::Error)]
 pub enum DialError {
     /// The text is not an address, or its host is not known.
-    #[error("the address cannot be resolved: {}", Plain(.0))]
+    #[error("cannot use the address: {}", Plain(.0))]
     BadAddress(String),
     /// Nothing answers at the address.
     #[error(transparent)]

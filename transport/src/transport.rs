@@ -51,7 +51,7 @@ pub enum StartError {
     BadVersion(u16),
     /// The heartbeat, or the silent period that follows from it, is zero or too long.
     #[error(
-        "invalid `heartbeat`: both the interval and the total time of the allowed missed heartbeats must be between 1 ms and 49 days"
+        "invalid `heartbeat`: the interval must be between 1 ms and 49 days, and so must the interval multiplied by the number of heartbeats that may be missed"
     )]
     BadHeartbeat,
     /// The system does not start threads.

@@ -244,7 +244,9 @@ pub enum Refusal {
     #[error("the two nodes already have a session")]
     AlreadyConnected,
     /// Both nodes dialled at the same moment, and the dial of the listener counts.
-    #[error("both nodes dialled at the same moment, and the other connection is used")]
+    #[error(
+        "both nodes connected to each other at the same moment, so this duplicate connection is not needed"
+    )]
     SimultaneousDial,
     /// The listener knows a later incarnation of the dialler.
     #[error(

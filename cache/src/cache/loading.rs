@@ -161,7 +161,7 @@ impl Cache {
     ///
     /// # Errors
     /// Any [`LoadError`].
-    #[deprecated = "use `get_or_load_for`, or `get_or_load` in place of `None`"]
+    #[deprecated = "use `get_or_load_for`, or `get_or_load` for an entry that does not expire"]
     pub async fn get_with<T, E>(
         &self,
         key: &str,

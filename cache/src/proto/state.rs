@@ -113,7 +113,7 @@ pub enum PutError {
     )]
     Full,
     /// What this node has counted would leave the range of `i64`.
-    #[error("this node's share of the counter would overflow an `i64`")]
+    #[error("the total that this node has added to the counter would overflow an `i64`")]
     CountTooLarge,
 }
 

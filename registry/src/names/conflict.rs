@@ -70,7 +70,7 @@ impl Policy {
 
     /// Carries it out, beside whatever calls this.
     pub(super) fn apply(self, node: &Node, name: Key, loser: AnyPid, winner: AnyPid) {
-        tracing::warn!(name = %Plain(&name), %loser, %winner, "name conflict lost: two actors had registered the same cluster name, and only `winner` keeps the name");
+        tracing::warn!(name = %Plain(&name), %loser, %winner, "name conflict lost: two actors had registered the same cluster name, and the actor logged as `winner` keeps the name");
         let why = format_args!("{winner} had registered the same name, and won the conflict");
         node.journal().note((Topic::Names, "Conflict"), &name, Some(&loser), &why);
         let reason =

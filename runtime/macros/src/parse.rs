@@ -157,8 +157,8 @@ fn info(item: &ImplItemFn) -> Result<Function> {
     if function.arguments().count() == 1 {
         return Ok(function);
     }
-    let help = "an #[info] method must take exactly one event, whose type selects the method: fn \
-                down(&mut self, down: Down) or (&mut self, down: Down, cx: &mut Cx<Self>)";
+    let help = "an #[info] method must take exactly one event argument, as in fn down(&mut self, \
+                down: Down), with or without cx: &mut Cx<Self>";
     Err(Error::new(function.ident.span(), help))
 }
 

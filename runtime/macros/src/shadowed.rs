@@ -31,7 +31,7 @@ fn warnings(infos: &[Function]) -> Option<TokenStream> {
         const _: fn() = || {
             struct __Events<A, B>([A; 0], [B; 0]);
             impl<A> __Events<A, A> {
-                #[deprecated = "this #[info] method never runs: an earlier one takes the same type"]
+                #[deprecated = "this #[info] method never runs: an earlier #[info] method handles the same event type"]
                 fn second_info(&self) {}
             }
             trait __Differ {

@@ -217,7 +217,7 @@ impl fmt::Debug for Info {
 pub fn unhandled_info(node: &Node, pid: &impl fmt::Display, info: &Info) {
     let (node, event) = (node.name(), info.type_name());
     if info.tells_of_failure() {
-        tracing::warn!(%node, %pid, ?info, "no handler for this event: the event reports a failure, which the actor will not notice; add an #[info] method for the event's type");
+        tracing::warn!(%node, %pid, ?info, "no handler for this event, so the actor will not notice the failure that the event reports: add an #[info] method for the event's type");
     } else if info.get::<TaskDone<()>>().is_none_or(|done| done.result.is_err()) {
         tracing::debug!(%node, %pid, event, "no handler for this event");
     }

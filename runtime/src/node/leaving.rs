@@ -161,7 +161,7 @@ impl Node {
         self.timeout(time / 4, self.peers_know()).await;
         self.0.stage.advance(Stage::Refusing);
         if self.timeout(time.saturating_sub(began.elapsed()), self.at_rest()).await.is_none() {
-            tracing::warn!(node = %self.name(), ?time, "stopping actors that have not finished their work: the time for draining has run out; raise `drain_within` to allow more");
+            tracing::warn!(node = %self.name(), ?time, "stopping actors that have not finished their work, because the drain timeout has expired: raise `drain_within` to give them more time");
         }
     }
 

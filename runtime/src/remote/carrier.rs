@@ -167,7 +167,7 @@ pub enum ConnectError {
     )]
     NoAddress(NodeId),
     /// The text is not an address, or cannot be resolved.
-    #[error("{address:?} is not an address: {}", Plain(why))]
+    #[error("cannot use the address {address:?}: {}", Plain(why))]
     BadAddress {
         /// The given text.
         address: String,
@@ -196,7 +196,7 @@ pub enum ConnectError {
     #[error("connecting to {0} took too long")]
     Timeout(NodeId),
     /// A node does not connect to itself.
-    #[error("cannot connect to {0}: it is this node")]
+    #[error("cannot connect to {0}: a node cannot connect to itself")]
     SelfConnect(NodeId),
     /// This node was started without a transport, or is shutting down.
     #[error("this node has no transport: it was started without a cookie, or is shutting down")]
@@ -213,7 +213,7 @@ pub enum ConnectError {
     )]
     NotAutomatic(NodeId),
     /// The program disconnected that node while the session was being established.
-    #[error("the program disconnected {0} while the connection was being established")]
+    #[error("connecting to {0} was cancelled, because this node called `disconnect` for that peer")]
     Disconnected(NodeId),
 }
 

@@ -20,9 +20,9 @@ use crate::remote::wire;
     message = "`{Self}` cannot be sent to other nodes",
     label = "the arguments and replies of a named actor or a remote function must be serializable",
     note = "if this is your own type, add `#[derive(serde::Serialize, serde::Deserialize)]`",
-    note = "keep values that work only on one node, such as a `TimerRef`, in the actor's state",
-    note = "`init` can take such a value if other nodes cannot spawn the actor: `#[actor(name = \"..\", spawnable = false)]`",
-    note = "if only its own node sends to the actor, remove its `name`"
+    note = "if the value works only on one node, as a `TimerRef` does, keep it in the actor's state instead of sending it",
+    note = "to pass such a value to `init`, turn off remote spawn for the actor: `#[actor(name = \"..\", spawnable = false)]`",
+    note = "if the actor never receives messages from other nodes, remove `name` from its `#[actor]` attribute"
 )]
 pub trait Travels: Sized + 'static {
     /// What it looks like, which is a part of the key of each method that has it.

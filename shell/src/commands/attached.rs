@@ -101,7 +101,7 @@ async fn with_certain_pid(session: &Session, mut words: Words<'_>) -> Result<Str
     let pid = session.pid_or_name(&mut words).await?;
     if typed.starts_with('<') && !typed.contains('#') && !session.pids.has_shown(&pid) {
         let why = format!(
-            "{pid} may be a different actor if its node has restarted: check it with `info {pid}` first"
+            "{pid} may now refer to a different actor if its node has restarted: run `info {pid}` first to confirm the actor"
         );
         return Err(Failure::new("NotSeen", why));
     }
@@ -206,7 +206,7 @@ pub(crate) async fn holder(
         None if names.total > names.rows.len() as u64 => Err(Failure::new(
             "TooMany",
             format!(
-                "too many names ({}) contain {name:?} to look it up: use the actor's pid instead",
+                "cannot look up the name, because too many names ({}) contain {name:?}: use the actor's pid instead",
                 names.total
             ),
         )),

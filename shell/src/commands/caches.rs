@@ -67,7 +67,8 @@ fn write(cache: &Cache, key: &str, value: &Value, ttl: Option<Duration>) -> Resu
         return Ok(cache.put_bytes(key.as_bytes(), value.to_string().as_bytes(), ttl)?);
     };
     let other_type = || {
-        let why = "the key has a value of another type, written by a program: remove it first";
+        let why =
+            "the key holds a value of another type, written by a program: remove the key first";
         Failure::new("BadValue", why)
     };
     // Only a value with names can be read without its type. It stays one, since it does not say which integer type it has.

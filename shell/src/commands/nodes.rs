@@ -108,7 +108,7 @@ pub(super) async fn ready(session: &mut Session, mut words: Words<'_>) -> Outcom
     let time = words.millis_or(READY_WAIT)?;
     let ready = tokio::time::timeout(time, session.node.ready()).await;
     ready.map_err(|_| {
-        Failure::new("Timeout", "the names, groups or cache entries of a node have not arrived: try again, or wait longer")
+        Failure::new("Timeout", "this node has not yet received the names, groups or cache entries of every peer: try again, or wait longer")
     })?;
     Ok(true.into())
 }

@@ -30,7 +30,7 @@ pub(crate) const COMMANDS: &[Command] = commands! {
     now nodes::disconnect: "disconnect" "NODE" "closes the session with a node";
     now nodes::discovery: "discovery" "" "shows what each --discover strategy has found, and its last error";
     later nodes::ready: "ready" "[MS]" "waits until this node has the names, groups and cache entries of all peers";
-    later nodes::monitor_nodes: "monitor-nodes" "" "subscribes to nodes connecting and disconnecting; read the events with flush";
+    later nodes::monitor_nodes: "monitor-nodes" "" "subscribes to nodes connecting and disconnecting; read the events with `flush`";
 
     ["Inspection"]
     later troubles::top: "top" "[NODE]" "samples for a second, and shows the stuck, backlogged and busiest actors";
@@ -49,78 +49,78 @@ pub(crate) const COMMANDS: &[Command] = commands! {
     later actors::send: "send" "PID TEXT" "sends text to a shell or a relay actor";
     later methods::cast: "cast" "PID|NAME METHOD ARGS…" "sends a message to an actor, without waiting for a reply";
     later methods::call: "call" "PID|NAME METHOD ARGS… [timeout MS]" "calls an actor and shows its reply";
-    later methods::run: "run" "NODE MS [timeout MS]" "runs a test function on a node, which sleeps for MS and returns where it ran";
+    later methods::run: "run" "NODE MS [timeout MS]" "runs a test function on NODE; the function sleeps for MS milliseconds and returns the node's name";
     later actors::flush: "flush" "" "shows and clears the messages and events in this shell's mailbox";
 
     ["Links, monitors and exits"]
-    later actors::link: "link" "PID" "links this shell to an actor; flush then shows the actor's exit as an Exit";
+    later actors::link: "link" "PID" "links this shell to an actor; when the actor exits, `flush` shows an Exit event";
     later actors::unlink: "unlink" "PID" "removes a link";
-    later actors::monitor: "monitor" "PID" "monitors an actor; flush then shows the actor's exit as a Down";
+    later actors::monitor: "monitor" "PID" "monitors an actor; when the actor exits, `flush` shows a Down event";
     later actors::demonitor: "demonitor" "REF" "cancels a monitor; returns false if the monitor was no longer active";
-    later actors::exit: "exit" "PID REASON" "sends an exit signal: Normal, Shutdown, Killed, kill, or any other text as an Error";
+    later actors::exit: "exit" "PID REASON" "sends an exit signal; REASON is Normal, Shutdown, Killed or kill, and any other text is sent as an Error";
     later actors::kill: "kill" "PID" "kills an actor";
 
     ["Names"]
     later names::register: "register" "NAME PID" "gives a local name to an actor on this node";
     now names::whereis: "whereis" "NAME" "shows the actor that has a local name";
-    now names::unregister: "unregister" "NAME" "removes a local name; returns false if it was not registered";
+    now names::unregister: "unregister" "NAME" "removes a local name; returns false if the name was not registered";
     now names::list: "names" "" "lists the local names and their actors";
-    later names::global_register: "global register" "NAME PID [strong]" "registers a cluster name; with strong, the name is granted by a quorum and the actor must be local";
+    later names::global_register: "global register" "NAME PID [strong]" "registers a cluster name; with `strong`, the name is granted by a quorum and the actor must be local";
     later names::global_whereis: "global whereis" "NAME" "shows the actor that has a cluster name";
     later names::global_unregister: "global unregister" "NAME" "removes a cluster name";
     now names::global_list: "global names" "" "lists the cluster names and their actors";
 
     ["Process groups"]
-    later groups::join: "group join" "GROUP [PID]" "adds a local actor to a group; by default, this shell";
-    later groups::leave: "group leave" "GROUP [PID]" "undoes one group join of an actor; by default, this shell";
+    later groups::join: "group join" "GROUP [PID]" "adds a local actor (by default, this shell) to a group";
+    later groups::leave: "group leave" "GROUP [PID]" "makes an actor (by default, this shell) leave a group; an actor that joined twice must leave twice";
     now groups::members: "group members" "GROUP" "lists the members on all connected nodes";
     now groups::local: "group local" "GROUP" "lists the members on this node";
     now groups::list: "group list" "" "lists the groups that have members";
-    now groups::monitor: "group monitor" "GROUP" "lists the members; flush then shows changes as Joined and Left";
-    now groups::pick: "group pick" "GROUP [KEY]" "picks a member: any member, or the one that KEY hashes to";
+    now groups::monitor: "group monitor" "GROUP" "lists and watches a group's members; `flush` shows later changes as Joined and Left events";
+    now groups::pick: "group pick" "GROUP [KEY]" "picks any one member of a group; with KEY, picks the member that KEY hashes to";
     now groups::send: "group send" "GROUP TEXT" "sends a text to every shell and relay actor in a group";
 
     ["Singletons and keyed actors"]
     later placed::placed: "placed" "[NAME]" "shows each singleton's owner and standbys, and each node's slots (shards) of keyed actors";
     later placed::spread: "spread" "[KIND]" "starts rebalancing the slots of keyed actors immediately";
-    later placed::open: "keyed open" "KIND" "hosts keyed counters of this kind on this node; a counter keeps its value when it moves to another node";
-    later placed::call: "keyed call" "KIND KEY METHOD ARGS…" "calls the counter of a key: add N, or get";
-    later placed::cast: "keyed cast" "KIND KEY METHOD ARGS…" "sends `add N` to the counter of a key, without waiting";
-    later placed::keep: "keyed keep" "KIND KEY" "keeps the counter of a key running, even when it is idle";
-    later placed::release: "keyed release" "KIND KEY" "undoes keyed keep, so that the counter can be passivated when idle";
+    later placed::open: "keyed open" "KIND" "hosts demo counters, one per key, on this node under the name KIND; a counter keeps its value when moved to another node";
+    later placed::call: "keyed call" "KIND KEY METHOD ARGS…" "calls the keyed counter for KEY; the methods are `add N` and `get`";
+    later placed::cast: "keyed cast" "KIND KEY METHOD ARGS…" "sends `add N` to the keyed counter for KEY, without waiting for a reply";
+    later placed::keep: "keyed keep" "KIND KEY" "keeps the keyed counter for KEY running, even when the counter is idle";
+    later placed::release: "keyed release" "KIND KEY" "undoes `keyed keep`, so that the counter can be passivated when idle";
 
     ["Caches"]
     later caches::open: "cache open" "CACHE [max N]" "opens a replica of a cache on this node, with at most N entries";
     later caches::ready: "cache ready" "CACHE [MS]" "waits until the entries of the other replicas have arrived";
-    later caches::put: "cache put" "CACHE KEY JSON [ttl MS] [consistency LEVEL]" "sets a key, and waits until LEVEL nodes have it: majority, all or a number";
-    now caches::new: "cache new" "CACHE KEY JSON" "sets a key only if it has no value; returns false if it has one";
+    later caches::put: "cache put" "CACHE KEY JSON [ttl MS] [consistency LEVEL]" "sets a key, and waits until LEVEL nodes have the write; LEVEL is local, majority, all or a number";
+    now caches::new: "cache new" "CACHE KEY JSON" "sets a key that does not exist yet; returns false if the key already exists";
     now caches::count: "cache count" "CACHE KEY N" "adds N to a counter, and shows its value";
     later caches::fill: "cache fill" "CACHE FROM TO" "fills a cache with test data: the keys FROM to TO, each with its number as the value";
     now caches::get: "cache get" "CACHE KEY" "reads a key from this node's replica";
-    now caches::del: "cache del" "CACHE KEY" "removes a key; returns false if it had no value";
+    now caches::del: "cache del" "CACHE KEY" "removes a key; returns false if the key did not exist";
     now caches::keys: "cache keys" "CACHE" "lists the keys";
     now caches::size: "cache size" "CACHE" "counts the keys";
     now caches::stats: "cache stats" "CACHE" "shows entries, hits and misses, and which replicas are behind";
-    now caches::watch: "cache watch" "CACHE [PREFIX]" "lists the entries; flush then shows changes as CacheChanged";
+    now caches::watch: "cache watch" "CACHE [PREFIX]" "lists and watches a cache's entries; `flush` shows later changes as CacheChanged events";
 
     ["Tables and locks"]
-    later tables::open: "table open" "TABLE" "opens a table and waits up to 5 s for its rows; other table commands open it implicitly";
-    later tables::put: "table put" "TABLE KEY JSON" "sets a key, and waits until a quorum of the voters has it";
-    later tables::get: "table get" "TABLE KEY [fresh]" "reads a key from this node's replica; with fresh, the read is linearizable";
-    later tables::del: "table del" "TABLE KEY" "removes a key; returns false if it had no value";
-    later tables::add: "table add" "TABLE KEY N" "adds N to a number in a transaction, and shows the sum";
-    later tables::range: "table range" "TABLE FROM TO [N]" "lists up to N rows (default 1000) from FROM to just before TO; an empty TO means no end";
-    later tables::watch: "table watch" "TABLE [FROM TO]" "lists the rows; flush then shows changes as TableChanged";
+    later tables::open: "table open" "TABLE" "opens a table and waits up to 5 s for its rows; other table commands open the table automatically";
+    later tables::put: "table put" "TABLE KEY JSON" "sets a key, and waits until a quorum of the voters has stored the write";
+    later tables::get: "table get" "TABLE KEY [fresh]" "reads a key from this node's replica; with `fresh`, the read is linearizable";
+    later tables::del: "table del" "TABLE KEY" "removes a key; returns false if the key did not exist";
+    later tables::add: "table add" "TABLE KEY N" "atomically adds N to the number stored under KEY, and shows the sum";
+    later tables::range: "table range" "TABLE FROM TO [N]" "lists up to N rows (default 1000) with FROM <= key < TO; an empty TO means no upper bound";
+    later tables::watch: "table watch" "TABLE [FROM TO]" "lists and watches a table's rows; `flush` shows later changes as TableChanged events";
     later tables::stats: "table stats" "TABLE" "shows the row count, the size, and the version of the last change";
-    later tables::reset: "table reset" "TABLE" "clears the key type of an empty table, so that it can be used with another";
-    later tables::lock: "lock" "KEY… [timeout MS]" "locks all of the keys atomically; the lock is held until unlock, or until this shell exits";
-    later tables::unlock: "unlock" "KEY…" "releases each lock that includes one of the keys; returns false if this shell holds none";
-    now tables::voters: "voters" "" "lists the replicas of the tables: which vote, which are up, and which leads";
+    later tables::reset: "table reset" "TABLE" "resets a table that has no rows or indexes, so that the table can be used with a different key type";
+    later tables::lock: "lock" "KEY… [timeout MS]" "locks all of the keys atomically; the lock is held until `unlock`, or until this shell exits";
+    later tables::unlock: "unlock" "KEY…" "releases each lock that includes one of the keys; returns false if this shell holds no such lock";
+    now tables::voters: "voters" "" "lists the nodes that replicate the tables, and shows whether each is a voter, is up, and is the leader";
     later tables::reform: "reform" "" "forms a new Raft group from this node's rows, after the quorum is permanently lost; can lose writes";
 
     ["Shell"]
     now control::help: "help" "[COMMAND]" "lists the commands, or explains one";
     later control::sleep: "sleep" "MS" "waits for MS milliseconds";
-    later control::wait: "await" "MS COMMAND == JSON" "repeats a command until it returns this value; fails after MS";
+    later control::wait: "await" "MS COMMAND == JSON" "repeats COMMAND until its result equals JSON; fails after MS milliseconds";
     now control::quit: "quit" "" "shuts this shell's node down gracefully";
 };

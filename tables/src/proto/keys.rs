@@ -42,8 +42,8 @@ pub trait TableKey: ToKey + Sized + Send + 'static {
 /// A key that is a text, or a tuple that begins with one. Rows can be found by the start of that text: see
 /// [`Table::starts_with`](crate::Table::starts_with). Implement it for a key type of your own that delegates to `String`.
 #[diagnostic::on_unimplemented(
-    message = "the keys `{Self}` do not begin with a `String`",
-    note = "`starts_with` needs keys that are a `String`, or tuples that begin with one; `prefix` finds tuples by their first parts"
+    message = "`starts_with` cannot search keys of type `{Self}`",
+    note = "the key type must be `String`, or a tuple whose first element is a `String`; to find tuple keys by their leading elements, use `prefix`"
 )]
 pub trait TextKey: TableKey {}
 

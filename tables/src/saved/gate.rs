@@ -61,7 +61,7 @@ impl Gate for Instance {
         }
         if self.is_replaced() {
             tracing::info!(node = %self.tables.node().name(), pid = %self.pid,
-                "an actor exits because another instance has taken over its saved state");
+                "stopping an actor because another instance has taken over its saved state");
         }
         let cleanup = self.tables.node().run(Arc::clone(&self).remove_unused_owner_row());
         Box::pin(async move {

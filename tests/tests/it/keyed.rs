@@ -461,7 +461,7 @@ async fn keys_kinds_and_settings_out_of_bounds_are_refused() {
         (log.carts().slots(0).into_child("carts"), "1 to 16384, not 0"),
         (log.carts().slots(16_385).into_child("carts"), "not 16385"),
         (log.carts().idle(Duration::ZERO).into_child("carts"), "`idle` must be at least 1s"),
-        (log.carts().into_child("a/b"), "no slash"),
+        (log.carts().into_child("a/b"), "must not contain a slash"),
         (log.carts().into_child("x".repeat(129)), "1 to 128 bytes"),
         (log.carts().into_child("carts"), "already runs keyed actors of this kind"),
     ];

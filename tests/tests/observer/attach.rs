@@ -21,7 +21,7 @@ fn the_methods_of_a_program_take_json_and_pids() {
         ("call prices get EUR [-1]", "amounts, of type alloc::vec::Vec<u32>, is invalid"),
         ("call prices get EUR [] 3", "too many arguments: get takes 2"),
         ("call prices work 1", "work is a cast"),
-        ("call prices set", "it has: get, ask, work, fail"),
+        ("call prices set", "its methods are: get, ask, work, fail"),
         ("call clerk begun", "UnknownType: the program has not registered the type shop.clerk"),
         ("call nobody get", "NoProc"),
         ("cast prices work 5000; call prices get EUR [] timeout 50", "Timeout"),

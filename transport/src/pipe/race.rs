@@ -33,7 +33,8 @@ where
 {
     candidates.sort_by_key(|candidate| Some(*candidate) != beside);
     let (mut waiting, mut under_way) = (VecDeque::from(candidates), JoinSet::new());
-    let mut last = DialError::BadAddress("the host has no address".to_owned());
+    let mut last =
+        DialError::BadAddress("the host name resolved to no usable IP address".to_owned());
     loop {
         if let Some(next) = waiting.pop_front() {
             under_way.spawn(connect(next));

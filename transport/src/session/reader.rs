@@ -155,7 +155,7 @@ impl<R: Receiver> Reader<R> {
         if let Some(after) = whole.after {
             if self.session.lane_kind(after.lane) != LaneKind::User {
                 return Err(format!(
-                    "received a large message that is ordered after connection {} of the session, which carries no actor messages",
+                    "received a large message that must wait for earlier messages on connection {} of the session, but that connection carries no actor messages",
                     after.lane
                 ));
             }

@@ -197,9 +197,9 @@ impl Hosts {
         let only = all.first().filter(|_| all.len() == 1);
         named.or(only).and_then(|port| port.port).ok_or_else(|| {
             let names = all.iter().filter_map(|port| port.name.as_deref()).collect::<Vec<_>>();
-            let has = if names.is_empty() { "no port".into() } else { names.join(", ") };
+            let has = if names.is_empty() { "none".into() } else { names.join(", ") };
             DiscoveryError(format!(
-                "cannot choose a port of the service (it has {has}): name one of its ports {PORT_NAME:?}, or write `kubernetes:NAME:PORT`"
+                "cannot choose a port of the service (its named TCP ports: {has}): name one of its ports {PORT_NAME:?}, or write `kubernetes:NAME:PORT`"
             ))
         })
     }

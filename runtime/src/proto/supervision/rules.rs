@@ -184,7 +184,7 @@ pub enum SpecError {
     SignificantPermanent(String),
     /// Its backoff has a zero base, a maximum below the base, or a jitter outside of 0 to 1.
     #[error(
-        "the backoff of the child {0:?} is invalid: the base must be above zero, the maximum at least the base, and the jitter 0 to 1"
+        "the backoff of the child {0:?} is invalid: the base must be above zero, the maximum must be at least the base, and the jitter must be between 0 and 1"
     )]
     BadBackoff(String),
     /// The child has a slot for handed-over state, and may run on another node, where it could not use the

@@ -76,9 +76,9 @@ impl Checks {
                 actor = self.name,
                 method,
                 r#type = shape.type_name,
-                "a change of this type may go unnoticed between builds: the schema check cannot \
-                 see past a tuple element whose `Deserialize` rejects all sample values; put \
-                 that element last, or use a struct with named fields"
+                "a change of this type may go unnoticed between builds: the `Deserialize` of one \
+                 tuple element rejects the schema check's sample values, so the elements after \
+                 it are not checked; put that element last, or use a struct with named fields"
             );
         }
         digest

@@ -34,7 +34,8 @@ impl Proxy {
     }
 
     pub(super) fn check(&self) -> Result<(), String> {
-        tcp::check(&self.address).map_err(|why| format!("the proxy {:?}: {why}", self.address))
+        tcp::check(&self.address)
+            .map_err(|why| format!("the proxy address {:?} is invalid: {why}", self.address))
     }
 
     /// Asks the proxy to connect to `place`, a `host:port`. After that, the stream leads there.

@@ -386,10 +386,11 @@ fn moved_variant(stored: Stored, found: &[Found]) -> Option<Refused> {
     found.iter().find_map(|variant| {
         let others = sum.wrapping_sub(own_term(variant));
         let mut names = variant.place.variants.iter();
-        let name = names.find(|name| stored.matches(others.wrapping_add(term(variant.weight, name))))?;
+        let name =
+            names.find(|name| stored.matches(others.wrapping_add(term(variant.weight, name))))?;
         Some(Refused::new(format_args!(
-            "`{}::{name}` would be read as another variant, since variants were inserted, removed or \
-             reordered, or one with `#[serde(skip)]` comes before it",
+            "`{}::{name}` would be read as another variant, since variants were inserted, \
+             removed or reordered, or an earlier variant has `#[serde(skip)]`",
             variant.place.enum_name
         )))
     })
