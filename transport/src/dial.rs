@@ -7,7 +7,7 @@ use starlings_runtime::{ConnectError, NodeId};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
-use crate::hub::{Asked, For, Hub, Outcome, Step, handshake_failed};
+use crate::hub::{Asked, For, Hub, Outcome, Step};
 use crate::receiver::Receiver;
 
 mod attempt;

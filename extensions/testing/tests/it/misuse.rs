@@ -126,7 +126,7 @@ fn impossible_starts_fail_with_their_reason() {
     });
     assert_says(one(), &["gossip needs a real UDP socket"], async |world| {
         let gossiping =
-            async |builder: NodeBuilder| builder.gossip(MembershipConfig::default()).start().await;
+            async |builder: NodeBuilder| builder.gossip(MembershipConfig::new(["127.0.0.1:1"])).start().await;
         world.start(["a"], gossiping).await.map(drop)
     });
 }
