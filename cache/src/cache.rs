@@ -106,7 +106,7 @@ pub enum CacheError {
     #[error(transparent)]
     Refused(#[from] PutError),
     /// The value does not encode, or what is stored is not of the type asked for.
-    #[error("cannot encode or decode the cache value: {}", Plain(.0))]
+    #[error("invalid cache value: {}", Plain(.0))]
     BadValue(String),
     /// The key of a group is refused. Caches do not give this.
     #[error(transparent)]
@@ -628,7 +628,7 @@ impl Cache {
         let key = key.as_bytes();
         let sum = self.apply(|state, now, outbox| state.count(now, key, change, ttl, outbox))??;
         sum.ok_or_else(|| {
-            CacheError::BadValue("the key holds a value that is not a counter".to_owned())
+            CacheError::BadValue("the key holds a value that is not a counter: remove the key first, or count under another key".to_owned())
         })
     }
 

@@ -11,7 +11,7 @@ use crate::proto::KIND_BYTES_MAX;
 pub enum KeyedError {
     /// The name of the kind is not valid: see [`Keyed::into_child`](crate::Keyed::into_child).
     #[error(
-        "the name of a keyed actor kind must have 1 to {KIND_BYTES_MAX} bytes, and must not contain a slash"
+        "the name of a keyed actor type must have 1 to {KIND_BYTES_MAX} bytes, and must not contain a slash"
     )]
     BadKind,
     /// The key is empty, or too long.
@@ -19,15 +19,15 @@ pub enum KeyedError {
     BadKey(#[from] KeyError),
     /// No connected node has declared the kind, or none has taken over the key in time.
     #[error(
-        "no reachable node hosts this key of the kind {0:?}: check that a connected node declares the kind"
+        "no reachable node hosts this key of the keyed actor type {0:?}: check that a connected node has a `Keyed` child with that name under a supervisor"
     )]
     Unavailable(String),
     /// Two nodes have declared the kind with different slots or actors, or the caller has named another actor.
-    #[error("this keyed actor kind is declared in two different ways: {}", Plain(.0))]
+    #[error("this keyed actor type must be declared the same way by all nodes and callers: {}", Plain(.0))]
     Mismatch(String),
     /// The node of the key runs as many actors of the kind as its `max_actors` allows.
     #[error(
-        "{0} has reached `max_actors` for this keyed actor kind: add nodes, or raise the limit"
+        "{0} has reached `max_actors` for this keyed actor type: add nodes, or raise the limit"
     )]
     Full(NodeId),
     /// The actor did not start. Messages to its key get this error for 1 s; the next one starts it again.

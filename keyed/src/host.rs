@@ -99,7 +99,7 @@ impl Host {
     async fn init(rules: Rules, cx: &mut Cx<Self>) -> Result<Self> {
         let refused = |why: &dyn std::fmt::Display| {
             ExitReason::error(format_args!(
-                "cannot start the keyed actor kind \"{}\": {why}",
+                "cannot start the keyed actor type \"{}\": {why}",
                 Plain(&rules.kind)
             ))
         };
@@ -216,7 +216,7 @@ impl Host {
 
     #[info]
     fn overran(&mut self, overrun: Overrun, cx: &mut Cx<Self>) {
-        let why = "the actor's remaining messages are dropped, and the actor will be killed unless it stops within one more `shutdown` period";
+        let why = "the actor's remaining messages are dropped, and the actor will be killed unless it stops within one more `shutdown` period: raise `shutdown` if the actor needs more time";
         self.troubles.note(Trouble::Overrun, 1, (Some(&overrun.0), &why), cx.node());
     }
 
@@ -269,7 +269,7 @@ impl Host {
     fn end_if_done(&mut self, cx: &Cx<Self>) {
         let [lives_len, ..] = self.table.counts();
         if !self.is_candidate && lives_len == 0 {
-            let gave_way = "another node declared this keyed actor kind first, with a different actor type or number of slots: use the same declaration on all nodes";
+            let gave_way = "another node declared this keyed actor type first, with a different actor or number of shards (`slots`): use the same declaration on all nodes";
             cx.stop(self.stops.take().unwrap_or_else(|| ExitReason::error(gave_way)));
         }
     }

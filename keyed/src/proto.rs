@@ -86,7 +86,7 @@ pub enum Order {
 pub enum DeclareError {
     /// A node has one host for a kind.
     #[error(
-        "this node already runs keyed actors of this kind: add the kind to only one supervisor on each node"
+        "this node already hosts a keyed actor type with this name: add the `Keyed` child to only one supervisor on each node"
     )]
     Twice,
     /// Another node has declared it differently.

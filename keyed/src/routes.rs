@@ -83,7 +83,7 @@ impl Routes {
             Some(Ok(shape)) if shape.actor == actor => slot_of(key, shape.slots),
             Some(Ok(shape)) => {
                 let why = format!(
-                    "the kind is declared with the actor type {}, but the caller expects {actor}",
+                    "the hosting nodes run the actor {}, but the caller expects {actor}",
                     shape.actor
                 );
                 return Err(KeyedError::Mismatch(why));

@@ -80,7 +80,7 @@ pub enum NamesError {
     Spawn(#[from] SpawnError),
     /// The name was to go to an actor of another node, with a function for conflicts: functions are not sent.
     #[error(
-        "a function that resolves name conflicts cannot be sent to another node: register the name on the actor's own node"
+        "a function that resolves name conflicts cannot be sent to another node: register the name on the node where the actor runs"
     )]
     LocalOnly,
     /// This node does not run the scope: see [`Names::child`].

@@ -88,7 +88,7 @@ fn for_people(answer: &Answer) -> String {
 }
 
 /// A value on one line if it fits, or else with one line for each of its parts.
-fn broken(value: &Value) -> String {
+pub(crate) fn broken(value: &Value) -> String {
     let line = Plain(value).to_string();
     if line.chars().count() <= LINE_WIDTH {
         return line + "\n";

@@ -259,7 +259,7 @@ impl<R: Receiver> Hub<R> {
             let live = board.live.remove(node);
             live.iter().for_each(|live| traffic::add(&mut board.ended, live.session.carried()));
             if live.is_some_and(|live| !live.is_announced) {
-                let why = "the session closed before it was fully established";
+                let why = "the connection closed before it was fully established: try again, or look for the reason in the other node's log";
                 board.resolve(node, &Err(handshake_failed(node, why)));
             }
             let node = node.clone();

@@ -62,7 +62,7 @@ impl Host {
             }
             None if is_awaited => Err(Refusal::Later),
             None if !has_room => {
-                let why = "the number of actors of this kind has reached `max_actors`";
+                let why = "this keyed actor type has reached `max_actors` on this node: add nodes, shorten `idle`, or raise the limit";
                 self.troubles.note(Trouble::NoRoom, 1, (Some(key), &why), cx.node());
                 Err(Refusal::Full)
             }

@@ -39,7 +39,7 @@ impl Host {
             }
         }
         let count = self.table.thin(self.rules.idle_bytes_max, self.rules.idle);
-        let why = "the state kept for passivated actors of this kind has reached `max_idle_bytes`";
+        let why = "the state kept for passivated actors of this keyed actor type has reached `max_idle_bytes`: raise the limit, or persist the state with `save`";
         self.troubles.note(Trouble::DroppedValue, count, (None, &why), cx.node());
     }
 

@@ -107,9 +107,13 @@ pub(super) fn of(now: Duration, names: &names::State, name: &Key, kind: &Kind) -
 impl fmt::Display for MoveCause {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::EvenedOutTo(node) => write!(f, "it is evened out to {node}"),
-            Self::HostStops => f.write_str("the kind stops on its node"),
-            Self::AwaitsValues => f.write_str("it waits for the values of its actors"),
+            Self::EvenedOutTo(node) => write!(f, "the shard is being rebalanced to {node}"),
+            Self::HostStops => {
+                f.write_str("the shard's node is about to stop hosting this keyed actor type")
+            }
+            Self::AwaitsValues => {
+                f.write_str("the shard's new node is waiting for the actors' handoff state")
+            }
         }
     }
 }
@@ -117,11 +121,11 @@ impl fmt::Display for MoveCause {
 impl fmt::Display for Evening {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Even => f.write_str("even"),
-            Self::UnderWay => f.write_str("slots move, or are about to"),
-            Self::After(time) => write!(f, "slots move in {} s", time.as_secs() + 1),
-            Self::Parted => f.write_str("some nodes do not see each other"),
-            Self::Mismatch(why) => write!(f, "declared differently: {why}"),
+            Self::Even => f.write_str("the shards are balanced"),
+            Self::UnderWay => f.write_str("shards are moving between nodes, or are about to move"),
+            Self::After(time) => write!(f, "rebalancing starts in {} s", time.as_secs() + 1),
+            Self::Parted => f.write_str("rebalancing is paused until all nodes that host this keyed actor type are connected to each other"),
+            Self::Mismatch(why) => write!(f, "two nodes declare this keyed actor type differently ({why}): use the same declaration on all nodes"),
         }
     }
 }

@@ -78,7 +78,9 @@ pub type Outbox = Vec<Output<Event>>;
 #[non_exhaustive]
 pub enum GroupError {
     /// Only pids of this life of this node join and leave here.
-    #[error("the actor does not run on this node: it must join or leave the group on its own node")]
+    #[error(
+        "the actor does not run on this node: join or leave the group on the node where the actor runs"
+    )]
     NotLocal,
     /// The pid is not a member.
     #[error("the actor is not a member of the group")]

@@ -119,7 +119,9 @@ pub type Outbox = Vec<Output<Event>>;
 #[non_exhaustive]
 pub enum NameError {
     /// Names are registered on the node of their pid.
-    #[error("the actor does not run on this node: register the name on the actor's own node")]
+    #[error(
+        "the actor does not run on this node: register the name on the node where the actor runs"
+    )]
     NotLocal,
     /// An actor has the name, perhaps the pid itself.
     #[error("the name is taken by {owner}")]

@@ -87,7 +87,7 @@ pub(crate) async fn run(session: &mut Session, there: &NodeId, line: &str) -> Ou
         name if SHARED.contains(&name) => command.call(session, words).await,
         name => run_own(session, there, line).await.map_err(|failure| match &*failure.kind {
             "BadCommand" => Failure::bad_command(format!(
-                "`{name}` is not available in an attached shell, where it would act on the shell's own node instead of {there}: use `starlings shell`"
+                "`{name}` cannot be run on {there} from `starlings attach`; to run it on a separate node that the shell starts, use `starlings shell`"
             )),
             _ => failure,
         }),

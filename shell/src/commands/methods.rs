@@ -168,11 +168,19 @@ impl<'a> Request<'a> {
         let (type_name, method) = (&self.type_name, &self.method);
         let like = if type_name == Tally::NAME { Counter::NAME } else { type_name };
         match TYPES.iter().find(|known| known.name == like) {
+            // `call` takes every method that is listed, so only a `cast` gets here with one of them.
+            Some(known)
+                if known.methods.iter().any(|it| it.split(' ').next() == Some(method.as_str())) =>
+            {
+                let message = format!(
+                    "the method {method:?} of a {type_name} returns a value, so it must be used with `call`, not `cast`"
+                );
+                Failure::new("UnknownMethod", message)
+            }
             Some(known) => {
                 let methods = known.methods.join(", ");
-                let message = format!(
-                    "a {type_name} has no method {method:?} for this command; it has: {methods}"
-                );
+                let message =
+                    format!("a {type_name} has no method {method:?}; its methods are: {methods}");
                 Failure::new("UnknownMethod", message)
             }
             None => {

@@ -4,11 +4,12 @@ use std::time::Duration;
 
 use serde_json::{Map, Value, json};
 use starlings::prelude::*;
-use starlings::{AnyPid, KindInfo, MoveCause, Standbys};
+use starlings::{AnyPid, Evening, KindInfo, MoveCause, Standbys};
 
 use super::methods::as_arguments;
 use crate::failure::Failure;
-use crate::session::{Outcome, Session};
+use crate::output::broken;
+use crate::session::{Answer, Outcome, Session};
 use crate::types::{Tally, TallyMethods as _};
 use crate::words::Words;
 
@@ -23,7 +24,7 @@ pub(super) async fn placed(session: &mut Session, mut words: Words<'_>) -> Outco
     words.end()?;
     meet_all(&session.node).await;
     let is_wanted = |name: &str| wanted.as_deref().is_none_or(|wanted| wanted == name);
-    let (mut names, mut kinds) = (Map::new(), Map::new());
+    let (mut names, mut kinds, mut for_people) = (Map::new(), Map::new(), Map::new());
     for Standbys { name, owner, next, .. } in session.node.names().standbys() {
         if is_wanted(&name) {
             let owner = owner.map(|pid| session.pids.show(&pid));
@@ -32,10 +33,16 @@ pub(super) async fn placed(session: &mut Session, mut words: Words<'_>) -> Outco
         }
     }
     for kind in session.node.kinds().into_iter().filter(|kind| is_wanted(&kind.name)) {
-        kinds.insert(kind.name.clone(), shown(&session.node, kind).await);
+        let nodes = hosts(&session.node, &kind).await;
+        kinds.insert(kind.name.clone(), shown(&kind, &nodes, cause_in_json, evening_in_json));
+        let readable = shown(&kind, &nodes, MoveCause::to_string, Evening::to_string);
+        for_people.insert(kind.name, readable);
     }
-    let is_unknown = wanted.is_some() && names.is_empty() && kinds.is_empty();
-    Ok(if is_unknown { Value::Null } else { json!({"names": names, "kinds": kinds}) }.into())
+    if wanted.is_some() && names.is_empty() && kinds.is_empty() {
+        return Ok(Value::Null.into());
+    }
+    let text = broken(&json!({"names": names, "kinds": for_people}));
+    Ok(Answer { value: json!({"names": names, "kinds": kinds}), text: Some(text) })
 }
 
 /// A shell that has just started knows one node, and would answer for that alone.
@@ -43,7 +50,7 @@ async fn meet_all(node: &Node) {
     let _ = tokio::time::timeout(MEET_WAIT, node.ready()).await;
 }
 
-async fn shown(node: &Node, kind: KindInfo) -> Value {
+async fn hosts(node: &Node, kind: &KindInfo) -> Map<String, Value> {
     let mut nodes: Map<_, _> = kind
         .nodes
         .iter()
@@ -67,17 +74,48 @@ async fn shown(node: &Node, kind: KindInfo) -> Value {
         };
         nodes.insert(node.to_string(), row);
     }
+    nodes
+}
+
+fn shown(
+    kind: &KindInfo,
+    nodes: &Map<String, Value>,
+    cause_text: fn(&MoveCause) -> String,
+    evening_text: fn(&Evening) -> String,
+) -> Value {
     let moves = kind.moves.iter().take(MOVES_SHOWN).map(|it| {
         let to = if let MoveCause::EvenedOutTo(to) = &it.cause { Some(to.as_str()) } else { None };
-        json!({"slot": it.slot, "on": it.on.as_str(), "to": to, "why": it.cause.to_string()})
+        json!({"slot": it.slot, "on": it.on.as_str(), "to": to, "why": cause_text(&it.cause)})
     });
     json!({
         "nodes": nodes,
         "free": kind.free,
         "moving": kind.moves.len(),
         "moves": moves.collect::<Vec<_>>(),
-        "evening": kind.evening.to_string(),
+        "evening": evening_text(&kind.evening),
     })
+}
+
+/// Scripts compare these texts, so they must not change. People are shown the `Display` text.
+fn cause_in_json(cause: &MoveCause) -> String {
+    match cause {
+        MoveCause::EvenedOutTo(node) => format!("it is evened out to {node}"),
+        MoveCause::HostStops => "the kind stops on its node".to_owned(),
+        MoveCause::AwaitsValues => "it waits for the values of its actors".to_owned(),
+        _ => cause.to_string(),
+    }
+}
+
+/// Scripts compare these texts too.
+fn evening_in_json(evening: &Evening) -> String {
+    match evening {
+        Evening::Even => "even".to_owned(),
+        Evening::UnderWay => "slots move, or are about to".to_owned(),
+        Evening::After(time) => format!("slots move in {} s", time.as_secs() + 1),
+        Evening::Parted => "some nodes do not see each other".to_owned(),
+        Evening::Mismatch(why) => format!("declared differently: {why}"),
+        _ => evening.to_string(),
+    }
 }
 
 /// Gives the kinds whose nodes have all agreed.
@@ -91,7 +129,9 @@ pub(super) async fn spread(session: &mut Session, mut words: Words<'_>) -> Outco
         if kinds.is_empty() {
             return Err(Failure::new(
                 "Unavailable",
-                format!("no connected node runs keyed actors of the kind {wanted:?}"),
+                format!(
+                    "no connected node hosts a keyed actor type named {wanted:?}; `placed` lists the types"
+                ),
             ));
         }
     }
@@ -117,7 +157,7 @@ pub(super) async fn call(session: &mut Session, mut words: Words<'_>) -> Outcome
     let change = match &*words.need("METHOD")? {
         "add" => one_number(words)?,
         "get" => words.end().map(|()| 0).map_err(as_arguments)?,
-        other => return Err(unknown(other, "add N, get")),
+        other => return Err(unknown(other)),
     };
     Ok(counter.call(|counter| counter.add_up(change)).await?.into())
 }
@@ -126,7 +166,11 @@ pub(super) async fn cast(session: &mut Session, mut words: Words<'_>) -> Outcome
     let counter = session.node.keyed::<Tally>(&words.need("KIND")?).via(words.need("KEY")?);
     let change = match &*words.need("METHOD")? {
         "add" => one_number(words)?,
-        other => return Err(unknown(other, "add N")),
+        "get" => {
+            let why = "the method \"get\" of a counter returns a value, so it must be used with `keyed call`, not `keyed cast`";
+            return Err(Failure::new("UnknownMethod", why));
+        }
+        other => return Err(unknown(other)),
     };
     counter.cast(|counter| counter.add(change)).await?;
     Ok(true.into())
@@ -150,9 +194,9 @@ fn one_number(mut words: Words<'_>) -> Result<i64, Failure> {
     words.parse("N").and_then(|number| words.end().map(|()| number)).map_err(as_arguments)
 }
 
-fn unknown(method: &str, known: &str) -> Failure {
+fn unknown(method: &str) -> Failure {
     Failure::new(
         "UnknownMethod",
-        format!("a counter has no method {method:?} for this command; it has: {known}"),
+        format!("a counter has no method {method:?}; its methods are: add N, get"),
     )
 }

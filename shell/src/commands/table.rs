@@ -81,9 +81,9 @@ pub(crate) const COMMANDS: &[Command] = commands! {
     now groups::send: "group send" "GROUP TEXT" "sends a text to every shell and relay actor in a group";
 
     ["Singletons and keyed actors"]
-    later placed::placed: "placed" "[NAME]" "shows each singleton's owner and standbys, and each node's slots (shards) of keyed actors";
-    later placed::spread: "spread" "[KIND]" "starts rebalancing the slots of keyed actors immediately";
-    later placed::open: "keyed open" "KIND" "hosts demo counters, one per key, on this node under the name KIND; a counter keeps its value when moved to another node";
+    later placed::placed: "placed" "[NAME]" "shows each singleton's owner and standbys, and each node's shards (slots) of keyed actors";
+    later placed::spread: "spread" "[KIND]" "starts rebalancing keyed actors across nodes immediately; KIND is the name of one keyed actor type";
+    later placed::open: "keyed open" "KIND" "hosts demo counters, one per key, on this node as a keyed actor type named KIND; a counter keeps its value when moved to another node";
     later placed::call: "keyed call" "KIND KEY METHOD ARGS…" "calls the keyed counter for KEY; the methods are `add N` and `get`";
     later placed::cast: "keyed cast" "KIND KEY METHOD ARGS…" "sends `add N` to the keyed counter for KEY, without waiting for a reply";
     later placed::keep: "keyed keep" "KIND KEY" "keeps the keyed counter for KEY running, even when the counter is idle";

@@ -109,8 +109,12 @@ pub(super) async fn add(session: &mut Session, mut words: Words<'_>) -> Outcome 
     let table = table_of_texts(session, &name).await?;
     let added = session.node.transaction(|tx| {
         let before = tx.get(&table, &*key)?.map_or(Ok(0), |text| text.parse::<i64>());
-        let before =
-            before.map_err(|_| TableError::BadValue("the row is not an integer".to_owned()))?;
+        let before = before.map_err(|_| {
+            TableError::BadValue(
+                "the row is not an integer: set it to one with `table put`, or use another key"
+                    .to_owned(),
+            )
+        })?;
         let sum = before.checked_add(change).ok_or(Abort("the sum does not fit in 64 bits"))?;
         tx.put(&table, &*key, &sum.to_string()).map(|()| sum)
     });

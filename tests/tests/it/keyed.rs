@@ -463,7 +463,7 @@ async fn keys_kinds_and_settings_out_of_bounds_are_refused() {
         (log.carts().idle(Duration::ZERO).into_child("carts"), "`idle` must be at least 1s"),
         (log.carts().into_child("a/b"), "must not contain a slash"),
         (log.carts().into_child("x".repeat(129)), "1 to 128 bytes"),
-        (log.carts().into_child("carts"), "already runs keyed actors of this kind"),
+        (log.carts().into_child("carts"), "already hosts a keyed actor type"),
     ];
     let endless = log.carts().idle(Duration::MAX).shutdown(Duration::MAX);
     declare(&a, endless.start_timeout(Duration::MAX)).await.unwrap();

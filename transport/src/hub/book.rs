@@ -7,7 +7,7 @@ use starlings_runtime::{ConnectError, NodeId};
 use tokio::sync::SemaphorePermit;
 
 use super::Hub;
-use crate::proto::book::Book;
+use crate::proto::book::{ADDRESSES_MAX, Book};
 use crate::proto::peers::Input;
 use crate::receiver::Receiver;
 use crate::transport::AutoConnect;
@@ -31,7 +31,8 @@ impl<R: Receiver> Hub<R> {
     /// Another node names the address of a node.
     pub(crate) fn hear(&self, node: &NodeId, address: String) {
         if !self.board.lock().book.hear(node, address) {
-            tracing::warn!(peer = %node, "the address book is full, so this peer's address was not stored");
+            tracing::warn!(peer = %node,
+                "cannot store this peer's address, so this node may be unable to connect to the peer: this node is already connected or connecting to {ADDRESSES_MAX} nodes, which is the limit; call `disconnect` for nodes that no longer exist");
         }
     }
 
