@@ -417,6 +417,22 @@ impl NodeBuilder {
         self
     }
 
+    /// Adds the spawnable types and the functions to `parts`. For the schema lock.
+    ///
+    /// # Errors
+    /// Two of them have the same name.
+    #[doc(hidden)]
+    pub fn add_types_to(&self, parts: &mut NodeParts) -> Result<(), DuplicateType> {
+        self.types.iter().try_for_each(|add| add(parts))
+    }
+
+    /// Whether [`NodeBuilder::named_values`] was called. For the schema lock.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn has_named_values(&self) -> bool {
+        self.has_named_values
+    }
+
     /// Restricts which peers may spawn which actor types, or run which functions, on this node.
     ///
     /// `allows` receives the peer's name and the name of the type or function, and must not block. A refused request fails

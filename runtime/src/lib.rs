@@ -108,9 +108,11 @@ pub use remote::carrier::{
 pub use remote::decoding::Origin;
 pub use remote::envelope::Envelope;
 #[doc(hidden)]
-pub use remote::fingerprint::{Checks, Shape, method_key_of};
+pub use remote::fingerprint::{Checks, Outline, Shape, Signature, make_up_values, method_key_of};
 pub use remote::fingerprint::{method_key, shape};
 pub use remote::ingress::{Ingress, ProtocolViolation, SessionIngress};
+#[doc(hidden)]
+pub use remote::interface::{Interface, Operation, OperationKind};
 #[doc(hidden)]
 pub use remote::invoking::Invoker;
 pub use remote::limits::PeerLimits;

@@ -15,3 +15,4 @@ pub(crate) mod resident;
 pub(crate) mod slice;
 pub(crate) mod spawn;
 pub(crate) mod spawn_reply;
+mod stand_in;

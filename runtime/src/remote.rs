@@ -7,6 +7,7 @@ pub(crate) mod decoding;
 pub(crate) mod envelope;
 pub(crate) mod fingerprint;
 pub(crate) mod ingress;
+pub(crate) mod interface;
 pub(crate) mod invoking;
 pub(crate) mod limits;
 pub(crate) mod lookup;

@@ -6,7 +6,7 @@ use quote::quote;
 use syn::parse::{Parse, ParseStream};
 use syn::spanned::Spanned;
 use syn::{
-    Error, FnArg, Ident, ItemFn, LitStr, Path, Result, ReturnType, Token, Type, TypeReference,
+    Error, FnArg, Ident, ItemFn, LitStr, Pat, Path, Result, ReturnType, Token, Type, TypeReference,
     parse_quote, parse2,
 };
 
@@ -154,8 +154,10 @@ fn expand(options: &Options, function: &ItemFn, params: &[Param], output: &Type)
     let wait = function.sig.asyncness.map(|_| quote!(.await));
     let shapes: Vec<_> = types.iter().map(|ty| travels(rt, ty, &quote!(shape()))).collect();
     let output_shape = travels(rt, output, &quote!(shape()));
+    let written = written_names(function, params);
     let checks = quote! {
         #rt::Checks::new(#name, &[#(#shapes),*]).with_method("run", &[#(#shapes),*], &#output_shape, &[])
+            .with_names("", &[#(#written),*])
     };
     let checks = checks_function(rt, &checks);
     let run = quote! {
@@ -205,6 +207,16 @@ fn arguments(params: &[Param]) -> impl Iterator<Item = &Type> {
         Param::Node => None,
         Param::Argument(ty) => Some(&**ty),
     })
+}
+
+/// The names of the arguments in the source. An argument that is a pattern has its position as its name.
+fn written_names(function: &ItemFn, params: &[Param]) -> Vec<String> {
+    let inputs = function.sig.inputs.iter().zip(params).filter(|(_, param)| !param.is_node());
+    let names = inputs.enumerate().map(|(position, (input, _))| match input {
+        FnArg::Typed(typed) if let Pat::Ident(name) = &*typed.pat => name.ident.to_string(),
+        FnArg::Typed(_) | FnArg::Receiver(_) => position.to_string(),
+    });
+    names.collect()
 }
 
 /// A name that cannot clash with one in the user's code.

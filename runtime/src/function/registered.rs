@@ -11,6 +11,7 @@ use crate::node::Node;
 use crate::node::types::{SpawnableType, TypeOf};
 use crate::remote::decoding::{self, Source};
 use crate::remote::fingerprint::Checks;
+use crate::remote::interface::Interface;
 use crate::remote::wire::{self, CallRef, Check, MethodId, MethodKey, RunRequest};
 
 /// A function that can be run with encoded arguments.
@@ -92,6 +93,10 @@ impl<F: RemoteFunction> SpawnableType for Registered<F> {
 
     fn methods(&self) -> Vec<MethodId> {
         self.actor.methods()
+    }
+
+    fn interface(&self) -> Interface {
+        Interface::of_function::<F>()
     }
 
     fn start(&self, source: Source<'_>, args: &[u8], spawn_reply: SpawnReply) {

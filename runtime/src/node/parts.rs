@@ -18,6 +18,7 @@ use crate::node::names::NameTable;
 use crate::node::others::PEERS_PRUNE;
 use crate::node::timers::Timers;
 use crate::node::types::{DuplicateType, TypeTable};
+use crate::remote::interface::Interface;
 use crate::remote::limits::PeerLimits;
 use crate::remote::needs::Needs;
 use crate::remote::peer::Peer;
@@ -61,6 +62,13 @@ impl NodeParts {
     #[doc(hidden)]
     pub fn announce<A: Remote>(&mut self) {
         self.types.announce::<A>();
+    }
+
+    /// The types and functions that were added, sorted by name.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn interfaces(&self) -> Vec<Interface> {
+        self.types.interfaces()
     }
 
     /// Limits which peers may spawn or run what. `allows` is called for each request of another node, with

@@ -17,6 +17,7 @@ use crate::life::spawn_reply::SpawnReply;
 use crate::panics::catch_panic;
 use crate::remote::decoding::{self, Source};
 use crate::remote::fingerprint::{self, Checks};
+use crate::remote::interface::Interface;
 use crate::remote::wire::{self, Check, MethodId, MethodKey, MethodRef};
 
 /// The spawnable types and the functions of a node, by wire name.
@@ -99,6 +100,10 @@ impl TypeTable {
 
     pub(crate) fn find(&self, name: &str) -> Option<Arc<dyn SpawnableType>> {
         self.types.get(name).map(Arc::clone)
+    }
+
+    pub(crate) fn interfaces(&self) -> Vec<Interface> {
+        self.types.values().map(|spawnable| spawnable.interface()).collect()
     }
 
     pub(crate) fn has(&self, name: &str) -> bool {
@@ -291,6 +296,8 @@ pub(crate) trait SpawnableType: Send + Sync + fmt::Debug {
 
     fn methods(&self) -> Vec<MethodId>;
 
+    fn interface(&self) -> Interface;
+
     /// Decodes the arguments and starts the actor; `spawn_reply` gets the outcome.
     fn start(&self, source: Source<'_>, args: &[u8], spawn_reply: SpawnReply);
 
@@ -323,6 +330,10 @@ impl<A: Spawnable> SpawnableType for TypeOf<A> {
 
     fn methods(&self) -> Vec<MethodId> {
         methods_of::<A>().collect()
+    }
+
+    fn interface(&self) -> Interface {
+        Interface::of_spawnable::<A>()
     }
 
     fn start(&self, source: Source<'_>, args: &[u8], spawn_reply: SpawnReply) {

@@ -10,6 +10,7 @@
 
 mod checks;
 mod digest;
+mod outline;
 mod samples;
 mod survey;
 mod tracer;
@@ -22,9 +23,11 @@ use serde::de::{
 };
 use xxhash_rust::xxh3::xxh3_64;
 
-pub use checks::Checks;
+pub use checks::{Checks, Signature};
+pub use outline::Outline;
 use samples::Samples;
 pub(crate) use survey::Survey;
+pub use survey::make_up_values;
 use tracer::Tracer;
 
 use crate::remote::wire::MethodKey;
@@ -68,6 +71,7 @@ fn hashed(actor: &str, method: &str, args: &str, reply: &str) -> MethodKey {
 }
 
 /// Runs the `Deserialize` of a type, to learn its schema.
+#[derive(Clone, Copy)]
 pub struct Shape {
     /// For keys: returns whether the type accepts the made-up values.
     probe: fn(Probe<'_>) -> bool,
@@ -77,12 +81,27 @@ pub struct Shape {
 }
 
 impl Shape {
-    pub(crate) fn of<T: DeserializeOwned>() -> Self {
+    /// The shape of `T`.
+    #[must_use]
+    pub fn of<T: DeserializeOwned>() -> Self {
         Self {
             probe: |probe| T::deserialize(probe).is_ok(),
             trace: |tracer| drop(T::deserialize(tracer)),
             type_name: std::any::type_name::<T>(),
         }
+    }
+
+    /// The name of the Rust type.
+    #[must_use]
+    pub const fn type_name(&self) -> &'static str {
+        self.type_name
+    }
+
+    /// The key of the type as an argument that `#[evolve]` has added.
+    #[must_use]
+    pub fn tail_key(&self) -> u32 {
+        let [a, b, c, d, ..] = xxh3_64(described(&self.probe).as_bytes()).to_le_bytes();
+        u32::from_le_bytes([a, b, c, d])
     }
 }
 
@@ -207,7 +226,6 @@ impl<'de> Deserializer<'de> for Probe<'_> {
     type Error = Stop;
 
     primitives! {
-        deserialize_bool visit_bool false;
         deserialize_i8 visit_i8 1;
         deserialize_i16 visit_i16 1;
         deserialize_i32 visit_i32 1;
@@ -222,6 +240,11 @@ impl<'de> Deserializer<'de> for Probe<'_> {
         deserialize_f64 visit_f64 1.0;
         deserialize_char visit_char 'a';
         deserialize_identifier visit_u64 0;
+    }
+
+    fn deserialize_bool<V: Visitor<'de>>(mut self, visitor: V) -> Result<V::Value, Stop> {
+        self.note("visit_bool")?;
+        visitor.visit_bool(self.notes.survey.as_ref().is_some_and(|survey| survey.made_up_bool))
     }
 
     fn deserialize_str<V: Visitor<'de>>(mut self, visitor: V) -> Result<V::Value, Stop> {

@@ -7,7 +7,7 @@ use syn::{Ident, Path, Type, parse_quote};
 
 use super::{message_ident, variant};
 use crate::function::hidden;
-use crate::parse::{Actor, Kind, Method};
+use crate::parse::{Actor, Function, Kind, Method};
 
 /// The impl of `Remote`, for actors with a wire name.
 pub(super) fn remote(actor: &Actor) -> TokenStream {
@@ -89,12 +89,22 @@ fn checks(actor: &Actor) -> TokenStream {
         let args = fixed(method).into_iter().map(shape);
         let tails = tails(method).into_iter().map(shape);
         let reply = reply_shape(rt, method);
-        quote!(.with_method(#name, &[#(#args),*], &#reply, &[#(#tails),*]))
+        let kind = if matches!(method.kind, Kind::Cast) { "cast" } else { "call" };
+        let evolves = if method.evolves.is_some() { " #[evolve]" } else { "" };
+        let names = with_names(&format!("{kind}{evolves}"), &method.function);
+        quote!(.with_method(#name, &[#(#args),*], &#reply, &[#(#tails),*]) #names)
     });
+    let names = with_names("", &actor.init);
     checks_function(
         rt,
-        &quote!(#rt::Checks::new(<Self as #rt::Remote>::NAME, &[#(#init),*]) #(#methods)*),
+        &quote!(#rt::Checks::new(<Self as #rt::Remote>::NAME, &[#(#init),*]) #names #(#methods)*),
     )
+}
+
+/// Gives the checks the names of a function's arguments.
+fn with_names(kind: &str, function: &Function) -> TokenStream {
+    let names = function.arguments().map(|(name, _)| name.to_string());
+    quote!(.with_names(#kind, &[#(#names),*]))
 }
 
 /// The function `checks` of an actor or a remote function, which evaluates `checks` once.

@@ -3,7 +3,7 @@
 //! A key ends where a type refuses a made-up value, and does not reach every variant of nested enums. Keys are
 //! addresses and cannot change, so a [`Check`] is compared beside them.
 
-use super::digest::Digest;
+use super::digest::{Digest, Summary as _};
 use super::{Notes, Probe, Shape};
 use crate::panics::catch_panic;
 use crate::remote::wire::Check;
@@ -15,15 +15,33 @@ pub struct Checks {
     name: &'static str,
     init: Box<[u8]>,
     methods: Vec<Box<[u8]>>,
+    /// That of `init`, and then those of the methods.
+    signatures: Vec<Signature>,
+}
+
+/// The types from which the fingerprints of `init`, a method or a function are computed.
+#[derive(Debug)]
+pub struct Signature {
+    /// `call` or `cast` for a method, followed by `#[evolve]` if it has that attribute.
+    pub kind: &'static str,
+    /// The names of `args`, and then those of `tails`. They are part of no fingerprint.
+    pub names: &'static [&'static str],
+    /// The arguments that every version has.
+    pub args: Vec<Shape>,
+    /// The arguments that `#[evolve]` has added.
+    pub tails: Vec<Shape>,
+    /// The reply or output.
+    pub reply: Shape,
 }
 
 impl Checks {
     /// The checks of a type with these arguments of `init`, and no methods yet.
     #[must_use]
     pub fn new(name: &'static str, init: &[Shape]) -> Self {
-        let mut checks = Self { name, init: Box::default(), methods: Vec::new() };
+        let mut checks =
+            Self { name, init: Box::default(), methods: Vec::new(), signatures: Vec::new() };
         checks.init = checks.compute("init", init, &Shape::of::<()>(), &[]);
-        checks
+        checks.with_signature(init, &Shape::of::<()>(), &[])
     }
 
     /// Adds the next method. `tails` are the arguments that `#[evolve]` has added.
@@ -36,7 +54,30 @@ impl Checks {
         tails: &[Shape],
     ) -> Self {
         self.methods.push(self.compute(method, args, reply, tails));
+        self.with_signature(args, reply, tails)
+    }
+
+    /// Sets the [`Signature::kind`] and the [`Signature::names`] of the last method, or of `init` if there is none yet.
+    #[must_use]
+    pub fn with_names(mut self, kind: &'static str, names: &'static [&'static str]) -> Self {
+        if let Some(last) = self.signatures.last_mut() {
+            (last.kind, last.names) = (kind, names);
+        }
         self
+    }
+
+    fn with_signature(mut self, args: &[Shape], reply: &Shape, tails: &[Shape]) -> Self {
+        let (args, tails) = (args.to_vec(), tails.to_vec());
+        self.signatures.push(Signature { kind: "", names: &[], args, tails, reply: *reply });
+        self
+    }
+
+    pub(crate) fn init_signature(&self) -> Option<&Signature> {
+        self.signatures.first()
+    }
+
+    pub(crate) fn method_signature(&self, index: usize) -> Option<&Signature> {
+        self.signatures.get(index + 1)
     }
 
     /// The check of the arguments of `init`.

@@ -29,68 +29,88 @@ pub(super) struct Digest {
 
 impl Digest {
     pub(super) fn of(shape: &Shape) -> Self {
-        let mut walk = Walk { shape, path: Vec::new(), named: BTreeMap::new(), attempts: 0 };
-        walk.digest(&mut Samples::default()).unwrap_or_else(Self::absent)
+        summarize(shape)
     }
+}
 
-    /// Hashes a word of a schema together with the hashes of its parts.
-    pub(super) fn node(word: &str, parts: &[Self]) -> Self {
+/// What a walk makes of a type and of each of its parts.
+pub(super) trait Summary: Clone {
+    /// Combines a word of a schema with the summaries of its parts.
+    fn node(word: &str, parts: &[Self]) -> Self;
+
+    /// Stands for a part that is never read. serde counts each alias as one more variant.
+    fn absent() -> Self;
+
+    /// Stands for a part that cannot be reached.
+    fn hidden() -> Self;
+
+    /// Stands for a named type when it is met again.
+    fn repeated(&self) -> Self {
+        self.clone()
+    }
+}
+
+pub(super) fn summarize<S: Summary>(shape: &Shape) -> S {
+    let mut walk = Walk { shape, path: Vec::new(), named: BTreeMap::new(), attempts: 0 };
+    walk.digest(&mut Samples::default()).unwrap_or_else(S::absent)
+}
+
+impl Summary for Digest {
+    fn node(word: &str, parts: &[Self]) -> Self {
         let mut bytes = format!("{word} ").into_bytes();
         bytes.extend(parts.iter().flat_map(|part| part.hash.to_le_bytes()));
         Self { hash: xxh3_64(&bytes), is_complete: parts.iter().all(|part| part.is_complete) }
     }
 
-    /// Stands for a part that is never read. serde counts each alias as one more variant.
     fn absent() -> Self {
         Self::node("", &[])
     }
 
-    /// Stands for a part that cannot be reached.
     fn hidden() -> Self {
         Self { is_complete: false, ..Self::node("?", &[]) }
     }
 }
 
 /// A depth-first walk over one type.
-struct Walk<'a> {
+struct Walk<'a, S> {
     shape: &'a Shape,
     path: Vec<Step>,
     /// The named types that were met, by visitor and word. Within itself, a type counts by its word alone.
-    named: BTreeMap<(&'static str, String), Digest>,
+    named: BTreeMap<(&'static str, String), S>,
     attempts: usize,
 }
 
 /// The end of the path cannot be reached.
 struct Hidden;
 
-impl Walk<'_> {
+impl<S: Summary> Walk<'_, S> {
     /// The digest of the part at the end of the path; `None` if the type reads nothing there. Afterwards `samples`
     /// lead to that part, and so are a start for the next element of the same tuple.
-    fn digest(&mut self, samples: &mut Samples) -> Option<Digest> {
-        let Ok(found) = self.find(samples) else { return Some(Digest::hidden()) };
+    fn digest(&mut self, samples: &mut Samples) -> Option<S> {
+        let Ok(found) = self.find(samples) else { return Some(S::hidden()) };
         let Found { word, parts, visitor } = found?;
         let name = visitor.map(|visitor| (visitor, word.clone()));
         if let Some(name) = &name {
             if let Some(known) = self.named.get(name) {
-                return Some(*known);
+                return Some(known.repeated());
             }
-            self.named.insert(name.clone(), Digest::node(&word, &[]));
+            self.named.insert(name.clone(), S::node(&word, &[]));
         }
         let mut samples = samples.clone();
         let parts: Vec<_> = (0..parts).map(|part| self.part(part, &mut samples)).collect();
-        let digest = Digest::node(&word, &parts);
-        self.named.extend(name.map(|name| (name, digest)));
+        let digest = S::node(&word, &parts);
+        self.named.extend(name.map(|name| (name, digest.clone())));
         Some(digest)
     }
 
-    fn part(&mut self, part: usize, samples: &mut Samples) -> Digest {
+    fn part(&mut self, part: usize, samples: &mut Samples) -> S {
         let by = |is_by_name| {
             self.path.push(Step { part, is_by_name });
             let digest = self.digest(samples);
             self.path.pop();
             digest
         };
-        [true, false].into_iter().find_map(by).unwrap_or_else(Digest::absent)
+        [true, false].into_iter().find_map(by).unwrap_or_else(S::absent)
     }
 
     /// Runs the type's `Deserialize` along the path, with other samples as long as these are refused.

@@ -2,6 +2,8 @@
 
 use std::any::type_name;
 
+use serde::de::DeserializeOwned;
+
 use super::{Notes, Probe};
 
 /// Values that are made up of one type. Most types are done long before. Count.
@@ -32,6 +34,17 @@ pub(super) const BYTES: &[u8] = &[b'a'; 64];
 /// How deep a value goes where it could end: types that hold themselves have no others. Count.
 const DEPTH_MAX: usize = 6;
 
+/// Passes made-up values of `T` to `visit`, and returns whether each variant of each enum was part of one. No part of a
+/// value is the default of its type, so that a part that gets lost is noticed.
+pub fn make_up_values<T: DeserializeOwned>(mut visit: impl FnMut(&T)) -> bool {
+    let fits = |value: &T| {
+        visit(value);
+        true
+    };
+    let survey = Survey { made_up_bool: true, ..Survey::default() };
+    survey.run(|probe| T::deserialize(probe).ok(), fits).1
+}
+
 /// What was seen of a type.
 #[derive(Debug, Default)]
 pub(crate) struct Survey {
@@ -45,6 +58,8 @@ pub(crate) struct Survey {
     retries: usize,
     /// Whether the value has a text or bytes in it.
     has_text: bool,
+    /// The value of each `bool`.
+    pub(super) made_up_bool: bool,
 }
 
 /// An enum, as its `Deserialize` describes it.
@@ -64,9 +79,17 @@ impl Survey {
     /// `true`. Of a type that refuses what is made up for it, not all can be seen.
     pub(crate) fn of<V>(
         made_up: fn(Probe<'_>) -> Option<V>,
+        fits: impl FnMut(&V) -> bool,
+    ) -> (Self, bool) {
+        Self::default().run(made_up, fits)
+    }
+
+    fn run<V>(
+        self,
+        made_up: fn(Probe<'_>) -> Option<V>,
         mut fits: impl FnMut(&V) -> bool,
     ) -> (Self, bool) {
-        let (mut survey, mut idle) = (Self::default(), 0);
+        let (mut survey, mut idle) = (self, 0);
         for _ in 0..VALUES_MAX {
             let mut notes = Notes { survey: Some(survey), ..Notes::default() };
             let value = made_up(Probe { notes: &mut notes, depth: 0 });

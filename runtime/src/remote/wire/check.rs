@@ -15,7 +15,8 @@ pub struct Check<'a>(pub &'a [u8]);
 impl<'a> Check<'a> {
     /// Whether the hashes that both sides have are equal.
     #[inline]
-    pub(crate) fn agrees_with(self, other: Check<'_>) -> bool {
+    #[must_use]
+    pub fn agrees_with(self, other: Check<'_>) -> bool {
         self.0.iter().zip(other.0).all(|(own, other)| own == other)
     }
 

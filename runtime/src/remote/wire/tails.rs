@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{append, decode, nesting};
 use crate::remote::envelope::Envelope;
-use crate::remote::fingerprint::shape;
+use crate::remote::fingerprint::Shape;
 use crate::remote::round_trip::RoundTrip;
 
 /// One argument more.
@@ -24,9 +24,7 @@ struct Tail<'a> {
 /// The key of the schema of such an argument.
 #[must_use]
 pub(crate) fn tail_key<T: DeserializeOwned>() -> u32 {
-    let hash = xxhash_rust::xxh3::xxh3_64(shape::<T>().as_bytes());
-    let [a, b, c, d, ..] = hash.to_le_bytes();
-    u32::from_le_bytes([a, b, c, d])
+    Shape::of::<T>().tail_key()
 }
 
 /// Appends such an argument.
