@@ -7,8 +7,12 @@ use std::path::Path;
 use super::{report, root, sources};
 
 /// The files that have the Rust samples of pages compiled.
-const SAMPLE_LISTS: &[&str] =
-    &["src/manual.rs", "observer/src/manual.rs", "tests/tutorial/build.rs"];
+const SAMPLE_LISTS: &[&str] = &[
+    "src/manual.rs",
+    "observer/src/manual.rs",
+    "extensions/testing/src/manual.rs",
+    "tests/tutorial/build.rs",
+];
 
 #[test]
 fn links_lead_to_files_and_headings() {

@@ -1,0 +1,242 @@
+//! The schema lock: a file that records the messages and stored values of a program, and a test that compares each
+//! later build with it.
+//!
+//! Verdicts come from the code that nodes run: the fingerprints of messages, and the decoders of stored values. The
+//! descriptions in the file explain a verdict, and reveal the changes that nodes would not notice.
+
+mod change;
+mod describer;
+mod difference;
+mod error;
+mod lock_file;
+mod messages;
+mod outline;
+mod part;
+mod reading;
+mod samples;
+mod stored;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt::Write as _;
+use std::path::Path;
+
+pub use change::{SchemaChange, Verdict};
+pub use error::SchemaError;
+use part::Part;
+use samples::{Sample, StoredType, Writer};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use starlings::NodeBuilder;
+use starlings::tables::TableKey;
+use starlings_runtime::{DuplicateType, Interface, Remote};
+use stored::Store;
+
+/// The environment variable that makes [`Schemas::check`] rewrite the file.
+const VARIABLE: &str = "STARLINGS_SCHEMAS";
+
+/// The messages and stored values of a program, for a test that fails when a change would break an upgrade.
+///
+/// [`Schemas::check`] compares them with a lock file that you commit, and says what each change would do to running
+/// nodes and stored data. `docs/schema-lock.md` lists the verdicts.
+///
+/// # Examples
+///
+/// ```
+/// use starlings::prelude::*;
+/// use starlings_testing::{Schemas, Verdict};
+///
+/// # let folder = tempfile::tempdir()?;
+/// # let path = folder.path().join("schemas.lock");
+/// let builder = Node::builder("shop@test").named_values();
+/// Schemas::of(&builder).table::<u64, String>("notes").accept(&path)?;
+///
+/// // A later build has another type of key.
+/// let changes = Schemas::of(&builder).table::<u32, String>("notes").compare(&path)?;
+/// assert_eq!(changes[0].verdict(), Verdict::Breaks);
+/// # Ok::<(), Box<dyn std::error::Error>>(())
+/// ```
+#[doc(alias("schema lock", "compatibility", "breaking change"))]
+#[derive(Debug)]
+#[must_use = "nothing is compared until `check` is called"]
+pub struct Schemas {
+    interfaces: Vec<Interface>,
+    /// Set if the builder has two types with one name.
+    duplicate: Option<DuplicateType>,
+    has_named_values: bool,
+    stores: Vec<Store>,
+    samples: Vec<Sample>,
+}
+
+/// The result of a comparison.
+struct Comparison {
+    changes: Vec<SchemaChange>,
+    /// The entries of the file once the changes are accepted.
+    entries: Vec<Part>,
+}
+
+impl Schemas {
+    /// Starts with the spawnable actor types and the functions of `builder`, and its `named_values` setting.
+    ///
+    /// Pass the builder that your program starts its nodes with. The builder is not started.
+    pub fn of(builder: &NodeBuilder) -> Self {
+        let mut parts = samples::node_parts();
+        let duplicate = builder.add_types_to(&mut parts).err();
+        Self {
+            interfaces: parts.interfaces(),
+            duplicate,
+            has_named_values: builder.has_named_values(),
+            stores: Vec::new(),
+            samples: Vec::new(),
+        }
+    }
+
+    /// Adds the methods of an actor type that receives messages from other nodes, but is not spawnable.
+    pub fn actor<A: Remote>(mut self) -> Self {
+        let interface = Interface::of::<A>();
+        if self.interfaces.iter().all(|known| known.rust_name != interface.rust_name) {
+            self.interfaces.push(interface);
+        }
+        self
+    }
+
+    /// Adds the key and value types of a table.
+    pub fn table<K: TableKey, V: Serialize + DeserializeOwned>(mut self, name: &str) -> Self {
+        self.stores.push(Store::table(name, &K::kind(), StoredType::of::<V>()));
+        self
+    }
+
+    /// Adds a type that is cached, saved or handed on. `name` identifies it in the lock file, so that the type itself
+    /// can be renamed.
+    pub fn stored<T: Serialize + DeserializeOwned>(mut self, name: &str) -> Self {
+        self.stores.push(Store::other(name, StoredType::of::<T>()));
+        self
+    }
+
+    /// Adds a value of a type for which the lock cannot make up its own, such as one with a validated id or a tagged enum.
+    ///
+    /// `T` must be a whole stored type, argument or reply. Give a sample for each variant, and fill its options and
+    /// collections, since the lock sees only what the samples contain. Their values are written to the lock file.
+    pub fn sample<T: Serialize + DeserializeOwned + 'static>(mut self, value: T) -> Self {
+        self.samples.push(Sample::new(value));
+        self
+    }
+
+    /// Checks that the lock file at `path` describes this build. With `STARLINGS_SCHEMAS=accept` in the environment, it
+    /// calls [`Schemas::accept`] instead.
+    ///
+    /// `cargo test` resolves a relative path from the folder of the package.
+    ///
+    /// # Panics
+    /// If anything has changed, with the verdict of each change, and on any [`SchemaError`].
+    #[track_caller]
+    pub fn check(&self, path: impl AsRef<Path>) {
+        let path = path.as_ref();
+        let changes = match std::env::var_os(VARIABLE).filter(|value| !value.is_empty()) {
+            None => self.compare(path),
+            Some(value) if value == "accept" => self.accept(path).map(|_| Vec::new()),
+            Some(value) => panic!("{VARIABLE} must be `accept` or unset, but is {value:?}"),
+        };
+        match changes {
+            Ok(changes) => assert!(changes.is_empty(), "{}", report(path, &changes)),
+            Err(error) => panic!("{error}"),
+        }
+    }
+
+    /// Returns the changes since the lock file at `path` was written, the most harmful first.
+    ///
+    /// # Errors
+    /// Any [`SchemaError`].
+    pub fn compare(&self, path: impl AsRef<Path>) -> Result<Vec<SchemaChange>, SchemaError> {
+        let path = path.as_ref();
+        let missing = || SchemaError::Missing { path: path.to_owned() };
+        let locked = lock_file::read(path)?.ok_or_else(missing)?;
+        Ok(self.compare_with(locked)?.changes)
+    }
+
+    /// Creates or updates the lock file at `path`, and returns the changes that it has accepted, whatever their verdicts.
+    ///
+    /// The file keeps earlier samples of stored values for as long as they can be read, since such values may still be
+    /// on a disk.
+    ///
+    /// # Errors
+    /// Any [`SchemaError`] but `Missing`; the file is unchanged.
+    pub fn accept(&self, path: impl AsRef<Path>) -> Result<Vec<SchemaChange>, SchemaError> {
+        let path = path.as_ref();
+        let comparison = self.compare_with(lock_file::read(path)?.unwrap_or_default())?;
+        lock_file::write(path, &comparison.entries)?;
+        Ok(comparison.changes)
+    }
+
+    fn compare_with(&self, locked: Vec<Part>) -> Result<Comparison, SchemaError> {
+        self.check_names()?;
+        self.check_samples_are_used()?;
+        let mut locked: BTreeMap<_, _> =
+            locked.into_iter().map(|entry| (entry.label.clone(), entry)).collect();
+        let (mut changes, mut entries) = (Vec::new(), Vec::new());
+        for interface in &self.interfaces {
+            for operation in &interface.operations {
+                let entry = messages::entry(interface.name, operation, &self.samples)?;
+                changes.extend(messages::compare(locked.remove(&entry.label).as_ref(), &entry));
+                entries.push(entry);
+            }
+        }
+        let writer = Writer::start(self.has_named_values);
+        for store in &self.stores {
+            let entry = store.entry(&writer, &self.samples)?;
+            entries.push(store.compare(locked.remove(&entry.label), entry, &mut changes));
+        }
+        let removed = |entry| stored::removed(entry).unwrap_or_else(|| messages::removed(entry));
+        changes.extend(locked.values().map(removed));
+        changes.sort();
+        changes.dedup();
+        entries.sort_by(|first, second| first.label.cmp(&second.label));
+        Ok(Comparison { changes, entries })
+    }
+
+    fn check_names(&self) -> Result<(), SchemaError> {
+        if let Some(duplicate) = &self.duplicate {
+            return Err(SchemaError::DuplicateName(duplicate.to_string()));
+        }
+        let mut types = BTreeMap::new();
+        for Interface { name, rust_name, .. } in &self.interfaces {
+            if let Some(first) = types.insert(name, rust_name) {
+                return Err(SchemaError::DuplicateName(format!(
+                    "{first} and {rust_name} are both named {name:?}: rename one of them"
+                )));
+            }
+        }
+        let mut labels = BTreeSet::new();
+        self.stores.iter().find(|store| !labels.insert(&store.label)).map_or(Ok(()), |store| {
+            Err(SchemaError::DuplicateName(format!(
+                "`{}` is declared twice: remove or rename one of them",
+                store.label
+            )))
+        })
+    }
+
+    fn check_samples_are_used(&self) -> Result<(), SchemaError> {
+        let operations = self.interfaces.iter().flat_map(|interface| &interface.operations);
+        let signatures = operations.filter_map(|operation| operation.signature);
+        let shapes = signatures.flat_map(|it| it.args.iter().chain(&it.tails).chain([&it.reply]));
+        let shapes = shapes.chain(self.stores.iter().map(|store| &store.values.shape));
+        let used: BTreeSet<_> = shapes.map(|shape| shape.type_name()).collect();
+        let unused = self.samples.iter().find(|sample| !used.contains(sample.type_name));
+        unused.map_or(Ok(()), |it| Err(SchemaError::UnusedSample { type_name: it.type_name }))
+    }
+}
+
+/// The message of a failed check.
+fn report(path: &Path, changes: &[SchemaChange]) -> String {
+    let mut text = format!("this build differs from {}:\n", path.display());
+    for alike in changes.chunk_by(|first, second| first.verdict() == second.verdict()) {
+        for (index, change) in alike.iter().enumerate() {
+            if index == 0 {
+                let _ = writeln!(text, "\n{}:", change.verdict());
+            }
+            let _ = writeln!(text, "  {change}");
+        }
+    }
+    format!(
+        "{text}\nto accept these changes, run the test with {VARIABLE}=accept and commit the file"
+    )
+}

@@ -1,0 +1,266 @@
+//! A serializer that describes a value as a tree. It leaves out what no stored encoding has: newtypes, and the names of
+//! structs.
+
+use serde::de::value::Error;
+use serde::ser::{self, Serialize, Serializer};
+
+use super::part::{ITEM, MAP_KEY, Part, SOME, escaped};
+
+/// Which representation the types are asked for. An `IpAddr`, for example, is a text only in the named encoding.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Encoding {
+    Named,
+    Positional,
+}
+
+pub(super) fn describe<T: Serialize>(value: &T, encoding: Encoding) -> Result<Part, String> {
+    value.serialize(Describer(encoding)).map_err(|error| error.to_string())
+}
+
+#[derive(Clone, Copy)]
+struct Describer(Encoding);
+
+/// The parts of a value that have been described so far.
+struct Parts {
+    describer: Describer,
+    parts: Vec<Part>,
+    /// Set if they belong to a variant.
+    variant: Option<Variant>,
+}
+
+struct Variant {
+    enum_name: &'static str,
+    index: u32,
+    name: &'static str,
+}
+
+impl Variant {
+    fn holding(self, content: Part) -> Part {
+        let content = content.labelled(&escaped(self.name));
+        Part::new(format!("enum {}", escaped(self.enum_name)), vec![content])
+            .with_value(self.index.to_string())
+    }
+}
+
+impl Describer {
+    const fn parts(self, variant: Option<Variant>) -> Result<Parts, Error> {
+        Ok(Parts { describer: self, parts: Vec::new(), variant })
+    }
+}
+
+fn primitive(kind: &str, value: String) -> Result<Part, Error> {
+    Ok(Part::new(kind, Vec::new()).with_value(value))
+}
+
+macro_rules! primitives {
+    ($($method:ident $kind:ident)*) => {$(
+        fn $method(self, value: $kind) -> Result<Part, Error> {
+            primitive(stringify!($kind), value.to_string())
+        }
+    )*};
+}
+
+impl Serializer for Describer {
+    type Ok = Part;
+    type Error = Error;
+    type SerializeSeq = Parts;
+    type SerializeTuple = Parts;
+    type SerializeTupleStruct = Parts;
+    type SerializeTupleVariant = Parts;
+    type SerializeMap = Parts;
+    type SerializeStruct = Parts;
+    type SerializeStructVariant = Parts;
+
+    primitives! {
+        serialize_bool bool serialize_f32 f32 serialize_f64 f64
+        serialize_i8 i8 serialize_i16 i16 serialize_i32 i32 serialize_i64 i64 serialize_i128 i128
+        serialize_u8 u8 serialize_u16 u16 serialize_u32 u32 serialize_u64 u64 serialize_u128 u128
+    }
+
+    fn serialize_char(self, value: char) -> Result<Part, Error> {
+        primitive("char", format!("{:?}", value.to_string()))
+    }
+
+    fn serialize_str(self, value: &str) -> Result<Part, Error> {
+        primitive("string", format!("{value:?}"))
+    }
+
+    fn serialize_bytes(self, value: &[u8]) -> Result<Part, Error> {
+        let numbers: Vec<_> = value.iter().map(u8::to_string).collect();
+        let value = (!numbers.is_empty()).then(|| numbers.join(" "));
+        Ok(Part { value, ..Part::new("bytes", Vec::new()) })
+    }
+
+    fn serialize_none(self) -> Result<Part, Error> {
+        primitive("option", "None".to_owned())
+    }
+
+    fn serialize_some<T: Serialize + ?Sized>(self, value: &T) -> Result<Part, Error> {
+        Ok(Part::new("option", vec![value.serialize(self)?.labelled(SOME)]))
+    }
+
+    fn serialize_unit(self) -> Result<Part, Error> {
+        Ok(Part::new("()", Vec::new()))
+    }
+
+    fn serialize_unit_struct(self, _: &'static str) -> Result<Part, Error> {
+        self.serialize_unit()
+    }
+
+    fn serialize_unit_variant(
+        self,
+        enum_name: &'static str,
+        index: u32,
+        name: &'static str,
+    ) -> Result<Part, Error> {
+        self.serialize_newtype_variant(enum_name, index, name, &())
+    }
+
+    fn serialize_newtype_struct<T: Serialize + ?Sized>(
+        self,
+        _: &'static str,
+        value: &T,
+    ) -> Result<Part, Error> {
+        value.serialize(self)
+    }
+
+    fn serialize_newtype_variant<T: Serialize + ?Sized>(
+        self,
+        enum_name: &'static str,
+        index: u32,
+        name: &'static str,
+        value: &T,
+    ) -> Result<Part, Error> {
+        Ok(Variant { enum_name, index, name }.holding(value.serialize(self)?))
+    }
+
+    fn serialize_seq(self, _: Option<usize>) -> Result<Parts, Error> {
+        self.parts(None)
+    }
+
+    fn serialize_tuple(self, _: usize) -> Result<Parts, Error> {
+        self.parts(None)
+    }
+
+    fn serialize_tuple_struct(self, _: &'static str, _: usize) -> Result<Parts, Error> {
+        self.parts(None)
+    }
+
+    fn serialize_tuple_variant(
+        self,
+        enum_name: &'static str,
+        index: u32,
+        name: &'static str,
+        _: usize,
+    ) -> Result<Parts, Error> {
+        self.parts(Some(Variant { enum_name, index, name }))
+    }
+
+    fn serialize_map(self, _: Option<usize>) -> Result<Parts, Error> {
+        self.parts(None)
+    }
+
+    fn serialize_struct(self, _: &'static str, _: usize) -> Result<Parts, Error> {
+        self.parts(None)
+    }
+
+    fn serialize_struct_variant(
+        self,
+        enum_name: &'static str,
+        index: u32,
+        name: &'static str,
+        _: usize,
+    ) -> Result<Parts, Error> {
+        self.parts(Some(Variant { enum_name, index, name }))
+    }
+
+    fn is_human_readable(&self) -> bool {
+        self.0 == Encoding::Named
+    }
+}
+
+impl Parts {
+    fn add<T: Serialize + ?Sized>(&mut self, label: &str, value: &T) -> Result<(), Error> {
+        self.parts.push(value.serialize(self.describer)?.labelled(label));
+        Ok(())
+    }
+
+    fn finish(self, whole: fn(Vec<Part>) -> Part) -> Result<Part, Error> {
+        let whole = whole(self.parts);
+        Ok(match self.variant {
+            Some(variant) => variant.holding(whole),
+            None => whole,
+        })
+    }
+}
+
+macro_rules! sequences {
+    ($($name:ident $method:ident $whole:expr;)*) => {$(
+        impl ser::$name for Parts {
+            type Ok = Part;
+            type Error = Error;
+
+            fn $method<T: Serialize + ?Sized>(&mut self, value: &T) -> Result<(), Error> {
+                self.add(ITEM, value)
+            }
+
+            fn end(self) -> Result<Part, Error> {
+                self.finish($whole)
+            }
+        }
+    )*};
+}
+
+sequences! {
+    SerializeSeq serialize_element |parts| Part::new("list", parts);
+    SerializeTuple serialize_element |parts| Part::tuple("tuple", parts);
+    SerializeTupleStruct serialize_field |parts| Part::tuple("tuple", parts);
+    SerializeTupleVariant serialize_field |parts| Part::tuple("tuple", parts);
+}
+
+macro_rules! structs {
+    ($($name:ident)*) => {$(
+        impl ser::$name for Parts {
+            type Ok = Part;
+            type Error = Error;
+
+            fn serialize_field<T: Serialize + ?Sized>(&mut self, name: &'static str, value: &T) -> Result<(), Error> {
+                self.add(&escaped(name), value)
+            }
+
+            fn end(self) -> Result<Part, Error> {
+                self.finish(|parts| Part::new("struct", parts))
+            }
+        }
+    )*};
+}
+
+structs!(SerializeStruct SerializeStructVariant);
+
+impl ser::SerializeMap for Parts {
+    type Ok = Part;
+    type Error = Error;
+
+    fn serialize_key<T: Serialize + ?Sized>(&mut self, key: &T) -> Result<(), Error> {
+        self.add(MAP_KEY, key)
+    }
+
+    fn serialize_value<T: Serialize + ?Sized>(&mut self, value: &T) -> Result<(), Error> {
+        self.add("", value)
+    }
+
+    fn end(self) -> Result<Part, Error> {
+        self.finish(map)
+    }
+}
+
+/// Labels each value with its key, so that a struct with `#[serde(flatten)]` looks like any other. The first key also
+/// becomes a part, unless it is a text.
+fn map(keys_and_values: Vec<Part>) -> Part {
+    let label = |key: &Part| escaped(key.data().join(" ").trim_matches('"'));
+    let mut entries = keys_and_values.as_chunks().0.iter().collect::<Vec<_>>();
+    entries.sort_by_cached_key(|[key, _]| label(key));
+    let key = entries.first().map(|[key, _]| key).filter(|key| key.kind != "string");
+    let values = entries.iter().map(|[key, value]| value.clone().labelled(&label(key)));
+    Part::new("map", key.cloned().into_iter().chain(values).collect())
+}

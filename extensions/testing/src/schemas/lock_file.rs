@@ -1,0 +1,132 @@
+//! The text of the lock file: a header, and then the entries as indented lines.
+
+use std::collections::BTreeSet;
+use std::fmt::Write as _;
+use std::fs;
+use std::io::ErrorKind;
+use std::path::Path;
+
+use super::part::Part;
+use super::{SchemaError, messages, stored};
+
+/// The first line. A change of the format needs a new number.
+const HEADER: &str =
+    "# Starlings schema lock, format 1. Do not edit: run the test with STARLINGS_SCHEMAS=accept.";
+
+/// The indentation of one level.
+const INDENT: &str = "  ";
+
+/// Levels of indentation that are read. Count. Parts are compared recursively.
+const DEPTH_MAX: usize = 512;
+
+const CONFLICT_MARKERS: [&str; 4] = ["<<<<<<<", "|||||||", "=======", ">>>>>>>"];
+
+/// A line that cannot be read.
+struct Fault {
+    line: usize,
+    reason: String,
+}
+
+/// An entry, with the number of its first line.
+struct Numbered {
+    line: usize,
+    entry: Part,
+}
+
+/// Returns the entries of the file, or `None` if it does not exist.
+pub(super) fn read(path: &Path) -> Result<Option<Vec<Part>>, SchemaError> {
+    let path = path.to_owned();
+    let text = match fs::read_to_string(&path) {
+        Ok(text) => text,
+        Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),
+        Err(source) => return Err(SchemaError::Io { path, source }),
+    };
+    let is_marker = |line: &str| CONFLICT_MARKERS.iter().any(|marker| line.starts_with(marker));
+    if let Some(index) = text.lines().position(is_marker) {
+        return Err(SchemaError::MergeConflict { path, line: index + 1 });
+    }
+    if text.contains("\r\n") {
+        return Err(SchemaError::CrLf { path });
+    }
+    let entries = parse(&text).and_then(validate);
+    entries.map(Some).map_err(|Fault { line, reason }| SchemaError::Malformed {
+        path,
+        line,
+        reason,
+    })
+}
+
+/// Replaces the file in one step, so that a failure leaves the old one.
+pub(super) fn write(path: &Path, entries: &[Part]) -> Result<(), SchemaError> {
+    let mut text = format!("{HEADER}\n");
+    for entry in entries {
+        text.push('\n');
+        append(entry, 0, &mut text);
+    }
+    let draft = path.with_added_extension("new");
+    fs::write(&draft, text).and_then(|()| fs::rename(&draft, path)).map_err(|source| {
+        let _ = fs::remove_file(&draft);
+        SchemaError::Io { path: path.to_owned(), source }
+    })
+}
+
+fn append(part: &Part, depth: usize, text: &mut String) {
+    let _ = write!(text, "{}{}: {}", INDENT.repeat(depth), part.label, part.kind);
+    if let Some(value) = &part.value {
+        let _ = write!(text, " = {value}");
+    }
+    text.push('\n');
+    part.parts.iter().for_each(|part| append(part, depth + 1, text));
+}
+
+fn parse(text: &str) -> Result<Vec<Numbered>, Fault> {
+    if text.lines().next() != Some(HEADER) {
+        let reason = "it must begin with the header `# Starlings schema lock, format 1`".to_owned();
+        return Err(Fault { line: 1, reason });
+    }
+    let mut entries: Vec<Numbered> = Vec::new();
+    for (line, content) in (1..).zip(text.lines()).skip(1).filter(|(_, it)| !it.is_empty()) {
+        let fault = |reason: &str| Fault { line, reason: reason.to_owned() };
+        let unindented = content.trim_start_matches(INDENT);
+        let depth = (content.len() - unindented.len()) / INDENT.len();
+        let part = parse_line(unindented).ok_or_else(|| {
+            fault("a line must have the form `label: text`, indented by pairs of spaces")
+        })?;
+        if depth == 0 {
+            entries.push(Numbered { line, entry: part });
+            continue;
+        }
+        let entry = entries.last_mut().filter(|_| depth <= DEPTH_MAX).map(|last| &mut last.entry);
+        let parent = (1..depth).fold(entry, |parent, _| parent?.parts.last_mut());
+        parent.ok_or_else(|| fault("the line is indented too far"))?.parts.push(part);
+    }
+    if !text.ends_with('\n') {
+        let reason = "the file ends in the middle of a line".to_owned();
+        return Err(Fault { line: text.lines().count(), reason });
+    }
+    Ok(entries)
+}
+
+fn parse_line(line: &str) -> Option<Part> {
+    let (label, text) = line.split_once(": ").filter(|_| line.trim_start() == line)?;
+    Some(match text.split_once(" = ") {
+        Some((kind, value)) => Part::line(label, kind).with_value(value),
+        None => Part::line(label, text),
+    })
+}
+
+fn validate(entries: Vec<Numbered>) -> Result<Vec<Part>, Fault> {
+    let mut labels = BTreeSet::new();
+    for Numbered { line, entry } in &entries {
+        let problem = match entry.label.split(' ').next() {
+            _ if !labels.insert(&entry.label) => Some("occurs twice"),
+            Some("method" | "spawn" | "function") => messages::problem(entry),
+            Some("table" | "stored") => stored::problem(entry),
+            Some(_) | None => Some("is not a known kind of entry"),
+        };
+        if let Some(problem) = problem {
+            return Err(Fault { line: *line, reason: format!("`{}` {problem}", entry.label) });
+        }
+    }
+    Ok(entries.into_iter().map(|numbered| numbered.entry).collect())
+}
