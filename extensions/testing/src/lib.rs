@@ -1,17 +1,52 @@
-//! Deterministic tests for Starlings programs.
+//! Fast, repeatable tests for programs that use Starlings. Add this crate to `[dev-dependencies]`.
+//!
+//! | To | Use |
+//! |---|---|
+//! | run a whole cluster on one thread, with virtual time and seeded faults | [`World`] |
+//! | replace an actor with a mailbox that the test reads | [`Probe`] |
+//! | find changes to messages and stored types that would break an upgrade | [`Schemas`] |
+//!
+//! ```
+//! use std::time::Duration;
+//!
+//! use starlings::{NodeBuilder, until};
+//! use starlings_testing::World;
+//!
+//! World::seeds(3).run(async |world| {
+//!     let [a, b] = world.start(["a", "b"], async |builder: NodeBuilder| builder.start().await).await?;
+//!     let minute = Duration::from_secs(60);
+//!     until(minute, async || a.nodes().len() == 1).await?;
+//!
+//!     world.partition(&[&a], &[&b]);
+//!     tokio::time::sleep(minute).await; // This takes no real time.
+//!     assert!(a.nodes().is_empty());
+//!
+//!     world.heal();
+//!     until(minute, async || a.nodes().len() == 1).await?;
+//!     Ok(())
+//! });
+//! ```
+//!
+//! The manual's page "Testing your program" explains what a world simulates, and what it does not.
 
 mod disk;
 mod failure;
+#[cfg(doctest)]
+mod manual;
 mod network;
+mod probe;
 mod process;
 mod random;
 mod record;
 mod run;
 mod runs;
 mod scheduler;
+mod schemas;
 mod world;
 
 pub use failure::Failure;
 pub use network::Traffic;
+pub use probe::{Probe, ProbeError};
 pub use runs::{Passed, Runs};
+pub use schemas::{SchemaChange, SchemaError, Schemas, Verdict};
 pub use world::World;

@@ -125,8 +125,9 @@ fn impossible_starts_fail_with_their_reason() {
         world.start(["a"], async |_| Node::builder("a@test").start().await).await.map(drop)
     });
     assert_says(one(), &["gossip needs a real UDP socket"], async |world| {
-        let gossiping =
-            async |builder: NodeBuilder| builder.gossip(MembershipConfig::new(["127.0.0.1:1"])).start().await;
+        let gossiping = async |builder: NodeBuilder| {
+            builder.gossip(MembershipConfig::new(["127.0.0.1:1"])).start().await
+        };
         world.start(["a"], gossiping).await.map(drop)
     });
 }

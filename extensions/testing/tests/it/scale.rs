@@ -1,0 +1,92 @@
+//! Many whole nodes in one world.
+
+use starlings::NodeBuilder;
+use starlings::prelude::*;
+use starlings_testing::World;
+use tokio::time::sleep;
+
+use crate::shop::{Fallible, secs};
+
+const KEYS_PER_NODE: usize = 1000;
+
+struct Device(String);
+
+#[actor(name = "test.device")]
+impl Device {
+    fn init(key: String) -> Self {
+        Self(key)
+    }
+
+    #[call]
+    fn key(&self) -> String {
+        self.0.clone()
+    }
+}
+
+async fn host(builder: NodeBuilder) -> Fallible<Node> {
+    let node = builder.start().await?;
+    node.ready().await;
+    Supervisor::one_for_one()
+        .child(Keyed::<Device>::by(|key| key).into_child("devices"))
+        .start(&node)
+        .await?;
+    Ok(node)
+}
+
+/// Has each node call its share of the keys, and returns the number of calls that had to be repeated.
+async fn call_all(nodes: &[Node], keys: usize) -> Fallible<usize> {
+    let call_share = |(first, node): (usize, &Node)| {
+        let (devices, share) =
+            (node.keyed::<Device>("devices"), (first..keys).step_by(nodes.len()));
+        node.task(async move {
+            let mut repeated = 0;
+            for key in share.map(|key| key.to_string()) {
+                while devices.via(&key).call(|device| device.key()).await.as_ref() != Ok(&key) {
+                    repeated += 1;
+                    sleep(secs(1)).await;
+                }
+            }
+            repeated
+        })
+    };
+    let mut repeated = 0;
+    for share in Vec::from_iter(nodes.iter().enumerate().map(call_share)) {
+        repeated += share.await?;
+    }
+    Ok(repeated)
+}
+
+/// `STARLINGS_NODES=100` sets the size of the cluster.
+#[test]
+fn all_keys_answer_after_a_tenth_of_the_nodes_is_lost() {
+    let size: usize = std::env::var("STARLINGS_NODES").map_or(10, |size| size.parse().unwrap());
+    let keys = size * KEYS_PER_NODE;
+    World::seeds(1).run(async |world| {
+        let nodes = world.start_all((0..size).map(|number| format!("n{number}")), host).await?;
+        let mut before = (world.elapsed(), 0, 0);
+        let mut report = |phase: &str| {
+            let sent = nodes.iter().map(|node| world.traffic(node));
+            let (writes, bytes) =
+                sent.fold((0, 0), |sum, sent| (sum.0 + sent.writes, sum.1 + sent.bytes));
+            let (began, writes_before, bytes_before) =
+                std::mem::replace(&mut before, (world.elapsed(), writes, bytes));
+            println!(
+                "{size} nodes, {phase}: {:?}, {} writes and {} kB per node",
+                world.elapsed() - began,
+                (writes - writes_before) / size as u64,
+                (bytes - bytes_before) / size as u64 / 1000
+            );
+        };
+        sleep(secs(20)).await;
+        report("connecting and rebalancing");
+        assert_eq!(call_all(&nodes, keys).await?, 0);
+        report("the first call to each key");
+
+        nodes.iter().step_by(10).for_each(|node| world.power_off(node));
+        let repeated = call_all(&world.nodes(), keys).await?;
+        report(&format!("a call to each key after the loss, {repeated} repeated"));
+        sleep(secs(30)).await;
+        assert_eq!(call_all(&world.nodes(), keys).await?, 0);
+        Ok(())
+    });
+}
