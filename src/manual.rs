@@ -23,7 +23,6 @@ pages! {
     Locks "../docs/locks.md"
     ActorState "../docs/actor-state.md"
     StoredValues "../docs/stored-values.md"
-    TestingYourProgram "../docs/testing-your-program.md"
     Deployment "../docs/deployment.md"
     #[cfg(feature = "commands")] Shell "../docs/shell.md"
     Reports "../docs/reports.md"

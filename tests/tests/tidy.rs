@@ -43,6 +43,7 @@ const LAYERS: &[(&str, &[&str])] = &[
     ),
     ("observer", &["starlings"]),
     ("shell", &["starlings", "starlings-observer"]),
+    ("extensions/testing", &["starlings", "starlings-runtime"]),
 ];
 
 /// The folders of the libraries.
@@ -57,6 +58,7 @@ const LIBRARIES: &[&str] = &[
     "keyed",
     "tables",
     "observer",
+    "extensions/testing/src",
 ];
 
 /// What may not stand in a `proto` folder, and what to do instead. The same inputs are to give the same outputs: so a

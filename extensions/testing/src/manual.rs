@@ -2,3 +2,6 @@
 
 #[doc = include_str!("../../../docs/schema-lock.md")]
 struct SchemaLock;
+
+#[doc = include_str!("../../../docs/testing-your-program.md")]
+struct TestingYourProgram;

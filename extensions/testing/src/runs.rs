@@ -41,19 +41,19 @@ impl World {
     /// Prepares to run a test with the seeds from 1 to `count`.
     ///
     /// Two environment variables override `count`: `STARLINGS_SEED=7` runs only seed 7, and `STARLINGS_SEEDS=1000` runs the
-    /// first 1,000 seeds.
+    /// first 1,000 seeds. `STARLINGS_SEEDS=500..1000` runs the seeds from 500 to 999, so that several processes can share them.
     ///
     /// # Panics
     /// If the number of seeds is zero, or one of the variables is not a number.
     #[track_caller]
     pub fn seeds(count: u64) -> Runs {
         assert!(count > 0, "a test needs at least one seed");
-        if let Some(seed) = variable(SEED_VARIABLE) {
-            return Self::only_seed(seed);
-        }
-        let count = variable(SEEDS_VARIABLE).unwrap_or(count);
-        assert!(count > 0, "{SEEDS_VARIABLE} must be at least 1");
-        Runs { seeds: 1..=count, limits: Limits::default() }
+        let seeds = match (variable(SEED_VARIABLE), variable(SEEDS_VARIABLE)) {
+            (Some(seed), _) => return Self::only_seed(number(SEED_VARIABLE, &seed)),
+            (None, Some(seeds)) => selected_seeds(&seeds),
+            (None, None) => 1..=count,
+        };
+        Runs { seeds, limits: Limits::default() }
     }
 
     /// Prepares to run a test with one seed, whatever the environment says.
@@ -137,16 +137,37 @@ fn difference(first: &Outcome, second: &Outcome) -> Option<String> {
     })
 }
 
-/// Reads a number from the environment. An empty variable counts as unset.
+/// Reads an environment variable. An empty one counts as unset.
+fn variable(name: &str) -> Option<String> {
+    let value = std::env::var_os(name)?.to_string_lossy().into_owned();
+    Some(value).filter(|value| !value.trim().is_empty())
+}
+
+/// Parses `COUNT`, `FIRST..END` or `FIRST..=LAST`.
 #[track_caller]
-fn variable(name: &str) -> Option<u64> {
-    let value = std::env::var_os(name)?;
-    let text = value.to_string_lossy();
-    if text.trim().is_empty() {
-        return None;
+fn selected_seeds(text: &str) -> RangeInclusive<u64> {
+    let seeds = match text.split_once("..") {
+        None => Some(1..=number(SEEDS_VARIABLE, text)),
+        Some((first, end)) => {
+            let first = number(SEEDS_VARIABLE, first);
+            match end.strip_prefix('=') {
+                Some(last) => Some(first..=number(SEEDS_VARIABLE, last)),
+                None => number(SEEDS_VARIABLE, end).checked_sub(1).map(|last| first..=last),
+            }
+        }
+    };
+    match seeds {
+        Some(seeds) if !seeds.is_empty() => seeds,
+        _ => panic!("{SEEDS_VARIABLE} must select at least one seed, but it is {text:?}"),
     }
+}
+
+#[track_caller]
+fn number(variable: &str, text: &str) -> u64 {
     match text.trim().replace('_', "").parse() {
-        Ok(number) => Some(number),
-        Err(_) => panic!("{name} must be a whole number that is not negative, but it is {text:?}"),
+        Ok(number) => number,
+        Err(_) => {
+            panic!("{variable} must be a whole number that is not negative, but it has {text:?}")
+        }
     }
 }

@@ -7,7 +7,7 @@ use starlings::{MembershipConfig, NodeBuilder};
 use starlings_testing::{Runs, World};
 use tokio::time::sleep;
 
-use crate::networks::{InboxMethods as _, inbox};
+use crate::networks::{CollectorMethods as _, collector};
 use crate::shop::{Fallible, plain, secs};
 
 #[track_caller]
@@ -52,9 +52,9 @@ fn a_run_that_never_ends_names_crashed_nodes_and_running_tasks() {
     let parts = ["did not finish in time", "b@test has crashed", "a@test: the "];
     assert_says(World::seeds(1).max_time(secs(60)), &parts, async |world| {
         let [a, b] = world.start(["a", "b"], plain).await?;
-        let inbox = inbox(&a, &b).await?.remote;
+        let collector = collector(&a, &b).await?.remote;
         world.crash(&b);
-        inbox.numbers().await?;
+        collector.numbers().await?;
         Ok(())
     });
 }
@@ -64,9 +64,9 @@ fn a_loop_that_lets_no_time_pass_is_named() {
     let parts = ["10000 times while no virtual time passed", "a@test: the actor"];
     assert_says(World::seeds(1).max_polls_per_instant(10_000), &parts, async |world| {
         let [a] = world.start(["a"], plain).await?;
-        let inbox = inbox(&a, &a).await?.local;
+        let collector = collector(&a, &a).await?.local;
         loop {
-            inbox.numbers().await?;
+            collector.numbers().await?;
         }
     });
 }
@@ -156,7 +156,9 @@ fn the_environment_selects_the_seeds() {
         ("STARLINGS_SEED", "", "[1, 2]"),
         ("STARLINGS_SEED", "seven", "STARLINGS_SEED must be a whole number"),
         ("STARLINGS_SEEDS", "3", "[1, 2, 3]"),
-        ("STARLINGS_SEEDS", "0", "STARLINGS_SEEDS must be at least 1"),
+        ("STARLINGS_SEEDS", "5..7", "[5, 6]"),
+        ("STARLINGS_SEEDS", "5..=7", "[5, 6, 7]"),
+        ("STARLINGS_SEEDS", "0", "STARLINGS_SEEDS must select at least one seed"),
     ] {
         let mut child = Command::new(std::env::current_exe().unwrap());
         child.args(["the_environment_selects_the_seeds", "--nocapture"]).env(CHILD, "1");

@@ -8,10 +8,10 @@ use tokio::time::{Instant, sleep};
 use crate::shop::{DEADLINE, Fallible, millis, plain, secs};
 
 #[derive(Default)]
-pub(crate) struct Inbox(Vec<u32>);
+pub(crate) struct Collector(Vec<u32>);
 
-#[actor(name = "test.inbox")]
-impl Inbox {
+#[actor(name = "test.collector")]
+impl Collector {
     fn init() -> Self {
         Self::default()
     }
@@ -32,14 +32,14 @@ impl Inbox {
     }
 }
 
-/// An inbox, as its own node and as another node see it.
+/// A collector, as its own node and as another node see it.
 pub(crate) struct Ends {
-    pub(crate) local: Pid<Inbox>,
-    pub(crate) remote: Pid<Inbox>,
+    pub(crate) local: Pid<Collector>,
+    pub(crate) remote: Pid<Collector>,
 }
 
-pub(crate) async fn inbox(home: &Node, sender: &Node) -> Fallible<Ends> {
-    let local = home.spawn::<Inbox>(()).await?;
+pub(crate) async fn collector(home: &Node, sender: &Node) -> Fallible<Ends> {
+    let local = home.spawn::<Collector>(()).await?;
     Ok(Ends { remote: sender.pid(local.any()), local })
 }
 
@@ -59,7 +59,7 @@ pub(crate) fn next_down(node: &Node) -> impl Future<Output = DownReason> + use<>
 fn a_short_partition_delays_messages_and_loses_none() {
     World::seeds(10).run(async |world| {
         let [a, b] = world.start(["a", "b"], plain).await?;
-        let Ends { local, remote } = inbox(&b, &a).await?;
+        let Ends { local, remote } = collector(&b, &a).await?;
         world.partition(&[&a], &[&b]);
         (0..100).try_for_each(|number| remote.put(number))?;
         sleep(secs(2)).await;
@@ -90,7 +90,7 @@ fn a_long_partition_is_noticed_by_silence_and_blocks_dials_until_it_heals() {
 fn a_one_way_fault_leaves_the_other_direction_open() {
     World::seeds(10).run(async |world| {
         let [a, b] = world.start(["a", "b"], plain).await?;
-        let (on_b, on_a) = (inbox(&b, &a).await?, inbox(&a, &b).await?);
+        let (on_b, on_a) = (collector(&b, &a).await?, collector(&a, &b).await?);
         world.one_way(&a, &b);
         on_b.remote.put(1)?;
         on_a.remote.put(2)?;
@@ -105,7 +105,7 @@ fn a_one_way_fault_leaves_the_other_direction_open() {
 fn a_delay_applies_in_both_directions_and_keeps_the_order() {
     World::seeds(10).run(async |world| {
         let [a, b] = world.start(["a", "b"], plain).await?;
-        let Ends { remote, .. } = inbox(&b, &a).await?;
+        let Ends { remote, .. } = collector(&b, &a).await?;
         world.delay(&a, &b, millis(100)..=millis(300));
         for number in 0..50 {
             remote.put(number)?;
@@ -135,7 +135,7 @@ fn a_message_that_is_larger_than_the_buffers_arrives_whole_and_is_counted() {
     World::seeds(2).run(async |world| {
         let [a, b] = world.start(["a", "b"], plain).await?;
         let text = "0123456789".repeat(500_000);
-        assert!(inbox(&b, &a).await?.remote.echo(text.clone()).await? == text);
+        assert!(collector(&b, &a).await?.remote.echo(text.clone()).await? == text);
         assert!((5_000_000..5_100_000).contains(&world.traffic(&a).bytes));
         Ok(())
     });

@@ -8,7 +8,7 @@ use starlings::{DownReason, until};
 use starlings_testing::World;
 use tokio::time::{Instant, sleep};
 
-use crate::networks::{Ends, InboxMethods as _, inbox, next_down};
+use crate::networks::{CollectorMethods as _, Ends, collector, next_down};
 use crate::shop::{DEADLINE, millis, plain, secs};
 
 /// Counts its `terminate` and its drop.
@@ -48,7 +48,7 @@ fn ticker(node: &Node) -> impl Fn() -> u32 + use<> {
 fn a_paused_node_runs_nothing_and_continues_where_it_was() {
     World::seeds(10).run(async |world| {
         let [a, b] = world.start(["a", "b"], plain).await?;
-        let Ends { remote, .. } = inbox(&b, &a).await?;
+        let Ends { remote, .. } = collector(&b, &a).await?;
         let ticks = ticker(&b);
         world.pause(&b);
         let began = Instant::now();
@@ -104,7 +104,7 @@ fn a_restarted_node_is_a_new_incarnation_that_the_others_connect_to() {
             sleep(world.random(millis(0)..secs(10))).await;
             b = world.restart(&b).await?;
             assert!(b.instance().incarnation > before);
-            let Ends { remote, .. } = inbox(&b, &a).await?;
+            let Ends { remote, .. } = collector(&b, &a).await?;
             until(DEADLINE, async || remote.numbers().await.is_ok()).await?;
         }
         Ok(())
@@ -119,10 +119,10 @@ fn a_node_that_has_shut_down_starts_again_with_another_function() {
         b.shutdown().await;
         assert_eq!(down.await, DownReason::Shutdown);
         let upgraded = async |builder: starlings::NodeBuilder| {
-            plain(builder.spawnable::<crate::networks::Inbox>()).await
+            plain(builder.spawnable::<crate::networks::Collector>()).await
         };
         let [b] = world.start(["b"], upgraded).await?;
-        a.on(b.name()).spawn::<crate::networks::Inbox>(()).await?;
+        a.on(b.name()).spawn::<crate::networks::Collector>(()).await?;
         Ok(())
     });
 }
