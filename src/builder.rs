@@ -120,13 +120,13 @@ pub struct NodeBuilder {
     tables: Option<TablesConfig>,
     has_named_values: bool,
     has_own_threads: bool,
-    simulation: Option<Simulation>,
+    simulation: Option<NodeSimulation>,
 }
 
 /// The surroundings of a simulated node. They replace what the program says about addresses, cookies and discovery.
 #[doc(hidden)]
 #[derive(Debug)]
-pub struct Simulation {
+pub struct NodeSimulation {
     /// Runs the node's tasks, and provides its clock, random numbers and files.
     pub simulator: Arc<dyn Simulator>,
     /// The network, in which the address of a node is its name.
@@ -424,7 +424,7 @@ impl NodeBuilder {
 
     /// Runs the node in a simulator, whatever is set afterwards.
     #[doc(hidden)]
-    pub fn simulated(mut self, simulation: Simulation) -> Self {
+    pub fn simulated(mut self, simulation: NodeSimulation) -> Self {
         self.simulation = Some(simulation);
         self
     }
@@ -524,7 +524,7 @@ impl NodeBuilder {
 
     /// Returns the platform of the node. In a simulation, replaces the settings that would reach outside of it.
     fn take_platform(&mut self) -> Result<Platform, StartNodeError> {
-        let Some(Simulation { simulator, pipe, peers }) = self.simulation.take() else {
+        let Some(NodeSimulation { simulator, pipe, peers }) = self.simulation.take() else {
             return Ok(Platform::current());
         };
         if self.gossip.is_some() {

@@ -174,7 +174,7 @@ pub use starlings_runtime::{Node, actor, remote};
 pub use until::{NeverTrue, until};
 
 #[doc(hidden)]
-pub use builder::Simulation;
+pub use builder::NodeSimulation;
 
 #[doc(hidden)]
 #[expect(deprecated, reason = "programs import them from here")]

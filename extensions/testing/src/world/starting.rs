@@ -9,7 +9,7 @@ use std::task::Poll;
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use starlings::{Node, NodeBuilder, NodeId, Simulation, StartNode as _};
+use starlings::{Node, NodeBuilder, NodeId, NodeSimulation, StartNode as _};
 
 use super::{Member, World};
 use crate::disk::Disk;
@@ -152,7 +152,7 @@ impl World {
     async fn run_startup(&self, mut starting: Starting) -> Result<Node, Box<dyn Error>> {
         let Starting { name, process, startup, .. } = &starting;
         let peers = self.0.members.borrow().keys().filter(|peer| *peer != name).cloned().collect();
-        let simulation = Simulation {
+        let simulation = NodeSimulation {
             simulator: Arc::new(process.clone()),
             pipe: Arc::new(process.pipe()),
             peers,

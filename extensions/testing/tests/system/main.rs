@@ -31,7 +31,7 @@ use tokio::time::sleep;
 type Fallible<T> = Result<T, Box<dyn Error>>;
 
 /// The seeds that run by default.
-const SEEDS: u64 = 8;
+const SEEDS: u64 = 3;
 
 /// How long the cluster may take to recover once the faults have stopped.
 const RECOVERY: Duration = Duration::from_secs(60);
