@@ -270,10 +270,10 @@ impl Writer {
         let (node, path) = (cx.node().name(), self.file.path.display());
         match (std::mem::replace(&mut *self.file.failure.lock(), failure.clone()), &failure) {
             (None, Some(why)) => {
-                tracing::error!(%node, %path, why, "the tables cannot be saved to their file; this node retries every second")
+                tracing::error!(%node, %path, why, "the tables cannot be saved to their file; this node retries every second");
             }
             (Some(_), None) => {
-                tracing::info!(%node, %path, "the tables can be saved to their file again")
+                tracing::info!(%node, %path, "the tables can be saved to their file again");
             }
             (None, None) | (Some(_), Some(_)) => {}
         }

@@ -101,7 +101,7 @@ async fn accept<R: Receiver>(hub: Arc<Hub<R>>, connection: Connection, place: Ar
             tracing::debug!(remote, error = %Plain(&error), "an incoming connection closed during the handshake");
         }
         Ok(Err(error)) => {
-            hub.refusals.add("the client does not follow the protocol", &remote, &error)
+            hub.refusals.add("the client does not follow the protocol", &remote, &error);
         }
         Err(_) => hub.refusals.add(SILENT, &remote, &SILENT),
     }

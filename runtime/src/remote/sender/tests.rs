@@ -27,7 +27,7 @@ fn each_task_and_each_thread_is_a_sender_of_its_own() {
     let task = || async {
         let first = LaneKey::of_sender();
         for _ in 0..100 {
-            tokio::task::yield_now().await;
+            task::yield_now().await;
             assert_eq!(LaneKey::of_sender(), first, "whichever thread it is polled by");
         }
         first
