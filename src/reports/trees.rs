@@ -26,7 +26,7 @@ pub(super) fn add(reports: &Reports) {
     reports.add("tree", TREE, async |node, mut rows| {
         let lines = walk(&node, &mut rows).await;
         rows.aside(&node.service_platform(), |rows| {
-            lines.into_iter().for_each(|line| rows.push(row(line)))
+            lines.into_iter().for_each(|line| rows.push(row(line)));
         })
         .await
     });

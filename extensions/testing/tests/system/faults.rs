@@ -241,7 +241,7 @@ async fn restart_until_it_starts(world: &World, node: &Node) -> Fallible<()> {
         match world.restart(node).await {
             Ok(_) => return Ok(()),
             Err(error) if error.is::<SpawnError>() => {
-                world.note(format_args!("{} did not start: {error}", node.name()))
+                world.note(format_args!("{} did not start: {error}", node.name()));
             }
             Err(error) => return Err(error),
         }
