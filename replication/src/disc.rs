@@ -12,7 +12,7 @@ use std::io::ErrorKind;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::{Path, PathBuf};
 
-pub use kept::{Kept, place_of};
+pub use kept::{Kept, place_of, place_on};
 use redb::backends::FileBackend;
 use redb::{Builder, Database, DatabaseError, StorageBackend};
 use trial::Trial;

@@ -16,6 +16,7 @@ use tokio::runtime::Handle;
 use tokio::task::JoinHandle;
 
 use crate::life::hosting::spawn_boxed;
+use crate::reason::ExitReason;
 use crate::remote::carrier::BoxFuture;
 
 /// A tokio runtime on which a node runs tasks, and the simulator that controls the node in a test.
@@ -115,11 +116,38 @@ impl Platform {
         }
     }
 
+    /// Like [`Platform::spawn_blocking`], for the program's own work. That may use tokio's blocking functions, which panic
+    /// on a thread that runs tasks. So a simulator runs it on another thread, and waits for that thread within one poll.
+    #[track_caller]
+    pub(crate) fn spawn_program_blocking<T: Send + 'static>(
+        &self,
+        work: impl FnOnce() -> T + Send + 'static,
+    ) -> JoinHandle<T> {
+        if self.simulator.is_none() {
+            return self.spawn_blocking(work);
+        }
+        let runtime = self.runtime.clone();
+        self.spawn_blocking(move || {
+            let thread = std::thread::spawn(move || {
+                let _entered = runtime.enter();
+                work()
+            });
+            thread.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))
+        })
+    }
+
     /// Waits for as long as a simulated disk takes to save something. A real disk blocks its caller instead.
     pub async fn disk_latency(&self) {
         let latency = self.simulator().map(Simulator::disk_latency).unwrap_or_default();
         if !latency.is_zero() {
             tokio::time::sleep(latency).await;
+        }
+    }
+
+    /// Tells the simulator if an actor of this type, or one of its tasks, has ended with a panic.
+    pub(crate) fn note_exit(&self, actor: &str, reason: &ExitReason) {
+        if let (Some(simulator), ExitReason::Panic(message)) = (&self.simulator, reason) {
+            simulator.note_panic(actor, message);
         }
     }
 

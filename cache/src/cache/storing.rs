@@ -70,7 +70,10 @@ fn refused(path: &Path, why: &dyn std::fmt::Display) -> CacheError {
 impl OpenCache {
     /// Checks that a path leads to the file of this cache.
     pub(super) fn check_file(&self, path: &Path) -> Result<(), CacheError> {
-        let is_at = |file: &CacheFile| disc::place_of(path).is_ok_and(|place| place == file.place);
+        let platform = self.cache.driver.node().platform();
+        let is_at = |file: &CacheFile| {
+            disc::place_on(platform, path).is_ok_and(|place| place == file.place)
+        };
         if self.file.as_ref().is_some_and(is_at) {
             return Ok(());
         }

@@ -13,7 +13,7 @@ use rand::RngExt as _;
 use crate::random::{Random, whole_millis};
 use crate::scheduler::ProcessId;
 
-/// A torn write keeps whole sectors of this size.
+/// Of a torn write, each sector of this size is either kept or lost.
 const SECTOR_BYTES: usize = 512;
 
 /// How long a save takes, unless the test slows the disk down.
@@ -90,15 +90,18 @@ impl File {
 
     /// Keeps, drops or tears each change that was not synced.
     fn lose_power(&mut self, random: &mut Random) {
-        self.unsynced.retain_mut(|change| match (random.random_range(0..3), change) {
-            (0, _) => false,
-            (1, Change::Write { bytes, .. }) => {
-                bytes.truncate(random.random_range(0..=bytes.len() / SECTOR_BYTES) * SECTOR_BYTES);
-                !bytes.is_empty()
+        for change in self.unsynced.drain(..) {
+            match (random.random_range(0..3), &change) {
+                (0, _) => {}
+                (1, Change::Write { offset, bytes }) => {
+                    let sectors = (*offset..).step_by(SECTOR_BYTES).zip(bytes.chunks(SECTOR_BYTES));
+                    for (offset, sector) in sectors.filter(|_| random.random()) {
+                        Change::Write { offset, bytes: sector.to_vec() }.apply(&mut self.synced);
+                    }
+                }
+                _ => change.apply(&mut self.synced),
             }
-            _ => true,
-        });
-        self.sync();
+        }
         self.current.clone_from(&self.synced);
     }
 }
@@ -132,7 +135,7 @@ mod tests {
 
     #[test]
     fn a_loss_of_power_keeps_synced_writes_and_keeps_drops_or_tears_the_others() {
-        let mut lengths = BTreeSet::new();
+        let mut outcomes = BTreeSet::new();
         for seed in 0..50 {
             let mut file = File::default();
             file.change(Change::Write { offset: 0, bytes: vec![1; 10] });
@@ -140,8 +143,8 @@ mod tests {
             file.change(Change::Write { offset: 10, bytes: vec![2; 2 * SECTOR_BYTES] });
             file.lose_power(&mut crate::random::of_seed(seed));
             assert_eq!(file.current[..10], [1; 10]);
-            lengths.insert(file.len() - 10);
+            outcomes.insert([10, 10 + SECTOR_BYTES].map(|at| file.current.get(at) == Some(&2)));
         }
-        assert_eq!(lengths, [0, SECTOR_BYTES, 2 * SECTOR_BYTES].into());
+        assert_eq!(outcomes.len(), 4, "each sector is kept or lost by itself");
     }
 }

@@ -36,7 +36,7 @@ impl Failure {
         self.seed
     }
 
-    /// Whether a second run with the same seed was identical.
+    /// Whether a second run with the same seed was identical, or was not made because of `allow_nondeterminism`.
     #[must_use]
     pub const fn repeats(&self) -> bool {
         self.difference.is_none()
@@ -54,11 +54,12 @@ impl fmt::Display for Failure {
             writeln!(
                 f,
                 "Look in these tasks for something that the seed does not control: `select!` without `biased`, the order \
-                 of a `HashMap`, `rand`, the system's clocks, threads, real I/O, or state that outlives a run."
+                 of a `HashMap`, `rand`, the system's clocks, threads, real I/O, or state that outlives a run. \
+                 If you cannot change it, call `allow_nondeterminism`."
             )?;
         }
         if !events.is_empty() {
-            writeln!(f, "What the test did:")?;
+            writeln!(f, "What happened:")?;
         }
         let hidden = events.len().saturating_sub(EVENTS_SHOWN_MAX);
         if hidden > 0 {

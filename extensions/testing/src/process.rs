@@ -13,7 +13,7 @@ use tokio::sync::watch;
 use crate::disk::{Change, Disk, File};
 use crate::network::{Endpoint, MachineId, Network, SimulatedPipe};
 use crate::random::Random;
-use crate::scheduler::Scheduler;
+use crate::scheduler::{ProcessId, Scheduler};
 
 /// The wall clock when a run begins: the start of the year 2030.
 const WALL_CLOCK_AT_START: Duration = Duration::from_secs(1_893_456_000);
@@ -66,6 +66,10 @@ impl Process {
 
     pub(crate) fn pipe(&self) -> SimulatedPipe {
         SimulatedPipe { network: self.0.machine.network.clone(), endpoint: self.0.endpoint }
+    }
+
+    pub(crate) fn id(&self) -> ProcessId {
+        self.0.endpoint.process
     }
 
     pub(crate) fn status(&self) -> Status {
@@ -127,6 +131,10 @@ impl Process {
 impl Simulator for Process {
     fn add_task(&self, origin: TaskOrigin) -> Box<dyn ScheduledTask> {
         Box::new(self.0.machine.scheduler.add_task(self.0.endpoint.process, origin))
+    }
+
+    fn note_panic(&self, actor: &str, message: &str) {
+        self.0.machine.scheduler.note_actor_panic(self.id(), actor, message);
     }
 
     fn wall_clock(&self) -> Duration {

@@ -2,7 +2,7 @@
 
 use std::error::Error;
 use std::panic::{AssertUnwindSafe, Location, catch_unwind};
-use std::pin::Pin;
+use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -29,11 +29,16 @@ pub(crate) struct Test<'a> {
 pub(crate) struct Limits {
     pub(crate) time: Duration,
     pub(crate) polls_per_instant: u64,
+    pub(crate) allows_actor_panics: bool,
 }
 
 impl Default for Limits {
     fn default() -> Self {
-        Self { time: Duration::from_secs(60 * 60), polls_per_instant: 10_000_000 }
+        Self {
+            time: Duration::from_secs(60 * 60),
+            polls_per_instant: 10_000_000,
+            allows_actor_panics: false,
+        }
     }
 }
 
@@ -49,7 +54,8 @@ pub(crate) struct Outcome {
 /// Why a run ended before the test had passed.
 enum Stop {
     Failed(String),
-    OutOfTime,
+    /// With the states of the nodes at that moment.
+    OutOfTime(String),
 }
 
 pub(crate) fn run_once(seed: u64, limits: Limits, test: &Test<'_>) -> Outcome {
@@ -61,7 +67,7 @@ pub(crate) fn run_once(seed: u64, limits: Limits, test: &Test<'_>) -> Outcome {
     let handle = runtime.handle().clone();
     let entered = handle.enter();
     let mut random = random::of_seed(seed);
-    let scheduler = Scheduler::new(random::fork(&mut random), limits.polls_per_instant);
+    let scheduler = Scheduler::new(random::fork(&mut random), limits);
     let world = World::new(seed, random, Arc::clone(&scheduler));
     let local = LocalSet::new();
     let supervised = supervise(&world, &scheduler, limits.time, test);
@@ -72,19 +78,26 @@ pub(crate) fn run_once(seed: u64, limits: Limits, test: &Test<'_>) -> Outcome {
     let record = scheduler.take_record();
     let cause = ended.err().map(|stop| match stop {
         Stop::Failed(cause) => cause,
-        Stop::OutOfTime => format!(
-            "the test did not finish in time; `max_time` changes this limit.{}\n{}",
-            world.describe_frozen_nodes(),
+        Stop::OutOfTime(nodes) => format!(
+            "the test did not finish in time; `max_time` changes this limit.{nodes}\n{}",
             record.busiest_tasks()
         ),
     });
     let outcome = Outcome { cause, elapsed: scheduler.elapsed(), record, events: world.finish() };
-    // What the nodes log while they are dropped is not part of the run.
-    tracing::subscriber::with_default(tracing::subscriber::NoSubscriber::new(), move || {
+    let tear_down = move || {
+        scheduler.release_all();
         drop(local);
         drop(entered);
-        drop(runtime);
-    });
+        // A task from `spawn_blocking` may never end.
+        runtime.shutdown_background();
+    };
+    // What the nodes log while they are dropped is not part of the run. Without a subscriber, setting one would stop
+    // `tracing` from passing events to the `log` crate for good.
+    if tracing::dispatcher::has_been_set() {
+        tracing::subscriber::with_default(tracing::subscriber::NoSubscriber::new(), tear_down);
+    } else {
+        tear_down();
+    }
     outcome
 }
 
@@ -96,12 +109,14 @@ async fn supervise(
 ) -> Result<(), Stop> {
     let scheduler = Arc::clone(scheduler);
     let dispatcher = tokio::spawn(async move { scheduler.dispatch().await });
-    let test = world.add_test_task(test.origin).run(Box::pin((test.start)(world.clone())));
+    // It is dropped only after the nodes were described, since dropping it kills those that are starting.
+    let mut test =
+        pin!(world.add_test_task(test.origin).run(Box::pin((test.start)(world.clone()))));
     tokio::select! {
         biased;
         failure = dispatcher => Err(Stop::Failed(failure.unwrap_or_else(|error| error.to_string()))),
-        outcome = test => outcome.map_err(|error| Stop::Failed(with_sources(&*error))),
-        () = tokio::time::sleep(time) => Err(Stop::OutOfTime),
+        outcome = &mut test => outcome.map_err(|error| Stop::Failed(with_sources(&*error))),
+        () = tokio::time::sleep(time) => Err(Stop::OutOfTime(world.describe_stopped_nodes())),
     }
 }
 

@@ -21,6 +21,7 @@ const SEEDS_VARIABLE: &str = "STARLINGS_SEEDS";
 pub struct Runs {
     seeds: RangeInclusive<u64>,
     limits: Limits,
+    checks_repetition: bool,
 }
 
 /// A run that passed.
@@ -53,14 +54,14 @@ impl World {
             (None, Some(seeds)) => selected_seeds(&seeds),
             (None, None) => 1..=count,
         };
-        Runs { seeds, limits: Limits::default() }
+        Runs { seeds, limits: Limits::default(), checks_repetition: true }
     }
 
     /// Prepares to run a test with one seed, whatever the environment says.
     ///
     /// A seed leads to the same run only as long as the code is unchanged, so it is a poor regression test.
     pub fn only_seed(seed: u64) -> Runs {
-        Runs { seeds: seed..=seed, limits: Limits::default() }
+        Runs { seeds: seed..=seed, limits: Limits::default(), checks_repetition: true }
     }
 }
 
@@ -77,12 +78,27 @@ impl Runs {
         self
     }
 
+    /// Lets a run continue when an actor or one of its tasks panics, as it would in production. Use this to test supervision.
+    ///
+    /// By default such a panic fails the run, so that a supervisor cannot hide a failed assertion.
+    pub const fn allow_actor_panics(mut self) -> Self {
+        self.limits.allows_actor_panics = true;
+        self
+    }
+
+    /// Does not check that seeds repeat. Use this if code that you cannot change is not deterministic. The seed of a failure
+    /// may then pass when you run it again.
+    pub const fn allow_nondeterminism(mut self) -> Self {
+        self.checks_repetition = false;
+        self
+    }
+
     /// Runs the test once for each seed, each time in a new world.
     ///
     /// The first seed and a seed that fails are run twice, to check that they repeat.
     ///
     /// # Panics
-    /// With the text of the [`Failure`], if the test returns an error, a task panics, a limit is exceeded, or a seed does not
+    /// With the text of the [`Failure`], if the test returns an error, an actor or a task of the world panics, a limit is exceeded, or a seed does not
     /// repeat. Also if it is called within a tokio runtime: use `#[test]`, not `#[tokio::test]`.
     #[track_caller]
     pub fn run(self, test: impl AsyncFn(World) -> Result<(), Box<dyn Error>>) {
@@ -114,7 +130,8 @@ impl Runs {
         let mut passed = Vec::new();
         for seed in self.seeds.clone() {
             let outcome = run_once(seed, self.limits, test);
-            let is_repeated = passed.is_empty() || outcome.cause.is_some();
+            let is_repeated =
+                self.checks_repetition && (passed.is_empty() || outcome.cause.is_some());
             let second = is_repeated.then(|| run_once(seed, self.limits, test));
             let difference = second.and_then(|second| difference(&outcome, &second));
             let Outcome { cause, elapsed, record, events } = outcome;

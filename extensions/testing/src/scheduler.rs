@@ -15,9 +15,10 @@ use rand::RngExt as _;
 use starlings_runtime::{ScheduledTask, TaskOrigin};
 use tokio::time::Instant;
 
-use crate::failure::panic_text;
+use crate::failure::{Event, panic_text};
 use crate::random::Random;
 use crate::record::{Record, TaskId, TaskName};
+use crate::run::Limits;
 
 /// Identifies the test itself, or one incarnation of a node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -26,8 +27,7 @@ pub(crate) struct ProcessId(usize);
 #[derive(Debug)]
 pub(crate) struct Scheduler {
     started: Instant,
-    /// The polls that may pass without the clock advancing.
-    polls_per_instant_max: u64,
+    limits: Limits,
     state: Mutex<State>,
 }
 
@@ -51,6 +51,7 @@ struct State {
     /// Why the run must stop.
     failure: Option<String>,
     record: Record,
+    events: Vec<Event>,
 }
 
 #[derive(Debug)]
@@ -59,6 +60,16 @@ struct Process {
     is_frozen: bool,
     /// The tasks that were picked while the process was frozen.
     held: Vec<TaskId>,
+    /// The futures of tasks that were aborted while the process was frozen. Their destructors must wait too.
+    aborted: Vec<Aborted>,
+}
+
+struct Aborted(#[expect(dead_code, reason = "it is only dropped")] Box<dyn Send>);
+
+impl std::fmt::Debug for Aborted {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("Aborted")
+    }
 }
 
 #[derive(Debug)]
@@ -71,7 +82,7 @@ struct Task {
 }
 
 impl Scheduler {
-    pub(crate) fn new(random: Random, polls_per_instant_max: u64) -> Arc<Self> {
+    pub(crate) fn new(random: Random, limits: Limits) -> Arc<Self> {
         let state = State {
             random,
             processes: Vec::new(),
@@ -85,8 +96,9 @@ impl Scheduler {
             polls_in_instant: 0,
             failure: None,
             record: Record::default(),
+            events: Vec::new(),
         };
-        Arc::new(Self { started: Instant::now(), polls_per_instant_max, state: Mutex::new(state) })
+        Arc::new(Self { started: Instant::now(), limits, state: Mutex::new(state) })
     }
 
     /// The virtual time since the run began.
@@ -96,7 +108,12 @@ impl Scheduler {
 
     pub(crate) fn add_process(&self, name: &str) -> ProcessId {
         let processes = &mut self.state.lock().processes;
-        processes.push(Process { name: name.into(), is_frozen: false, held: Vec::new() });
+        processes.push(Process {
+            name: name.into(),
+            is_frozen: false,
+            held: Vec::new(),
+            aborted: Vec::new(),
+        });
         ProcessId(processes.len() - 1)
     }
 
@@ -118,9 +135,19 @@ impl Scheduler {
         process.is_frozen = is_frozen;
         if !is_frozen {
             let held = std::mem::take(&mut process.held);
+            let aborted = std::mem::take(&mut process.aborted);
             state.woken.extend(held);
             state.wake_dispatcher();
+            // Destructors wake tasks.
+            drop(state);
+            drop(aborted);
         }
+    }
+
+    /// Lets all tasks be dropped, at the end of the run.
+    pub(crate) fn release_all(&self) {
+        let processes = self.state.lock().processes.len();
+        (0..processes).for_each(|process| self.set_frozen(ProcessId(process), false));
     }
 
     /// The number of tasks that were added and not yet dropped.
@@ -147,6 +174,30 @@ impl Scheduler {
         .await
     }
 
+    /// Adds a line to the report of a failure.
+    pub(crate) fn note(&self, text: String) {
+        self.state.lock().events.push(Event { at: self.elapsed(), text });
+    }
+
+    /// Notes a panic that the runtime has caught, which fails the run unless the test expects it.
+    pub(crate) fn note_actor_panic(&self, process: ProcessId, actor: &str, message: &str) {
+        let node = self.state.lock().processes.get(process.0).map(|it| Arc::clone(&it.name));
+        let text = format!(
+            "{}: the actor {actor} or its task panicked: {message}",
+            node.unwrap_or_default()
+        );
+        if !self.limits.allows_actor_panics {
+            self.state
+                .lock()
+                .fail(format!("{text}\nIf the test expects this, call `allow_actor_panics`."));
+        }
+        self.note(text);
+    }
+
+    pub(crate) fn take_events(&self) -> Vec<Event> {
+        std::mem::take(&mut self.state.lock().events)
+    }
+
     pub(crate) fn take_record(&self) -> Record {
         std::mem::take(&mut self.state.lock().record)
     }
@@ -171,11 +222,11 @@ impl Scheduler {
             state.polls_in_instant = 0;
         }
         state.polls_in_instant += 1;
-        if state.polls_in_instant > self.polls_per_instant_max {
+        if state.polls_in_instant > self.limits.polls_per_instant {
             let failure = format!(
                 "tasks were polled {} times while no virtual time passed. Time advances only when all tasks wait, so \
                  add a `sleep` to a loop that never waits, or raise `max_polls_per_instant`.\n{}",
-                self.polls_per_instant_max,
+                self.limits.polls_per_instant,
                 state.record.busiest_tasks()
             );
             state.fail(failure);
@@ -239,6 +290,18 @@ pub(crate) struct TaskHandle {
 }
 
 impl TaskHandle {
+    /// Runs code of this task. If it panics, the run fails.
+    fn watch(&self, code: impl FnOnce()) {
+        if let Err(panic) = catch_unwind(AssertUnwindSafe(code)) {
+            let mut state = self.scheduler.state.lock();
+            let failure =
+                format!("{} panicked: {}", state.record.name(self.id), panic_text(&*panic));
+            state.fail(failure);
+            drop(state);
+            resume_unwind(panic);
+        }
+    }
+
     /// Runs a future as this task.
     pub(crate) async fn run<F: Future>(mut self, mut future: std::pin::Pin<Box<F>>) -> F::Output {
         poll_fn(|context| {
@@ -255,16 +318,22 @@ impl ScheduledTask for TaskHandle {
         if !self.scheduler.begin_poll(self.id, context.waker()) {
             return;
         }
-        let polled = catch_unwind(AssertUnwindSafe(|| poll(&mut Context::from_waker(&self.waker))));
-        let mut state = self.scheduler.state.lock();
-        if let Err(panic) = polled {
-            let failure =
-                format!("{} panicked: {}", state.record.name(self.id), panic_text(&*panic));
-            state.fail(failure);
-            drop(state);
-            resume_unwind(panic);
+        self.watch(|| poll(&mut Context::from_waker(&self.waker)));
+        self.scheduler.state.lock().pass_turn();
+    }
+
+    fn dispose(&mut self, future: Box<dyn Send>) {
+        let mut guard = self.scheduler.state.lock();
+        let state = &mut *guard;
+        let process =
+            state.tasks.get(self.id).and_then(|task| state.processes.get_mut(task.process.0));
+        match process.filter(|process| process.is_frozen) {
+            Some(process) => process.aborted.push(Aborted(future)),
+            None => {
+                drop(guard);
+                self.watch(|| drop(future));
+            }
         }
-        state.pass_turn();
     }
 }
 

@@ -46,10 +46,11 @@ struct Inner {
     /// The stream from which machines and processes get theirs, and from which faults are drawn.
     random: RefCell<Random>,
     members: RefCell<BTreeMap<NodeId, Member>>,
-    events: RefCell<Vec<Event>>,
-    /// The tasks of the test that have not ended. tokio does not count them as tasks of its runtime.
-    test_tasks: Rc<()>,
+
+    /// The tasks that need not be `Send`, and have not ended. tokio does not count them as tasks of its runtime.
+    local_tasks: Rc<()>,
     has_warned_of_strays: Cell<bool>,
+    has_restarted: Cell<bool>,
 }
 
 /// A machine and the node that ran on it last.
@@ -72,9 +73,10 @@ impl World {
             test_random: RefCell::new(random::fork(&mut random)),
             random: RefCell::new(random),
             members: RefCell::default(),
-            events: RefCell::default(),
-            test_tasks: Rc::new(()),
+
+            local_tasks: Rc::new(()),
             has_warned_of_strays: Cell::new(false),
+            has_restarted: Cell::new(false),
         }))
     }
 
@@ -102,12 +104,52 @@ impl World {
 
     /// Runs a future beside the test, such as a client or a source of faults. It belongs to no node, so no fault stops it.
     ///
-    /// The future need not be `Send`, so it can use a clone of the world. If it panics, the run fails. To run a future that
-    /// pauses and crashes with a node, use [`Node::task`].
+    /// The future need not be `Send`, so it can use a clone of the world. If it panics, the run fails, but an error that it
+    /// returns is seen only by awaiting the handle. Make requests to a node that may crash through [`World::on`].
     #[track_caller]
     pub fn spawn<F: Future + 'static>(&self, future: F) -> JoinHandle<F::Output> {
-        let task = self.add_test_task(Location::caller()).run(Box::pin(future));
-        let counted = Rc::clone(&self.0.test_tasks);
+        self.spawn_in(self.0.test, future)
+    }
+
+    /// Runs a future on a node, like a handler of the node's HTTP server, and waits for its output.
+    ///
+    /// The future starts at once, and pauses and crashes with the node. The result is `None` if the node crashes first, or
+    /// has crashed already. So unlike a direct call through the node's handles, this returns only what a real client could
+    /// have been told.
+    #[track_caller]
+    pub fn on<F: Future + 'static>(
+        &self,
+        node: &Node,
+        future: F,
+    ) -> impl Future<Output = Option<F::Output>> + use<F> {
+        self.run_in(self.member(node).process, future)
+    }
+
+    #[track_caller]
+    fn run_in<F: Future + 'static>(
+        &self,
+        process: Process,
+        future: F,
+    ) -> impl Future<Output = Option<F::Output>> + use<F> {
+        let task = self.spawn_in(process.id(), future);
+        async move {
+            tokio::select! {
+                biased;
+                output = task => output.ok(),
+                () = process.died() => None,
+            }
+        }
+    }
+
+    #[track_caller]
+    fn spawn_in<F: Future + 'static>(
+        &self,
+        process: ProcessId,
+        future: F,
+    ) -> JoinHandle<F::Output> {
+        let task = self.0.scheduler.add_task(process, TaskOrigin::Spawned(Location::caller()));
+        let task = task.run(Box::pin(future));
+        let counted = Rc::clone(&self.0.local_tasks);
         tokio::task::spawn_local(async move {
             let _counted = counted;
             task.await
@@ -132,9 +174,8 @@ impl World {
 
     /// Adds a line to the list of faults that the report of a failed run shows, and logs it.
     pub fn note(&self, text: impl fmt::Display) {
-        let event = Event { at: self.elapsed(), text: text.to_string() };
-        tracing::info!(seed = self.seed(), at = ?event.at, "{}", event.text);
-        self.0.events.borrow_mut().push(event);
+        tracing::info!(seed = self.seed(), at = ?self.elapsed(), "{text}");
+        self.0.scheduler.note(text.to_string());
     }
 
     pub(crate) fn add_test_task(&self, origin: &'static Location<'static>) -> TaskHandle {
@@ -142,20 +183,21 @@ impl World {
     }
 
     /// Names the nodes that a test may be waiting for in vain.
-    pub(crate) fn describe_frozen_nodes(&self) -> String {
+    pub(crate) fn describe_stopped_nodes(&self) -> String {
         let mut text = String::new();
         for (name, member) in &*self.0.members.borrow() {
-            let state = match member.process.status() {
-                Status::Running => continue,
-                Status::Paused => "is paused",
-                Status::Dead => "has crashed",
+            let state = match (member.process.status(), &member.node) {
+                (Status::Running, None) => "is still in its startup function",
+                (Status::Running, Some(node)) if node.is_leaving() => {
+                    "is shutting down, or has shut down"
+                }
+                (Status::Running, Some(_)) => continue,
+                (Status::Paused, _) => "is paused, so calls through its handles may wait for ever",
+                (Status::Dead, _) => "has crashed, so calls through its handles may wait for ever",
             };
-            let _ = write!(
-                text,
-                "\n{name} {state}, so calls that are made through its handles do not return."
-            );
+            let _ = write!(text, "\n{name} {state}.");
         }
-        if self.0.events.borrow().iter().any(|event| event.text.starts_with(starting::RESTART)) {
+        if self.0.has_restarted.get() {
             text.push_str("\nAfter a restart, use the `Node` that `restart` returns, and get pids and tables from it again.");
         }
         text
@@ -164,7 +206,7 @@ impl World {
     /// Releases the nodes and startup functions, which may refer to this world, and returns the events.
     pub(crate) fn finish(&self) -> Vec<Event> {
         drop(self.0.members.take());
-        self.0.events.take()
+        self.0.scheduler.take_events()
     }
 
     #[track_caller]
@@ -182,7 +224,7 @@ impl World {
     /// Warns once if tasks from `tokio::spawn` exist. They belong to no node, so they keep running when theirs stops.
     fn warn_of_stray_tasks(&self) {
         // The test itself and the dispatcher are each counted on one side only, and cancel out.
-        let scheduled = self.0.scheduler.alive() - (Rc::strong_count(&self.0.test_tasks) - 1);
+        let scheduled = self.0.scheduler.alive() - (Rc::strong_count(&self.0.local_tasks) - 1);
         let alive = tokio::runtime::Handle::current().metrics().num_alive_tasks();
         if alive > scheduled && !self.0.has_warned_of_strays.replace(true) {
             let text = format!(
@@ -191,7 +233,7 @@ impl World {
                 alive - scheduled
             );
             tracing::warn!(seed = self.seed(), "{text}");
-            self.0.events.borrow_mut().push(Event { at: self.elapsed(), text });
+            self.0.scheduler.note(text);
         }
     }
 }

@@ -50,6 +50,15 @@ pub fn place_of(path: &Path) -> Result<PathBuf> {
     Ok(folder.zip(path.file_name()).map(|(folder, name)| folder.join(name)).unwrap_or(path))
 }
 
+/// Like [`place_of`], on the disk of a node that may be simulated. A simulated disk has no links.
+///
+/// # Errors
+/// There is no current folder.
+#[doc(hidden)]
+pub fn place_on(platform: &Platform, path: &Path) -> Result<PathBuf> {
+    if platform.simulator().is_some() { std::path::absolute(path) } else { place_of(path) }
+}
+
 impl Kept {
     /// Opens the file that a path leads to, which is made if it is not there.
     ///
@@ -70,7 +79,7 @@ impl Kept {
     #[doc(hidden)]
     pub fn open_on(platform: &Platform, path: &Path) -> std::result::Result<Self, super::Failure> {
         let Some(simulator) = platform.simulator() else { return Self::open_or_make(path) };
-        let path = place_of(path)?;
+        let path = place_on(platform, path)?;
         let backend = Box::new(simulated::open_or_make(simulator, &path)?);
         Ok(Self(Arc::new(Inner { path, file: None, backend, locked: Mutex::default() })))
     }

@@ -128,7 +128,7 @@ impl Tasks {
         let task = TaskRef(node.next_ref());
         let mut running = self.set().running.lock();
         let chain = Chain::current();
-        let work = node.platform().spawn_blocking(move || {
+        let work = node.platform().spawn_program_blocking(move || {
             let _entered = chain.enter();
             tell(&*cell, task, catch_panic(work));
         });
@@ -178,6 +178,11 @@ fn tell<T: Send + fmt::Debug + 'static>(
     task: TaskRef,
     result: Result<T, ExitReason>,
 ) {
+    if let Err(reason) = &result
+        && let Some(node) = cell.core().pid().home().owner()
+    {
+        node.platform().note_exit(cell.core().type_name(), reason);
+    }
     cell.push_info(Info::new(Finished { task, done: Info::new(TaskDone { task, result }) }));
 }
 

@@ -345,6 +345,7 @@ impl Node {
         let End { reason, farewell, .. } = end;
         let (node, kind) = (self.name(), cell.core().type_name());
         tracing::debug!(%node, %pid, kind, %reason, "actor exited");
+        self.platform().note_exit(kind, &reason);
         if let Some(farewell) = farewell {
             self.end_bonds(cell, lane, farewell, &reason);
         }

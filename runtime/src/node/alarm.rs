@@ -18,8 +18,8 @@ use crate::remote::carrier::BoxFuture;
 pub struct Alarm(Mutex<Option<(Instant, AbortHandle)>>);
 
 impl Alarm {
-    /// Sets the alarm to `at`, in place of the earlier time; `None` cancels it. Setting the same time again
-    /// costs nothing. `ring` runs on the node's runtime.
+    /// Sets the alarm to `at`, in place of the earlier time; `None` cancels it. Setting the same future time
+    /// again costs nothing. `ring` runs on the node's runtime.
     pub fn set(&self, node: &Node, at: Option<Instant>, ring: impl FnOnce() + Send + 'static) {
         self.set_on_platform(node.platform(), at, ring);
     }
@@ -47,7 +47,8 @@ impl Alarm {
 
     fn replace(&self, at: Option<Instant>, spawn: impl FnOnce(Instant) -> AbortHandle) {
         let mut set = self.0.lock();
-        if set.as_ref().map(|(at, _)| *at) == at {
+        // An alarm whose time has come may have rung already, so it is set anew.
+        if set.as_ref().map(|(at, _)| *at) == at && at.is_none_or(|at| at > Instant::now()) {
             return;
         }
         if let Some((_, task)) = set.take() {
@@ -68,6 +69,28 @@ impl Drop for Alarm {
     fn drop(&mut self) {
         if let Some((_, task)) = self.0.lock().take() {
             task.abort();
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use tokio::sync::oneshot;
+    use tokio::time::timeout;
+
+    use super::*;
+
+    /// A supervisor with two deadlines at one instant sets the alarm to that instant again while it handles the first.
+    #[tokio::test(start_paused = true)]
+    async fn an_alarm_that_has_rung_rings_again_if_it_is_set_to_the_same_time() {
+        let alarm = Alarm::default();
+        let at = Some(Instant::now() + Duration::from_secs(1));
+        for _ in 0..2 {
+            let (ring, rung) = oneshot::channel();
+            alarm.set_on(&Handle::current(), at, move || ring.send(()).unwrap());
+            timeout(Duration::from_secs(2), rung).await.unwrap().unwrap();
         }
     }
 }

@@ -15,6 +15,9 @@ pub trait Simulator: Send + Sync + Debug {
     /// Registers a task.
     fn add_task(&self, origin: TaskOrigin) -> Box<dyn ScheduledTask>;
 
+    /// Reports a panic in an actor of this type, or in one of its tasks. The runtime has caught it.
+    fn note_panic(&self, actor: &str, message: &str);
+
     /// The time since 1970.
     fn wall_clock(&self) -> Duration;
 
@@ -45,6 +48,9 @@ pub enum TaskOrigin {
 pub trait ScheduledTask: Send {
     /// Called whenever tokio polls the task. Calls `poll` if it is this task's turn.
     fn poll(&mut self, context: &mut Context<'_>, poll: &mut dyn FnMut(&mut Context<'_>));
+
+    /// Takes the future of a task that was aborted, in order to drop it when its node is running.
+    fn dispose(&mut self, future: Box<dyn Send>);
 }
 
 /// An open file on a simulated disk. All its operations fail once its node has crashed.
@@ -70,14 +76,15 @@ pub trait SimulatedFile: Send + Sync + Debug {
 }
 
 /// A future that is polled only when the simulator gives it its turn.
-pub(super) struct Scheduled<T> {
-    future: BoxFuture<'static, T>,
+pub(super) struct Scheduled<T: 'static> {
+    /// `None` once it has finished.
+    future: Option<BoxFuture<'static, T>>,
     task: Box<dyn ScheduledTask>,
 }
 
 impl<T> Scheduled<T> {
     pub(super) const fn new(future: BoxFuture<'static, T>, task: Box<dyn ScheduledTask>) -> Self {
-        Self { future, task }
+        Self { future: Some(future), task }
     }
 }
 
@@ -87,7 +94,20 @@ impl<T> Future for Scheduled<T> {
     fn poll(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<T> {
         let Self { future, task } = self.get_mut();
         let mut outcome = Poll::Pending;
-        task.poll(context, &mut |context| outcome = future.as_mut().poll(context));
+        task.poll(context, &mut |context| {
+            outcome = future.as_mut().map_or(Poll::Pending, |future| future.as_mut().poll(context));
+            if outcome.is_ready() {
+                *future = None;
+            }
+        });
         outcome
+    }
+}
+
+impl<T> Drop for Scheduled<T> {
+    fn drop(&mut self) {
+        if let Some(future) = self.future.take() {
+            self.task.dispose(Box::new(future));
+        }
     }
 }

@@ -40,7 +40,7 @@ pub(crate) const COMMANDS: &[Command] = commands! {
     later inspect::info: "info" "PID" "shows an actor's type, mailbox, links and names";
     later inspect::stats: "stats" "[NODE]" "shows a node's counters";
     later inspect::holdings: "holdings" "[NODE]" "counts a node's names, group members and cache entries, and shows which peers are behind";
-    later reports::report: "report" "NAME [NODE] [sort COLUMN] [filter TEXT] [limit N]" "shows a report, such as actors or tables; an unknown NAME lists the reports";
+    later reports::report: "report" "NAME [NODE] [sort COLUMN] [filter TEXT] [limit N]" "shows a report, such as actors or tables; if NAME is unknown, lists the available reports";
 
     ["Actors"]
     later nodes::types: "types" "[NODE]" "lists the actor types that a node can spawn";

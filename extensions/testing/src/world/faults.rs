@@ -81,7 +81,8 @@ impl World {
         ));
     }
 
-    /// Ends all partitions, one-way faults, delays and slow disks. Paused and crashed nodes stay as they are.
+    /// Ends all partitions, one-way faults, delays and slow disks. Paused and crashed nodes stay as they are, and bytes and
+    /// saves that are already delayed still take their time.
     pub fn heal(&self) {
         self.0.network.heal();
         for member in self.0.members.borrow().values() {
@@ -165,6 +166,7 @@ impl World {
         let armed = Armed(self.alive(node));
         let changes = self.0.random.borrow_mut().random_range(0..=CHANGES_BEFORE_CRASH_MAX);
         armed.0.power_off_after(Some(changes));
+        self.note(format_args!("wait for {} to write to its disk", node.name()));
         armed.0.died().await;
         self.note(format_args!("power off {} during a write", node.name()));
         self.warn_of_stray_tasks();

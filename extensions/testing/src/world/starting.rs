@@ -23,9 +23,6 @@ const HOST: &str = "test";
 /// How long a process takes to start. Incarnations come from the wall clock, so some time must pass between two of them.
 const PROCESS_START: Duration = Duration::from_millis(1);
 
-/// How the event of a restart begins.
-pub(super) const RESTART: &str = "restart ";
-
 /// The program's startup function.
 pub(super) type Startup = Rc<dyn Fn(NodeBuilder) -> Fallible<'static, Node>>;
 
@@ -36,7 +33,7 @@ impl World {
     /// `startup` is the program's own startup function. It gets a builder with the node's name, and must start that builder.
     /// A name without a host gets the host `test`, so `"a"` becomes `a@test`.
     ///
-    /// The world connects each node to all others. It ignores what `startup` says about addresses, cookies, transports and
+    /// The world connects each node to all others, which `startup` can wait for with `node.ready()`. It ignores what `startup` says about addresses, cookies, transports and
     /// discovery. The files of tables and caches are kept on the machine's simulated disk, so all nodes can use the same path.
     ///
     /// A node that has crashed or shut down can be started again with another function, which simulates an upgrade. It keeps
@@ -79,7 +76,9 @@ impl World {
     /// Starts a node again that has crashed or shut down, with its startup function and its disk.
     ///
     /// Use the returned node from then on. The old handle, and the pids, tables and caches that came from it, belong to the
-    /// dead process, and calls through them never return.
+    /// dead process: calls through them wait for ever, or act on memory that no other node sees.
+    ///
+    /// To restart several nodes that wait for each other at startup, use [`World::start`].
     ///
     /// # Errors
     /// The error of the startup function.
@@ -88,7 +87,7 @@ impl World {
     /// If the node is still running.
     pub async fn restart(&self, node: &Node) -> Result<Node, Box<dyn Error>> {
         let startup = self.member(node).startup;
-        self.note(format_args!("{RESTART}{}", node.name()));
+        self.note(format_args!("restart {}", node.name()));
         let mut nodes = self.launch(std::slice::from_ref(node.name()), &startup).await?;
         nodes.pop().ok_or_else(|| "no node was started".into())
     }
@@ -128,6 +127,7 @@ impl World {
         let random = &mut *self.0.random.borrow_mut();
         let machine = match members.get(name) {
             Some(Member { machine, process, .. }) => {
+                self.0.has_restarted.set(true);
                 let is_dead = process.status() == Status::Dead;
                 assert!(
                     is_dead,
@@ -157,11 +157,11 @@ impl World {
             pipe: Arc::new(process.pipe()),
             peers,
         };
-        let node = tokio::select! {
-            biased;
-            () = process.died() => return Err(format!("the node {name} crashed while it was starting").into()),
-            node = startup(Node::builder(name.as_str()).simulated(simulation)) => node?,
-        };
+        let started = self
+            .run_in(process.clone(), startup(Node::builder(name.as_str()).simulated(simulation)));
+        let node = started
+            .await
+            .ok_or_else(|| format!("the node {name} crashed while it was starting"))??;
         if node.name() != name || node.platform().simulator().is_none() {
             let text = format!(
                 "the startup function of {name} must start the builder that it is given, and return that node"

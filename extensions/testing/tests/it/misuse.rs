@@ -60,6 +60,43 @@ fn a_run_that_never_ends_names_crashed_nodes_and_running_tasks() {
 }
 
 #[test]
+fn a_startup_that_never_returns_is_named() {
+    let parts = ["a@test is still in its startup function"];
+    assert_says(World::seeds(1).max_time(secs(30)), &parts, async |world| {
+        world.start(["a"], crate::shop::shop).await.map(drop)
+    });
+}
+
+struct Faulty;
+
+#[actor]
+impl Faulty {
+    fn init() -> Self {
+        Self
+    }
+
+    #[cast]
+    fn fail(&self, is_in_task: bool, cx: &mut Cx<Self>) {
+        assert!(is_in_task, "in a handler");
+        cx.task(async { "x".parse::<u8>().expect("in a task") });
+    }
+}
+
+#[test]
+fn a_panic_in_an_actor_or_its_task_fails_the_run_unless_it_is_allowed() {
+    for (is_in_task, message) in [(false, "in a handler"), (true, "in a task")] {
+        let test = async |world: World| {
+            let [a] = world.start(["a"], plain).await?;
+            a.spawn::<Faulty>(()).await?.fail(is_in_task)?;
+            sleep(secs(1)).await;
+            Ok(())
+        };
+        assert_says(World::seeds(1), &["a@test: the actor", "Faulty", message], test);
+        World::seeds(1).allow_actor_panics().run(test);
+    }
+}
+
+#[test]
 fn a_loop_that_lets_no_time_pass_is_named() {
     let parts = ["10000 times while no virtual time passed", "a@test: the actor"];
     assert_says(World::seeds(1).max_polls_per_instant(10_000), &parts, async |world| {

@@ -79,6 +79,56 @@ fn a_crashed_node_runs_no_terminate_no_destructor_and_no_task() {
 }
 
 #[test]
+fn an_actor_that_is_killed_on_a_paused_node_is_dropped_when_the_node_resumes() {
+    World::seeds(3).run(async |world| {
+        let [a] = world.start(["a"], plain).await?;
+        let count = Arc::new(AtomicU32::new(0));
+        let witness = a.spawn::<Witness>(Arc::clone(&count)).await?;
+        world.pause(&a);
+        a.kill(&witness);
+        sleep(secs(1)).await;
+        assert_eq!(count.load(Ordering::Relaxed), 0);
+        world.resume(&a);
+        Ok(until(DEADLINE, async || count.load(Ordering::Relaxed) == 1).await?)
+    });
+}
+
+/// Uses a function of tokio that panics on a thread that runs tasks.
+struct Blocker;
+
+#[actor]
+impl Blocker {
+    fn init(sender: tokio::sync::mpsc::Sender<u8>, cx: &mut Cx<Self>) -> Self {
+        cx.task_blocking(move || sender.blocking_send(7));
+        Self
+    }
+}
+
+#[test]
+fn blocking_work_can_use_the_blocking_functions_of_tokio() {
+    World::seeds(3).run(async |world| {
+        let [a] = world.start(["a"], plain).await?;
+        let (sender, mut receiver) = tokio::sync::mpsc::channel(1);
+        a.spawn::<Blocker>(sender).await?;
+        assert_eq!(receiver.recv().await, Some(7));
+        Ok(())
+    });
+}
+
+#[test]
+fn a_request_on_a_node_ends_without_an_answer_when_the_node_crashes() {
+    World::seeds(3).run(async |world| {
+        let [a] = world.start(["a"], plain).await?;
+        assert_eq!(world.on(&a, async { 7 }).await, Some(7));
+        let request = world.on(&a, sleep(secs(1)));
+        world.crash(&a);
+        assert_eq!(request.await, None);
+        assert_eq!(world.on(&a, async { 7 }).await, None);
+        Ok(())
+    });
+}
+
+#[test]
 fn peers_notice_a_kill_at_once_and_a_loss_of_power_by_silence() {
     World::seeds(10).run(async |world| {
         let [a, b, c] = world.start(["a", "b", "c"], plain).await?;

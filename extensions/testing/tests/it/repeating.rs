@@ -106,6 +106,16 @@ fn the_seed_decides_the_order_of_tasks_that_wake_together() {
 }
 
 #[test]
+fn the_check_that_a_seed_repeats_can_be_turned_off() {
+    let runs = Cell::new(0);
+    World::only_seed(3).allow_nondeterminism().run(async |_| {
+        runs.set(runs.get() + 1);
+        Ok(())
+    });
+    assert_eq!(runs.get(), 1);
+}
+
+#[test]
 fn a_test_that_does_not_repeat_is_told_where_the_runs_first_differ() {
     let runs = Cell::new(0);
     let failure = World::only_seed(3).try_run(async |world| {

@@ -78,12 +78,7 @@ impl Keeper {
     #[cast]
     fn notice(&mut self, id: RequestId) {
         let is_first = self.args.company.history.records().accounts.casts_handled.insert(id);
-        if !is_first {
-            self.args
-                .company
-                .history
-                .violation(format!("the cast of request {id} was handled twice"));
-        }
+        assert!(is_first, "the cast of request {id} was handled twice");
     }
 
     #[call]

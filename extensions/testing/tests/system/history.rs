@@ -49,7 +49,6 @@ pub(crate) struct Records {
     pub(crate) has_losses: bool,
     /// The terms that leaders have begun.
     pub(crate) terms: BTreeSet<u64>,
-    violations: Vec<String>,
 }
 
 #[derive(Debug, Clone, Default)]
@@ -64,15 +63,6 @@ impl History {
         let requests = &mut self.records().requests;
         requests.push(Request { action, client: client.instance().clone(), answer: Answer::None });
         requests.len() - 1
-    }
-
-    /// Notes a broken guarantee that an actor has seen. Its supervisor would hide a panic.
-    pub(crate) fn violation(&self, text: String) {
-        self.records().violations.push(text);
-    }
-
-    pub(crate) fn check_no_violation(&self) -> Fallible<()> {
-        self.records().violations.first().map_or(Ok(()), |text| Err(text.as_str().into()))
     }
 
     /// Checks that the requests that were done are among those that took effect, and that those that were not done are not.

@@ -80,7 +80,7 @@ async fn run(world: World) -> Fallible<()> {
 
 async fn check(nodes: &[Node], company: &Company) -> Fallible<()> {
     let history = &company.history;
-    history.check_no_violation()?;
+
     history.check_none_stuck(nodes)?;
     accounts::check(nodes, history).await?;
     bank::check(nodes, history).await?;

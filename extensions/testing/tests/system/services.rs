@@ -36,9 +36,7 @@ impl Leader {
     async fn init(history: History, cx: &mut Cx<Self>) -> Result<Self, TableError> {
         let term = cx.saved::<u64>().await?.unwrap_or(0) + 1;
         cx.save(&term).await?;
-        if !history.records().terms.insert(term) {
-            history.violation(format!("two leaders began the term {term}"));
-        }
+        assert!(history.records().terms.insert(term), "two leaders began the term {term}");
         Ok(Self { history, term })
     }
 
