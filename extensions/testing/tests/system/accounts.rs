@@ -50,7 +50,13 @@ impl Keeper {
         if args.company.plan.is_linearizable {
             cx.max_staleness(Duration::ZERO);
         }
-        Ok(Self { args, entries: cx.saved().await?.unwrap_or_default() })
+        let saved = cx.saved().await;
+        let is_refused = matches!(saved, Err(TableError::Overloaded));
+        assert!(
+            !is_refused || args.company.history.records().has_losses,
+            "a healthy cluster refused a burst"
+        );
+        Ok(Self { args, entries: saved?.unwrap_or_default() })
     }
 
     /// Returns the position of the request in the list, or `None` if it may not have been saved.

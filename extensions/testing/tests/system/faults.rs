@@ -97,6 +97,7 @@ impl Faults {
     fn pause(&mut self, node: Node) {
         let (world, time) = (self.world.clone(), self.up_to(20));
         world.pause(&node);
+        self.company.history.records().locks.paused.insert(node.name().clone());
         self.recoveries.push(self.world.spawn(async move {
             sleep(time).await;
             world.resume(&node);

@@ -1,24 +1,32 @@
 //! Clients that compete for one lock.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use starlings::prelude::*;
 use starlings::tables::Lock;
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 
 use crate::Fallible;
 use crate::history::{Answer, History};
+
+const TIMEOUT: Duration = Duration::from_secs(3);
 
 #[derive(Debug, Default)]
 pub(crate) struct Records {
     /// The last grant that a client saw while it was held.
     last: Option<Lock>,
+    /// The nodes that were ever paused, and may therefore answer late.
+    pub(crate) paused: BTreeSet<NodeId>,
 }
 
 pub(crate) async fn hold(node: &Node, history: &History) -> Answer {
-    let Ok(lock) = node.lock(["import"]).timeout(Duration::from_secs(10)).await else {
-        return Answer::NotDone;
-    };
+    let began = Instant::now();
+    let lock = node.lock(["import"]).timeout(TIMEOUT).await;
+    let is_on_time =
+        began.elapsed() <= TIMEOUT || history.records().locks.paused.contains(node.name());
+    assert!(is_on_time, "a lock with a timeout of {TIMEOUT:?} took {:?}", began.elapsed());
+    let Ok(lock) = lock else { return Answer::NotDone };
     if !lock.is_held() {
         return Answer::NotDone;
     }
