@@ -185,3 +185,32 @@ fn reports_and_the_inspector_answer_across_nodes() {
         Ok(())
     });
 }
+
+/// The failover gives the supervisor two deadlines at the same instant. The backoff shows that it still keeps later ones.
+#[test]
+fn two_singletons_of_one_supervisor_fail_over_together() {
+    let startup = async |builder| -> crate::shop::Fallible<Node> {
+        let node = plain(builder).await?;
+        let backoff = starlings::Backoff::new(secs(1), secs(1));
+        let singleton = |name| {
+            spec::<crate::networks::Collector>(()).id(name).cluster_name(name).backoff(backoff)
+        };
+        Supervisor::one_for_one()
+            .child(singleton("one"))
+            .child(singleton("two"))
+            .start(&node)
+            .await?;
+        Ok(node)
+    };
+    World::seeds(5).run(async |world| {
+        let [a] = world.start(["a"], startup).await?;
+        let [b] = world.start(["b"], startup).await?;
+        world.kill(&a);
+        let runs_on_b = |name| b.names().whereis(name).is_some_and(|pid| pid.is_local());
+        until(DEADLINE, async || runs_on_b("one") && runs_on_b("two")).await?;
+
+        b.kill(&b.names().whereis("one").ok_or("no owner")?);
+        until(DEADLINE, async || !runs_on_b("one")).await?;
+        Ok(until(DEADLINE, async || runs_on_b("one")).await?)
+    });
+}
