@@ -191,7 +191,12 @@ impl Scheduler {
                 .lock()
                 .fail(format!("{text}\nIf the test expects this, call `allow_actor_panics`."));
         }
-        self.note(text);
+        // The runtime reports a panic when it catches it, and again when the actor has exited.
+        let is_repeated =
+            self.state.lock().events.last().is_some_and(|last| last.text.ends_with(message));
+        if !is_repeated {
+            self.note(text);
+        }
     }
 
     pub(crate) fn take_events(&self) -> Vec<Event> {

@@ -29,7 +29,7 @@ use crate::scheduler::{ProcessId, Scheduler, TaskHandle};
 /// [`World::seeds`] runs a test with a new world for each seed. The test starts real nodes in it with [`World::start`],
 /// and injects faults such as [`World::partition`] and [`World::crash`]. Clones refer to the same world.
 ///
-/// Methods that take a [`Node`] use only its name, so a handle from before a restart also refers to the restarted node.
+/// Except for [`World::on`], methods that take a [`Node`] use only its name, so a handle from before a restart also refers to the restarted node.
 /// They panic if that node was not started in this world.
 #[doc(alias("simulation", "deterministic", "DST"))]
 #[derive(Clone)]
@@ -114,7 +114,7 @@ impl World {
     /// Runs a future on a node, like a handler of the node's HTTP server, and waits for its output.
     ///
     /// The future starts at once, and pauses and crashes with the node. The result is `None` if the node crashes first, or
-    /// has crashed already. So unlike a direct call through the node's handles, this returns only what a real client could
+    /// has crashed already, even if it was restarted since. So unlike a direct call through the node's handles, this returns only what a real client could
     /// have been told.
     #[track_caller]
     pub fn on<F: Future + 'static>(
@@ -122,7 +122,10 @@ impl World {
         node: &Node,
         future: F,
     ) -> impl Future<Output = Option<F::Output>> + use<F> {
-        self.run_in(self.member(node).process, future)
+        let member = self.member(node);
+        let is_current = member.node.is_some_and(|current| current.instance() == node.instance());
+        let running = if is_current { Some(self.run_in(member.process, future)) } else { None };
+        async move { running?.await }
     }
 
     #[track_caller]

@@ -113,6 +113,8 @@ impl<A: Actor> Resident<A> {
                 Ok(Err(reason)) | Err(reason) => reason,
                 Ok(Ok(never)) => match never {},
             };
+            // The actor may be killed, or its node may crash, before `terminate` returns.
+            this.ending.node.platform().note_exit(std::any::type_name::<A>(), &reason);
             note_exit(cx, &mut reason);
             // One await point: a value that lives across two shares no memory with the loop, and the task would grow.
             let finishing = async {

@@ -124,6 +124,8 @@ fn a_request_on_a_node_ends_without_an_answer_when_the_node_crashes() {
         world.crash(&a);
         assert_eq!(request.await, None);
         assert_eq!(world.on(&a, async { 7 }).await, None);
+        world.restart(&a).await?;
+        assert_eq!(world.on(&a, async { 7 }).await, None, "the handle is of the dead process");
         Ok(())
     });
 }

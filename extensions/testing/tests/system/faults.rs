@@ -2,6 +2,7 @@
 //!
 //! The operator keeps to the manual: a voter loses its rows only while all others have theirs.
 
+use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use starlings::prelude::*;
@@ -15,6 +16,9 @@ use crate::{Fallible, RECOVERY};
 
 /// A graceful shutdown that takes longer is stuck.
 const SHUTDOWN_MAX: Duration = Duration::from_secs(120);
+
+const SLOW_NETWORK: RangeInclusive<Duration> =
+    Duration::from_millis(50)..=Duration::from_millis(200);
 
 pub(crate) struct Faults {
     world: World,
@@ -143,7 +147,14 @@ impl Faults {
     async fn rolling_restart(&mut self) -> Fallible<()> {
         let first = self.world.nodes().remove(0);
         self.make_whole(first.name()).await?;
-        for node in self.world.nodes() {
+        let nodes = self.world.nodes();
+        if !self.is_gentle && self.world.random(0..2) == 0 {
+            // A restarted voter then takes a while to get its rows and its vote.
+            for (index, node) in nodes.iter().enumerate() {
+                nodes[..index].iter().for_each(|other| self.world.delay(node, other, SLOW_NETWORK));
+            }
+        }
+        for node in nodes {
             self.shut_down(&node).await?;
             sleep(self.up_to(2)).await;
             restart_until_it_starts(&self.world, &node).await?;
