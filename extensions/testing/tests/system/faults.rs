@@ -2,7 +2,6 @@
 //!
 //! The operator keeps to the manual: a voter loses its rows only while all others have theirs.
 
-use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use starlings::prelude::*;
@@ -16,9 +15,6 @@ use crate::{Fallible, RECOVERY};
 
 /// A graceful shutdown that takes longer is stuck.
 const SHUTDOWN_MAX: Duration = Duration::from_secs(120);
-
-const SLOW_NETWORK: RangeInclusive<Duration> =
-    Duration::from_millis(50)..=Duration::from_millis(200);
 
 pub(crate) struct Faults {
     world: World,
@@ -148,18 +144,28 @@ impl Faults {
         let first = self.world.nodes().remove(0);
         self.make_whole(first.name()).await?;
         let nodes = self.world.nodes();
-        if !self.is_gentle && self.world.random(0..2) == 0 {
-            // A restarted voter then takes a while to get its rows and its vote.
-            for (index, node) in nodes.iter().enumerate() {
-                nodes[..index].iter().for_each(|other| self.world.delay(node, other, SLOW_NETWORK));
-            }
-        }
-        for node in nodes {
-            self.shut_down(&node).await?;
+        let connects_late = !self.is_gentle && nodes.len() > 1 && self.world.random(0..2) == 0;
+        for node in &nodes {
+            self.shut_down(node).await?;
             sleep(self.up_to(2)).await;
-            restart_until_it_starts(&self.world, &node).await?;
+            if connects_late {
+                self.cut_off_briefly(node, &nodes);
+            }
+            restart_until_it_starts(&self.world, node).await?;
         }
         Ok(())
+    }
+
+    /// For less than the 20 s that the next voter waits before it leaves anyway.
+    fn cut_off_briefly(&mut self, node: &Node, all: &[Node]) {
+        let others = Vec::from_iter(all.iter().filter(|other| other.name() != node.name()));
+        self.world.partition(&[node], &others);
+        let (world, time) = (self.world.clone(), self.up_to(12));
+        self.recoveries.push(self.world.spawn(async move {
+            sleep(time).await;
+            world.heal();
+            Ok(())
+        }));
     }
 
     async fn scale_out(&mut self) -> Fallible<()> {
