@@ -131,7 +131,7 @@ fn answer_with_tree(node: Node, reply: Reply<Vec<TreeNode>>) {
     let Ok(place) = Arc::clone(&node.extension(Walks::default).0).try_acquire_owned() else {
         return reply.fail(CallError::Overloaded);
     };
-    node.service_platform().spawn(Box::pin(async move {
+    node.platform().here().spawn(Box::pin(async move {
         let lines = tree(&node, SUPERVISOR_WAIT_MAX).await;
         drop(place);
         reply.send(lines.into_iter().map(|(line, _)| line).collect());
@@ -193,7 +193,7 @@ fn siblings(
         (
             line,
             supervisor.map(|pid| {
-                node.service_platform().spawn(Box::pin(descendants(node, pid, depth, wait)))
+                node.platform().here().spawn(Box::pin(descendants(node, pid, depth, wait)))
             }),
         )
     };

@@ -111,7 +111,7 @@ impl Reports {
             async move {
                 // The thread holds it: a question is given up after 5 s, and its thread is not.
                 let place = threads.acquire_owned().await;
-                let platform = node.service_platform();
+                let platform = node.platform().here();
                 let fill = move |rows: &mut Rows| {
                     let _place = place;
                     fill(&node, rows);
@@ -188,7 +188,7 @@ impl Effects<()> for Sources {
 async fn fill(node: Node, source: &Source, rows: Rows) -> Result<Report, ReportError> {
     let fill = Arc::clone(&source.fill);
     // In a task of its own, so that a panic is seen.
-    let platform = node.service_platform();
+    let platform = node.platform().here();
     let filled = timeout(CALL_TIMEOUT_DEFAULT, async move { fill(node, rows).await });
     match platform.spawn(Box::pin(filled)).await {
         Ok(Ok(rows)) => Ok(rows.finish()),

@@ -52,6 +52,15 @@ impl Platform {
         Self { runtime, simulator: self.simulator.clone(), ..*self }
     }
 
+    /// The same platform with the runtime in which this is called, for a task that should stay with its caller's threads.
+    ///
+    /// # Panics
+    /// Outside of a tokio runtime.
+    #[must_use]
+    pub fn here(&self) -> Self {
+        self.on(Handle::current())
+    }
+
     /// The runtime. Pass a task through [`Platform::adopt`] before you spawn it there.
     #[must_use]
     pub const fn runtime(&self) -> &Handle {

@@ -61,7 +61,7 @@ impl Ingress {
     #[doc(hidden)]
     #[must_use]
     pub fn platform(&self) -> crate::Platform {
-        self.node.platform().on(tokio::runtime::Handle::current())
+        self.node.platform().here()
     }
 
     /// Opaque bytes that the transport gives to the other side when a session opens. Every build reads them.

@@ -47,6 +47,20 @@ impl Company {
         let node = builder.tables(tables).spawnable::<services::Worker>().start().await?;
         node.ready().await;
         cached::open(&node).await?;
+        if self.plan.starts_in_background {
+            let (company, own) = (self.clone(), node.clone());
+            node.task(async move {
+                while company.start_actors(&own).await.is_err() && !own.is_leaving() {
+                    tokio::time::sleep(Duration::from_secs(1)).await;
+                }
+            });
+        } else {
+            self.start_actors(&node).await?;
+        }
+        Ok(node)
+    }
+
+    async fn start_actors(&self, node: &Node) -> Result<Pid<Supervisor>, SpawnError> {
         let supervisor = Supervisor::one_for_one()
             .intensity(1000, Duration::from_secs(1))
             .child(accounts::ledger(self))
@@ -54,7 +68,6 @@ impl Company {
             .child(bank::watcher())
             .child(services::leader(&self.history))
             .child(services::workers());
-        supervisor.start(&node).await?;
-        Ok(node)
+        supervisor.start(node).await
     }
 }

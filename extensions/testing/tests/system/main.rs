@@ -30,8 +30,8 @@ use tokio::time::sleep;
 
 type Fallible<T> = Result<T, Box<dyn Error>>;
 
-/// The seeds that run by default.
-const SEEDS: u64 = 3;
+/// The seeds that run by default. In a debug build, they take about a minute.
+const SEEDS: u64 = 2;
 
 /// How long the cluster may take to recover once the faults have stopped.
 const RECOVERY: Duration = Duration::from_secs(60);

@@ -14,6 +14,8 @@ pub(crate) struct Plan {
     pub(crate) has_files: bool,
     pub(crate) has_named_values: bool,
     pub(crate) drains: bool,
+    /// Whether a node counts as ready before its actors have started, which takes a quorum.
+    pub(crate) starts_in_background: bool,
     /// Whether actors with saved state confirm their ownership before each message.
     pub(crate) is_linearizable: bool,
     /// The number of keyed actors that the steady load uses.
@@ -37,6 +39,7 @@ impl Plan {
             has_files: voters < 3 || one_in(2),
             has_named_values: one_in(2),
             drains: one_in(2),
+            starts_in_background: one_in(2),
             is_linearizable: one_in(3),
             keys: world.random(2..=40),
             idle: Duration::from_secs(if one_in(2) { 2 } else { 120 }),
