@@ -108,7 +108,7 @@ impl Faults {
     async fn crash(&mut self, mut node: Node) -> Fallible<()> {
         if !self.company.plan.has_files && self.company.is_voter(&node) {
             node = self.make_whole(node.name()).await?;
-            self.world.crash(&node);
+            self.crash_now(&node);
             sleep(self.up_to(15)).await;
             self.world.restart(&node).await?;
             return self.make_whole(node.name()).await.map(drop);
@@ -117,8 +117,9 @@ impl Faults {
         if !is_during_write
             || timeout(self.up_to(2), self.world.crash_during_write(&node)).await.is_err()
         {
-            self.world.crash(&node);
+            self.crash_now(&node);
         }
+        self.note_crashed(&node);
         let (world, time) = (self.world.clone(), self.up_to(15));
         self.recoveries.push(self.world.spawn(async move {
             sleep(time).await;
@@ -127,12 +128,21 @@ impl Faults {
         Ok(())
     }
 
+    fn crash_now(&self, node: &Node) {
+        self.world.crash(node);
+        self.note_crashed(node);
+    }
+
+    fn note_crashed(&self, node: &Node) {
+        self.company.history.records().locks.crashed.insert(node.instance().clone());
+    }
+
     async fn replace_disk(&mut self, name: &NodeId) -> Fallible<()> {
         if self.company.plan.voters < 3 {
             return Ok(());
         }
         let node = self.make_whole(name).await?;
-        self.world.crash(&node);
+        self.crash_now(&node);
         self.world.wipe_disk(&node);
         self.company.history.records().cached.was_wiped = true;
         restart_until_it_starts(&self.world, &node).await?;

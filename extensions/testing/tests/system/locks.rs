@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use starlings::NodeInstance;
 use starlings::prelude::*;
 use starlings::tables::Lock;
 use tokio::time::{Instant, sleep};
@@ -15,9 +16,17 @@ const TIMEOUT: Duration = Duration::from_secs(3);
 #[derive(Debug, Default)]
 pub(crate) struct Records {
     /// The last grant that a client saw while it was held.
-    last: Option<Lock>,
+    last: Option<Grant>,
+    /// The processes that have crashed. Nothing tells their handles that a lock was lost.
+    pub(crate) crashed: BTreeSet<NodeInstance>,
     /// The nodes that were ever paused, and may therefore answer late.
     pub(crate) paused: BTreeSet<NodeId>,
+}
+
+#[derive(Debug)]
+struct Grant {
+    lock: Lock,
+    holder: NodeInstance,
 }
 
 pub(crate) async fn hold(node: &Node, history: &History) -> Answer {
@@ -30,9 +39,14 @@ pub(crate) async fn hold(node: &Node, history: &History) -> Answer {
     if !lock.is_held() {
         return Answer::NotDone;
     }
-    let before = history.records().locks.last.replace(lock.clone());
-    if let Some(before) = before {
-        assert!(!before.is_held(), "{} got a lock that is still held", node.name());
+    let before = history
+        .records()
+        .locks
+        .last
+        .replace(Grant { lock: lock.clone(), holder: node.instance().clone() });
+    if let Some(Grant { lock: before, holder }) = before {
+        let has_crashed = history.records().locks.crashed.contains(&holder);
+        assert!(has_crashed || !before.is_held(), "{} got a lock that is still held", node.name());
         assert!(
             before.token() < lock.token(),
             "the fencing token went from {:?} to {:?}",
