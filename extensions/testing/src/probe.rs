@@ -110,6 +110,9 @@ pub enum ProbeError {
         "the probe at {place} cannot receive messages: it was stopped or killed, or its node has shut down"
     )]
     Exited { place: &'static Location<'static> },
+    /// During [`Probe::expect_none`], a [`World`](crate::World) has kept the probe from receiving messages.
+    #[error("the probe at {place} cannot receive messages: its node is paused or has crashed")]
+    Frozen { place: &'static Location<'static> },
     /// The probe's actor has exited because too many messages were unread, and no message is left to read.
     #[error(
         "the probe at {place} exited with more than {UNREAD_MAX} unread messages: call `next` sooner"
@@ -197,7 +200,8 @@ impl<A: Actor> Probe<A> {
     /// does not, so allow more time than the network takes.
     ///
     /// # Errors
-    /// `Unexpected` as soon as there is a message. `Exited` or `Overflow`, since a probe that has exited proves nothing.
+    /// `Unexpected` as soon as there is a message. `Exited` or `Overflow` if the probe has exited, and `Frozen` if its
+    /// node is paused or has crashed when the time ends, since such a probe proves nothing.
     #[track_caller]
     pub fn expect_none(
         &mut self,
@@ -205,25 +209,35 @@ impl<A: Actor> Probe<A> {
     ) -> impl Future<Output = Result<(), ProbeError>> {
         let place = Location::caller();
         async move {
-            self.wait(within).await;
+            let is_running = self.wait(within).await;
             let received = self.shared.received.lock();
             let Some(message) = received.unread.front() else {
-                return received.stage.expect_running(place);
+                received.stage.expect_running(place)?;
+                return if is_running { Ok(()) } else { Err(ProbeError::Frozen { place }) };
             };
             let method = A::wire().and_then(|wire| wire.method_name(message));
             Err(ProbeError::Unexpected { place, method })
         }
     }
 
-    /// Waits until a message is unread, the actor has exited, or the time has passed.
-    async fn wait(&self, within: Duration) {
+    /// Waits until a message is unread, the actor has exited, or the time has passed. Returns `false` if the time has
+    /// passed and the probe's actor cannot run.
+    async fn wait(&self, within: Duration) -> bool {
         if timeout(within.max(WAIT_MIN), self.shared.news()).await.is_ok() {
-            return;
+            return true;
+        }
+        if !self.is_node_running().await {
+            return false;
         }
         // A message leaves the mailbox's count only after it has become unread, so it is seen here or by the caller.
-        if self.node.actor_info(self.pid.any()).is_some_and(|info| info.mailbox_len > 0) {
-            let _ = timeout(NEXT_TIMEOUT, self.shared.news()).await;
-        }
+        self.node.actor_info(self.pid.any()).is_none_or(|info| info.mailbox_len == 0)
+            || timeout(NEXT_TIMEOUT, self.shared.news()).await.is_ok()
+    }
+
+    /// A `World` runs no task of a node that is paused or has crashed. Any other task runs before the clock advances.
+    async fn is_node_running(&self) -> bool {
+        self.node.platform().simulator().is_none()
+            || timeout(WAIT_MIN, self.node.task(async {})).await.is_ok()
     }
 }
 

@@ -7,12 +7,15 @@
 mod change;
 mod describer;
 mod difference;
+mod edges;
 mod error;
 mod lock_file;
 mod messages;
 mod outline;
 mod part;
 mod reading;
+mod replay;
+mod rules;
 mod samples;
 mod stored;
 
@@ -23,7 +26,7 @@ use std::path::Path;
 pub use change::{SchemaChange, Verdict};
 pub use error::SchemaError;
 use part::Part;
-use samples::{Sample, StoredType, Writer};
+use samples::{Sample, StoredType, Stores, Writer};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use starlings::NodeBuilder;
@@ -101,14 +104,25 @@ impl Schemas {
 
     /// Adds the key and value types of a table.
     pub fn table<K: TableKey, V: Serialize + DeserializeOwned>(mut self, name: &str) -> Self {
-        self.stores.push(Store::table(name, &K::kind(), StoredType::of::<V>()));
+        self.stores.push(Store::table(name, &K::kind(), StoredType::of::<V>(Stores::Checked)));
         self
     }
 
     /// Adds a type that is cached, saved or handed on. `name` identifies it in the lock file, so that the type itself
     /// can be renamed.
+    ///
+    /// The type must suit all three uses. For a type that is only saved, [`Schemas::saved`] is less strict.
     pub fn stored<T: Serialize + DeserializeOwned>(mut self, name: &str) -> Self {
-        self.stores.push(Store::other(name, StoredType::of::<T>()));
+        self.stores.push(Store::other(name, StoredType::of::<T>(Stores::All)));
+        self
+    }
+
+    /// Like [`Schemas::stored`], for persistent actor state (`save`) that is never cached or handed on.
+    ///
+    /// Without `named_values`, saved state falls back to the named encoding for types that need it, such as tagged enums.
+    /// Caches and handoffs cannot do that, so `stored` refuses those types.
+    pub fn saved<T: Serialize + DeserializeOwned>(mut self, name: &str) -> Self {
+        self.stores.push(Store::other(name, StoredType::of::<T>(Stores::Checked)));
         self
     }
 

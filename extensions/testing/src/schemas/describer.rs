@@ -1,10 +1,16 @@
 //! A serializer that describes a value as a tree. It leaves out what no stored encoding has: newtypes, and the names of
 //! structs.
+//!
+//! The *raw* description keeps all data, so that `replay` can turn it into a value again. The lock file has the
+//! *condensed* one.
 
 use serde::de::value::Error;
 use serde::ser::{self, Serialize, Serializer};
 
 use super::part::{ITEM, MAP_KEY, Part, SOME, escaped};
+
+/// The raw kind of a struct with `#[serde(flatten)]`, which serde writes as a map of unknown length.
+pub(super) const FLATTENED: &str = "flattened";
 
 /// Which representation the types are asked for. An `IpAddr`, for example, is a text only in the named encoding.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -14,7 +20,31 @@ pub(super) enum Encoding {
 }
 
 pub(super) fn describe<T: Serialize>(value: &T, encoding: Encoding) -> Result<Part, String> {
+    describe_raw(value, encoding).map(Part::condensed)
+}
+
+pub(super) fn describe_raw<T: Serialize>(value: &T, encoding: Encoding) -> Result<Part, String> {
     value.serialize(Describer(encoding)).map_err(|error| error.to_string())
+}
+
+impl Part {
+    /// Escapes the names and texts of a raw description, and shortens its maps and arrays.
+    pub(super) fn condensed(self) -> Self {
+        let Self { label, kind, value, parts } = self;
+        let parts =
+            parts.into_iter().map(|it| Self { label: escaped(&it.label), ..it }.condensed());
+        let parts: Vec<_> = parts.collect();
+        let whole = match kind.as_str() {
+            "tuple" => Self::tuple(kind, parts),
+            "map" => map(&parts),
+            FLATTENED => Self::new("struct", parts),
+            "char" | "string" => {
+                Self::new(kind, parts).with_value(format!("{:?}", value.unwrap_or_default()))
+            }
+            _ => Self { label: String::new(), kind, value, parts },
+        };
+        Self { label, ..whole }
+    }
 }
 
 #[derive(Clone, Copy)]
@@ -26,6 +56,8 @@ struct Parts {
     parts: Vec<Part>,
     /// Set if they belong to a variant.
     variant: Option<Variant>,
+    /// Set for a map that has not announced its length.
+    may_be_flattened: bool,
 }
 
 struct Variant {
@@ -36,7 +68,7 @@ struct Variant {
 
 impl Variant {
     fn holding(self, content: Part) -> Part {
-        let content = content.labelled(&escaped(self.name));
+        let content = content.labelled(self.name);
         Part::new(format!("enum {}", escaped(self.enum_name)), vec![content])
             .with_value(self.index.to_string())
     }
@@ -44,7 +76,7 @@ impl Variant {
 
 impl Describer {
     const fn parts(self, variant: Option<Variant>) -> Result<Parts, Error> {
-        Ok(Parts { describer: self, parts: Vec::new(), variant })
+        Ok(Parts { describer: self, parts: Vec::new(), variant, may_be_flattened: false })
     }
 }
 
@@ -78,11 +110,11 @@ impl Serializer for Describer {
     }
 
     fn serialize_char(self, value: char) -> Result<Part, Error> {
-        primitive("char", format!("{:?}", value.to_string()))
+        primitive("char", value.to_string())
     }
 
     fn serialize_str(self, value: &str) -> Result<Part, Error> {
-        primitive("string", format!("{value:?}"))
+        primitive("string", value.to_owned())
     }
 
     fn serialize_bytes(self, value: &[u8]) -> Result<Part, Error> {
@@ -156,8 +188,8 @@ impl Serializer for Describer {
         self.parts(Some(Variant { enum_name, index, name }))
     }
 
-    fn serialize_map(self, _: Option<usize>) -> Result<Parts, Error> {
-        self.parts(None)
+    fn serialize_map(self, len: Option<usize>) -> Result<Parts, Error> {
+        Ok(Parts { may_be_flattened: len.is_none(), ..self.parts(None)? })
     }
 
     fn serialize_struct(self, _: &'static str, _: usize) -> Result<Parts, Error> {
@@ -213,9 +245,9 @@ macro_rules! sequences {
 
 sequences! {
     SerializeSeq serialize_element |parts| Part::new("list", parts);
-    SerializeTuple serialize_element |parts| Part::tuple("tuple", parts);
-    SerializeTupleStruct serialize_field |parts| Part::tuple("tuple", parts);
-    SerializeTupleVariant serialize_field |parts| Part::tuple("tuple", parts);
+    SerializeTuple serialize_element |parts| Part::new("tuple", parts);
+    SerializeTupleStruct serialize_field |parts| Part::new("tuple", parts);
+    SerializeTupleVariant serialize_field |parts| Part::new("tuple", parts);
 }
 
 macro_rules! structs {
@@ -225,7 +257,7 @@ macro_rules! structs {
             type Error = Error;
 
             fn serialize_field<T: Serialize + ?Sized>(&mut self, name: &'static str, value: &T) -> Result<(), Error> {
-                self.add(&escaped(name), value)
+                self.add(name, value)
             }
 
             fn end(self) -> Result<Part, Error> {
@@ -250,13 +282,24 @@ impl ser::SerializeMap for Parts {
     }
 
     fn end(self) -> Result<Part, Error> {
-        self.finish(map)
+        let entries = self.parts.as_chunks().0.iter();
+        let fields = entries.map(|[key, value]| {
+            let name = key.value.as_ref().filter(|_| key.kind == "string");
+            name.map(|name| value.clone().labelled(name))
+        });
+        Ok(match fields.collect::<Option<Vec<_>>>().filter(|_| self.may_be_flattened) {
+            Some(mut fields) => {
+                // A flattened map may return its entries in any order.
+                fields.sort_by(|first, second| first.label.cmp(&second.label));
+                Part::new(FLATTENED, fields)
+            }
+            None => Part::new("map", self.parts),
+        })
     }
 }
 
-/// Labels each value with its key, so that a struct with `#[serde(flatten)]` looks like any other. The first key also
-/// becomes a part, unless it is a text.
-fn map(keys_and_values: Vec<Part>) -> Part {
+/// Labels each value with its key. The first key also becomes a part, unless it is a text.
+fn map(keys_and_values: &[Part]) -> Part {
     let label = |key: &Part| escaped(key.data().join(" ").trim_matches('"'));
     let mut entries = keys_and_values.as_chunks().0.iter().collect::<Vec<_>>();
     entries.sort_by_cached_key(|[key, _]| label(key));

@@ -34,9 +34,7 @@ impl Part {
 
     /// Labels the elements with their positions.
     pub(super) fn tuple(kind: impl Into<String>, elements: Vec<Self>) -> Self {
-        if let Some(first) = elements.first().filter(|_| elements.len() >= ARRAY_LEN_MIN)
-            && elements.iter().all(|it| it.parts.is_empty() && it.kind == first.kind)
-        {
+        if let Some(first) = elements.first().filter(|_| are_array(&elements)) {
             let values: Option<Vec<_>> = elements.iter().map(|it| it.value.as_deref()).collect();
             let kind = format!("[{}; {}]", first.kind, elements.len());
             return Self { kind, value: values.map(|values| values.join(" ")), ..Self::default() };
@@ -57,6 +55,25 @@ impl Part {
     /// The first word of the kind, such as `struct`.
     pub(super) fn class(&self) -> &str {
         self.kind.split(' ').next().unwrap_or_default()
+    }
+
+    /// Whether this raw tuple takes a single line when it is condensed.
+    pub(super) fn is_array(&self) -> bool {
+        are_array(&self.parts)
+    }
+
+    /// Whether this value has only zeros, `false`, `None`, and empty texts and collections.
+    pub(super) fn is_empty(&self) -> bool {
+        let is_zero = |word| matches!(word, "None" | "false" | "0" | "\"\"" | "\"\\0\"");
+        match self.class() {
+            "option" | "list" | "map" => self.parts.is_empty(),
+            "bytes" => self.value.is_none(),
+            "enum" => false,
+            _ => {
+                self.value.iter().flat_map(|it| it.split(' ')).all(is_zero)
+                    && self.parts.iter().all(Self::is_empty)
+            }
+        }
     }
 
     /// The name of the type, if this is an enum.
@@ -119,6 +136,12 @@ struct Member<'a> {
     /// Set for a variant.
     index: Option<u32>,
     values: Vec<&'a Part>,
+}
+
+fn are_array(elements: &[Part]) -> bool {
+    let kind = elements.first().map(|first| &first.kind);
+    elements.len() >= ARRAY_LEN_MIN
+        && elements.iter().all(|it| it.parts.is_empty() && Some(&it.kind) == kind)
 }
 
 /// Appends a label to a path such as `order.lines.item`.

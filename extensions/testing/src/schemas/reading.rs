@@ -1,15 +1,22 @@
 //! Judges a stored sample that both builds can decode, by comparing the values that they read from its bytes.
 //!
-//! It reports only harm. A sample has small numbers and no `None`, so the types of its parts stand in for other values.
+//! It reports only harm. A sample has small numbers, so the types of its parts stand in for other values.
 
 use super::Verdict;
 use super::describer::Encoding;
 use super::part::{MAP_VALUE, Part, joined};
+use super::rules::Rule;
 
 pub(super) struct Finding {
     pub(super) verdict: Verdict,
     pub(super) path: String,
     pub(super) text: String,
+}
+
+impl Finding {
+    pub(super) fn new(verdict: Verdict, path: &str, text: &str) -> Self {
+        Self { verdict, path: path.to_owned(), text: text.to_owned() }
+    }
 }
 
 /// One place within a sample.
@@ -21,15 +28,23 @@ pub(super) struct Reading<'a> {
     locked_type: Option<&'a Part>,
     /// The same for the current build.
     current_type: Option<&'a Part>,
+    /// What the locked build accepts at this place.
+    locked_rules: Option<&'a Part>,
 }
 
 impl<'a> Reading<'a> {
-    pub(super) const fn new(encoding: Encoding, locked: &'a Part, current: &'a Part) -> Self {
+    pub(super) const fn new(
+        encoding: Encoding,
+        locked: &'a Part,
+        current: &'a Part,
+        rules: &'a Part,
+    ) -> Self {
         Self {
             encoding,
             path: String::new(),
             locked_type: Some(locked),
             current_type: Some(current),
+            locked_rules: Some(rules),
         }
     }
 
@@ -54,6 +69,10 @@ impl<'a> Reading<'a> {
             ("list", "list") if is_as_long => self.items(old, new),
             ("map", "map") => self.by_name(old, new),
             ("struct" | "map", "struct" | "map") if is_named => self.by_name(old, new),
+            // Only `skip_serializing_if` lets a positional value be read with another number of fields.
+            ("struct", "struct") if !is_as_long && has_subset_of_fields(old, new) => {
+                self.by_name(old, new)
+            }
             ("struct" | "tuple", "struct" | "tuple") if !is_named && is_as_long => {
                 self.by_position(old, new)
             }
@@ -79,13 +98,16 @@ impl<'a> Reading<'a> {
     }
 
     fn by_name(&self, old: &Part, new: &Part) -> Vec<Finding> {
-        let mut added: Vec<_> =
-            new.parts.iter().filter(|it| old.part(&it.label).is_none()).collect();
+        let was_known = |it: &&Part| self.locked_type.and_then(|old| old.part(&it.label)).is_some();
+        let (restored, mut added): (Vec<_>, Vec<_>) =
+            new.parts.iter().filter(|it| old.part(&it.label).is_none()).partition(was_known);
         let (mut found, mut dropped) = (Vec::new(), Vec::new());
         for before in &old.parts {
             if let Some(after) = new.part(&before.label) {
                 found.extend(self.within(before, after).compare(before, after));
-            } else if let Some(index) = added.iter().position(|it| has_same_data(before, it)) {
+            } else if let Some(index) = added.iter().position(|it| has_same_data(before, it))
+                && !before.is_empty()
+            {
                 let after = added.remove(index);
                 found.extend(self.within(before, after).renamed(before, after));
             } else {
@@ -94,13 +116,22 @@ impl<'a> Reading<'a> {
         }
         // The current type also has the fields that `skip_serializing_if` leaves out of `new`.
         let fields = self.current_type.filter(|it| it.class() == "struct").map(|it| &it.parts);
-        let is_unread = |it: &&Part| {
-            new.part(&it.label).is_none()
-                && self.locked_type.and_then(|old| old.part(&it.label)).is_none()
-        };
+        let is_unread = |it: &&Part| new.part(&it.label).is_none() && !was_known(it);
         added.extend(fields.into_iter().flatten().filter(is_unread));
         found.extend(dropped.iter().flat_map(|it| self.within(it, it).dropped(it, &added)));
+        found.extend(restored.iter().flat_map(|it| self.within(it, it).restored(it)));
         found
+    }
+
+    /// A field that `skip_serializing_if` has left out in the locked build, but not in the current one.
+    fn restored(&self, field: &Part) -> Vec<Finding> {
+        if field.is_empty() || !self.old_builds_accept(Rule::EmptyDefault) {
+            return Vec::new();
+        }
+        self.found(
+            Verdict::Misread,
+            "is not stored when it is empty, and is then read as another default",
+        )
     }
 
     /// A field or variant that has an alias for its old name.
@@ -115,13 +146,22 @@ impl<'a> Reading<'a> {
     fn dropped(&self, field: &Part, defaulted: &[&Part]) -> Vec<Finding> {
         // The type still has the field, so `skip_serializing_if` has left out its default.
         if self.current_type.is_some_and(|it| it.label == field.label) {
-            let is_default = |datum: &&str| matches!(*datum, "None" | "false" | "0" | "\"\"");
-            if field.data().iter().all(is_default) {
+            if !field.is_empty() {
+                return self
+                    .found(Verdict::Misread, "loses its stored value, and gets its default");
+            }
+            if self.old_builds_accept(Rule::EmptyDefault) {
                 return Vec::new();
             }
-            return self.found(Verdict::Misread, "loses its stored value, and gets its default");
+            let text = "is not written when it is empty; old builds fail with BadValue without it, or read another default";
+            return self.found(Verdict::OldBuildsCannotRead, text);
         }
-        match defaulted.iter().find(|it| it.kind == field.kind) {
+        // An empty field looks the same whether it is lost or renamed. Another sample has it filled.
+        let is_emptied = |it: &&Part| Rule::Empty.holds_at(it);
+        if field.is_empty() && self.locked_rules.is_some_and(|it| it.all().iter().any(is_emptied)) {
+            return Vec::new();
+        }
+        match defaulted.iter().find(|it| it.kind == field.kind).or_else(|| defaulted.first()) {
             Some(Part { label, .. }) => {
                 let text = format!(
                     "is dropped, and `{label}` gets its default; if the field was renamed, add \
@@ -130,12 +170,16 @@ impl<'a> Reading<'a> {
                 );
                 self.found(Verdict::Misread, &text)
             }
-            None if field.kind == "option" => Vec::new(),
+            None if self.old_builds_accept(Rule::Missing) => Vec::new(),
             None => self.found(
                 Verdict::OldBuildsCannotRead,
-                "was removed; old builds fail with BadValue without it, unless it had `#[serde(default)]`",
+                "was removed; old builds fail with BadValue without it",
             ),
         }
+    }
+
+    fn old_builds_accept(&self, rule: Rule) -> bool {
+        self.locked_rules.is_some_and(|rules| rule.holds_at(rules))
     }
 
     fn variants(&self, old: &Part, new: &Part) -> Vec<Finding> {
@@ -196,20 +240,30 @@ impl<'a> Reading<'a> {
     }
 
     fn found(&self, verdict: Verdict, text: &str) -> Vec<Finding> {
-        vec![Finding { verdict, path: self.path.clone(), text: text.to_owned() }]
+        vec![Finding::new(verdict, &self.path, text)]
     }
 
     /// The place of a part, which the two builds may label differently.
     fn within(&self, old: &Part, new: &Part) -> Self {
         let part =
             |whole: Option<&'a Part>, label| whole?.part(label).or_else(|| whole?.part(MAP_VALUE));
+        let locked_type = part(self.locked_type, &old.label);
         Self {
             encoding: self.encoding,
-            path: joined(&self.path, &old.label),
-            locked_type: part(self.locked_type, &old.label),
+            // The values of a map share a path, whatever their keys are.
+            path: joined(&self.path, &locked_type.unwrap_or(old).label),
+            locked_type,
             current_type: part(self.current_type, &new.label),
+            locked_rules: part(self.locked_rules, &old.label),
         }
     }
+}
+
+/// Whether the fields of one struct are among those of the other.
+fn has_subset_of_fields(old: &Part, new: &Part) -> bool {
+    let is_within =
+        |few: &Part, all: &Part| few.parts.iter().all(|it| all.part(&it.label).is_some());
+    is_within(old, new) || is_within(new, old)
 }
 
 /// Whether both have the same data, however it is grouped and ordered.

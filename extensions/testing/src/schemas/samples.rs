@@ -13,9 +13,12 @@ use starlings_runtime::{
 };
 use tokio::runtime::{Builder, Runtime};
 
-use super::describer::{Encoding, describe};
+use super::describer::{Encoding, describe, describe_raw};
 use super::part::Part;
+use super::replay::{Opaque, Refusal, replay};
 use super::{SchemaError, outline};
+
+const PANICKED: &str = "its `Deserialize` panicked";
 
 /// A value as it is stored.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -31,23 +34,52 @@ pub(super) struct Sample {
     encode: Box<Encode>,
 }
 
-type Encode = dyn Fn(&Writer) -> Result<Encoded, String>;
+type Encode = dyn Fn(&Writer, Stores) -> Result<Vec<Encoded>, Unstored>;
+
+/// Where the values of a type may be stored.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Stores {
+    /// In tables and saved state, which read a value back, and fall back to the other encoding if they must.
+    Checked,
+    /// Also in caches and handoffs, which do neither.
+    All,
+}
+
+/// Why a value cannot be stored.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum Unstored {
+    #[error("{0}")]
+    Anywhere(String),
+    #[error(
+        "it can be saved, but not cached or handed on ({0}); if the type is only saved, declare it with `saved` instead \
+         of `stored`"
+    )]
+    InCaches(String),
+}
 
 /// The functions of a stored type, as values.
 #[derive(Debug)]
 pub(super) struct StoredType {
     pub(super) shape: Shape,
-    read: fn(&Encoded) -> Result<Part, String>,
-    make_up: fn(&Writer) -> Coverage,
+    stores: Stores,
+    read_raw: fn(&Encoded, Encoding) -> Result<Part, String>,
+    replay: for<'a> fn(&'a Part, Encoding, &Opaque<'a>) -> Result<Part, Refusal>,
+    store: Store,
+    make_up: fn(&Writer, Stores) -> Coverage,
 }
+
+type Store = fn(&Part, Encoding, &Writer, Stores) -> Result<Vec<Encoded>, Unstored>;
 
 /// Values of one type.
 #[derive(Default)]
 struct Coverage {
-    encoded: Vec<Encoded>,
+    /// The encodings of each value; that of a table comes first.
+    encoded: Vec<Vec<Encoded>>,
     described: Vec<Part>,
     /// Whether they are known to have every variant.
     is_complete: bool,
+    /// Set if a cache cannot store one of them.
+    uncached: Option<Unstored>,
 }
 
 /// A node that only encodes values. Its runtime never runs.
@@ -67,7 +99,7 @@ impl Sample {
         Self {
             type_name: type_name::<T>(),
             described: describe(&value, Encoding::Positional),
-            encode: Box::new(move |writer| writer.encode(&value)),
+            encode: Box::new(move |writer, stores| writer.encode(&value, stores)),
         }
     }
 
@@ -87,11 +119,20 @@ impl fmt::Debug for Sample {
 }
 
 impl StoredType {
-    pub(super) fn of<T: Serialize + DeserializeOwned>() -> Self {
+    pub(super) fn of<T: Serialize + DeserializeOwned>(stores: Stores) -> Self {
         Self {
             shape: Shape::of::<T>(),
-            read: |encoded| {
-                describe(&decode_kept::<T>(&encoded.bytes, encoded.form)?, encoded.encoding())
+            stores,
+            read_raw: |encoded, encoding| {
+                describe_raw(&decode_kept::<T>(&encoded.bytes, encoded.form)?, encoding)
+            },
+            replay: |raw, encoding, opaque| {
+                describe_raw(&replay::<T>(raw, encoding, opaque)?, encoding)
+                    .map_err(|_| Refusal::default())
+            },
+            store: |raw, encoding, writer, stores| {
+                let value = replay::<T>(raw, encoding, &Opaque::default());
+                writer.encode(&value.map_err(|why| Unstored::Anywhere(why.to_string()))?, stores)
             },
             make_up: make_up::<T>,
         }
@@ -99,21 +140,52 @@ impl StoredType {
 
     /// Decodes a value as a node of this build would, and describes the result.
     pub(super) fn read(&self, encoded: &Encoded) -> Result<Part, String> {
-        catch_unwind(|| (self.read)(encoded))
-            .unwrap_or_else(|_| Err("its `Deserialize` panicked".to_owned()))
+        self.read_raw(encoded, encoded.encoding()).map(Part::condensed)
     }
 
-    /// Returns values that together have every variant: made-up ones, and then the `given` ones.
+    /// Like `read`, but returns the raw description of the given representation.
+    pub(super) fn read_raw(&self, encoded: &Encoded, encoding: Encoding) -> Result<Part, String> {
+        catch_unwind(|| (self.read_raw)(encoded, encoding))
+            .unwrap_or_else(|_| Err(PANICKED.to_owned()))
+    }
+
+    /// Offers a raw description to the type, and returns that of the value which the type has made of it.
+    pub(super) fn replay<'a>(
+        &self,
+        raw: &'a Part,
+        encoding: Encoding,
+        opaque: &Opaque<'a>,
+    ) -> Result<Part, Refusal> {
+        let replay = AssertUnwindSafe(|| (self.replay)(raw, encoding, opaque));
+        catch_unwind(replay).unwrap_or_else(|_| Err(Refusal::default()))
+    }
+
+    /// Encodes the value that has this raw description.
+    pub(super) fn store(
+        &self,
+        raw: &Part,
+        encoding: Encoding,
+        writer: &Writer,
+    ) -> Result<Vec<Encoded>, Unstored> {
+        let store = AssertUnwindSafe(|| (self.store)(raw, encoding, writer, self.stores));
+        catch_unwind(store).unwrap_or_else(|_| Err(Unstored::Anywhere(PANICKED.to_owned())))
+    }
+
+    /// Returns the encodings of values that together have every variant: made-up ones, and then the `given` ones.
     pub(super) fn samples(
         &self,
         entry: &str,
         writer: &Writer,
         given: &[&Sample],
-    ) -> Result<Vec<Encoded>, SchemaError> {
-        let made_up = catch_unwind(AssertUnwindSafe(|| (self.make_up)(writer)));
+    ) -> Result<Vec<Vec<Encoded>>, SchemaError> {
+        let made_up = catch_unwind(AssertUnwindSafe(|| (self.make_up)(writer, self.stores)));
         let mut coverage = made_up.unwrap_or_default();
+        if let Some(reason) = coverage.uncached.as_ref().map(Unstored::to_string) {
+            return Err(SchemaError::BadSample { type_name: self.shape.type_name(), reason });
+        }
         for sample in given {
-            coverage.encoded.push((sample.encode)(writer).map_err(|why| sample.refused(why))?);
+            let encoded = (sample.encode)(writer, self.stores);
+            coverage.encoded.push(encoded.map_err(|why| sample.refused(why.to_string()))?);
             coverage.described.push(sample.described()?.clone());
         }
         let outline = outline::describe(&self.shape.outline());
@@ -153,15 +225,20 @@ impl Coverage {
 }
 
 /// Keeps only the values that show a part of the type which no earlier one has.
-fn make_up<T: Serialize + DeserializeOwned>(writer: &Writer) -> Coverage {
+fn make_up<T: Serialize + DeserializeOwned>(writer: &Writer, stores: Stores) -> Coverage {
     let (mut coverage, mut are_all_stored) = (Coverage::default(), true);
     let has_all_variants = make_up_values(|value: &T| {
-        let (Ok(encoded), Ok(described)) =
-            (writer.encode(value), describe(value, Encoding::Positional))
-        else {
-            are_all_stored = false;
-            return;
-        };
+        let (encoded, described) =
+            match (writer.encode(value, stores), describe(value, Encoding::Positional)) {
+                (Ok(encoded), Ok(described)) => (encoded, described),
+                (encoded, _) => {
+                    if let Err(why @ Unstored::InCaches(_)) = encoded {
+                        coverage.uncached = Some(why);
+                    }
+                    are_all_stored = false;
+                    return;
+                }
+            };
         let mut all: Vec<_> = coverage.described.iter().collect();
         let known = Part::type_of(&all);
         all.push(&described);
@@ -188,13 +265,33 @@ impl Writer {
         Self { node, runtime: Some(runtime) }
     }
 
-    pub(super) fn setting(&self) -> &'static str {
-        if self.node.has_named_values() { "named" } else { "positional" }
+    pub(super) fn has_named_values(&self) -> bool {
+        self.node.has_named_values()
     }
 
-    /// Encodes a value as a table does.
-    fn encode<T: Serialize + DeserializeOwned>(&self, value: &T) -> Result<Encoded, String> {
-        match self.node.encode_stored(value, VALUE_BYTES_MAX, &[ReadBack::unchanged::<T>()]) {
+    pub(super) fn setting(&self) -> &'static str {
+        if self.has_named_values() { "named" } else { "positional" }
+    }
+
+    /// Encodes a value as a table does, and then as a cache does if the result differs.
+    fn encode<T: Serialize + DeserializeOwned>(
+        &self,
+        value: &T,
+        stores: Stores,
+    ) -> Result<Vec<Encoded>, Unstored> {
+        let row = self.encode_for(value, &[ReadBack::unchanged::<T>()]);
+        let mut encoded = vec![row.map_err(Unstored::Anywhere)?];
+        if stores == Stores::All {
+            let entry = self.encode_for(value, &[]).map_err(Unstored::InCaches)?;
+            decode_kept::<T>(&entry.bytes, entry.form).map_err(Unstored::InCaches)?;
+            encoded.push(entry);
+            encoded.dedup();
+        }
+        Ok(encoded)
+    }
+
+    fn encode_for<T: Serialize>(&self, value: &T, readers: &[ReadBack]) -> Result<Encoded, String> {
+        match self.node.encode_stored(value, VALUE_BYTES_MAX, readers) {
             Ok((bytes, form)) => Ok(Encoded { bytes, form }),
             Err(StoreError::BadValue(reason)) => Err(reason),
             Err(StoreError::TooLarge { bytes }) => {

@@ -1,20 +1,28 @@
 //! The entries of tables and other stored types, and the verdicts on their changes.
 //!
 //! An entry has encoded samples, each with the value that the last accepted build read from it. A later build decodes the
-//! same bytes: a failure breaks the upgrade, and another value is judged by `reading`.
+//! same bytes: a failure breaks the upgrade, and another value is judged by `reading`. The entry also has the `rules` of the
+//! last accepted build, which show whether that build can read what a later one writes.
 
 use std::collections::BTreeSet;
 
+use super::describer::Encoding;
 use super::difference::differences;
+use super::edges::Edges;
 use super::part::{Part, escaped, from_hex, hex};
 use super::reading::{Finding, Reading};
+use super::rules::{self, Comparison};
 use super::samples::{Encoded, Sample, StoredType, Writer};
 use super::{SchemaChange, SchemaError, Verdict};
 
 const KEY: &str = "key";
 const GIVEN: &str = "samples from the test";
+const RULES: &str = "accepts";
 const SAMPLE: &str = "sample";
 const VALUE: &str = "value";
+
+const UNPROVEN: &str =
+    "has new content in a tagged, untagged or flattened type; old builds may not read it";
 
 /// A table or another stored type that the test has declared.
 #[derive(Debug)]
@@ -30,6 +38,12 @@ pub(super) struct Store {
 struct Recorded {
     encoded: Encoded,
     value: Part,
+}
+
+/// What an entry says about the build that it was made from.
+struct Build {
+    samples: Vec<Recorded>,
+    rules: Part,
 }
 
 /// A variant, by the name of its enum and its own.
@@ -61,12 +75,18 @@ impl Store {
         if !given.is_empty() {
             entry.parts.push(Part::line(GIVEN, given.len().to_string()));
         }
-        for encoded in self.values.samples(&self.label, writer, &given)? {
-            let sample = self.read(encoded);
-            entry.parts.push(
-                sample.map_err(|reason| SchemaError::BadSample { type_name, reason })?.part(),
-            );
+        let refused = |reason| SchemaError::BadSample { type_name, reason };
+        let values = self.values.samples(&self.label, writer, &given)?;
+        let mut edges = Edges::new(&self.values, writer);
+        for row in values.iter().filter_map(|encodings| encodings.first()) {
+            edges.explore(row).map_err(refused)?;
         }
+        entry.parts.push(edges.rules.labelled(RULES));
+        let mut samples = Vec::new();
+        for encoded in values.into_iter().flatten().chain(edges.samples) {
+            add_sample(&mut samples, self.read(encoded).map_err(refused)?);
+        }
+        entry.parts.extend(samples.into_iter().map(Recorded::part));
         Ok(entry)
     }
 
@@ -81,25 +101,28 @@ impl Store {
             changes.push(self.change(Verdict::Compatible, "", "was added"));
             return new;
         };
-        let (locked, current) = (samples_of(&old), samples_of(&new));
+        let (locked, current) = (Build::of(&old), Build::of(&new));
         let mut found = Vec::new();
         let mut kept = self.read_again(&locked, &current, &mut found);
-        found.extend(self.added_variants(&kept, &current));
-        for sample in current {
-            if kept.iter().all(|earlier| earlier.encoded != sample.encoded) {
-                kept.push(sample);
-            }
-        }
+        let is_read_alike = kept
+            .iter()
+            .zip(&locked.samples)
+            .all(|(now, then)| Part::type_of(&[&now.value]) == Part::type_of(&[&then.value]));
+        compare_rules(&locked, &current, &kept, &mut found);
+        current.samples.iter().for_each(|sample| add_sample(&mut kept, sample.clone()));
         if found.is_empty() {
-            let harmless = differences(&type_of(&locked), &type_of(&kept), "").into_iter();
-            found.extend(harmless.map(|it| self.change(Verdict::Compatible, &it.path, &it.text)));
+            found = other_differences(&locked, &current, &kept);
         }
-        found.extend(self.setting_changes(&old, &new));
+        if found.is_empty() && (locked.rules != current.rules || !is_read_alike) {
+            let text = "the type accepts or writes its values in another way";
+            found.push(Finding::new(Verdict::Compatible, "", text));
+        }
+        found.extend(setting_changes(&old, &new));
         if found.is_empty() {
             // Samples from the test may differ from run to run, as a time does.
             return old;
         }
-        changes.append(&mut found);
+        changes.extend(found.iter().map(|it| self.change(it.verdict, &it.path, &it.text)));
         new.parts.retain(|part| part.label != SAMPLE);
         new.parts.extend(kept.into_iter().map(Recorded::part));
         new
@@ -108,28 +131,33 @@ impl Store {
     /// Reads the locked samples with the current type, and returns those that can be read.
     fn read_again(
         &self,
-        locked: &[Recorded],
-        current: &[Recorded],
-        found: &mut Vec<SchemaChange>,
+        locked: &Build,
+        current: &Build,
+        found: &mut Vec<Finding>,
     ) -> Vec<Recorded> {
-        let (locked_type, current_type) = (type_of(locked), type_of(current));
+        let (locked_type, current_type) = (type_of(&locked.samples), type_of(&current.samples));
         let (mut readable, mut failure) = (Vec::new(), None);
-        for sample in locked {
+        for sample in &locked.samples {
             match self.read(sample.encoded.clone()) {
                 Ok(read) => {
+                    let encoding = sample.encoded.encoding();
                     let reading =
-                        Reading::new(sample.encoded.encoding(), &locked_type, &current_type);
-                    for Finding { verdict, path, text } in
-                        reading.compare(&sample.value, &read.value)
-                    {
-                        found.push(self.change(verdict, &path, &text));
+                        Reading::new(encoding, &locked_type, &current_type, &locked.rules);
+                    // The samples of one type mostly show the same harm, each with its own data.
+                    for finding in reading.compare(&sample.value, &read.value) {
+                        if !found
+                            .iter()
+                            .any(|it| it.verdict == finding.verdict && it.path == finding.path)
+                        {
+                            found.push(finding);
+                        }
                     }
                     readable.push(read);
                 }
                 Err(reason) => failure = failure.or(Some(reason)),
             }
         }
-        found.extend(failure.map(|reason| self.unreadable(&locked_type, &current_type, &reason)));
+        found.extend(failure.map(|reason| unreadable(&locked_type, &current_type, &reason)));
         readable
     }
 
@@ -137,51 +165,22 @@ impl Store {
         Ok(Recorded { value: self.values.read(&encoded)?.labelled(VALUE), encoded })
     }
 
-    /// The decoder does not say where it has failed, so this names all differences between the types.
-    fn unreadable(&self, locked_type: &Part, current_type: &Part, reason: &str) -> SchemaChange {
-        let consequence = format!("reading a stored value fails with BadValue ({reason})");
-        let found = differences(locked_type, current_type, "");
-        let Some((first, others)) = found.split_first() else {
-            return self.change(Verdict::Breaks, "", &consequence);
-        };
-        let others: String =
-            others.iter().map(|it| format!(", {}: {}", it.path, it.text)).collect();
-        self.change(Verdict::Breaks, &first.path, &format!("{}{others}; {consequence}", first.text))
-    }
-
-    fn added_variants(&self, earlier: &[Recorded], current: &[Recorded]) -> Vec<SchemaChange> {
-        let (known, all) = (variants_of(earlier), variants_of(current));
-        // Old builds never meet an enum that is new as a whole: it is in a new field or variant.
-        let is_of_known_enum =
-            |new: &&Variant<'_>| known.iter().any(|it| it.enum_name == new.enum_name);
-        let added =
-            all.difference(&known).filter(is_of_known_enum).map(|Variant { enum_name, name }| {
-                let text = "was added; old builds fail with BadValue on a value that has it";
-                self.change(Verdict::OldBuildsCannotRead, &format!("{enum_name}::{name}"), text)
-            });
-        added.collect()
-    }
-
-    fn setting_changes(&self, old: &Part, new: &Part) -> Vec<SchemaChange> {
-        let mut found = Vec::new();
-        let (before, after) = (old.text_of(KEY), new.text_of(KEY));
-        if before != after {
-            let text = format!("{before} became {after}; opening the table fails with WrongKey");
-            found.push(self.change(Verdict::Breaks, KEY, &text));
-        }
-        if old.kind != new.kind {
-            let text =
-                format!("{} values became {}; nodes read both encodings", old.kind, new.kind);
-            found.push(self.change(Verdict::Compatible, "", &text));
-        }
-        if old.text_of(GIVEN) != new.text_of(GIVEN) {
-            found.push(self.change(Verdict::Compatible, "", "the test gives other samples"));
-        }
-        found
-    }
-
     fn change(&self, verdict: Verdict, path: &str, text: &str) -> SchemaChange {
         SchemaChange::new(verdict, &self.label, path, text)
+    }
+}
+
+impl Build {
+    fn of(entry: &Part) -> Self {
+        Self { samples: samples_of(entry), rules: entry.part(RULES).cloned().unwrap_or_default() }
+    }
+
+    fn uses(&self, encoding: Encoding) -> bool {
+        self.samples.iter().any(|sample| sample.encoded.encoding() == encoding)
+    }
+
+    fn opaque_types(&self, rules: &Part) -> Vec<(String, Part)> {
+        self.samples.iter().flat_map(|it| rules::opaque_types(rules, &it.value, "")).collect()
     }
 }
 
@@ -189,7 +188,7 @@ impl Recorded {
     fn parse(part: &Part) -> Option<Self> {
         let form = u64::from_be_bytes(from_hex(&part.kind)?.try_into().ok()?);
         let encoded = Encoded { bytes: from_hex(part.value.as_ref()?)?, form };
-        Some(Self { encoded, value: part.part(VALUE)?.clone() })
+        Some(Self { encoded, value: part.part(VALUE).filter(|_| part.parts.len() == 1)?.clone() })
     }
 
     fn part(self) -> Part {
@@ -208,15 +207,103 @@ pub(super) fn problem(entry: &Part) -> Option<&'static str> {
             Some("has a sample without a hexadecimal form, hexadecimal bytes or a value")
         }
         _ if entry.label.starts_with("table ") && entry.part(KEY).is_none() => Some("has no key"),
+        _ if entry.part(RULES).is_none() => Some("has no line `accepts`"),
         _ => None,
     }
 }
 
 /// The change for an entry that this build does not have; `None` if it is not that of a stored type.
 pub(super) fn removed(entry: &Part) -> Option<SchemaChange> {
-    let text =
-        "is not declared by the test; values that are stored under this name are not checked";
-    entry.part(SAMPLE).map(|_| SchemaChange::new(Verdict::Compatible, &entry.label, "", text))
+    let text = "was removed or renamed; values that are stored under this name are left behind";
+    entry.part(SAMPLE).map(|_| SchemaChange::new(Verdict::Breaks, &entry.label, "", text))
+}
+
+/// The decoder does not say where it has failed, so this names all differences between the types.
+fn unreadable(locked_type: &Part, current_type: &Part, reason: &str) -> Finding {
+    let consequence = format!("reading a stored value fails with BadValue ({reason})");
+    let found = differences(locked_type, current_type, "");
+    let Some((first, others)) = found.split_first() else {
+        return Finding::new(Verdict::Breaks, "", &consequence);
+    };
+    let others: String = others.iter().map(|it| format!(", {}: {}", it.path, it.text)).collect();
+    Finding::new(Verdict::Breaks, &first.path, &format!("{}{others}; {consequence}", first.text))
+}
+
+/// Adds what reading the locked samples does not show. `readable` are those samples as the current build reads them.
+fn compare_rules(locked: &Build, current: &Build, readable: &[Recorded], found: &mut Vec<Finding>) {
+    let (known, written) = (variants_of(readable), variants_of(&current.samples));
+    let mut comparison = Comparison {
+        has_names: locked.uses(Encoding::Named) || current.uses(Encoding::Named),
+        written: written.iter().map(|variant| variant.name.to_owned()).collect(),
+        ..Comparison::default()
+    };
+    comparison.compare(&locked.rules, &current.rules, "");
+    // The rules name the place of a failure that the decoder has reported without one.
+    if found.iter().all(|it| it.verdict > Verdict::Breaks || it.path.is_empty()) {
+        found.append(&mut comparison.narrowed);
+    }
+    found.append(&mut comparison.widened);
+    // The rules have no variants for an enum with `#[serde(other)]`. Old builds never meet an enum that is new as a
+    // whole: it is in a new field or variant.
+    for Variant { enum_name, name } in written.difference(&known) {
+        let path = format!("{enum_name}::{name}");
+        if known.iter().any(|it| it.enum_name == *enum_name)
+            && !found.iter().any(|it| it.path.ends_with(&path))
+        {
+            found.push(rules::added_variant(path));
+        }
+    }
+    if found.is_empty() {
+        let known = locked.opaque_types(&locked.rules);
+        let unknown =
+            current.opaque_types(&locked.rules).into_iter().filter(|it| !known.contains(it));
+        found.extend(
+            unknown.map(|(path, _)| Finding::new(Verdict::OldBuildsCannotRead, &path, UNPROVEN)),
+        );
+    }
+}
+
+/// The differences between the types, where neither the samples nor the rules have shown harm.
+fn other_differences(locked: &Build, current: &Build, kept: &[Recorded]) -> Vec<Finding> {
+    // No locked sample shows how old builds read an encoding that they have never written.
+    let is_new = |encoding| current.uses(encoding) && !locked.uses(encoding);
+    let (verdict, consequence) = if is_new(Encoding::Named) || is_new(Encoding::Positional) {
+        (
+            Verdict::OldBuildsCannotRead,
+            "; some values also get another encoding, which old builds may not read after this change",
+        )
+    } else {
+        (Verdict::Compatible, "")
+    };
+    let found = differences(&type_of(&locked.samples), &type_of(kept), "").into_iter();
+    found.map(|it| Finding::new(verdict, &it.path, &format!("{}{consequence}", it.text))).collect()
+}
+
+fn setting_changes(old: &Part, new: &Part) -> Vec<Finding> {
+    let mut found = Vec::new();
+    let (before, after) = (old.text_of(KEY), new.text_of(KEY));
+    if before != after {
+        let text = format!("{before} became {after}; opening the table fails with WrongKey");
+        found.push(Finding::new(Verdict::Breaks, KEY, &text));
+    }
+    if old.kind != new.kind {
+        let text = format!("{} values became {}; nodes read both encodings", old.kind, new.kind);
+        found.push(Finding::new(Verdict::Compatible, "", &text));
+    }
+    let given = |entry: &Part| entry.text_of(GIVEN).parse::<usize>().unwrap_or_default();
+    if given(new) > given(old) && old.part(RULES).is_some_and(rules::has_opaque_part) {
+        let text = "the test gives more samples; if one of them has a new variant, old builds cannot read it";
+        found.push(Finding::new(Verdict::OldBuildsCannotRead, "", text));
+    } else if old.text_of(GIVEN) != new.text_of(GIVEN) {
+        found.push(Finding::new(Verdict::Compatible, "", "the test gives other samples"));
+    }
+    found
+}
+
+fn add_sample(samples: &mut Vec<Recorded>, sample: Recorded) {
+    if samples.iter().all(|earlier| earlier.encoded != sample.encoded) {
+        samples.push(sample);
+    }
 }
 
 fn samples_of(entry: &Part) -> Vec<Recorded> {

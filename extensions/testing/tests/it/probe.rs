@@ -1,12 +1,13 @@
-//! `Probe` on plain nodes, with a real and with a paused clock.
+//! `Probe` on plain nodes, with a real and with a paused clock, and on the nodes of a `World`.
 
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
 use std::time::Duration;
 
+use starlings::NodeBuilder;
 use starlings::pipe::MemoryNetwork;
 use starlings::prelude::*;
-use starlings_testing::{Probe, ProbeError};
+use starlings_testing::{Probe, ProbeError, World};
 use tokio::time::Instant;
 
 const MINUTE: Duration = Duration::from_secs(60);
@@ -70,7 +71,7 @@ async fn the_test_reads_messages_in_order_and_answers_calls() {
 }
 
 /// `configure` chooses whether the transport has threads of its own.
-async fn call_from_another_node(configure: fn(starlings::NodeBuilder) -> starlings::NodeBuilder) {
+async fn call_from_another_node(configure: fn(NodeBuilder) -> NodeBuilder) {
     let network = MemoryNetwork::default();
     let start = |name: &str| {
         let builder = Node::builder(&format!("{name}@test")).cookie("the cookie of the tests");
@@ -102,7 +103,7 @@ async fn another_node_can_call_monitor_and_kill_a_probe() {
 
 #[tokio::test(start_paused = true)]
 async fn another_node_reaches_a_probe_under_a_paused_clock() {
-    call_from_another_node(starlings::NodeBuilder::without_own_threads).await;
+    call_from_another_node(NodeBuilder::without_own_threads).await;
 }
 
 #[tokio::test(start_paused = true)]
@@ -189,4 +190,25 @@ async fn a_probe_with_too_many_unread_messages_exits_and_says_so() {
         bell.next().await.unwrap();
     }
     assert!(matches!(bell.next().await, Err(ProbeError::Overflow { .. })));
+}
+
+#[test]
+fn a_probe_on_a_paused_or_crashed_node_fails_expect_none() {
+    World::only_seed(1).run(async |world| {
+        let [node] = world.start(["a"], async |builder: NodeBuilder| builder.start().await).await?;
+        let mut stock = Probe::<Stock>::spawn(&node);
+        stock.expect_none(MINUTE).await?;
+
+        world.pause(&node);
+        assert!(matches!(stock.expect_none(MINUTE).await, Err(ProbeError::Frozen { .. })));
+        stock.pid().add(1)?;
+        assert!(matches!(stock.expect_none(MINUTE).await, Err(ProbeError::Frozen { .. })));
+        world.resume(&node);
+        assert_eq!(added(&mut stock).await, 1);
+        stock.expect_none(MINUTE).await?;
+
+        world.crash(&node);
+        assert!(matches!(stock.expect_none(MINUTE).await, Err(ProbeError::Frozen { .. })));
+        Ok(())
+    });
 }

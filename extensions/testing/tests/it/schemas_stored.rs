@@ -20,6 +20,8 @@ macro_rules! stored {
     ($($item:item)*) => { $(#[derive(Debug, PartialEq, Serialize, Deserialize)] $item)* };
 }
 
+mod edges;
+
 stored! {
     struct Order<Cents = u32> { count: u32, cents: Cents }
     struct Swapped { cents: u32, count: u32 }
@@ -220,7 +222,7 @@ async fn an_option_that_becomes_required_breaks_the_upgrade() {
 fn changes_within_collections_are_found() {
     type Nested<T> = BTreeMap<u8, Vec<Option<T>>>;
     let swapped = Positional.verdicts::<Nested<Order>, Nested<Swapped>>();
-    assert_worst(&swapped, Misread, "table orders, 1.item.cents: is read as `count`");
+    assert_worst(&swapped, Misread, "table orders, (value).item.cents: is read as `count`");
     let narrowed = Named.verdicts::<BTreeMap<u64, u8>, BTreeMap<u32, u8>>();
     assert_worst(&narrowed, Breaks, "table orders, (key): u64 became u32");
 }
