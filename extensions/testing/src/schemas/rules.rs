@@ -66,8 +66,6 @@ impl Rule {
 pub(super) struct Comparison {
     /// Whether either build stores values with their names.
     pub(super) has_names: bool,
-    /// The names of the variants that the current build writes, as opposed to their aliases.
-    pub(super) written: BTreeSet<String>,
     /// What the current build writes, but old builds may not read.
     pub(super) widened: Vec<Finding>,
     /// What old builds accepted, but the current build does not.
@@ -113,15 +111,12 @@ impl Comparison {
         }
     }
 
+    /// serde lists aliases among the variants, so a new alias counts as a new variant.
     fn compare_variants(&mut self, old: &Part, new: &Part, path: &str) {
         let known = variants(old);
         for name in variants(new).difference(&known).filter(|_| !known.is_empty()) {
-            // A tag is a text, and only the samples of the test could tell it from an alias.
-            let label = match new.enum_name() {
-                Some(_) if !self.written.contains(*name) => continue,
-                Some(enum_name) => format!("{enum_name}::{name}"),
-                None => (*name).to_owned(),
-            };
+            let label =
+                new.enum_name().map_or_else(|| (*name).to_owned(), |it| format!("{it}::{name}"));
             self.widened.push(added_variant(joined(path, &label)));
         }
     }

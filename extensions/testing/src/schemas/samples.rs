@@ -61,7 +61,7 @@ pub(super) enum Unstored {
 #[derive(Debug)]
 pub(super) struct StoredType {
     pub(super) shape: Shape,
-    stores: Stores,
+    pub(super) stores: Stores,
     read_raw: fn(&Encoded, Encoding) -> Result<Part, String>,
     replay: for<'a> fn(&'a Part, Encoding, &Opaque<'a>) -> Result<Part, Refusal>,
     store: Store,

@@ -7,16 +7,17 @@
 use std::collections::BTreeSet;
 
 use super::describer::Encoding;
-use super::difference::differences;
+use super::difference::{Extent, differences};
 use super::edges::Edges;
 use super::part::{Part, escaped, from_hex, hex};
 use super::reading::{Finding, Reading};
 use super::rules::{self, Comparison};
-use super::samples::{Encoded, Sample, StoredType, Writer};
+use super::samples::{Encoded, Sample, StoredType, Stores, Writer};
 use super::{SchemaChange, SchemaError, Verdict};
 
 const KEY: &str = "key";
 const GIVEN: &str = "samples from the test";
+const CACHED: &str = "may be cached or handed on";
 const RULES: &str = "accepts";
 const SAMPLE: &str = "sample";
 const VALUE: &str = "value";
@@ -72,6 +73,9 @@ impl Store {
         let given: Vec<_> = given.iter().filter(|sample| sample.type_name == type_name).collect();
         let mut entry = Part::line(&self.label, writer.setting());
         entry.parts.extend(self.key_kind.as_ref().map(|kind| Part::line(KEY, kind)));
+        if self.values.stores == Stores::All {
+            entry.parts.push(Part::line(CACHED, "yes"));
+        }
         if !given.is_empty() {
             entry.parts.push(Part::line(GIVEN, given.len().to_string()));
         }
@@ -232,11 +236,8 @@ fn unreadable(locked_type: &Part, current_type: &Part, reason: &str) -> Finding 
 /// Adds what reading the locked samples does not show. `readable` are those samples as the current build reads them.
 fn compare_rules(locked: &Build, current: &Build, readable: &[Recorded], found: &mut Vec<Finding>) {
     let (known, written) = (variants_of(readable), variants_of(&current.samples));
-    let mut comparison = Comparison {
-        has_names: locked.uses(Encoding::Named) || current.uses(Encoding::Named),
-        written: written.iter().map(|variant| variant.name.to_owned()).collect(),
-        ..Comparison::default()
-    };
+    let has_names = locked.uses(Encoding::Named) || current.uses(Encoding::Named);
+    let mut comparison = Comparison { has_names, ..Comparison::default() };
     comparison.compare(&locked.rules, &current.rules, "");
     // The rules name the place of a failure that the decoder has reported without one.
     if found.iter().all(|it| it.verdict > Verdict::Breaks || it.path.is_empty()) {
@@ -276,6 +277,8 @@ fn other_differences(locked: &Build, current: &Build, kept: &[Recorded]) -> Vec<
         (Verdict::Compatible, "")
     };
     let found = differences(&type_of(&locked.samples), &type_of(kept), "").into_iter();
+    // Where an enum occurs in several places, each place shows only some of its variants.
+    let found = found.filter(|it| it.extent != Extent::VariantAdded);
     found.map(|it| Finding::new(verdict, &it.path, &format!("{}{consequence}", it.text))).collect()
 }
 
@@ -289,6 +292,10 @@ fn setting_changes(old: &Part, new: &Part) -> Vec<Finding> {
     if old.kind != new.kind {
         let text = format!("{} values became {}; nodes read both encodings", old.kind, new.kind);
         found.push(Finding::new(Verdict::Compatible, "", &text));
+    }
+    if old.text_of(CACHED) != new.text_of(CACHED) {
+        let text = "the test has switched between `saved` and `stored`";
+        found.push(Finding::new(Verdict::Compatible, "", text));
     }
     let given = |entry: &Part| entry.text_of(GIVEN).parse::<usize>().unwrap_or_default();
     if given(new) > given(old) && old.part(RULES).is_some_and(rules::has_opaque_part) {

@@ -163,6 +163,20 @@ async fn a_variant_of_a_tagged_enum_is_found_even_without_a_sample() {
 }
 
 #[tokio::test]
+async fn a_variant_of_an_adjacently_tagged_enum_is_found_even_without_a_sample() {
+    stored! {
+        #[serde(tag = "kind", content = "cents")]
+        enum Old { Sale(u32) }
+        #[serde(tag = "kind", content = "cents")]
+        enum New { Sale(u32), Gift(u32) }
+    }
+    let old = Named.lock::<Old>().sample(Old::Sale(5));
+    let changes = changes(&old, &Named.lock::<New>().sample(New::Sale(5)));
+    assert_worst(&changes, OldBuildsCannotRead, "table orders, kind.New::Gift: was added");
+    assert_eq!(Named.read::<Old, _>(New::Gift(5)).await, None);
+}
+
+#[tokio::test]
 async fn new_content_in_an_untagged_enum_is_not_called_compatible() {
     stored! {
         #[serde(untagged)]
