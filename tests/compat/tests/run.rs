@@ -41,6 +41,7 @@ programs! {
     surface
     tables
     tasks
+    testing
     timers
     #[cfg(feature = "tls")]
     tls
