@@ -1,7 +1,7 @@
 //! Edits the samples of a stored type, one place at a time, to learn what else the type accepts.
 //!
 //! Made-up values are never empty, and their lists have one item. An edited value that can be stored becomes a further
-//! sample, which later builds must read. What the type has accepted becomes its [`rules`](super::rules), which stand in
+//! sample, which later builds must read. What the type has accepted becomes its [`rules`], which stand in
 //! for this build when it is the old one.
 
 use std::collections::BTreeSet;
