@@ -52,7 +52,7 @@ pub(super) fn add(reports: &Reports) {
         let probe = Arc::clone(&probe);
         async move {
             let lag = probe.lag(&node).await;
-            rows.aside(&node.platform().here(), move |rows| rows.push(row(&node, lag))).await
+            rows.aside_on(&node.platform().here(), move |rows| rows.push(row(&node, lag))).await
         }
     });
 }

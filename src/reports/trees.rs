@@ -25,14 +25,14 @@ const OUTLINE: &[&str] =
 pub(super) fn add(reports: &Reports) {
     reports.add("tree", TREE, async |node, mut rows| {
         let lines = walk(&node, &mut rows).await;
-        rows.aside(&node.platform().here(), |rows| {
+        rows.aside_on(&node.platform().here(), |rows| {
             lines.into_iter().for_each(|line| rows.push(row(line)));
         })
         .await
     });
     reports.add("outline", OUTLINE, async |node, mut rows| {
         let lines = walk(&node, &mut rows).await;
-        rows.aside(&node.platform().here(), |rows| {
+        rows.aside_on(&node.platform().here(), |rows| {
             for (line, count) in fold(lines) {
                 rows.push([row(line), vec![count.into()]].concat());
             }
