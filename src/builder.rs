@@ -442,7 +442,7 @@ impl NodeBuilder {
         self
     }
 
-    /// Adds the spawnable types and the functions to `parts`. For the schema lock.
+    /// Adds the spawnable types and the functions to `parts`. The schema lock uses this too.
     ///
     /// # Errors
     /// Two of them have the same name.
@@ -556,9 +556,7 @@ impl NodeBuilder {
         }
         let mut parts = NodeParts::new(instance);
         starlings_replication::announce(&mut parts);
-        for add in &self.types {
-            add(&mut parts)?;
-        }
+        self.add_types_to(&mut parts)?;
         let mut peers = Vec::new();
         for Peer { node, address, is_kept } in self.peers {
             peers.push(system::Peer { node: node.parse()?, address, is_kept });

@@ -159,12 +159,15 @@ impl<R: Receiver> Hub<R> {
 
     /// Ends all sessions without a goodbye, and then all dials.
     pub(crate) fn abort(self: &Arc<Self>) {
-        let sessions: Vec<_> =
-            self.board.lock().live.values().map(|live| Arc::clone(&live.session)).collect();
-        for session in sessions {
+        for session in self.live_sessions() {
             session.handle(session::Input::Abandoned);
         }
         self.stop();
+    }
+
+    /// The sessions are copied out, so that the caller can use them without the hub's lock.
+    fn live_sessions(&self) -> Vec<Arc<Session>> {
+        self.board.lock().live.values().map(|live| Arc::clone(&live.session)).collect()
     }
 
     /// Whether a session with the node is live and not being closed.

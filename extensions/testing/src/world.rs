@@ -29,8 +29,8 @@ use crate::scheduler::{ProcessId, Scheduler, TaskHandle};
 /// [`World::seeds`] runs a test with a new world for each seed. The test starts real nodes in it with [`World::start`],
 /// and injects faults such as [`World::partition`] and [`World::crash`]. Clones refer to the same world.
 ///
-/// Except for [`World::on`], methods that take a [`Node`] use only its name, so a handle from before a restart also refers to the restarted node.
-/// They panic if that node was not started in this world.
+/// Methods that take a [`Node`] panic if it was not started in this world. Except for [`World::on`], they use only the
+/// node's name, so a handle from before a restart also refers to the restarted node.
 #[doc(alias("simulation", "deterministic", "DST"))]
 #[derive(Clone)]
 pub struct World(Rc<Inner>);
@@ -113,9 +113,9 @@ impl World {
 
     /// Runs a future on a node, like a handler of the node's HTTP server, and waits for its output.
     ///
-    /// The future starts at once, and pauses and crashes with the node. The result is `None` if the node crashes first, or
-    /// has crashed already, even if it was restarted since. So unlike a direct call through the node's handles, this returns only what a real client could
-    /// have been told.
+    /// The future starts at once, and pauses and crashes with the node. The result is `None` if the node crashes before the
+    /// future has finished, or if `node` is a handle from before a crash. So unlike a direct call through the node's handles,
+    /// this returns only what a real client could have been told.
     #[track_caller]
     pub fn on<F: Future + 'static>(
         &self,

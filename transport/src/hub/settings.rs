@@ -53,9 +53,7 @@ impl<R: Receiver> Hub<R> {
     /// Changes the heartbeat and silent period, for the sessions that are up and for later ones.
     pub(crate) fn set_pulse(&self, pulse: Pulse) {
         *self.settings.pulse.lock() = pulse;
-        let sessions: Vec<_> =
-            self.board.lock().live.values().map(|live| live.session.clone()).collect();
-        for session in sessions {
+        for session in self.live_sessions() {
             session.handle(session::Input::NewPulse(pulse));
         }
     }
