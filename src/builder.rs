@@ -566,9 +566,11 @@ impl NodeBuilder {
         if self.cookie.is_none() && is_reached {
             return Err(StartNodeError::NoCookie);
         }
+        // Locks and leases expire by the clock of the service thread, which must therefore be the paused one.
+        let follows_paused_clock = platform.has_paused_clock() && self.tables.is_some();
         let connections = self.cookie.map(|cookie| {
             let mut config = TransportConfig::new(cookie);
-            if !self.has_own_threads {
+            if !self.has_own_threads || follows_paused_clock {
                 config.threads = 0;
             }
             config.listen = self.listen;

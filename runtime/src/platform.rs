@@ -73,7 +73,7 @@ impl Platform {
         self.simulator.as_deref()
     }
 
-    /// Whether tokio's clock was paused when the node started. The node's services then use no threads of their own,
+    /// Whether tokio's clock was paused when the node started. Tables then use no threads of their own,
     /// because the clock would jump ahead while those threads work.
     #[must_use]
     pub const fn has_paused_clock(&self) -> bool {

@@ -23,12 +23,12 @@ pub(crate) struct Threads {
 }
 
 impl Threads {
-    /// Starts this many threads, and the service thread. With 0, or under a paused clock, the transport and the
+    /// Starts this many threads, and the service thread. With 0, or in a simulator, the transport and the
     /// services share the threads of the program.
     pub(crate) fn start(count: usize, program: Platform) -> io::Result<Self> {
         let (own, services) = (program.clone(), program.clone());
         let mut threads = Self { program, own, services, runtimes: Vec::new() };
-        if count > 0 && !threads.program.has_paused_clock() {
+        if count > 0 && threads.program.simulator().is_none() {
             threads.own = threads.add("starlings-net", count)?;
             threads.services = threads.add("starlings-serve", 1)?;
         }

@@ -1,6 +1,9 @@
 //! Many whole nodes in one world.
 
+use std::time::Duration;
+
 use starlings::NodeBuilder;
+use starlings::inspection::{Cell, Query};
 use starlings::prelude::*;
 use starlings_testing::World;
 use tokio::time::sleep;
@@ -8,6 +11,9 @@ use tokio::time::sleep;
 use crate::shop::{Fallible, secs};
 
 const KEYS_PER_NODE: usize = 1000;
+
+/// The first node of each ten is lost.
+const LOST_EVERY: usize = 10;
 
 struct Device(String);
 
@@ -56,6 +62,30 @@ async fn call_all(nodes: &[Node], keys: usize) -> Fallible<usize> {
     Ok(repeated)
 }
 
+/// What a node has sent on average, up to some moment.
+#[derive(Default)]
+struct Sent {
+    at: Duration,
+    messages: u64,
+    bytes: u64,
+}
+
+impl Sent {
+    async fn by_survivors(world: &World, nodes: &[Node]) -> Fallible<Self> {
+        let (mut count, mut messages, mut bytes) = (0, 0, 0);
+        for node in nodes.chunks(LOST_EVERY).flat_map(|chunk| &chunk[1..]) {
+            let lanes = node.report(node.name(), Query::new("lanes")).await?;
+            for cell in lanes.column("messages") {
+                let Cell::Count(sent) = cell else { panic!("{cell:?} is not a count") };
+                messages += sent;
+            }
+            bytes += world.traffic(node).bytes;
+            count += 1;
+        }
+        Ok(Self { at: world.elapsed(), messages: messages / count, bytes: bytes / count })
+    }
+}
+
 /// `STARLINGS_NODES=100` sets the size of the cluster.
 #[test]
 fn all_keys_answer_after_a_tenth_of_the_nodes_is_lost() {
@@ -63,28 +93,26 @@ fn all_keys_answer_after_a_tenth_of_the_nodes_is_lost() {
     let keys = size * KEYS_PER_NODE;
     World::seeds(1).run(async |world| {
         let nodes = world.start_all((0..size).map(|number| format!("n{number}")), host).await?;
-        let mut before = (world.elapsed(), 0, 0);
-        let mut report = |phase: &str| {
-            let sent = nodes.iter().map(|node| world.traffic(node));
-            let (writes, bytes) =
-                sent.fold((0, 0), |sum, sent| (sum.0 + sent.writes, sum.1 + sent.bytes));
-            let (began, writes_before, bytes_before) =
-                std::mem::replace(&mut before, (world.elapsed(), writes, bytes));
+        let mut before = Sent::default();
+        let mut report = async |phase: &str| -> Fallible<()> {
+            let now = Sent::by_survivors(&world, &nodes).await?;
             println!(
-                "{size} nodes, {phase}: {:?}, {} writes and {} kB per node",
-                world.elapsed() - began,
-                (writes - writes_before) / size as u64,
-                (bytes - bytes_before) / size as u64 / 1000
+                "{size} nodes, {phase}: {:?}, {} messages and {} kB per node",
+                now.at - before.at,
+                now.messages - before.messages,
+                (now.bytes - before.bytes) / 1000
             );
+            before = now;
+            Ok(())
         };
         sleep(secs(20)).await;
-        report("connecting and rebalancing");
+        report("connecting and rebalancing").await?;
         assert_eq!(call_all(&nodes, keys).await?, 0);
-        report("the first call to each key");
+        report("the first call to each key").await?;
 
-        nodes.iter().step_by(10).for_each(|node| world.power_off(node));
+        nodes.iter().step_by(LOST_EVERY).for_each(|node| world.power_off(node));
         let repeated = call_all(&world.nodes(), keys).await?;
-        report(&format!("a call to each key after the loss, {repeated} repeated"));
+        report(&format!("a call to each key after the loss, {repeated} repeated")).await?;
         sleep(secs(30)).await;
         assert_eq!(call_all(&world.nodes(), keys).await?, 0);
         Ok(())

@@ -61,7 +61,7 @@ impl Faults {
     }
 
     async fn inject(&mut self, node: Node, others: &[Node]) -> Fallible<()> {
-        match self.world.random(if self.is_gentle { 0..3 } else { 0..16 }) {
+        match self.world.random(if self.is_gentle { 0..3 } else { 0..18 }) {
             0 => self.rolling_restart().await?,
             1 => self.scale_out().await?,
             2 => self.scale_in(&node).await?,
@@ -71,6 +71,8 @@ impl Faults {
             8 => self.world.slow_disk(&node, Duration::ZERO..=self.up_to(3)),
             9..11 => self.world.heal(),
             _ if others.is_empty() => {}
+            11 => self.flap(node.name()).await?,
+            12 => self.rolling_restart().await?,
             _ => self.break_network(&node, others),
         }
         Ok(())
@@ -94,6 +96,18 @@ impl Faults {
         }
     }
 
+    /// Several outages of one node in a row, each soon after it has recovered. It can still send when an outage begins.
+    async fn flap(&mut self, name: &NodeId) -> Fallible<()> {
+        for _ in 0..self.world.random(2..=5) {
+            let node = self.make_whole(name).await?;
+            sleep(self.up_to(1) / 4).await;
+            let others = self.world.nodes().into_iter().filter(|other| other.name() != name);
+            others.for_each(|other| self.world.one_way(&other, &node));
+            sleep(Duration::from_secs(5) + self.up_to(20)).await;
+        }
+        Ok(())
+    }
+
     fn pause(&mut self, node: Node) {
         let (world, time) = (self.world.clone(), self.up_to(20));
         world.pause(&node);
@@ -108,7 +122,8 @@ impl Faults {
     async fn crash(&mut self, mut node: Node) -> Fallible<()> {
         if !self.company.plan.has_files && self.company.is_voter(&node) {
             node = self.make_whole(node.name()).await?;
-            self.crash_now(&node);
+            self.world.crash(&node);
+            self.note_crashed(&node);
             sleep(self.up_to(15)).await;
             self.world.restart(&node).await?;
             return self.make_whole(node.name()).await.map(drop);
@@ -117,7 +132,7 @@ impl Faults {
         if !is_during_write
             || timeout(self.up_to(2), self.world.crash_during_write(&node)).await.is_err()
         {
-            self.crash_now(&node);
+            self.world.crash(&node);
         }
         self.note_crashed(&node);
         let (world, time) = (self.world.clone(), self.up_to(15));
@@ -126,11 +141,6 @@ impl Faults {
             restart_until_it_starts(&world, &node).await
         }));
         Ok(())
-    }
-
-    fn crash_now(&self, node: &Node) {
-        self.world.crash(node);
-        self.note_crashed(node);
     }
 
     fn note_crashed(&self, node: &Node) {
@@ -142,7 +152,8 @@ impl Faults {
             return Ok(());
         }
         let node = self.make_whole(name).await?;
-        self.crash_now(&node);
+        self.world.crash(&node);
+        self.note_crashed(&node);
         self.world.wipe_disk(&node);
         self.company.history.records().cached.was_wiped = true;
         restart_until_it_starts(&self.world, &node).await?;
