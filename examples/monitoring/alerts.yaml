@@ -4,7 +4,7 @@ groups:
     rules:
       - alert: StarlingsNodeDown
         # The port of a node that is dead or stands still does not answer.
-        expr: up == 0 and on(job) count by (job) (last_over_time(starlings_build_info[1h]))
+        expr: up == 0 and on(job) count by (job) (last_over_time(starlings_build_info[1d]))
         for: 2m
         labels: {severity: critical}
         annotations: {summary: "{{ $labels.instance }} is not responding: try `why` in the shell"}
@@ -39,7 +39,8 @@ groups:
         labels: {severity: critical}
         annotations: {summary: "The tables have no leader, so writes and locks fail on {{ $labels.node }}: try `voters` in the shell"}
       - alert: StarlingsVoterDown
-        expr: starlings_tables_voters_down > 0
+        # After `reform`, the lost voters are no longer members, so they count as missing instead of down.
+        expr: starlings_tables_voters_down > 0 or starlings_tables_voters_missing > 0
         for: 5m
         labels: {severity: warning}
-        annotations: {summary: "{{ $labels.node }} reports that a voter of the tables is down: try `voters` in the shell"}
+        annotations: {summary: "{{ $labels.node }} reports that a voter of the tables is down or missing: try `voters` in the shell"}

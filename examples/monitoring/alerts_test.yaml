@@ -14,6 +14,7 @@ tests:
       - {series: 'up{job="shop",instance="c:9911"}', values: 1x10 0x10}
       - {series: 'up{job="another program"}', values: 0x21}
       - {series: 'starlings_tables_voters_down{job="shop",node="a@h"}', values: 0x10 1x10}
+      - {series: 'starlings_tables_voters_missing{job="shop",node="b@h"}', values: 0x10 2x10}
     alert_rule_test:
       - {alertname: StarlingsNodeDown, eval_time: 10m}
       - alertname: StarlingsNodeDown
@@ -62,4 +63,6 @@ tests:
         eval_time: 20m
         exp_alerts:
           - exp_labels: {severity: warning, job: shop, node: a@h}
-            exp_annotations: {summary: "a@h reports that a voter of the tables is down: try `voters` in the shell"}
+            exp_annotations: {summary: "a@h reports that a voter of the tables is down or missing: try `voters` in the shell"}
+          - exp_labels: {severity: warning, job: shop, node: b@h}
+            exp_annotations: {summary: "b@h reports that a voter of the tables is down or missing: try `voters` in the shell"}
