@@ -658,7 +658,7 @@ impl Cache {
     /// Removes a key from the local replica immediately, and sends the removal to all other replicas.
     ///
     /// Only the writes that this node has seen are removed, so a concurrent put wins over the removal. Returns `false` if
-    /// the key has no value or the cache is closed; [`Cache::try_remove`] distinguishes the two cases.
+    /// the key has no value, or the cache is closing or closed; [`Cache::try_remove`] distinguishes the two cases.
     pub fn remove(&self, key: &str) -> bool {
         self.remove_bytes(key.as_bytes())
     }

@@ -101,7 +101,13 @@ impl ReadBack {
             .unwrap_or_else(|reason| Err(format!("the type's `Deserialize` panicked: {reason}")))
     }
 
-    /// Whether this type is the written one or contains it, as `Vec<Item>` does for `&[Item]`.
+    /// Whether this type is the written one, or owns it as `Vec<Item>` does for `&[Item]`.
+    fn is_of(&self, written_type: &str) -> bool {
+        let written = written_type.trim_start_matches('&');
+        self.type_name == written || (written.starts_with('[') && self.covers(written))
+    }
+
+    /// Whether this type is the written one or contains it, as `Option<Item>` does for `Item`.
     fn covers(&self, written_type: &str) -> bool {
         let written = written_type.trim_matches(['&', '[', ']']);
         let mut rests = self.type_name.split(written).skip(1);
@@ -217,17 +223,20 @@ impl Writer<'_> {
             return Ok((value.bytes, value.tolerant_form));
         }
         // With names, a reader of another type might accept a value that it is meant to refuse.
-        let is_of_other_type = !self.readers.iter().any(|reader| reader.covers(self.type_name));
-        if !is_of_other_type || self.has_reader_that_needs_names(&value) {
-            return match self.named() {
-                Ok(named) => Ok((named.bytes, NAMED_FORM)),
-                Err(error) => {
-                    self.tolerant_form(&value).map(|form| (value.bytes, form)).ok_or(error)
-                }
-            };
+        let must_be_read = self.readers.iter().any(|reader| reader.is_of(self.type_name))
+            || self.has_reader_that_needs_names(&value);
+        let mut refusal = None;
+        if must_be_read || self.readers.iter().any(|reader| reader.covers(self.type_name)) {
+            match self.named() {
+                Ok(named) => return Ok((named.bytes, NAMED_FORM)),
+                Err(error) => refusal = must_be_read.then_some(error),
+            }
         }
         if let Some(form) = self.tolerant_form(&value) {
             return Ok((value.bytes, form));
+        }
+        if let Some(error) = refusal {
+            return Err(error);
         }
         // A program that migrates its state may ask for the new type only after the old one has failed.
         if self.is_first_warning() {

@@ -104,7 +104,7 @@ impl Schemas {
 
     /// Adds the key and value types of a table.
     pub fn table<K: TableKey, V: Serialize + DeserializeOwned>(mut self, name: &str) -> Self {
-        self.stores.push(Store::table(name, &K::kind(), StoredType::of::<V>(Stores::Checked)));
+        self.stores.push(Store::table(name, &K::kind(), StoredType::of::<V>(Stores::Rows)));
         self
     }
 
@@ -122,7 +122,7 @@ impl Schemas {
     /// Without `named_values`, saved state falls back to the named encoding for types that need it, such as tagged enums.
     /// Caches and handoffs cannot do that, so `stored` refuses those types.
     pub fn saved<T: Serialize + DeserializeOwned>(mut self, name: &str) -> Self {
-        self.stores.push(Store::other(name, StoredType::of::<T>(Stores::Checked)));
+        self.stores.push(Store::other(name, StoredType::of::<T>(Stores::States)));
         self
     }
 

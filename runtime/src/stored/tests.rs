@@ -194,6 +194,19 @@ async fn without_the_setting_a_value_of_another_type_is_stored_for_a_later_reade
     assert_eq!(node.read_kept(&bytes, form), Ok(point));
 }
 
+#[tokio::test]
+async fn without_the_setting_a_state_may_lose_the_wrapper_that_it_was_loaded_in() {
+    #[derive(Debug, Serialize, Deserialize)]
+    struct Versioned<T> {
+        version: String,
+        state: T,
+    }
+    let (node, point) = (node(false), Point { x: 1, y: Some(2) });
+    let readers = [ReadBack::of::<Versioned<Point>>()];
+    let (bytes, form) = node.encode_stored(&point, BYTES_MAX, &readers).unwrap();
+    assert_eq!(node.read_kept(&bytes, form), Ok(point));
+}
+
 #[test]
 fn a_reader_covers_its_own_type_and_the_slices_of_its_elements() {
     let reader = |type_name| ReadBack { type_name, ..ReadBack::of::<()>() };

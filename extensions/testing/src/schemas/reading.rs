@@ -216,10 +216,14 @@ impl<'a> Reading<'a> {
         if before == after {
             Vec::new()
         } else if Range::of(after).zip(Range::of(before)).is_some_and(|(new, old)| new.holds(old)) {
-            found(
-                Verdict::OldBuildsCannotRead,
-                "old builds cannot read values beyond their own range",
-            )
+            // MessagePack has no such numbers, so they are stored as bytes.
+            let is_bytes = self.encoding == Encoding::Named && matches!(after, "u128" | "i128");
+            let consequence = if is_bytes {
+                "old builds cannot read any new value"
+            } else {
+                "old builds cannot read values beyond their own range"
+            };
+            found(Verdict::OldBuildsCannotRead, consequence)
         } else if matches!(after, "f32" | "f64") && is_primitive(before) {
             found(Verdict::Misread, "stored values lose precision")
         } else if is_primitive(before) && is_primitive(after) {

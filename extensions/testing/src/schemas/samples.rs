@@ -39,8 +39,10 @@ type Encode = dyn Fn(&Writer, Stores) -> Result<Vec<Encoded>, Unstored>;
 /// Where the values of a type may be stored.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Stores {
-    /// In tables and saved state, which read a value back, and fall back to the other encoding if they must.
-    Checked,
+    /// In a table, which reads a value back, and falls back to the other encoding if it must.
+    Rows,
+    /// As saved state, which does the same, but refuses a field that is written and not read.
+    States,
     /// Also in caches and handoffs, which do neither.
     All,
 }
@@ -281,6 +283,9 @@ impl Writer {
     ) -> Result<Vec<Encoded>, Unstored> {
         let row = self.encode_for(value, &[ReadBack::unchanged::<T>()]);
         let mut encoded = vec![row.map_err(Unstored::Anywhere)?];
+        if stores != Stores::Rows {
+            self.encode_for(value, &[ReadBack::of::<T>()]).map_err(Unstored::Anywhere)?;
+        }
         if stores == Stores::All {
             let entry = self.encode_for(value, &[]).map_err(Unstored::InCaches)?;
             decode_kept::<T>(&entry.bytes, entry.form).map_err(Unstored::InCaches)?;

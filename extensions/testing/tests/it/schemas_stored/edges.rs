@@ -246,3 +246,24 @@ async fn a_flattened_struct_has_rules_like_any_other() {
     let skipped = Outer { id: 1, inner: Skipped { tags: vec![] } };
     assert_eq!(Named.read::<Outer<Tags>, _>(skipped).await, None);
 }
+
+#[test]
+fn a_state_with_a_field_that_is_never_read_is_refused_as_save_refuses_it() {
+    stored! { struct Totalled { cents: u32, #[serde(skip_deserializing)] total: u32 } }
+    let folder = tempfile::tempdir().unwrap();
+    let lock = Schemas::of(&Named.builder()).saved::<Totalled>("a");
+    let lock = lock.sample(Totalled { cents: 1, total: 0 });
+    let error = lock.accept(folder.path().join("schemas.lock")).unwrap_err().to_string();
+    assert!(error.contains("total"), "{error}");
+}
+
+#[tokio::test]
+async fn old_builds_read_no_named_number_that_has_grown_to_128_bits() {
+    let widened = Named.verdicts::<Order<u64>, Order<u128>>();
+    assert_worst(
+        &widened,
+        OldBuildsCannotRead,
+        "table orders, cents: u64 became u128; old builds cannot read any",
+    );
+    assert_eq!(Named.read::<Order<u64>, _>(Order { count: 2, cents: 7_u128 }).await, None);
+}

@@ -10,6 +10,9 @@
 //! | 0 | the same, with bit 1 set | *tolerant*: a variant may be read under another name, unless it has moved |
 //! | `n` | two hashes | *lenient*: of the enum and the name of the `n`th variant, the one with the greatest index |
 //!
+//! A digest shows only that some name differs, so the reader of a tolerant form has to search for the names that were
+//! written. A value with too many variants of one enum for that search gets a lenient form instead.
+//!
 //! Earlier builds write lenient forms only. They read a value with another form without checking its variants.
 //!
 //! serde gives a reader the names of an enum's variants as one list, with the aliases among them. Without aliases, the
@@ -30,6 +33,10 @@ use crate::remote::wire::Refused;
 /// unchecked. With this many, a wrong combination matches the digest for one value in 250,000.
 const COMBINATIONS_MAX: usize = 4096;
 
+/// The different variants of one enum that a reader can find after any reordering. Count. With this many, 16 names for
+/// each fit into [`COMBINATIONS_MAX`].
+const SEARCHABLE_MAX: u32 = 3;
+
 /// The bit that tells a tolerant form from a strict one.
 const TOLERANT: u64 = 2;
 
@@ -42,6 +49,9 @@ pub(super) struct Written {
     count: u64,
     sum: u64,
     greatest: Option<Greatest>,
+    /// One bit for each index that occurs, modulo 64.
+    indices: u64,
+    has_several_enums: bool,
 }
 
 /// The variant with the greatest index among the first 255 of a value.
@@ -56,6 +66,9 @@ impl Written {
     pub(super) fn add(&mut self, enum_name: &'static str, index: u32, name: &'static str) {
         self.count += 1;
         self.sum = self.sum.wrapping_add(term(weight(self.count), name));
+        self.indices |= 1_u64.rotate_left(index);
+        self.has_several_enums |=
+            self.greatest.as_ref().is_some_and(|it| it.enum_name != enum_name);
         if let Ok(number) = u8::try_from(self.count)
             && self.greatest.as_ref().is_none_or(|greatest| index > greatest.index)
         {
@@ -68,7 +81,15 @@ impl Written {
     }
 
     pub(super) fn tolerant_bits(&self) -> u64 {
-        if self.count == 0 { 0 } else { digest(self.sum) | TOLERANT }
+        // Within one enum, every insertion and removal that matters moves the greatest variant.
+        let is_beyond_search =
+            !self.has_several_enums && self.indices.count_ones() > SEARCHABLE_MAX;
+        let has_greatest = u8::try_from(self.count).is_ok();
+        if self.count == 0 || (is_beyond_search && has_greatest) {
+            self.lenient_bits()
+        } else {
+            digest(self.sum) | TOLERANT
+        }
     }
 
     pub(super) fn lenient_bits(&self) -> u64 {

@@ -151,6 +151,24 @@ fn a_tolerant_form_refuses_an_insertion_among_many_variants() {
 }
 
 #[test]
+fn a_tolerant_form_refuses_every_list_after_its_enum_was_sorted_or_gained_two_variants() {
+    status! {
+        Rights { Read, Write, List, Share, Export, Invite, Bill, Delete, Admin }
+        Sorted { Admin, Bill, Delete, Export, Invite, List, Read, Share, Write }
+        TwoMore { Comment, Read, Write, List, Share, Export, Audit, Invite, Bill, Delete, Admin }
+    }
+    use Rights::{Admin, Bill, Delete, Export, Invite, List, Read, Share, Write};
+    let all = [Read, Write, List, Share, Export, Invite, Bill, Delete, Admin];
+    for subset in 1..1 << all.len() {
+        let chosen = all.iter().enumerate().filter(|(index, _)| subset >> index & 1 == 1);
+        let list: Vec<_> = chosen.map(|(_, right)| right).collect();
+        assert!(read_tolerant::<Vec<Rights>>(&list).is_ok());
+        assert!(read_tolerant::<Vec<Sorted>>(&list).is_err(), "{list:?}");
+        assert!(read_tolerant::<Vec<TwoMore>>(&list).is_err(), "{list:?}");
+    }
+}
+
+#[test]
 fn the_aliases_of_a_type_are_searched_once() {
     static READS: AtomicUsize = AtomicUsize::new(0);
     #[derive(Debug)]
