@@ -56,6 +56,7 @@ mod seed;
 mod service;
 mod services;
 mod shell;
+mod simulated;
 mod sizes;
 mod standby;
 mod starts;
