@@ -13,9 +13,11 @@ use starlings::caches::{Cache, CacheChange, Confirm, LoadError, PutError};
 use starlings::pipe::MemoryNetwork;
 use starlings::prelude::*;
 use starlings::{CacheError, until};
+use starlings_testing::World;
 
-use crate::network::{cluster, connect, start};
+use crate::network::{self, connect};
 use crate::shell::{DEADLINE, Shell};
+use crate::simulated::{cluster, simulate, start};
 
 #[test]
 fn writes_come_everywhere_and_watches_tell_of_them() {
@@ -130,10 +132,10 @@ fn the_shell_counts_fills_and_bounds() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_large_cache_arrives_whole() {
     let network = MemoryNetwork::default();
-    let a = start(&network, "a").await;
+    let a = network::start(&network, "a").await;
     let here = a.open_cache("c").await.unwrap();
     here.put_all((0..1_000_000).map(|number| (number.to_string(), number))).unwrap();
-    let b = start(&network, "b").await;
+    let b = network::start(&network, "b").await;
     let there = b.open_cache("c").await.unwrap();
     connect(&b, &a).await;
     b.ready().await;
@@ -148,7 +150,7 @@ async fn a_large_cache_arrives_whole() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_missing_value_is_loaded_once() {
     let network = MemoryNetwork::default();
-    let cache = start(&network, "a").await.open_cache("c").await.unwrap();
+    let cache = network::start(&network, "a").await.open_cache("c").await.unwrap();
     let loads = Arc::new(AtomicUsize::new(0));
     let load = |outcome: Result<u32, String>| {
         let loads = Arc::clone(&loads);
@@ -190,140 +192,148 @@ async fn a_missing_value_is_loaded_once() {
 
 /// Goal: right after nodes have met, a write waits for the replicas of all, and for no longer than they take.
 // promise: cache.confirm
-#[tokio::test(flavor = "multi_thread")]
-async fn nodes_that_have_just_met_confirm() {
-    for _ in 0..20 {
-        let network = MemoryNetwork::default();
-        let (a, b) = (start(&network, "a").await, start(&network, "b").await);
+#[test]
+fn nodes_that_have_just_met_confirm() {
+    World::seeds(5).run(async |world| {
+        let (a, b) = (start(&world, "a").await, start(&world, "b").await);
         let (here, there) = (a.open_cache("c").await.unwrap(), b.open_cache("c").await.unwrap());
         connect(&a, &b).await;
         there.confirm(Confirm::All, DEADLINE).await.unwrap();
         here.put("key", &1).unwrap();
         here.confirm(Confirm::All, DEADLINE).await.unwrap();
         assert_eq!(there.get("key"), Ok(Some(1)));
-    }
+        Ok(())
+    });
 }
 
 /// Goal: a cache that is opened knows those that were opened before, and they know it.
 // promise: cache.confirm
-#[tokio::test(flavor = "multi_thread")]
-async fn a_cache_is_open_once_connected_nodes_know_it() {
-    let [a, b] = cluster(&MemoryNetwork::default(), ["a", "b"]).await;
-    for round in 0..100 {
-        let name = format!("c{round}");
-        let here = a.open_cache(&name).await.unwrap();
-        here.put("before", &1).unwrap();
-        let there = b.open_cache(&name).await.unwrap();
-        here.put("after", &2).unwrap();
-        here.confirm(Confirm::All, DEADLINE).await.unwrap();
-        assert_eq!(there.get("after"), Ok(Some(2)), "{name}");
-        there.ready().await;
-        assert_eq!(there.get("before"), Ok(Some(1)), "{name}");
-    }
+#[test]
+fn a_cache_is_open_once_connected_nodes_know_it() {
+    simulate(async |world| {
+        let [a, b] = cluster(&world, ["a", "b"]).await;
+        for round in 0..10 {
+            let name = format!("c{round}");
+            let here = a.open_cache(&name).await.unwrap();
+            here.put("before", &1).unwrap();
+            let there = b.open_cache(&name).await.unwrap();
+            here.put("after", &2).unwrap();
+            here.confirm(Confirm::All, DEADLINE).await.unwrap();
+            assert_eq!(there.get("after"), Ok(Some(2)), "{name}");
+            there.ready().await;
+            assert_eq!(there.get("before"), Ok(Some(1)), "{name}");
+        }
+    });
 }
 
 /// Goal: an entry that is read in any way is in use.
 // promise: cache.bound
-#[tokio::test(flavor = "multi_thread")]
-async fn what_is_read_with_others_does_not_go_for_want_of_use() {
-    let node = start(&MemoryNetwork::default(), "a").await;
-    let cache = node.open_cache("c").max_idle(Duration::from_millis(400)).await.unwrap();
-    let set = cache.set::<u32>("set");
-    set.insert(&1).unwrap();
-    cache.put("entry/1", &1).unwrap();
-    cache.put("unused", &1).unwrap();
-    // Its end says that enough time has passed.
-    until(DEADLINE, async || {
-        assert_eq!((set.elements().unwrap().len(), cache.prefix(b"entry/").len()), (1, 1));
-        !cache.iter().any(|entry| entry.key() == b"unused")
-    })
-    .await
-    .unwrap();
+#[test]
+fn what_is_read_with_others_does_not_go_for_want_of_use() {
+    simulate(async |world| {
+        let node = start(&world, "a").await;
+        let cache = node.open_cache("c").max_idle(Duration::from_millis(400)).await.unwrap();
+        let set = cache.set::<u32>("set");
+        set.insert(&1).unwrap();
+        cache.put("entry/1", &1).unwrap();
+        cache.put("unused", &1).unwrap();
+        // Its end says that enough time has passed.
+        until(DEADLINE, async || {
+            assert_eq!((set.elements().unwrap().len(), cache.prefix(b"entry/").len()), (1, 1));
+            !cache.iter().any(|entry| entry.key() == b"unused")
+        })
+        .await
+        .unwrap();
+    });
 }
 
 /// Goal: a removal also ends an older value that a node has loaded which is not connected yet.
 // promise: cache.load
-#[tokio::test(flavor = "multi_thread")]
-async fn a_removal_before_nodes_meet_reaches_loaded_values() {
-    let network = MemoryNetwork::default();
-    let (a, b) = (start(&network, "a").await, start(&network, "b").await);
-    let (here, there) = (a.open_cache("c").await.unwrap(), b.open_cache("c").await.unwrap());
-    there.get_or_load("key", async { Ok::<_, String>(1) }).await.unwrap();
-    assert!(!here.remove("key"), "there is none yet");
-    connect(&a, &b).await;
-    until(DEADLINE, async || there.get::<i32>("key") == Ok(None)).await.unwrap();
+#[test]
+fn a_removal_before_nodes_meet_reaches_loaded_values() {
+    simulate(async |world| {
+        let (a, b) = (start(&world, "a").await, start(&world, "b").await);
+        let (here, there) = (a.open_cache("c").await.unwrap(), b.open_cache("c").await.unwrap());
+        there.get_or_load("key", async { Ok::<_, String>(1) }).await.unwrap();
+        assert!(!here.remove("key"), "there is none yet");
+        connect(&a, &b).await;
+        until(DEADLINE, async || there.get::<i32>("key") == Ok(None)).await.unwrap();
+    });
 }
 
 /// Goal: a write is confirmed by those that are there, and says so if they are too few.
 // promise: cache.confirm
-#[tokio::test(flavor = "multi_thread")]
-async fn a_majority_confirms_while_one_of_three_is_away() {
-    let network = MemoryNetwork::default();
-    let [a, b, c] = cluster(&network, ["a", "b", "c"]).await;
-    let mut caches = Vec::new();
-    for node in [&a, &b, &c] {
-        caches.push(node.open_cache("c").await.unwrap());
-    }
-    until(DEADLINE, async || caches[0].stats().replicas == 2).await.unwrap();
-    caches[0].put("key", &1).unwrap();
-    caches[0].confirm(Confirm::All, DEADLINE).await.unwrap();
-    assert_eq!((caches[1].get("key"), caches[2].get("key")), (Ok(Some(1)), Ok(Some(1))));
-    network.cut("a", "c");
-    network.cut("b", "c");
-    caches[0].put("key", &2).unwrap();
-    caches[0].confirm(Confirm::Majority, DEADLINE).await.unwrap();
-    assert_eq!(caches[1].get("key"), Ok(Some(2)));
-    let short = Duration::from_millis(20);
-    let all = caches[0].confirm(Confirm::All, short).await;
-    assert_eq!(all, Err(CacheError::Unconfirmed { has: 2, needs: 3 }));
-    network.cut("a", "b");
-    until(DEADLINE, async || caches[0].stats().replicas == 0).await.unwrap();
-    let majority = caches[0].confirm(Confirm::Majority, short).await;
-    assert_eq!(majority, Err(CacheError::Unconfirmed { has: 1, needs: 2 }));
-    assert_eq!(caches[0].confirm(Confirm::Nodes(1), short).await, Ok(()));
+#[test]
+fn a_majority_confirms_while_one_of_three_is_away() {
+    simulate(async |world| {
+        let [a, b, c] = cluster(&world, ["a", "b", "c"]).await;
+        let mut caches = Vec::new();
+        for node in [&a, &b, &c] {
+            caches.push(node.open_cache("c").await.unwrap());
+        }
+        until(DEADLINE, async || caches[0].stats().replicas == 2).await.unwrap();
+        caches[0].put("key", &1).unwrap();
+        caches[0].confirm(Confirm::All, DEADLINE).await.unwrap();
+        assert_eq!((caches[1].get("key"), caches[2].get("key")), (Ok(Some(1)), Ok(Some(1))));
+        world.reset(&a, &c);
+        world.reset(&b, &c);
+        caches[0].put("key", &2).unwrap();
+        caches[0].confirm(Confirm::Majority, DEADLINE).await.unwrap();
+        assert_eq!(caches[1].get("key"), Ok(Some(2)));
+        let short = Duration::from_millis(20);
+        let all = caches[0].confirm(Confirm::All, short).await;
+        assert_eq!(all, Err(CacheError::Unconfirmed { has: 2, needs: 3 }));
+        world.reset(&a, &b);
+        until(DEADLINE, async || caches[0].stats().replicas == 0).await.unwrap();
+        let majority = caches[0].confirm(Confirm::Majority, short).await;
+        assert_eq!(majority, Err(CacheError::Unconfirmed { has: 1, needs: 2 }));
+        assert_eq!(caches[0].confirm(Confirm::Nodes(1), short).await, Ok(()));
+    });
 }
 
 /// Goal: nobody waits for a node that was shut down in order.
 // promise: cache.confirm
-#[tokio::test(flavor = "multi_thread")]
-async fn a_node_that_has_left_need_not_confirm() {
-    let network = MemoryNetwork::default();
-    let [a, b, c] = cluster(&network, ["a", "b", "c"]).await;
-    let cache = a.open_cache("c").await.unwrap();
-    let others = [b.open_cache("c").await.unwrap(), c.open_cache("c").await.unwrap()];
-    until(DEADLINE, async || cache.stats().replicas == 2).await.unwrap();
-    others[1].put("key", &1).unwrap();
-    c.shutdown().await;
-    cache.put("other", &2).unwrap();
-    cache.confirm(Confirm::All, DEADLINE).await.unwrap();
-    assert_eq!((cache.get("key"), others[0].get("key")), (Ok(Some(1)), Ok(Some(1))));
-    b.shutdown().await;
-    cache.confirm(Confirm::All, DEADLINE).await.unwrap();
+#[test]
+fn a_node_that_has_left_need_not_confirm() {
+    simulate(async |world| {
+        let [a, b, c] = cluster(&world, ["a", "b", "c"]).await;
+        let cache = a.open_cache("c").await.unwrap();
+        let others = [b.open_cache("c").await.unwrap(), c.open_cache("c").await.unwrap()];
+        until(DEADLINE, async || cache.stats().replicas == 2).await.unwrap();
+        others[1].put("key", &1).unwrap();
+        c.shutdown().await;
+        cache.put("other", &2).unwrap();
+        cache.confirm(Confirm::All, DEADLINE).await.unwrap();
+        assert_eq!((cache.get("key"), others[0].get("key")), (Ok(Some(1)), Ok(Some(1))));
+        b.shutdown().await;
+        cache.confirm(Confirm::All, DEADLINE).await.unwrap();
+    });
 }
 
 /// Goal: the same for nodes that come and go in quick succession.
 // promise: cache.confirm
-#[tokio::test(flavor = "multi_thread")]
-async fn nodes_that_come_and_go_leave_nobody_waiting() {
-    let network = MemoryNetwork::default();
-    let a = start(&network, "a").await;
-    let cache = a.open_cache("c").await.unwrap();
-    for pod in 0..20 {
-        let pod = start(&network, &format!("pod-{pod}")).await;
-        let there = pod.open_cache("c").await.unwrap();
-        connect(&pod, &a).await;
-        there.ready().await;
-        there.close().await.unwrap();
-        pod.shutdown().await;
-    }
-    cache.put("key", &1).unwrap();
-    cache.confirm(Confirm::All, DEADLINE).await.unwrap();
+#[test]
+fn nodes_that_come_and_go_leave_nobody_waiting() {
+    simulate(async |world| {
+        let a = start(&world, "a").await;
+        let cache = a.open_cache("c").await.unwrap();
+        for pod in 0..20 {
+            let pod = start(&world, &format!("pod-{pod}")).await;
+            let there = pod.open_cache("c").await.unwrap();
+            connect(&pod, &a).await;
+            there.ready().await;
+            there.close().await.unwrap();
+            pod.shutdown().await;
+        }
+        cache.put("key", &1).unwrap();
+        cache.confirm(Confirm::All, DEADLINE).await.unwrap();
+    });
 }
 
 /// Method: on one thread, the caller gives up when the cache has begun its goodbye.
 #[tokio::test]
 async fn a_close_that_is_given_up_goes_on_and_the_cache_can_be_opened_again() {
-    let [a, b] = cluster(&MemoryNetwork::default(), ["a", "b"]).await;
+    let [a, b] = network::cluster(&MemoryNetwork::default(), ["a", "b"]).await;
     let (here, there) = (a.open_cache("c").await.unwrap(), b.open_cache("c").await.unwrap());
     let is_refused = async {
         while here.put("key", &1).is_ok() {
@@ -341,188 +351,204 @@ async fn a_close_that_is_given_up_goes_on_and_the_cache_can_be_opened_again() {
 
 /// Goal: what a counter had replaced does not come back when the counter ends.
 // promise: cache.expiry
-#[tokio::test(flavor = "multi_thread")]
-async fn a_counter_that_ends_takes_along_what_it_had_replaced() {
-    let network = MemoryNetwork::default();
-    let (a, b) = (start(&network, "a").await, start(&network, "b").await);
-    let (here, there) = (a.open_cache("c").await.unwrap(), b.open_cache("c").await.unwrap());
-    here.put("key", &5_i64).unwrap();
-    // Of two writes in one millisecond, either may be the later one.
-    let begun = tokio::time::Instant::now();
-    until(DEADLINE, async || begun.elapsed() > Duration::from_millis(5)).await.unwrap();
-    there.count_for("key", 1, Duration::from_secs(1)).unwrap();
-    connect(&a, &b).await;
-    until(DEADLINE, async || here.get("key") == Ok(Some(1_i64))).await.unwrap();
-    let are_empty = async || !here.contains("key") && !there.contains("key");
-    until(DEADLINE, are_empty).await.unwrap();
+#[test]
+fn a_counter_that_ends_takes_along_what_it_had_replaced() {
+    simulate(async |world| {
+        let (a, b) = (start(&world, "a").await, start(&world, "b").await);
+        let (here, there) = (a.open_cache("c").await.unwrap(), b.open_cache("c").await.unwrap());
+        here.put("key", &5_i64).unwrap();
+        // Of two writes in one millisecond, either may be the later one.
+        let begun = tokio::time::Instant::now();
+        until(DEADLINE, async || begun.elapsed() > Duration::from_millis(5)).await.unwrap();
+        there.count_for("key", 1, Duration::from_secs(1)).unwrap();
+        connect(&a, &b).await;
+        until(DEADLINE, async || here.get("key") == Ok(Some(1_i64))).await.unwrap();
+        let are_empty = async || !here.contains("key") && !there.contains("key");
+        until(DEADLINE, are_empty).await.unwrap();
+    });
 }
 
 /// Goal: what nodes add at the same time adds up, elements of sets do not conflict, and a part of a map can go.
 // promise: cache.types
-#[tokio::test(flavor = "multi_thread")]
-async fn counters_sets_and_maps_keep_the_changes_of_all() {
-    let network = MemoryNetwork::default();
-    let (a, b) = (start(&network, "a").await, start(&network, "b").await);
-    let (here, there) = (a.open_cache("c").await.unwrap(), b.open_cache("c").await.unwrap());
-    for cache in [&here, &there] {
-        for _ in 0..10 {
-            cache.count("visits", 1).unwrap();
+#[test]
+fn counters_sets_and_maps_keep_the_changes_of_all() {
+    simulate(async |world| {
+        let (a, b) = (start(&world, "a").await, start(&world, "b").await);
+        let (here, there) = (a.open_cache("c").await.unwrap(), b.open_cache("c").await.unwrap());
+        for cache in [&here, &there] {
+            for _ in 0..10 {
+                cache.count("visits", 1).unwrap();
+            }
         }
-    }
-    let (tags, others) = (here.set::<String>("tags"), there.set::<String>("tags"));
-    tags.insert(&"red".to_owned()).unwrap();
-    others.insert(&"blue".to_owned()).unwrap();
-    let (user, same) = (here.map::<u32>("user"), there.map::<u32>("user"));
-    user.put("age", &7).unwrap();
-    same.put("size", &9).unwrap();
-    connect(&a, &b).await;
-    a.ready().await;
-    b.ready().await;
-    for (cache, tags, user) in [(&here, &tags, &user), (&there, &others, &same)] {
-        assert_eq!(cache.get("visits"), Ok(Some(20_i64)));
-        assert_eq!(tags.elements(), Ok(vec!["red".to_owned(), "blue".to_owned()]));
-        assert_eq!(user.fields(), Ok(vec![("age".to_owned(), 7), ("size".to_owned(), 9)]));
-    }
-    assert_eq!((tags.remove(&"red".to_owned()), user.remove("age")), (Ok(true), true));
-    let is_gone =
-        async || others.contains(&"red".to_owned()) == Ok(false) && same.get("age") == Ok(None);
-    until(DEADLINE, is_gone).await.unwrap();
-    same.try_clear().unwrap();
-    until(DEADLINE, async || user.fields() == Ok(vec![])).await.unwrap();
-    assert_eq!(here.update::<i64>("visits", |visits| Some(visits? * 2)), Ok(Some(40)));
-    // It is still a counter, to which all nodes add.
-    there.count("visits", 1).unwrap();
-    here.count("visits", 1).unwrap();
-    let is_summed = async || [&here, &there].iter().all(|it| it.get("visits") == Ok(Some(42_i64)));
-    until(DEADLINE, is_summed).await.unwrap();
+        let (tags, others) = (here.set::<String>("tags"), there.set::<String>("tags"));
+        tags.insert(&"red".to_owned()).unwrap();
+        others.insert(&"blue".to_owned()).unwrap();
+        let (user, same) = (here.map::<u32>("user"), there.map::<u32>("user"));
+        user.put("age", &7).unwrap();
+        same.put("size", &9).unwrap();
+        connect(&a, &b).await;
+        a.ready().await;
+        b.ready().await;
+        for (cache, tags, user) in [(&here, &tags, &user), (&there, &others, &same)] {
+            assert_eq!(cache.get("visits"), Ok(Some(20_i64)));
+            assert_eq!(tags.elements(), Ok(vec!["red".to_owned(), "blue".to_owned()]));
+            assert_eq!(user.fields(), Ok(vec![("age".to_owned(), 7), ("size".to_owned(), 9)]));
+        }
+        assert_eq!((tags.remove(&"red".to_owned()), user.remove("age")), (Ok(true), true));
+        let is_gone =
+            async || others.contains(&"red".to_owned()) == Ok(false) && same.get("age") == Ok(None);
+        until(DEADLINE, is_gone).await.unwrap();
+        same.try_clear().unwrap();
+        until(DEADLINE, async || user.fields() == Ok(vec![])).await.unwrap();
+        assert_eq!(here.update::<i64>("visits", |visits| Some(visits? * 2)), Ok(Some(40)));
+        // It is still a counter, to which all nodes add.
+        there.count("visits", 1).unwrap();
+        here.count("visits", 1).unwrap();
+        let is_summed =
+            async || [&here, &there].iter().all(|it| it.get("visits") == Ok(Some(42_i64)));
+        until(DEADLINE, is_summed).await.unwrap();
+    });
 }
 
 /// Goal: what a bounded cache has no room for is loaded once for all who wait for it too.
 // promise: cache.load
-#[tokio::test(flavor = "multi_thread")]
-async fn a_value_that_is_not_kept_is_loaded_once() {
-    let node = start(&MemoryNetwork::default(), "a").await;
-    let (mut loads, page) = (Vec::new(), "x".repeat(1_000_000));
-    for (most, kept) in [(999_999, false), (1_000_100, true)] {
-        let cache = node.open_cache(&format!("c{most}")).max_bytes(most).await.unwrap();
-        let (count, go) = (Arc::new(AtomicUsize::new(0)), Arc::new(tokio::sync::Semaphore::new(0)));
-        let load = |cache: Cache| {
-            let (count, go, page) = (Arc::clone(&count), Arc::clone(&go), page.clone());
-            async move {
-                let load = async {
-                    count.fetch_add(1, Ordering::Relaxed);
-                    drop(go.acquire().await);
-                    Ok::<_, std::io::Error>(page)
-                };
-                cache.get_or_load("page", load).await.unwrap().len()
+#[test]
+fn a_value_that_is_not_kept_is_loaded_once() {
+    simulate(async |world| {
+        let node = start(&world, "a").await;
+        let (mut loads, page) = (Vec::new(), "x".repeat(1_000_000));
+        for (most, kept) in [(999_999, false), (1_000_100, true)] {
+            let cache = node.open_cache(&format!("c{most}")).max_bytes(most).await.unwrap();
+            let (count, go) =
+                (Arc::new(AtomicUsize::new(0)), Arc::new(tokio::sync::Semaphore::new(0)));
+            let load = |cache: Cache| {
+                let (count, go, page) = (Arc::clone(&count), Arc::clone(&go), page.clone());
+                async move {
+                    let load = async {
+                        count.fetch_add(1, Ordering::Relaxed);
+                        drop(go.acquire().await);
+                        Ok::<_, std::io::Error>(page)
+                    };
+                    cache.get_or_load("page", load).await.unwrap().len()
+                }
+            };
+            let mut callers: Vec<_> = (0..50).map(|_| Box::pin(load(cache.clone()))).collect();
+            // Each of them has come as far as it can.
+            for caller in &mut callers {
+                let waits =
+                    std::future::poll_fn(|cx| std::task::Poll::Ready(caller.as_mut().poll(cx)));
+                assert!(waits.await.is_pending());
             }
-        };
-        let mut callers: Vec<_> = (0..50).map(|_| Box::pin(load(cache.clone()))).collect();
-        // Each of them has come as far as it can.
-        for caller in &mut callers {
-            let waits = std::future::poll_fn(|cx| std::task::Poll::Ready(caller.as_mut().poll(cx)));
-            assert!(waits.await.is_pending());
+            go.close();
+            for caller in callers {
+                assert_eq!(caller.await, page.len());
+            }
+            assert_eq!(cache.contains("page"), kept);
+            loads.push(count.load(Ordering::Relaxed));
         }
-        go.close();
-        for caller in callers {
-            assert_eq!(caller.await, page.len());
-        }
-        assert_eq!(cache.contains("page"), kept);
-        loads.push(count.load(Ordering::Relaxed));
-    }
-    assert_eq!(loads, [1, 1]);
+        assert_eq!(loads, [1, 1]);
+    });
 }
 
 /// Goal: a value that was put while an older one was loaded stays.
 // promise: cache.load
-#[tokio::test(flavor = "multi_thread")]
-async fn what_is_put_is_newer_than_what_is_loaded() {
-    let network = MemoryNetwork::default();
-    let cache = start(&network, "a").await.open_cache("c").await.unwrap();
-    let load = async {
-        cache.put("key", &2).unwrap();
-        Ok::<_, std::io::Error>(1)
-    };
-    assert_eq!(cache.get_or_load("key", load).await.unwrap(), 2);
-    assert_eq!(cache.get("key"), Ok(Some(2)));
-    // Handles that are left change nothing, and say so.
-    let left = cache.clone();
-    cache.close().await.unwrap();
-    assert!(matches!(left.take::<i32>("key"), Err(CacheError::NotOpen(_))));
-    assert!(matches!(left.update("key", |_: Option<i32>| None), Err(CacheError::NotOpen(_))));
+#[test]
+fn what_is_put_is_newer_than_what_is_loaded() {
+    simulate(async |world| {
+        let cache = start(&world, "a").await.open_cache("c").await.unwrap();
+        let load = async {
+            cache.put("key", &2).unwrap();
+            Ok::<_, std::io::Error>(1)
+        };
+        assert_eq!(cache.get_or_load("key", load).await.unwrap(), 2);
+        assert_eq!(cache.get("key"), Ok(Some(2)));
+        // Handles that are left change nothing, and say so.
+        let left = cache.clone();
+        cache.close().await.unwrap();
+        assert!(matches!(left.take::<i32>("key"), Err(CacheError::NotOpen(_))));
+        assert!(matches!(left.update("key", |_: Option<i32>| None), Err(CacheError::NotOpen(_))));
+    });
 }
 
 /// Goal: an entry that is touched lives anew on all nodes, as long as was said.
-#[tokio::test(flavor = "multi_thread")]
-async fn an_entry_is_touched_everywhere() {
-    let network = MemoryNetwork::default();
-    let (a, b) = (start(&network, "a").await, start(&network, "b").await);
-    let (here, there) = (a.open_cache("c").await.unwrap(), b.open_cache("c").await.unwrap());
-    connect(&a, &b).await;
-    here.put_with_ttl("key", &1, Duration::from_secs(2)).unwrap();
-    until(DEADLINE, async || there.contains("key")).await.unwrap();
-    assert_eq!((there.clear_ttl("key"), there.clear_ttl("other")), (Ok(true), Ok(false)));
-    here.put_with_ttl("last", &1, Duration::from_secs(3)).unwrap();
-    until(DEADLINE, async || !here.contains("last")).await.unwrap();
-    assert_eq!((here.get("key"), there.get("key")), (Ok(Some(1)), Ok(Some(1))));
-    assert_eq!(here.set_ttl("key", Duration::ZERO), Ok(true));
-    until(DEADLINE, async || !there.contains("key")).await.unwrap();
+#[test]
+fn an_entry_is_touched_everywhere() {
+    simulate(async |world| {
+        let (a, b) = (start(&world, "a").await, start(&world, "b").await);
+        let (here, there) = (a.open_cache("c").await.unwrap(), b.open_cache("c").await.unwrap());
+        connect(&a, &b).await;
+        here.put_with_ttl("key", &1, Duration::from_secs(2)).unwrap();
+        until(DEADLINE, async || there.contains("key")).await.unwrap();
+        assert_eq!((there.clear_ttl("key"), there.clear_ttl("other")), (Ok(true), Ok(false)));
+        here.put_with_ttl("last", &1, Duration::from_secs(3)).unwrap();
+        until(DEADLINE, async || !here.contains("last")).await.unwrap();
+        assert_eq!((here.get("key"), there.get("key")), (Ok(Some(1)), Ok(Some(1))));
+        assert_eq!(here.set_ttl("key", Duration::ZERO), Ok(true));
+        until(DEADLINE, async || !there.contains("key")).await.unwrap();
+    });
 }
 
 /// Goal: whatever the names of sets and maps are, each has its own elements.
-#[tokio::test(flavor = "multi_thread")]
-async fn collections_with_zero_bytes_in_their_names_do_not_mix() {
-    let network = MemoryNetwork::default();
-    let cache = start(&network, "a").await.open_cache("c").await.unwrap();
-    let (user, other) = (cache.map::<u32>("user"), cache.map::<u32>("user\0age"));
-    other.put("size", &9).unwrap();
-    assert_eq!(user.fields(), Ok(vec![]));
-    user.put("age\0size", &7).unwrap();
-    assert_eq!((other.get("size"), other.fields().unwrap().len()), (Ok(Some(9)), 1));
+#[test]
+fn collections_with_zero_bytes_in_their_names_do_not_mix() {
+    simulate(async |world| {
+        let cache = start(&world, "a").await.open_cache("c").await.unwrap();
+        let (user, other) = (cache.map::<u32>("user"), cache.map::<u32>("user\0age"));
+        other.put("size", &9).unwrap();
+        assert_eq!(user.fields(), Ok(vec![]));
+        user.put("age\0size", &7).unwrap();
+        assert_eq!((other.get("size"), other.fields().unwrap().len()), (Ok(Some(9)), 1));
+    });
 }
 
 /// Goal: a counter that would leave the range of its type says so, and keeps its sum.
-#[tokio::test(flavor = "multi_thread")]
-async fn a_counter_at_its_end_refuses_more() {
-    let network = MemoryNetwork::default();
-    let cache = start(&network, "a").await.open_cache("c").await.unwrap();
-    assert_eq!(cache.count("bytes", i64::MAX - 1), Ok(i64::MAX - 1));
-    assert_eq!(cache.count("bytes", 2), Err(CacheError::Refused(PutError::CountTooLarge)));
-    assert_eq!((cache.count("bytes", 1), cache.get("bytes")), (Ok(i64::MAX), Ok(Some(i64::MAX))));
+#[test]
+fn a_counter_at_its_end_refuses_more() {
+    simulate(async |world| {
+        let cache = start(&world, "a").await.open_cache("c").await.unwrap();
+        assert_eq!(cache.count("bytes", i64::MAX - 1), Ok(i64::MAX - 1));
+        assert_eq!(cache.count("bytes", 2), Err(CacheError::Refused(PutError::CountTooLarge)));
+        assert_eq!(
+            (cache.count("bytes", 1), cache.get("bytes")),
+            (Ok(i64::MAX), Ok(Some(i64::MAX)))
+        );
+    });
 }
 
 /// Goal: of many entries of which one is refused, none is put.
-#[tokio::test(flavor = "multi_thread")]
-async fn many_entries_are_put_or_none() {
-    let network = MemoryNetwork::default();
-    let cache = start(&network, "a").await.open_cache("c").await.unwrap();
-    let long = "k".repeat(5000);
-    assert!(matches!(cache.put_all([("a", 1), (&long, 2)]), Err(CacheError::Refused(_))));
-    assert!(cache.is_empty());
-    assert_eq!((cache.put_all([("a", 1), ("b", 2)]), cache.len()), (Ok(()), 2));
+#[test]
+fn many_entries_are_put_or_none() {
+    simulate(async |world| {
+        let cache = start(&world, "a").await.open_cache("c").await.unwrap();
+        let long = "k".repeat(5000);
+        assert!(matches!(cache.put_all([("a", 1), (&long, 2)]), Err(CacheError::Refused(_))));
+        assert!(cache.is_empty());
+        assert_eq!((cache.put_all([("a", 1), ("b", 2)]), cache.len()), (Ok(()), 2));
+    });
 }
 
 /// Goal: a bounded replica keeps its bound, and takes nothing from others.
 // promise: cache.bound
-#[tokio::test(flavor = "multi_thread")]
-async fn a_bounded_replica_evicts_for_itself_alone() {
-    let network = MemoryNetwork::default();
-    let (a, b) = (start(&network, "a").await, start(&network, "b").await);
-    let large = a.open_cache("c").await.unwrap();
-    let small = b.open_cache("c").max_entries(1000).await.unwrap();
-    connect(&a, &b).await;
-    for number in 0..5000 {
-        large.put(&format!("key-{number}"), &number).unwrap();
-    }
-    large.confirm(Confirm::All, DEADLINE).await.unwrap();
-    assert_eq!(small.len(), 1000);
-    small.put("own", &1).unwrap();
-    until(DEADLINE, async || large.contains("own")).await.unwrap();
-    assert!(b.disconnect(a.name()));
-    connect(&b, &a).await;
-    a.ready().await;
-    b.ready().await;
-    assert_eq!((large.len(), small.len() <= 1000), (5001, true));
+#[test]
+fn a_bounded_replica_evicts_for_itself_alone() {
+    simulate(async |world| {
+        let (a, b) = (start(&world, "a").await, start(&world, "b").await);
+        let large = a.open_cache("c").await.unwrap();
+        let small = b.open_cache("c").max_entries(1000).await.unwrap();
+        connect(&a, &b).await;
+        for number in 0..5000 {
+            large.put(&format!("key-{number}"), &number).unwrap();
+        }
+        large.confirm(Confirm::All, DEADLINE).await.unwrap();
+        assert_eq!(small.len(), 1000);
+        small.put("own", &1).unwrap();
+        until(DEADLINE, async || large.contains("own")).await.unwrap();
+        assert!(b.disconnect(a.name()));
+        connect(&b, &a).await;
+        a.ready().await;
+        b.ready().await;
+        assert_eq!((large.len(), small.len() <= 1000), (5001, true));
+    });
 }
 
 /// Goal: a stream gives what there is and then each change, and a slow reader all of it once more.
@@ -530,7 +556,7 @@ async fn a_bounded_replica_evicts_for_itself_alone() {
 #[tokio::test(flavor = "multi_thread")]
 async fn changes_come_as_a_stream() {
     let network = MemoryNetwork::default();
-    let cache = start(&network, "a").await.open_cache("c").await.unwrap();
+    let cache = network::start(&network, "a").await.open_cache("c").await.unwrap();
     cache.put_bytes(b"k1", b"1", None).unwrap();
     cache.put_bytes(b"x", b"1", None).unwrap();
     let mut changes = cache.changes("k").await.unwrap();
@@ -567,7 +593,7 @@ async fn changes_come_as_a_stream() {
 // promise: cache.watch
 #[tokio::test(flavor = "multi_thread")]
 async fn what_changes_while_a_stream_begins_is_not_missed() {
-    let cache = start(&MemoryNetwork::default(), "a").await.open_cache("c").await.unwrap();
+    let cache = network::start(&MemoryNetwork::default(), "a").await.open_cache("c").await.unwrap();
     let key = |number: u32| (number % 50_000).to_be_bytes();
     let write = move |cache: &Cache, number: u32| {
         if number.is_multiple_of(5) {
@@ -612,62 +638,66 @@ async fn what_changes_while_a_stream_begins_is_not_missed() {
 }
 
 /// Goal: a stream ends with its cache, and not before what was sent has been read.
-#[tokio::test(flavor = "multi_thread")]
-async fn a_stream_ends_when_its_cache_is_closed() {
-    let node = start(&MemoryNetwork::default(), "a").await;
-    let cache = node.open_cache("c").await.unwrap();
-    let left = cache.clone();
-    let (mut all, mut one) =
-        (cache.changes("").await.unwrap(), cache.changes_of("k").await.unwrap());
-    cache.close().await.unwrap();
-    for changes in [&mut all, &mut one] {
-        assert_eq!(changes.next().await, Some(CacheChange::Snapshot(Vec::new())));
-        assert_eq!(tokio::time::timeout(DEADLINE, changes.next()).await.unwrap(), None);
-    }
-    assert!(left.changes("").await.is_err());
+#[test]
+fn a_stream_ends_when_its_cache_is_closed() {
+    simulate(async |world| {
+        let node = start(&world, "a").await;
+        let cache = node.open_cache("c").await.unwrap();
+        let left = cache.clone();
+        let (mut all, mut one) =
+            (cache.changes("").await.unwrap(), cache.changes_of("k").await.unwrap());
+        cache.close().await.unwrap();
+        for changes in [&mut all, &mut one] {
+            assert_eq!(changes.next().await, Some(CacheChange::Snapshot(Vec::new())));
+            assert_eq!(tokio::time::timeout(DEADLINE, changes.next()).await.unwrap(), None);
+        }
+        assert!(left.changes("").await.is_err());
+    });
 }
 
 /// Goal: the longest time is no special case.
-#[tokio::test(flavor = "multi_thread")]
-async fn times_may_be_as_long_as_they_can_be() {
-    let network = MemoryNetwork::default();
-    let [a, b] = cluster(&network, ["a", "b"]).await;
-    let (here, there) = (
-        a.open_cache("c").max_idle(Duration::MAX).await.unwrap(),
-        b.open_cache("c").await.unwrap(),
-    );
-    until(DEADLINE, async || here.stats().replicas == 1).await.unwrap();
-    here.put_with_ttl("key", &1, Duration::MAX).unwrap();
-    here.confirm(Confirm::All, Duration::MAX).await.unwrap();
-    assert_eq!((here.get("key"), there.get("key")), (Ok(Some(1)), Ok(Some(1))));
-    assert_eq!(there.set_ttl("key", Duration::MAX), Ok(true));
-    there.confirm(Confirm::All, Duration::MAX).await.unwrap();
-    assert_eq!(
-        here.get_or_load_for("other", Duration::MAX, async { Ok::<_, u8>(2) }).await.ok(),
-        Some(2)
-    );
+#[test]
+fn times_may_be_as_long_as_they_can_be() {
+    simulate(async |world| {
+        let [a, b] = cluster(&world, ["a", "b"]).await;
+        let (here, there) = (
+            a.open_cache("c").max_idle(Duration::MAX).await.unwrap(),
+            b.open_cache("c").await.unwrap(),
+        );
+        until(DEADLINE, async || here.stats().replicas == 1).await.unwrap();
+        here.put_with_ttl("key", &1, Duration::MAX).unwrap();
+        here.confirm(Confirm::All, Duration::MAX).await.unwrap();
+        assert_eq!((here.get("key"), there.get("key")), (Ok(Some(1)), Ok(Some(1))));
+        assert_eq!(there.set_ttl("key", Duration::MAX), Ok(true));
+        there.confirm(Confirm::All, Duration::MAX).await.unwrap();
+        assert_eq!(
+            here.get_or_load_for("other", Duration::MAX, async { Ok::<_, u8>(2) }).await.ok(),
+            Some(2)
+        );
+    });
 }
 
 /// Goal: a cache that is closed is empty when it is opened again, and fills from the others.
-#[tokio::test(flavor = "multi_thread")]
-async fn a_closed_cache_can_be_opened_again() {
-    let network = MemoryNetwork::default();
-    let (a, b) = (start(&network, "a").await, start(&network, "b").await);
-    let (here, there) = (a.open_cache("c").await.unwrap(), b.open_cache("c").await.unwrap());
-    connect(&a, &b).await;
-    here.put("key", &1).unwrap();
-    until(DEADLINE, async || there.contains("key")).await.unwrap();
-    let handle = here.clone();
-    here.close().await.unwrap();
-    assert_eq!(handle.put("key", &2), Err(CacheError::NotOpen("c".to_owned())));
-    // Nobody is told that a removal has arrived which was not made.
-    assert!(!handle.remove("key"));
-    let confirmed = handle.confirm(Confirm::All, DEADLINE).await;
-    assert_eq!(confirmed, Err(CacheError::NotOpen("c".to_owned())));
-    assert!(handle.set::<i32>("set").remove(&1).is_err());
-    assert!(a.cache("c").is_err());
-    there.put("later", &3).unwrap();
-    let here = a.open_cache("c").await.unwrap();
-    here.ready().await;
-    assert_eq!((here.get("key"), here.get("later")), (Ok(Some(1)), Ok(Some(3))));
+#[test]
+fn a_closed_cache_can_be_opened_again() {
+    simulate(async |world| {
+        let (a, b) = (start(&world, "a").await, start(&world, "b").await);
+        let (here, there) = (a.open_cache("c").await.unwrap(), b.open_cache("c").await.unwrap());
+        connect(&a, &b).await;
+        here.put("key", &1).unwrap();
+        until(DEADLINE, async || there.contains("key")).await.unwrap();
+        let handle = here.clone();
+        here.close().await.unwrap();
+        assert_eq!(handle.put("key", &2), Err(CacheError::NotOpen("c".to_owned())));
+        // Nobody is told that a removal has arrived which was not made.
+        assert!(!handle.remove("key"));
+        let confirmed = handle.confirm(Confirm::All, DEADLINE).await;
+        assert_eq!(confirmed, Err(CacheError::NotOpen("c".to_owned())));
+        assert!(handle.set::<i32>("set").remove(&1).is_err());
+        assert!(a.cache("c").is_err());
+        there.put("later", &3).unwrap();
+        let here = a.open_cache("c").await.unwrap();
+        here.ready().await;
+        assert_eq!((here.get("key"), here.get("later")), (Ok(Some(1)), Ok(Some(3))));
+    });
 }

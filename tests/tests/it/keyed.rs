@@ -10,10 +10,13 @@ use starlings::{
     CallError, Evening, HandOnError, HandedOn, HostStats, KeyError, KeyedError, Kind, SpawnError,
     until,
 };
+use starlings_testing::World;
 use tokio::task::JoinSet;
+use tokio::time::sleep;
 
-use crate::network::{cluster, connect, node, on_all, start};
+use crate::network::{self, connect, on_all};
 use crate::shell::DEADLINE;
+use crate::simulated::{cluster, sever, simulate, start, start_with};
 
 /// The starts and ends of the carts of all nodes: key, and `init` or the kind of the exit reason.
 #[derive(Debug, Clone, Default)]
@@ -53,7 +56,7 @@ impl Cart {
         log.write(&key, "init");
         match key.as_str() {
             "broken" => return Err(ExitReason::error("no such customer")),
-            "slow" => tokio::time::sleep(Duration::from_millis(700)).await,
+            "slow" => sleep(Duration::from_millis(700)).await,
             _ => {}
         }
         Ok(Self { key, log, items: cx.handed_on().unwrap_or_default(), poll: None })
@@ -75,6 +78,8 @@ impl Cart {
     /// Adds an item to another cart, and then to this one.
     #[call]
     async fn share(&mut self, other: String, item: u64, cx: &mut Cx<Self>) -> Result<()> {
+        // Work takes no virtual time otherwise, and a move would never meet it.
+        sleep(Duration::from_millis(10)).await;
         add(cx.node(), other, item).await?;
         self.items.push(item);
         Ok(())
@@ -86,7 +91,7 @@ impl Cart {
     }
     #[cast]
     async fn dawdle(&mut self, item: u64) {
-        tokio::time::sleep(Duration::from_secs(3)).await;
+        sleep(Duration::from_secs(3)).await;
         self.items.push(item);
     }
     #[call]
@@ -149,7 +154,7 @@ async fn stats(node: &Node) -> HostStats {
 #[tokio::test(flavor = "multi_thread")]
 async fn each_key_has_one_actor_whichever_node_asks() {
     let (nodes, log) =
-        (cluster(&MemoryNetwork::default(), ["a", "b", "c", "d"]).await, Log::default());
+        (network::cluster(&MemoryNetwork::default(), ["a", "b", "c", "d"]).await, Log::default());
     share(&nodes[..3], log.carts()).await;
     let mut calls = JoinSet::new();
     for (key, node) in (0..300).flat_map(|key| nodes.clone().map(|node| (key, node))) {
@@ -169,179 +174,212 @@ async fn each_key_has_one_actor_whichever_node_asks() {
 }
 
 // promise: keyed.direct
-#[tokio::test(flavor = "multi_thread")]
-async fn only_the_first_call_to_a_key_asks_its_host() {
-    let ([a, client], log) = (cluster(&MemoryNetwork::default(), ["a", "b"]).await, Log::default());
-    let supervisor = declare(&a, log.carts()).await.unwrap();
-    let host = supervisor.which_children().await.unwrap().remove(0).pid.unwrap();
-    until(DEADLINE, async || client.kinds().iter().any(|it| it.evening == Evening::Even))
-        .await
-        .unwrap();
-    for count in 1..=100 {
-        assert_eq!(add(&client, "alice", 1).await, Ok(count));
-    }
-    assert_eq!(a.actor_info(&host).unwrap().handled, 1);
+#[test]
+fn only_the_first_call_to_a_key_asks_its_host() {
+    simulate(async |world| {
+        let ([a, client], log) = (cluster(&world, ["a", "b"]).await, Log::default());
+        let supervisor = declare(&a, log.carts()).await.unwrap();
+        let host = supervisor.which_children().await.unwrap().remove(0).pid.unwrap();
+        until(DEADLINE, async || client.kinds().iter().any(|it| it.evening == Evening::Even))
+            .await
+            .unwrap();
+        for count in 1..=100 {
+            assert_eq!(add(&client, "alice", 1).await, Ok(count));
+        }
+        assert_eq!(a.actor_info(&host).unwrap().handled, 1);
+    });
 }
 
 /// Method: each of 40 tasks casts numbers to its key, while a node joins and both earlier ones shut down.
 // promise: keyed.move
-#[tokio::test(flavor = "multi_thread")]
-async fn casts_and_values_are_kept_in_order_over_moves() {
-    let (network, log) = (MemoryNetwork::default(), Log::default());
-    let nodes = cluster(&network, ["a", "b", "c", "client"]).await;
-    share(&nodes[..2], log.carts().slots(64)).await;
-    let (stop, mut senders) = (tokio::sync::watch::Sender::new(false), JoinSet::new());
-    for key in 0..40 {
-        let (cart, stop) = (carts(&nodes[3]).via(key.to_string()), stop.subscribe());
-        senders.spawn(async move {
-            let (mut ticks, mut sent) = (tokio::time::interval(Duration::from_millis(10)), 0);
-            while !*stop.borrow() {
-                ticks.tick().await;
-                cart.cast(|cart| cart.put(sent)).await.unwrap();
-                sent += 1;
-            }
-            (key, sent)
-        });
-    }
-    log.reaches("", "init", 40).await;
-    declare(&nodes[2], log.carts().slots(64)).await.unwrap();
-    even(&nodes[..3]).await;
-    tokio::join!(nodes[0].shutdown(), nodes[1].shutdown());
-    until(DEADLINE, async || stats(&nodes[2]).await.actors == 40).await.unwrap();
-    stop.send_replace(true);
-    for (key, sent) in senders.join_all().await {
-        assert_eq!(items(&nodes[3], key).await, (0..sent).collect::<Vec<_>>());
-    }
-    assert_eq!(log.count("", "merge"), 0);
+#[test]
+fn casts_and_values_are_kept_in_order_over_moves() {
+    simulate(async |world| {
+        let log = Log::default();
+        let nodes = cluster(&world, ["a", "b", "c", "client"]).await;
+        share(&nodes[..2], log.carts().slots(64)).await;
+        let (stop, mut senders) = (tokio::sync::watch::Sender::new(false), Vec::new());
+        for key in 0..40 {
+            let (cart, stop) = (carts(&nodes[3]).via(key.to_string()), stop.subscribe());
+            senders.push(world.spawn(async move {
+                // The senders take turns, so that some casts are in transit in each millisecond.
+                sleep(Duration::from_millis(key % 10)).await;
+                let (mut ticks, mut sent) = (tokio::time::interval(Duration::from_millis(10)), 0);
+                while !*stop.borrow() {
+                    ticks.tick().await;
+                    cart.cast(|cart| cart.put(sent)).await.unwrap();
+                    sent += 1;
+                }
+                (key, sent)
+            }));
+        }
+        log.reaches("", "init", 40).await;
+        declare(&nodes[2], log.carts().slots(64)).await.unwrap();
+        even(&nodes[..3]).await;
+        tokio::join!(nodes[0].shutdown(), nodes[1].shutdown());
+        until(DEADLINE, async || stats(&nodes[2]).await.actors == 40).await.unwrap();
+        stop.send_replace(true);
+        for sender in senders {
+            let (key, sent) = sender.await.unwrap();
+            assert_eq!(items(&nodes[3], key).await, (0..sent).collect::<Vec<_>>());
+        }
+        assert_eq!(log.count("", "merge"), 0);
+    });
 }
 
 /// Sequence: the slot closes while one of its actors calls another one, which answers only after the move.
 // promise: keyed.move
-#[tokio::test(flavor = "multi_thread")]
-async fn keys_that_call_each_other_move_without_a_loss() {
-    let (nodes, log) = (cluster(&MemoryNetwork::default(), ["a", "b", "c"]).await, Log::default());
-    declare(&nodes[0], log.carts().slots(1)).await.unwrap();
-    let (alice, mut shared) = (carts(&nodes[2]).via("game/alice"), 0);
-    let is_on = async |node: &Node| alice.pid().await.unwrap().any().node() == node.name();
-    assert!(is_on(&nodes[0]).await);
-    declare(&nodes[1], log.carts().slots(1)).await.unwrap();
-    let pid = alice.pid().await.unwrap();
-    let calls = async {
-        // By its pid, so that it is at work while its slot is closed.
-        while let Ok(done) = pid.share("game/board".to_owned(), 1).await {
-            done.unwrap();
-            shared += 1;
-        }
-    };
-    tokio::join!(calls, nodes[0].shutdown());
-    assert_eq!(items(&nodes[2], "game/alice").await.len(), shared);
-    assert_eq!(items(&nodes[2], "game/board").await.len(), shared);
-    assert!(is_on(&nodes[1]).await && log.count("", "merge") == 0);
+#[test]
+fn keys_that_call_each_other_move_without_a_loss() {
+    simulate(async |world| {
+        let (nodes, log) = (cluster(&world, ["a", "b", "c"]).await, Log::default());
+        declare(&nodes[0], log.carts().slots(1)).await.unwrap();
+        let (alice, mut shared) = (carts(&nodes[2]).via("game/alice"), 0);
+        let is_on = async |node: &Node| alice.pid().await.unwrap().any().node() == node.name();
+        assert!(is_on(&nodes[0]).await);
+        declare(&nodes[1], log.carts().slots(1)).await.unwrap();
+        let pid = alice.pid().await.unwrap();
+        let calls = async {
+            // By its pid, so that it is at work while its slot is closed.
+            while let Ok(done) = pid.share("game/board".to_owned(), 1).await {
+                done.unwrap();
+                shared += 1;
+            }
+        };
+        let leave = async {
+            // By then the first call has arrived.
+            sleep(Duration::from_millis(5)).await;
+            nodes[0].shutdown().await;
+        };
+        tokio::join!(calls, leave);
+        assert!(shared > 0);
+        assert_eq!(items(&nodes[2], "game/alice").await.len(), shared);
+        assert_eq!(items(&nodes[2], "game/board").await.len(), shared);
+        assert!(is_on(&nodes[1]).await && log.count("", "merge") == 0);
+    });
 }
 
 /// Sequence: the slot moves twice while one of its actors is still at work on the first node.
-#[tokio::test(flavor = "multi_thread")]
-async fn a_slow_actor_holds_up_its_own_key_alone() {
-    let (nodes, log) = (cluster(&MemoryNetwork::default(), ["a", "b", "c"]).await, Log::default());
-    declare(&nodes[0], log.carts().slots(1)).await.unwrap();
-    carts(&nodes[0]).via("busy").cast(|cart| cart.dawdle(7)).await.unwrap();
-    let second = declare(&nodes[1], log.carts().slots(1)).await.unwrap();
-    on_all(&nodes, |node| !node.kinds().is_empty()).await;
-    let meanwhile = async {
-        on_all(&nodes[1..], |node| node.kinds()[0].nodes.get(nodes[1].name()) == Some(&1)).await;
-        assert_eq!((add(&nodes[2], "other", 1).await, log.count("busy", "Shutdown")), (Ok(1), 0));
-        declare(&nodes[2], log.carts().slots(1)).await.unwrap();
-        nodes[1].stop_within(&second, ExitReason::Shutdown, DEADLINE).await;
-        assert_eq!(items(&nodes[2], "busy").await, [7]);
-    };
-    tokio::join!(nodes[0].shutdown(), meanwhile);
-    assert_eq!((log.count("busy", "init"), log.count("", "merge")), (2, 0));
+#[test]
+fn a_slow_actor_holds_up_its_own_key_alone() {
+    simulate(async |world| {
+        let (nodes, log) = (cluster(&world, ["a", "b", "c"]).await, Log::default());
+        declare(&nodes[0], log.carts().slots(1)).await.unwrap();
+        carts(&nodes[0]).via("busy").cast(|cart| cart.dawdle(7)).await.unwrap();
+        let second = declare(&nodes[1], log.carts().slots(1)).await.unwrap();
+        on_all(&nodes, |node| !node.kinds().is_empty()).await;
+        let meanwhile = async {
+            on_all(&nodes[1..], |node| node.kinds()[0].nodes.get(nodes[1].name()) == Some(&1))
+                .await;
+            assert_eq!(
+                (add(&nodes[2], "other", 1).await, log.count("busy", "Shutdown")),
+                (Ok(1), 0)
+            );
+            declare(&nodes[2], log.carts().slots(1)).await.unwrap();
+            nodes[1].stop_within(&second, ExitReason::Shutdown, DEADLINE).await;
+            assert_eq!(items(&nodes[2], "busy").await, [7]);
+        };
+        tokio::join!(nodes[0].shutdown(), meanwhile);
+        assert_eq!((log.count("busy", "init"), log.count("", "merge")), (2, 0));
+    });
 }
 
 /// Method: the pauses between the casts of each key are around its lease, and around its idle time.
 // promise: keyed.idle
-#[tokio::test(flavor = "multi_thread")]
-async fn no_cast_meets_an_idle_end_and_the_next_life_has_the_value() {
-    let ([a, client], log) = (cluster(&MemoryNetwork::default(), ["a", "b"]).await, Log::default());
-    declare(&a, log.carts().idle(Duration::from_secs(1))).await.unwrap();
-    let mut senders = JoinSet::new();
-    for key in 0..300 {
-        let cart = carts(&client).via(key.to_string());
-        senders.spawn(async move {
-            let mut ticks = tokio::time::interval(Duration::from_millis(300 + 5 * key));
-            for item in 0..4 {
-                ticks.tick().await;
-                cart.cast(|cart| cart.put(item)).await.unwrap();
-            }
-        });
-    }
-    senders.join_all().await;
-    until(DEADLINE, async || stats(&a).await.actors == 0).await.unwrap();
-    assert!(log.count("", "Idle") > 300);
-    assert_eq!(stats(&a).await.values, 300);
-    for key in 0..300 {
-        assert_eq!(items(&client, key).await, [0, 1, 2, 3]);
-    }
+#[test]
+fn no_cast_meets_an_idle_end_and_the_next_life_has_the_value() {
+    simulate(async |world| {
+        let ([a, client], log) = (cluster(&world, ["a", "b"]).await, Log::default());
+        declare(&a, log.carts().idle(Duration::from_secs(1))).await.unwrap();
+        let mut senders = Vec::new();
+        for key in 0..300 {
+            let cart = carts(&client).via(key.to_string());
+            senders.push(world.spawn(async move {
+                let mut ticks = tokio::time::interval(Duration::from_millis(300 + 5 * key));
+                for item in 0..4 {
+                    ticks.tick().await;
+                    cart.cast(|cart| cart.put(item)).await.unwrap();
+                }
+            }));
+        }
+        for sender in senders {
+            sender.await.unwrap();
+        }
+        until(DEADLINE, async || stats(&a).await.actors == 0).await.unwrap();
+        assert!(log.count("", "Idle") > 300);
+        assert_eq!(stats(&a).await.values, 300);
+        for key in 0..300 {
+            assert_eq!(items(&client, key).await, [0, 1, 2, 3]);
+        }
+    });
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn an_actor_that_owes_a_reply_is_not_idle() {
-    let (a, log) = (start(&MemoryNetwork::default(), "a").await, Log::default());
-    declare(&a, log.carts().slots(1).idle(Duration::from_secs(1))).await.unwrap();
-    let poll = carts(&a).via("polled").pid().await.unwrap().next_put().timeout(DEADLINE).send();
-    for round in 1..=2 {
-        add(&a, "other", 1).await.unwrap();
-        log.reaches("other", "Idle", round).await;
-    }
-    carts(&a).via("polled").cast(|cart| cart.put(7)).await.unwrap();
-    assert_eq!(poll.await, Ok(7));
-    log.reaches("polled", "Idle", 1).await;
+#[test]
+fn an_actor_that_owes_a_reply_is_not_idle() {
+    simulate(async |world| {
+        let (a, log) = (start(&world, "a").await, Log::default());
+        declare(&a, log.carts().slots(1).idle(Duration::from_secs(1))).await.unwrap();
+        let poll = carts(&a).via("polled").pid().await.unwrap().next_put().timeout(DEADLINE).send();
+        for round in 1..=2 {
+            add(&a, "other", 1).await.unwrap();
+            log.reaches("other", "Idle", round).await;
+        }
+        carts(&a).via("polled").cast(|cart| cart.put(7)).await.unwrap();
+        assert_eq!(poll.await, Ok(7));
+        log.reaches("polled", "Idle", 1).await;
+    });
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn an_actor_with_more_work_than_its_time_allows_still_hands_on() {
-    let ([a, b], log) = (cluster(&MemoryNetwork::default(), ["a", "b"]).await, Log::default());
-    let carts_of_a_slot = log.carts().slots(1).shutdown(DEADLINE);
-    declare(&a, carts_of_a_slot.clone()).await.unwrap();
-    for item in 0..10 {
-        carts(&a).via("busy").cast(|cart| cart.dawdle(item)).await.unwrap();
-    }
-    declare(&b, carts_of_a_slot).await.unwrap();
-    a.shutdown_within(Duration::from_secs(10)).await;
-    assert!((1..10).contains(&items(&b, "busy").await.len()));
+#[test]
+fn an_actor_with_more_work_than_its_time_allows_still_hands_on() {
+    simulate(async |world| {
+        let ([a, b], log) = (cluster(&world, ["a", "b"]).await, Log::default());
+        let carts_of_a_slot = log.carts().slots(1).shutdown(DEADLINE);
+        declare(&a, carts_of_a_slot.clone()).await.unwrap();
+        for item in 0..10 {
+            carts(&a).via("busy").cast(|cart| cart.dawdle(item)).await.unwrap();
+        }
+        declare(&b, carts_of_a_slot).await.unwrap();
+        a.shutdown_within(Duration::from_secs(10)).await;
+        assert!((1..10).contains(&items(&b, "busy").await.len()));
+    });
 }
 
 /// Sequence: the session with the only other host ends, and is back only when the actors have ended.
 // promise: handoff.kept
-#[tokio::test(flavor = "multi_thread")]
-async fn a_node_that_shuts_down_waits_for_a_successor_whose_session_was_reset() {
-    let (network, log) = (MemoryNetwork::default(), Log::default());
-    let [a, b] = cluster(&network, ["a", "b"]).await;
-    let supervisor = declare(&a, log.carts().slots(1)).await.unwrap();
-    add(&a, "alice", 1).await.unwrap();
-    network.cut("a", "b");
-    on_all(&[a.clone(), b.clone()], |node| node.nodes().is_empty()).await;
-    let meanwhile = async {
-        a.monitor(&supervisor).await;
-        connect(&b, &a).await;
-        declare(&b, log.carts().slots(1)).await.unwrap();
-    };
-    tokio::join!(a.shutdown(), meanwhile);
-    assert_eq!(items(&b, "alice").await, [1]);
+#[test]
+fn a_node_that_shuts_down_waits_for_a_successor_whose_session_was_reset() {
+    simulate(async |world| {
+        let log = Log::default();
+        let [a, b] = cluster(&world, ["a", "b"]).await;
+        let supervisor = declare(&a, log.carts().slots(1)).await.unwrap();
+        add(&a, "alice", 1).await.unwrap();
+        world.reset(&a, &b);
+        on_all(&[a.clone(), b.clone()], |node| node.nodes().is_empty()).await;
+        let meanwhile = async {
+            a.monitor(&supervisor).await;
+            connect(&b, &a).await;
+            declare(&b, log.carts().slots(1)).await.unwrap();
+        };
+        tokio::join!(a.shutdown(), meanwhile);
+        assert_eq!(items(&b, "alice").await, [1]);
+    });
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn a_host_that_is_drained_hands_on_and_the_kind_may_come_back_with_other_slots() {
-    let (a, log) = (start(&MemoryNetwork::default(), "a").await, Log::default());
-    for (round, slots) in (1..).zip([16, 64, 5]) {
-        let supervisor = declare(&a, log.carts().slots(slots)).await.unwrap();
-        until(DEADLINE, async || round == 1 || stats(&a).await.values == 100).await.unwrap();
-        for key in 0..100 {
-            assert_eq!(add(&a, key, 1).await, Ok(round));
+#[test]
+fn a_host_that_is_drained_hands_on_and_the_kind_may_come_back_with_other_slots() {
+    simulate(async |world| {
+        let (a, log) = (start(&world, "a").await, Log::default());
+        for (round, slots) in (1..).zip([16, 64, 5]) {
+            let supervisor = declare(&a, log.carts().slots(slots)).await.unwrap();
+            until(DEADLINE, async || round == 1 || stats(&a).await.values == 100).await.unwrap();
+            for key in 0..100 {
+                assert_eq!(add(&a, key, 1).await, Ok(round));
+            }
+            let host = supervisor.which_children().await.unwrap().remove(0).pid.unwrap();
+            assert_eq!(a.drain(&host, DEADLINE).await, ExitReason::Shutdown);
         }
-        let host = supervisor.which_children().await.unwrap().remove(0).pid.unwrap();
-        assert_eq!(a.drain(&host, DEADLINE).await, ExitReason::Shutdown);
-    }
+    });
 }
 
 /// Adds to a cart when it stops.
@@ -357,126 +395,150 @@ impl Front {
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn a_child_that_stops_before_the_host_still_starts_keys() {
-    let (a, log) = (start(&MemoryNetwork::default(), "a").await, Log::default());
-    let tree = Supervisor::one_for_one().child(log.carts().into_child("carts"));
-    tree.child(spec::<Front>(())).start(&a).await.unwrap();
-    a.shutdown().await;
-    assert_eq!(log.count("flushed", "Shutdown"), 1);
+#[test]
+fn a_child_that_stops_before_the_host_still_starts_keys() {
+    simulate(async |world| {
+        let (a, log) = (start(&world, "a").await, Log::default());
+        let tree = Supervisor::one_for_one().child(log.carts().into_child("carts"));
+        tree.child(spec::<Front>(())).start(&a).await.unwrap();
+        a.shutdown().await;
+        assert_eq!(log.count("flushed", "Shutdown"), 1);
+    });
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn after_a_crash_casts_of_other_nodes_reach_the_next_life() {
-    let ([a, client], log) = (cluster(&MemoryNetwork::default(), ["a", "b"]).await, Log::default());
-    declare(&a, log.carts()).await.unwrap();
-    let cart = carts(&client).via("alice");
-    for round in 0..10 {
-        cart.cast(|cart| cart.put(round)).await.unwrap();
-        let before = cart.pid().await.unwrap();
-        let crashed = cart.call(|cart| cart.crash()).await;
-        assert!(matches!(crashed, Err(KeyedError::Call(CallError::Down(ExitReason::Panic(_))))));
-        until(Duration::from_secs(20), async || cart.pid().await.unwrap() != before).await.unwrap();
-    }
-    assert_eq!(items(&client, "alice").await, (0..10).collect::<Vec<_>>());
-    assert_eq!(stats(&a).await.crashes, 10);
+#[test]
+fn after_a_crash_casts_of_other_nodes_reach_the_next_life() {
+    World::seeds(1).allow_actor_panics().run(async |world| {
+        let ([a, client], log) = (cluster(&world, ["a", "b"]).await, Log::default());
+        declare(&a, log.carts()).await.unwrap();
+        let cart = carts(&client).via("alice");
+        for round in 0..10 {
+            cart.cast(|cart| cart.put(round)).await.unwrap();
+            let before = cart.pid().await.unwrap();
+            let crashed = cart.call(|cart| cart.crash()).await;
+            assert!(matches!(
+                crashed,
+                Err(KeyedError::Call(CallError::Down(ExitReason::Panic(_))))
+            ));
+            until(Duration::from_secs(20), async || cart.pid().await.unwrap() != before)
+                .await
+                .unwrap();
+        }
+        assert_eq!(items(&client, "alice").await, (0..10).collect::<Vec<_>>());
+        assert_eq!(stats(&a).await.crashes, 10);
+        Ok(())
+    });
 }
 
 // promise: keyed.keep
-#[tokio::test(flavor = "multi_thread")]
-async fn a_kept_key_runs_without_messages_until_it_is_released() {
-    let (network, log) = (MemoryNetwork::default(), Log::default());
-    let nodes = cluster(&network, ["a", "b", "client"]).await;
-    share(&nodes[..2], log.carts().slots(16).idle(Duration::from_secs(1))).await;
-    for key in 0..20 {
-        carts(&nodes[2]).keep(&format!("kept{key}")).await.unwrap();
-    }
-    log.reaches("kept", "init", 20).await;
-    nodes[2].kill(&carts(&nodes[2]).via("kept0").pid().await.unwrap());
-    log.reaches("kept", "init", 21).await;
-    add(&nodes[2], "other", 1).await.unwrap();
-    log.reaches("other", "Idle", 1).await;
-    assert_eq!(log.count("kept", "Idle"), 0);
-    network.part("a", "b");
-    network.part("a", "client");
-    nodes[0].shutdown().await;
-    until(DEADLINE, async || stats(&nodes[1]).await.actors == 20).await.unwrap();
-    carts(&nodes[2]).release("kept7").await.unwrap();
-    log.reaches("kept7", "Idle", 1).await;
-    assert_eq!(log.count("kept", "Idle"), 1);
+#[test]
+fn a_kept_key_runs_without_messages_until_it_is_released() {
+    simulate(async |world| {
+        let log = Log::default();
+        let nodes = cluster(&world, ["a", "b", "client"]).await;
+        share(&nodes[..2], log.carts().slots(16).idle(Duration::from_secs(1))).await;
+        for key in 0..20 {
+            carts(&nodes[2]).keep(&format!("kept{key}")).await.unwrap();
+        }
+        log.reaches("kept", "init", 20).await;
+        nodes[2].kill(&carts(&nodes[2]).via("kept0").pid().await.unwrap());
+        log.reaches("kept", "init", 21).await;
+        add(&nodes[2], "other", 1).await.unwrap();
+        log.reaches("other", "Idle", 1).await;
+        assert_eq!(log.count("kept", "Idle"), 0);
+        sever(&world, &nodes[0], &nodes[1]);
+        sever(&world, &nodes[0], &nodes[2]);
+        nodes[0].shutdown().await;
+        until(DEADLINE, async || stats(&nodes[1]).await.actors == 20).await.unwrap();
+        carts(&nodes[2]).release("kept7").await.unwrap();
+        log.reaches("kept7", "Idle", 1).await;
+        assert_eq!(log.count("kept", "Idle"), 1);
+    });
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn the_items_of_both_parts_are_there_after_a_partition() {
-    let (network, log) = (MemoryNetwork::default(), Log::default());
-    let nodes = cluster(&network, ["a", "b"]).await;
-    share(&nodes, log.carts().slots(16)).await;
-    network.part("a", "b");
-    on_all(&nodes, |node| node.nodes().is_empty() && node.kinds()[0].nodes.len() == 1).await;
-    on_all(&nodes, |node| node.kinds()[0].evening == Evening::Even).await;
-    for key in 0..50 {
-        assert_eq!((add(&nodes[0], key, 1).await, add(&nodes[1], key, 2).await), (Ok(1), Ok(1)));
-    }
-    network.heal("a", "b");
-    connect(&nodes[0], &nodes[1]).await;
-    log.reaches("", "merge", 50).await;
-    for key in 0..50 {
-        assert_eq!(items(&nodes[0], key).await.iter().sum::<u64>(), 3);
-    }
+#[test]
+fn the_items_of_both_parts_are_there_after_a_partition() {
+    simulate(async |world| {
+        let log = Log::default();
+        let nodes = cluster(&world, ["a", "b"]).await;
+        share(&nodes, log.carts().slots(16)).await;
+        sever(&world, &nodes[0], &nodes[1]);
+        on_all(&nodes, |node| node.nodes().is_empty() && node.kinds()[0].nodes.len() == 1).await;
+        on_all(&nodes, |node| node.kinds()[0].evening == Evening::Even).await;
+        for key in 0..50 {
+            assert_eq!(
+                (add(&nodes[0], key, 1).await, add(&nodes[1], key, 2).await),
+                (Ok(1), Ok(1))
+            );
+        }
+        world.heal();
+        connect(&nodes[0], &nodes[1]).await;
+        log.reaches("", "merge", 50).await;
+        for key in 0..50 {
+            assert_eq!(items(&nodes[0], key).await.iter().sum::<u64>(), 3);
+        }
+    });
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn a_host_that_is_killed_takes_its_actors_with_it_and_leaves_their_values() {
-    let (a, log) = (start(&MemoryNetwork::default(), "a").await, Log::default());
-    let supervisor = declare(&a, log.carts()).await.unwrap();
-    add(&a, "resting", 1).await.unwrap();
-    carts(&a).via("resting").call(|cart| cart.crash()).await.unwrap_err();
-    let running = a.monitor(&carts(&a).via("running").pid().await.unwrap());
-    a.kill(supervisor.which_children().await.unwrap()[0].pid.as_ref().unwrap());
-    assert_eq!(running.await.reason, ExitReason::Killed);
-    assert_eq!(items(&a, "resting").await, [1]);
+#[test]
+fn a_host_that_is_killed_takes_its_actors_with_it_and_leaves_their_values() {
+    World::seeds(1).allow_actor_panics().run(async |world| {
+        let (a, log) = (start(&world, "a").await, Log::default());
+        let supervisor = declare(&a, log.carts()).await.unwrap();
+        add(&a, "resting", 1).await.unwrap();
+        carts(&a).via("resting").call(|cart| cart.crash()).await.unwrap_err();
+        let running = a.monitor(&carts(&a).via("running").pid().await.unwrap());
+        a.kill(supervisor.which_children().await.unwrap()[0].pid.as_ref().unwrap());
+        assert_eq!(running.await.reason, ExitReason::Killed);
+        assert_eq!(items(&a, "resting").await, [1]);
+        Ok(())
+    });
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn a_node_that_drains_hands_on_before_its_earlier_children_stop() {
-    let (network, log) = (MemoryNetwork::default(), Log::default());
-    let a = node(&network, "a").drain_within(DEADLINE).start().await.unwrap();
-    let pool = spec::<Cart>(("pool".to_owned(), log.clone()));
-    let tree = Supervisor::one_for_one().child(pool).child(log.carts().into_child("carts"));
-    tree.start(&a).await.unwrap();
-    add(&a, "alice", 1).await.unwrap();
-    let b = start(&network, "b").await;
-    connect(&b, &a).await;
-    declare(&b, log.carts()).await.unwrap();
-    a.shutdown().await;
-    let ends = log.0.lock().unwrap().clone().into_iter().filter(|(_, what)| what == "Shutdown");
-    assert_eq!(ends.map(|(key, _)| key).collect::<Vec<_>>(), ["alice", "pool"]);
-    assert_eq!(items(&b, "alice").await, [1]);
+#[test]
+fn a_node_that_drains_hands_on_before_its_earlier_children_stop() {
+    simulate(async |world| {
+        let log = Log::default();
+        let a = start_with(&world, "a", |builder| builder.drain_within(DEADLINE)).await;
+        let pool = spec::<Cart>(("pool".to_owned(), log.clone()));
+        let tree = Supervisor::one_for_one().child(pool).child(log.carts().into_child("carts"));
+        tree.start(&a).await.unwrap();
+        add(&a, "alice", 1).await.unwrap();
+        let b = start(&world, "b").await;
+        connect(&b, &a).await;
+        declare(&b, log.carts()).await.unwrap();
+        a.shutdown().await;
+        let ends = log.0.lock().unwrap().clone().into_iter().filter(|(_, what)| what == "Shutdown");
+        assert_eq!(ends.map(|(key, _)| key).collect::<Vec<_>>(), ["alice", "pool"]);
+        assert_eq!(items(&b, "alice").await, [1]);
+    });
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn keys_kinds_and_settings_out_of_bounds_are_refused() {
-    let (a, log) = (start(&MemoryNetwork::default(), "a").await, Log::default());
-    let refusals = [
-        (log.carts().slots(0).into_child("carts"), "1 to 16384, not 0"),
-        (log.carts().slots(16_385).into_child("carts"), "not 16385"),
-        (log.carts().idle(Duration::ZERO).into_child("carts"), "`idle` must be at least 1s"),
-        (log.carts().into_child("a/b"), "must not contain a slash"),
-        (log.carts().into_child("x".repeat(129)), "1 to 128 bytes"),
-        (log.carts().into_child("carts"), "already hosts a keyed actor type"),
-    ];
-    let endless = log.carts().idle(Duration::MAX).shutdown(Duration::MAX);
-    declare(&a, endless.start_timeout(Duration::MAX)).await.unwrap();
-    for (child, why) in refusals {
-        let error = Supervisor::one_for_one().child(child).start(&a).await.unwrap_err();
-        assert!(error.to_string().contains(why), "{error}");
-    }
-    assert_eq!(add(&a, "", 1).await, Err(KeyError::Empty.into()));
-    let too_long = KeyedError::BadKey(KeyError::TooLong { bytes: 4096, bytes_max: 512 });
-    assert_eq!(add(&a, "k".repeat(4096), 1).await, Err(too_long.clone()));
-    assert_eq!(carts(&a).keep(&"k".repeat(4096)).await, Err(too_long));
-    assert_eq!(add(&a, "k".repeat(512), 1).await, Ok(1));
-    assert_eq!(a.keyed::<Cart>("").via("k").pid().await, Err(KeyedError::BadKind));
+#[test]
+fn keys_kinds_and_settings_out_of_bounds_are_refused() {
+    simulate(async |world| {
+        let (a, log) = (start(&world, "a").await, Log::default());
+        let refusals = [
+            (log.carts().slots(0).into_child("carts"), "1 to 16384, not 0"),
+            (log.carts().slots(16_385).into_child("carts"), "not 16385"),
+            (log.carts().idle(Duration::ZERO).into_child("carts"), "`idle` must be at least 1s"),
+            (log.carts().into_child("a/b"), "must not contain a slash"),
+            (log.carts().into_child("x".repeat(129)), "1 to 128 bytes"),
+            (log.carts().into_child("carts"), "already hosts a keyed actor type"),
+        ];
+        let endless = log.carts().idle(Duration::MAX).shutdown(Duration::MAX);
+        declare(&a, endless.start_timeout(Duration::MAX)).await.unwrap();
+        for (child, why) in refusals {
+            let error = Supervisor::one_for_one().child(child).start(&a).await.unwrap_err();
+            assert!(error.to_string().contains(why), "{error}");
+        }
+        assert_eq!(add(&a, "", 1).await, Err(KeyError::Empty.into()));
+        let too_long = KeyedError::BadKey(KeyError::TooLong { bytes: 4096, bytes_max: 512 });
+        assert_eq!(add(&a, "k".repeat(4096), 1).await, Err(too_long.clone()));
+        assert_eq!(carts(&a).keep(&"k".repeat(4096)).await, Err(too_long));
+        assert_eq!(add(&a, "k".repeat(512), 1).await, Ok(1));
+        assert_eq!(a.keyed::<Cart>("").via("k").pid().await, Err(KeyedError::BadKind));
+    });
 }
 
 /// Method: 20,000 keys ask for 1,000 places; with `STARLINGS_TEST_MANY`, 10 million for 1,048,576.
@@ -484,7 +546,7 @@ async fn keys_kinds_and_settings_out_of_bounds_are_refused() {
 async fn keys_beyond_the_bound_are_refused_and_the_others_served() {
     let is_many = std::env::var_os("STARLINGS_TEST_MANY").is_some();
     let (keys, most) = if is_many { (10_000_000, 1 << 20) } else { (20_000, 1000) };
-    let (a, log) = (start(&MemoryNetwork::default(), "a").await, Log::default());
+    let (a, log) = (network::start(&MemoryNetwork::default(), "a").await, Log::default());
     declare(&a, log.carts().max_actors(most).idle(Duration::MAX)).await.unwrap();
     let mut callers = JoinSet::new();
     for (caller, a) in (0..100).map(|caller| (caller, a.clone())) {
@@ -504,78 +566,101 @@ async fn keys_beyond_the_bound_are_refused_and_the_others_served() {
     assert_eq!(carts(&a).keep("another").await, Err(KeyedError::Full(a.name().clone())));
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn the_oldest_values_of_idle_keys_go_beyond_their_bound() {
-    let (a, log) = (start(&MemoryNetwork::default(), "a").await, Log::default());
-    let carts = log.carts().idle(Duration::from_secs(1));
-    declare(&a, carts.max_idle_bytes(20_000)).await.unwrap();
-    for keys in [100..200, 200..300] {
-        for key in keys {
-            add(&a, key, 1).await.unwrap();
+#[test]
+fn the_oldest_values_of_idle_keys_go_beyond_their_bound() {
+    simulate(async |world| {
+        let (a, log) = (start(&world, "a").await, Log::default());
+        let carts = log.carts().idle(Duration::from_secs(1));
+        declare(&a, carts.max_idle_bytes(20_000)).await.unwrap();
+        for keys in [100..200, 200..300] {
+            for key in keys {
+                add(&a, key, 1).await.unwrap();
+            }
+            until(DEADLINE, async || stats(&a).await.actors == 0).await.unwrap();
         }
-        until(DEADLINE, async || stats(&a).await.actors == 0).await.unwrap();
-    }
-    until(DEADLINE, async || stats(&a).await.value_bytes <= 20_000).await.unwrap();
-    let HostStats { values, dropped_values, .. } = stats(&a).await;
-    assert_eq!((values, dropped_values), (150, 50));
-    for key in 200..300 {
-        assert_eq!(items(&a, key).await, [1]);
-    }
+        until(DEADLINE, async || stats(&a).await.value_bytes <= 20_000).await.unwrap();
+        let HostStats { values, dropped_values, .. } = stats(&a).await;
+        assert_eq!((values, dropped_values), (150, 50));
+        for key in 200..300 {
+            assert_eq!(items(&a, key).await, [1]);
+        }
+    });
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn an_init_that_always_fails_costs_its_key_alone_and_runs_once_a_second() {
-    let (a, log) = (start(&MemoryNetwork::default(), "a").await, Log::default());
-    let supervisor = declare(&a, log.carts().slots(1).idle(Duration::from_secs(1))).await.unwrap();
-    let failed = KeyedError::Start(SpawnError::InitFailed(ExitReason::error("no such customer")));
-    let (began, mut added) = (tokio::time::Instant::now(), 0);
-    while log.count("broken", "init") < 3 {
-        assert_eq!(add(&a, "broken", 1).await, Err(failed.clone()));
-        added += 1;
-        assert_eq!(add(&a, "alice", 1).await, Ok(added));
-    }
-    assert!(began.elapsed() >= Duration::from_secs(2));
-    assert_eq!(stats(&a).await.failed_starts, 3);
-    assert_eq!(add(&a, "slow", 1).await, Ok(1), "an init may take longer than a lease");
-    assert_eq!(supervisor.which_children().await.unwrap()[0].restarts, 0);
+#[test]
+fn an_init_that_always_fails_costs_its_key_alone_and_runs_once_a_second() {
+    simulate(async |world| {
+        let (a, log) = (start(&world, "a").await, Log::default());
+        let supervisor =
+            declare(&a, log.carts().slots(1).idle(Duration::from_secs(1))).await.unwrap();
+        let failed =
+            KeyedError::Start(SpawnError::InitFailed(ExitReason::error("no such customer")));
+        let (began, mut added) = (tokio::time::Instant::now(), 0);
+        // Virtual time passes only while the test waits.
+        let mut ticks = tokio::time::interval(Duration::from_millis(10));
+        while log.count("broken", "init") < 3 {
+            ticks.tick().await;
+            assert_eq!(add(&a, "broken", 1).await, Err(failed.clone()));
+            added += 1;
+            assert_eq!(add(&a, "alice", 1).await, Ok(added));
+        }
+        assert!(began.elapsed() >= Duration::from_secs(2));
+        assert_eq!(stats(&a).await.failed_starts, 3);
+        assert_eq!(add(&a, "slow", 1).await, Ok(1), "an init may take longer than a lease");
+        assert_eq!(supervisor.which_children().await.unwrap()[0].restarts, 0);
+    });
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn a_kind_runs_on_the_nodes_that_declare_it_and_on_no_others() {
-    let (nodes, log) = (cluster(&MemoryNetwork::default(), ["a", "b"]).await, Log::default());
-    assert_eq!(add(&nodes[1], "k", 1).await, Err(KeyedError::Unavailable("carts".to_owned())));
-    let (added, declared) = tokio::join!(add(&nodes[1], "k", 1), declare(&nodes[0], log.carts()));
-    assert_eq!(added, Ok(1), "a call waits for a node that is about to declare the kind");
-    let a = nodes[0].name().clone();
-    on_all(&nodes, |node| node.kinds()[0].nodes == [(a.clone(), 1024)].into()).await;
-    let other = nodes[1].keyed::<starlings_tests::shop::Clerk>("carts").via("k").pid().await;
-    assert!(matches!(other, Err(KeyedError::Mismatch(why)) if why.contains("test.cart")));
-    nodes[0].stop_within(&declared.unwrap(), ExitReason::Shutdown, DEADLINE).await;
-    on_all(&nodes, |node| node.kinds().is_empty()).await;
-    declare(&nodes[1], log.carts()).await.unwrap();
-    assert_eq!(items(&nodes[0], "k").await, [1], "values wait for a node that declares it later");
+#[test]
+fn a_kind_runs_on_the_nodes_that_declare_it_and_on_no_others() {
+    simulate(async |world| {
+        let (nodes, log) = (cluster(&world, ["a", "b"]).await, Log::default());
+        assert_eq!(add(&nodes[1], "k", 1).await, Err(KeyedError::Unavailable("carts".to_owned())));
+        let (added, declared) =
+            tokio::join!(add(&nodes[1], "k", 1), declare(&nodes[0], log.carts()));
+        assert_eq!(added, Ok(1), "a call waits for a node that is about to declare the kind");
+        let a = nodes[0].name().clone();
+        on_all(&nodes, |node| node.kinds()[0].nodes == [(a.clone(), 1024)].into()).await;
+        let other = nodes[1].keyed::<starlings_tests::shop::Clerk>("carts").via("k").pid().await;
+        assert!(matches!(other, Err(KeyedError::Mismatch(why)) if why.contains("test.cart")));
+        nodes[0].stop_within(&declared.unwrap(), ExitReason::Shutdown, DEADLINE).await;
+        on_all(&nodes, |node| node.kinds().is_empty()).await;
+        declare(&nodes[1], log.carts()).await.unwrap();
+        assert_eq!(
+            items(&nodes[0], "k").await,
+            [1],
+            "values wait for a node that declares it later"
+        );
+    });
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn nodes_with_different_slots_are_refused_or_one_gives_way() {
-    let (network, log) = (MemoryNetwork::default(), Log::default());
-    let [a, b] = cluster(&network, ["a", "b"]).await;
-    let earlier = declare(&a, log.carts().slots(16)).await.unwrap();
-    assert_eq!(add(&b, "k", 1).await, Ok(1));
-    let refused = declare(&b, log.carts().slots(8)).await.unwrap_err().to_string();
-    let why = "b@h has 8 slots of test.cart, and a@h has 16 slots of test.cart";
-    assert!(refused.contains(why), "{refused}");
+#[test]
+fn nodes_with_different_slots_are_refused_or_one_gives_way() {
+    simulate(async |world| {
+        let log = Log::default();
+        let [a, b] = cluster(&world, ["a", "b"]).await;
+        let earlier = declare(&a, log.carts().slots(16)).await.unwrap();
+        assert_eq!(add(&b, "k", 1).await, Ok(1));
+        let refused = declare(&b, log.carts().slots(8)).await.unwrap_err().to_string();
+        let why = "b@h has 8 slots of test.cart, and a@h has 16 slots of test.cart";
+        assert!(refused.contains(why), "{refused}");
 
-    let c = start(&network, "c").await;
-    let later = declare(&c, log.carts().slots(8)).await.unwrap();
-    connect(&c, &a).await;
-    until(DEADLINE, async || matches!(a.kinds()[0].evening, Evening::Mismatch(_))).await.unwrap();
-    assert!(matches!(add(&a, "k", 1).await, Err(KeyedError::Mismatch(why)) if why.contains("c@h")));
-    // Neither has stood for 5 s, unless the machine is busy.
-    let stays = tokio::select! {
-        _ = a.monitor(&earlier) => c.name(),
-        _ = c.monitor(&later) => a.name(),
-    };
-    until(DEADLINE, async || a.kinds()[0].nodes.keys().eq([stays])).await.unwrap();
-    until(DEADLINE, async || items(&a, "k").await == [1]).await.unwrap();
+        let c = start(&world, "c").await;
+        let later = declare(&c, log.carts().slots(8)).await.unwrap();
+        connect(&c, &a).await;
+        until(DEADLINE, async || matches!(a.kinds()[0].evening, Evening::Mismatch(_)))
+            .await
+            .unwrap();
+        assert!(
+            matches!(add(&a, "k", 1).await, Err(KeyedError::Mismatch(why)) if why.contains("c@h"))
+        );
+        // Neither has stood for 5 s, so either may give way.
+        let stays = tokio::select! {
+            biased;
+            _ = a.monitor(&earlier) => c.name(),
+            _ = c.monitor(&later) => a.name(),
+        };
+        until(DEADLINE, async || a.kinds()[0].nodes.keys().eq([stays])).await.unwrap();
+        until(DEADLINE, async || items(&a, "k").await == [1]).await.unwrap();
+    });
 }

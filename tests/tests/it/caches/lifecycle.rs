@@ -1,7 +1,7 @@
 //! Opening and closing caches, and what happens to them when their actors fail.
 
 use std::future::poll_fn;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::task::Poll;
@@ -13,8 +13,9 @@ use starlings::prelude::*;
 use starlings::{CacheError, until};
 use tokio::time::{Instant, timeout};
 
-use crate::network::cluster;
+use crate::network;
 use crate::shell::DEADLINE;
+use crate::simulated::{cluster, sever, simulate, start};
 
 async fn alone() -> Node {
     Node::builder("a@h").start().await.unwrap()
@@ -25,8 +26,7 @@ async fn poll_once<F: Future>(mut future: Pin<&mut F>) -> Poll<F::Output> {
 }
 
 /// What a new node finds in the file of a cache.
-async fn stored(name: &str, file: &Path, key: &str) -> Option<u32> {
-    let node = alone().await;
+async fn stored(node: Node, name: &str, file: &Path, key: &str) -> Option<u32> {
     let value = node.open_cache(name).stored_in(file).await.unwrap().get(key).unwrap();
     node.shutdown().await;
     value
@@ -63,25 +63,28 @@ async fn refuses_writes(cache: &Cache) {
 }
 
 // promise: cache.independent
-#[tokio::test]
-async fn names_that_look_like_the_actors_of_other_caches_work() {
-    let names = ["c/file", "file/c", "server/c", "custodian", "reopener", "c"];
-    let folder = tempfile::tempdir().unwrap();
-    let file = |index: usize| folder.path().join(index.to_string());
-    let node = alone().await;
-    let mut caches = Vec::new();
-    for (index, name) in names.into_iter().enumerate() {
-        caches.push(node.open_cache(name).stored_in(file(index)).await.unwrap());
-    }
-    // Each one still saves by itself after the later ones have been closed.
-    while let Some(cache) = caches.pop() {
-        cache.put("key", &7_u32).unwrap();
-        until(DEADLINE, async || cache.stats().unsaved == 0).await.unwrap();
-        cache.close().await.unwrap();
-    }
-    for (index, name) in names.into_iter().enumerate() {
-        assert_eq!(stored(name, &file(index), "key").await, Some(7), "{name}");
-    }
+#[test]
+fn names_that_look_like_the_actors_of_other_caches_work() {
+    simulate(async |world| {
+        let names = ["c/file", "file/c", "server/c", "custodian", "reopener", "c"];
+        let file = |index: usize| PathBuf::from(index.to_string());
+        let node = start(&world, "a").await;
+        let mut caches = Vec::new();
+        for (index, name) in names.into_iter().enumerate() {
+            caches.push(node.open_cache(name).stored_in(file(index)).await.unwrap());
+        }
+        // Each one still saves by itself after the later ones have been closed.
+        while let Some(cache) = caches.pop() {
+            cache.put("key", &7_u32).unwrap();
+            until(DEADLINE, async || cache.stats().unsaved == 0).await.unwrap();
+            cache.close().await.unwrap();
+        }
+        node.shutdown().await;
+        for (index, name) in names.into_iter().enumerate() {
+            let node = start(&world, "a").await;
+            assert_eq!(stored(node, name, &file(index), "key").await, Some(7), "{name}");
+        }
+    });
 }
 
 // promise: cache.handle
@@ -116,7 +119,7 @@ async fn an_opening_that_is_abandoned_completes() {
     timeout(DEADLINE, listed).await.unwrap();
     node.cache("c").unwrap().put("key", &7_u32).unwrap();
     node.shutdown().await;
-    assert_eq!(stored("c", &file, "key").await, Some(7));
+    assert_eq!(stored(alone().await, "c", &file, "key").await, Some(7));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -136,53 +139,56 @@ async fn an_opening_waits_for_a_closing_that_was_called_earlier() {
 
 /// Method: the peer's server is stopped, so the goodbye gets no answer until it is started again.
 // promise: cache.independent
-#[tokio::test]
-async fn a_slow_closing_delays_no_other_cache_and_survives_kills() {
-    let [a, b] = cluster(&MemoryNetwork::default(), ["a", "b"]).await;
-    let there = b.open_cache("c").await.unwrap();
-    let here = a.open_cache("c").await.unwrap();
-    here.confirm(Confirm::All, DEADLINE).await.unwrap();
-    let peer = b.pid::<Supervisor>(&b.whereis("starlings.caches").unwrap());
-    peer.terminate_child("server/c".to_owned()).await.unwrap().unwrap();
-    here.put("key", &1).unwrap();
-    let closing = tokio::spawn(here.clone().close());
-    until(DEADLINE, async || here.put("key", &1).is_err()).await.unwrap();
+#[test]
+fn a_slow_closing_delays_no_other_cache_and_survives_kills() {
+    simulate(async |world| {
+        let [a, b] = cluster(&world, ["a", "b"]).await;
+        let there = b.open_cache("c").await.unwrap();
+        let here = a.open_cache("c").await.unwrap();
+        here.confirm(Confirm::All, DEADLINE).await.unwrap();
+        let peer = b.pid::<Supervisor>(&b.whereis("starlings.caches").unwrap());
+        peer.terminate_child("server/c".to_owned()).await.unwrap().unwrap();
+        here.put("key", &1).unwrap();
+        let closing = world.spawn(here.clone().close());
+        until(DEADLINE, async || here.put("key", &1).is_err()).await.unwrap();
 
-    a.open_cache("other").await.unwrap().close().await.unwrap();
-    kill(&a, &child(&a, "server/c").await).await;
-    child(&a, "server/c").await;
-    kill(&a, &a.whereis("starlings.caches").unwrap()).await;
-    child(&a, "server/c").await;
-    assert!(!closing.is_finished() && here.put("late", &1).is_err());
+        a.open_cache("other").await.unwrap().close().await.unwrap();
+        kill(&a, &child(&a, "server/c").await).await;
+        child(&a, "server/c").await;
+        kill(&a, &a.whereis("starlings.caches").unwrap()).await;
+        child(&a, "server/c").await;
+        assert!(!closing.is_finished() && here.put("late", &1).is_err());
 
-    peer.restart_child("server/c".to_owned()).await.unwrap().unwrap();
-    closing.await.unwrap().unwrap();
-    assert_eq!(there.get("key"), Ok(Some(1)));
+        peer.restart_child("server/c".to_owned()).await.unwrap().unwrap();
+        closing.await.unwrap().unwrap();
+        assert_eq!(there.get("key"), Ok(Some(1)));
+    });
 }
 
 // promise: cache.independent
-#[tokio::test]
-async fn a_cache_stays_open_however_often_its_actors_end() {
-    let folder = tempfile::tempdir().unwrap();
-    let [a, b] = cluster(&MemoryNetwork::default(), ["a", "b"]).await;
-    let there = b.open_cache("c").await.unwrap();
-    let here = a.open_cache("c").stored_in(folder.path().join("c")).await.unwrap();
-    let _other = a.open_cache("other").await.unwrap();
-    let other_server = child(&a, "server/other").await;
-    for round in 0..6 {
-        for id in ["server/c", "file/c", "custodian"] {
-            let actor = child(&a, id).await;
-            if round % 2 == 0 {
-                kill(&a, &actor).await;
-            } else {
-                a.stop_within(&actor, ExitReason::Shutdown, DEADLINE).await;
+#[test]
+fn a_cache_stays_open_however_often_its_actors_end() {
+    simulate(async |world| {
+        let [a, b] = cluster(&world, ["a", "b"]).await;
+        let there = b.open_cache("c").await.unwrap();
+        let here = a.open_cache("c").stored_in("c").await.unwrap();
+        let _other = a.open_cache("other").await.unwrap();
+        let other_server = child(&a, "server/other").await;
+        for round in 0..6 {
+            for id in ["server/c", "file/c", "custodian"] {
+                let actor = child(&a, id).await;
+                if round % 2 == 0 {
+                    kill(&a, &actor).await;
+                } else {
+                    a.stop_within(&actor, ExitReason::Shutdown, DEADLINE).await;
+                }
+                here.put("key", &round).unwrap();
+                here.saved().await.unwrap();
             }
-            here.put("key", &round).unwrap();
-            here.saved().await.unwrap();
         }
-    }
-    assert!(a.is_alive(&other_server));
-    until(DEADLINE, async || there.get("key") == Ok(Some(5))).await.unwrap();
+        assert!(a.is_alive(&other_server));
+        until(DEADLINE, async || there.get("key") == Ok(Some(5))).await.unwrap();
+    });
 }
 
 // promise: cache.durable
@@ -196,7 +202,7 @@ async fn the_last_changes_are_saved_while_the_saver_is_down() {
     supervisor.terminate_child("file/c".to_owned()).await.unwrap().unwrap();
     cache.put("key", &7_u32).unwrap();
     node.shutdown().await;
-    assert_eq!(stored("c", &file, "key").await, Some(7));
+    assert_eq!(stored(alone().await, "c", &file, "key").await, Some(7));
     assert!(matches!(cache.close().await, Err(CacheError::NotStarted(_))));
 }
 
@@ -263,77 +269,85 @@ async fn futures_that_are_ready_at_once_let_other_tasks_run() {
 
 /// Method: the peer's server is stopped, so the goodbye is still under way when the shutdown begins.
 // promise: shutdown.order
-#[tokio::test]
-async fn a_shutdown_waits_for_a_closing_that_is_under_way() {
-    let [a, b] = cluster(&MemoryNetwork::default(), ["a", "b"]).await;
-    let there = b.open_cache("c").await.unwrap();
-    let here = a.open_cache("c").await.unwrap();
-    here.confirm(Confirm::All, DEADLINE).await.unwrap();
-    let restart = stop_server(&b).await;
-    here.put("key", &1).unwrap();
-    let closing = tokio::spawn(here.clone().close());
-    refuses_writes(&here).await;
-    assert!(timeout(Duration::from_secs(1), a.shutdown()).await.is_err(), "it did not wait");
-    restart.await;
-    a.shutdown().await;
-    assert_eq!((closing.await.unwrap(), there.get("key")), (Ok(()), Ok(Some(1))));
+#[test]
+fn a_shutdown_waits_for_a_closing_that_is_under_way() {
+    simulate(async |world| {
+        let [a, b] = cluster(&world, ["a", "b"]).await;
+        let there = b.open_cache("c").await.unwrap();
+        let here = a.open_cache("c").await.unwrap();
+        here.confirm(Confirm::All, DEADLINE).await.unwrap();
+        let restart = stop_server(&b).await;
+        here.put("key", &1).unwrap();
+        let closing = world.spawn(here.clone().close());
+        refuses_writes(&here).await;
+        assert!(timeout(Duration::from_secs(1), a.shutdown()).await.is_err(), "it did not wait");
+        restart.await;
+        a.shutdown().await;
+        assert_eq!((closing.await.unwrap(), there.get("key")), (Ok(()), Ok(Some(1))));
+    });
 }
 
 /// Method: the peer's server is stopped until after the kill, so only a restarted server can hand the write over.
 // promise: shutdown.order
-#[tokio::test]
-async fn a_kill_before_or_during_a_shutdown_loses_no_write() {
+#[test]
+fn a_kill_before_or_during_a_shutdown_loses_no_write() {
     for victim in ["starlings.cache/c", "starlings.caches"] {
         for is_during in [false, true] {
-            let folder = tempfile::tempdir().unwrap();
-            let file = folder.path().join("c");
-            let [a, b] = cluster(&MemoryNetwork::default(), ["a", "b"]).await;
-            let there = b.open_cache("c").await.unwrap();
-            let here = a.open_cache("c").stored_in(&file).await.unwrap();
-            here.confirm(Confirm::All, DEADLINE).await.unwrap();
-            let restart = stop_server(&b).await;
-            here.put("key", &7_u32).unwrap();
-            if is_during {
+            simulate(async |world| {
+                let file = PathBuf::from("c");
+                let [a, b] = cluster(&world, ["a", "b"]).await;
+                let there = b.open_cache("c").await.unwrap();
+                let here = a.open_cache("c").stored_in(&file).await.unwrap();
+                here.confirm(Confirm::All, DEADLINE).await.unwrap();
+                let restart = stop_server(&b).await;
+                here.put("key", &7_u32).unwrap();
+                if is_during {
+                    assert!(poll_once(pin!(a.shutdown())).await.is_pending());
+                    refuses_writes(&here).await;
+                }
+                let victim_pid = a.whereis(victim).unwrap();
+                let ended = a.monitor(&victim_pid);
+                a.kill(&victim_pid);
                 assert!(poll_once(pin!(a.shutdown())).await.is_pending());
-                refuses_writes(&here).await;
-            }
-            let victim_pid = a.whereis(victim).unwrap();
-            let ended = a.monitor(&victim_pid);
-            a.kill(&victim_pid);
-            assert!(poll_once(pin!(a.shutdown())).await.is_pending());
-            ended.await;
-            restart.await;
-            a.shutdown().await;
-            let found = (there.get::<u32>("key"), stored("c", &file, "key").await);
-            assert_eq!(found, (Ok(Some(7)), Some(7)), "{victim}, during: {is_during}");
+                ended.await;
+                restart.await;
+                a.shutdown().await;
+                // So that neither value can come from the other node after the restart.
+                sever(&world, &a, &b);
+                let a = start(&world, "a").await;
+                let found = (there.get::<u32>("key"), stored(a, "c", &file, "key").await);
+                assert_eq!(found, (Ok(Some(7)), Some(7)), "{victim}, during: {is_during}");
+            });
         }
     }
 }
 
 /// Method: the peer's server is stopped, so the goodbye lasts until the test lets it end.
-#[tokio::test]
-async fn nothing_opens_during_the_goodbye_of_a_node() {
-    let [a, b] = cluster(&MemoryNetwork::default(), ["a", "b"]).await;
-    let _there = b.open_cache("c").await.unwrap();
-    let here = a.open_cache("c").await.unwrap();
-    here.confirm(Confirm::All, DEADLINE).await.unwrap();
-    let restart = stop_server(&b).await;
-    here.put("key", &1).unwrap();
-    assert!(poll_once(pin!(a.shutdown())).await.is_pending());
-    refuses_writes(&here).await;
-    assert!(matches!(a.open_cache("late").await, Err(CacheError::NotStarted(_))));
+#[test]
+fn nothing_opens_during_the_goodbye_of_a_node() {
+    simulate(async |world| {
+        let [a, b] = cluster(&world, ["a", "b"]).await;
+        let _there = b.open_cache("c").await.unwrap();
+        let here = a.open_cache("c").await.unwrap();
+        here.confirm(Confirm::All, DEADLINE).await.unwrap();
+        let restart = stop_server(&b).await;
+        here.put("key", &1).unwrap();
+        assert!(poll_once(pin!(a.shutdown())).await.is_pending());
+        refuses_writes(&here).await;
+        assert!(matches!(a.open_cache("late").await, Err(CacheError::NotStarted(_))));
 
-    let system = a.pid::<Supervisor>(a.system().unwrap());
-    let server = async || {
-        let children = system.which_children().await.unwrap();
-        let server = children.into_iter().find(|child| child.id == "groups/default");
-        server?.pid.filter(|pid| a.is_alive(pid))
-    };
-    kill(&a, &server().await.unwrap()).await;
-    until(DEADLINE, async || server().await.is_some()).await.unwrap();
-    assert!(a.groups().join("group", &system).is_err(), "the restart has reopened the service");
-    restart.await;
-    a.shutdown().await;
+        let system = a.pid::<Supervisor>(a.system().unwrap());
+        let server = async || {
+            let children = system.which_children().await.unwrap();
+            let server = children.into_iter().find(|child| child.id == "groups/default");
+            server?.pid.filter(|pid| a.is_alive(pid))
+        };
+        kill(&a, &server().await.unwrap()).await;
+        until(DEADLINE, async || server().await.is_some()).await.unwrap();
+        assert!(a.groups().join("group", &system).is_err(), "the restart has reopened the service");
+        restart.await;
+        a.shutdown().await;
+    });
 }
 
 // promise: cache.durable
@@ -350,7 +364,7 @@ async fn the_last_changes_are_saved_after_the_services_have_failed() {
     cache.put("key", &7_u32).unwrap();
     kill(&node, node.system().unwrap()).await;
     node.shutdown().await;
-    assert_eq!(stored("c", &file, "key").await, Some(7));
+    assert_eq!(stored(alone().await, "c", &file, "key").await, Some(7));
 }
 
 /// Puts another file in the place of a cache's file, so that its saves fail.
@@ -379,7 +393,7 @@ fn a_closing_refuses_writes_during_its_save_and_accepts_them_if_that_fails() {
         cache.put("key", &7_u32).unwrap();
         std::fs::remove_file(&file).unwrap();
         cache.close().await.unwrap();
-        assert_eq!(stored("c", &file, "key").await, Some(7));
+        assert_eq!(stored(alone().await, "c", &file, "key").await, Some(7));
     });
 }
 
@@ -388,7 +402,7 @@ fn a_closing_refuses_writes_during_its_save_and_accepts_them_if_that_fails() {
 async fn a_closing_reports_that_its_last_save_failed() {
     let folder = tempfile::tempdir().unwrap();
     let file = folder.path().join("c");
-    let [a, b] = cluster(&MemoryNetwork::default(), ["a", "b"]).await;
+    let [a, b] = network::cluster(&MemoryNetwork::default(), ["a", "b"]).await;
     let _there = b.open_cache("c").await.unwrap();
     let here = a.open_cache("c").stored_in(&file).await.unwrap();
     here.confirm(Confirm::All, DEADLINE).await.unwrap();
