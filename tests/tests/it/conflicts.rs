@@ -6,9 +6,11 @@ use std::sync::{Arc, Mutex};
 use starlings::pipe::MemoryNetwork;
 use starlings::prelude::*;
 use starlings::{Claim, Monitor, NameConflict, until};
+use starlings_testing::World;
 
-use crate::network::{connect, on_all, start};
+use crate::network::{self, connect, on_all};
 use crate::shell::DEADLINE;
+use crate::simulated::{simulate, start};
 
 const NAME: &str = "leader";
 
@@ -53,10 +55,12 @@ struct Place {
     end: Monitor,
 }
 
+async fn apart(world: &World) -> [Node; 2] {
+    [start(world, "a").await, start(world, "b").await]
+}
+
 /// Two nodes meet, each with a leader that has claimed the name in this way. Gives the winner, then the loser.
-async fn meet(claim: impl Fn(Claim) -> Claim) -> [Place; 2] {
-    let network = MemoryNetwork::default();
-    let nodes = [start(&network, "a").await, start(&network, "b").await];
+async fn meet(nodes: [Node; 2], claim: impl Fn(Claim) -> Claim) -> [Place; 2] {
     let mut places = Vec::new();
     for node in &nodes {
         let leader = node.spawn::<Leader>(format!("client of {}", node.name())).await.unwrap();
@@ -71,61 +75,72 @@ async fn meet(claim: impl Fn(Claim) -> Claim) -> [Place; 2] {
 }
 
 // promise: name.loser
-#[tokio::test(flavor = "multi_thread")]
-async fn the_loser_ends_by_default() {
-    let [winner, loser] = meet(|claim| claim).await;
-    assert_eq!(loser.end.await.reason.kind(), "NameConflict");
-    assert_eq!(winner.leader.conflicts().await, Ok(0));
+#[test]
+fn the_loser_ends_by_default() {
+    simulate(async |world| {
+        let [winner, loser] = meet(apart(&world).await, |claim| claim).await;
+        assert_eq!(loser.end.await.reason.kind(), "NameConflict");
+        assert_eq!(winner.leader.conflicts().await, Ok(0));
+    });
 }
 
 // promise: name.conflict
-#[tokio::test(flavor = "multi_thread")]
-async fn a_loser_that_is_notified_lives_on() {
-    let [winner, loser] = meet(Claim::notify).await;
-    until(DEADLINE, async || loser.leader.conflicts().await.unwrap() == 1).await.unwrap();
-    assert_eq!(winner.leader.conflicts().await, Ok(0));
-    assert_eq!(loser.leader.conflicts().await, Ok(1));
+#[test]
+fn a_loser_that_is_notified_lives_on() {
+    simulate(async |world| {
+        let [winner, loser] = meet(apart(&world).await, Claim::notify).await;
+        until(DEADLINE, async || loser.leader.conflicts().await.unwrap() == 1).await.unwrap();
+        assert_eq!(winner.leader.conflicts().await, Ok(0));
+        assert_eq!(loser.leader.conflicts().await, Ok(1));
+    });
 }
 
 // promise: name.merge
-#[tokio::test(flavor = "multi_thread")]
-async fn what_the_loser_knows_reaches_the_winner() {
-    let [winner, loser] = meet(|claim| {
-        claim.merge(async |loser: Pid<Leader>, winner: Pid<Leader>| {
-            winner.take_over(loser.clients().await.unwrap()).await.unwrap();
+#[test]
+fn what_the_loser_knows_reaches_the_winner() {
+    simulate(async |world| {
+        let [winner, loser] = meet(apart(&world).await, |claim| {
+            claim.merge(async |loser: Pid<Leader>, winner: Pid<Leader>| {
+                winner.take_over(loser.clients().await.unwrap()).await.unwrap();
+            })
         })
-    })
-    .await;
-    let clients = [&winner, &loser].map(|place| format!("client of {}", place.node.name()));
-    assert_eq!(loser.end.await.reason.kind(), "NameConflict");
-    assert_eq!(winner.leader.clients().await.unwrap(), clients);
+        .await;
+        let clients = [&winner, &loser].map(|place| format!("client of {}", place.node.name()));
+        assert_eq!(loser.end.await.reason.kind(), "NameConflict");
+        assert_eq!(winner.leader.clients().await.unwrap(), clients);
+    });
 }
 
 /// Goal: a function of the program decides, once, for the loser alone.
 // promise: name.resolve
-#[tokio::test(flavor = "multi_thread")]
-async fn the_program_may_keep_the_loser() {
-    let asked = Arc::new(Mutex::new(Vec::new()));
-    let [winner, loser] = meet(|claim| {
-        let asked = Arc::clone(&asked);
-        claim.resolve(move |loser, conflict| {
-            asked.lock().unwrap().push((loser, conflict.winner));
-            ready(false)
+#[test]
+fn the_program_may_keep_the_loser() {
+    simulate(async |world| {
+        let asked = Arc::new(Mutex::new(Vec::new()));
+        let [winner, loser] = meet(apart(&world).await, |claim| {
+            let asked = Arc::clone(&asked);
+            claim.resolve(move |loser, conflict| {
+                asked.lock().unwrap().push((loser, conflict.winner));
+                ready(false)
+            })
         })
-    })
-    .await;
-    until(DEADLINE, async || !asked.lock().unwrap().is_empty()).await.unwrap();
-    // What it decided takes no time: had the loser been ended, it would not answer again and again.
-    for _ in 0..100 {
-        assert_eq!(loser.leader.conflicts().await, Ok(0));
-    }
-    let [loser, winner] = [loser, winner].map(|place| place.leader.any().clone());
-    assert_eq!(*asked.lock().unwrap(), [(loser, winner)]);
+        .await;
+        until(DEADLINE, async || !asked.lock().unwrap().is_empty()).await.unwrap();
+        // What it decided takes no time: had the loser been ended, it would not answer again and again.
+        for _ in 0..100 {
+            assert_eq!(loser.leader.conflicts().await, Ok(0));
+        }
+        let [loser, winner] = [loser, winner].map(|place| place.leader.any().clone());
+        assert_eq!(*asked.lock().unwrap(), [(loser, winner)]);
+    });
 }
 
 // promise: name.resolve
 #[tokio::test(flavor = "multi_thread")]
 async fn a_loser_whose_function_fails_ends() {
-    let [_, loser] = meet(|claim| claim.resolve(async |_, _| panic!("no idea"))).await;
+    // Not in a world, which fails at the panic of a task that belongs to no actor.
+    let network = MemoryNetwork::default();
+    let nodes = [network::start(&network, "a").await, network::start(&network, "b").await];
+    let [_, loser] = meet(nodes, |claim| claim.resolve(async |_, _| panic!("no idea"))).await;
     assert_eq!(loser.end.await.reason.kind(), "NameConflict");
 }

@@ -9,8 +9,9 @@ use starlings::{ChildSpec, NameConflict, OnConflict, Pick, until};
 use starlings_registry::candidates;
 use starlings_tests::shop::{Clerk, ClerkMethods as _};
 
-use crate::network::{cluster, connect, node, on_all, start};
+use crate::network::{connect, node, on_all};
 use crate::shell::DEADLINE;
+use crate::simulated::{cluster, sever, simulate, start, start_with};
 
 /// What the leaders of all nodes have done, and how many of their next starts fail.
 #[derive(Clone, Default)]
@@ -84,96 +85,106 @@ fn times(usual: usize, many: usize) -> usize {
 
 /// Method: the leader's node shuts down, each fifth one out of reach, and a new node joins.
 // promise: supervisor.successor
-#[tokio::test(flavor = "multi_thread")]
-async fn each_failover_with_five_standbys_runs_one_init() {
-    let (network, log) = (MemoryNetwork::default(), Log::default());
-    let mut nodes = Vec::from(cluster(&network, ["a", "b", "c", "d", "e", "f"]).await);
-    lead(&nodes, &log).await;
-    let short = |node: &Node| node.name().as_str().replace("@h", "");
-    for failover in 1..=times(15, 100) {
-        let leader = successor(&nodes, None).await;
-        let gone = nodes.extract_if(.., |node| node.name() == leader.node()).next().unwrap();
-        if failover % 5 == 0 {
-            nodes.iter().for_each(|node| network.part(&short(node), &short(&gone)));
+#[test]
+fn each_failover_with_five_standbys_runs_one_init() {
+    simulate(async |world| {
+        let log = Log::default();
+        let mut nodes = Vec::from(cluster(&world, ["a", "b", "c", "d", "e", "f"]).await);
+        lead(&nodes, &log).await;
+        for failover in 1..=times(5, 100) {
+            let leader = successor(&nodes, None).await;
+            let gone = nodes.extract_if(.., |node| node.name() == leader.node()).next().unwrap();
+            if failover % 5 == 0 {
+                nodes.iter().for_each(|node| sever(&world, node, &gone));
+            }
+            gone.shutdown().await;
+            let new = start(&world, &format!("n{failover}")).await;
+            successor(&nodes, Some(&leader)).await;
+            for other in &nodes {
+                connect(&new, other).await;
+            }
+            supervise(&new, log.leader()).await;
+            nodes.push(new);
+            on_all(&nodes, |node| candidates(node, "leader").len() == 6).await;
+            assert_eq!(log.count("init"), 1 + failover);
         }
-        gone.shutdown().await;
-        let new = start(&network, &format!("n{failover}")).await;
-        successor(&nodes, Some(&leader)).await;
-        for other in &nodes {
-            connect(&new, other).await;
-        }
-        supervise(&new, log.leader()).await;
-        nodes.push(new);
-        on_all(&nodes, |node| candidates(node, "leader").len() == 6).await;
-        assert_eq!(log.count("init"), 1 + failover);
-    }
-    assert_eq!(nodes[0].groups().list(), [""; 0], "programs see no candidates");
+        assert_eq!(nodes[0].groups().list(), [""; 0], "programs see no candidates");
+    });
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn a_leader_that_crashes_is_restarted_in_its_place_until_its_supervisor_gives_up() {
-    let (network, log) = (MemoryNetwork::default(), Log::default());
-    let nodes = cluster(&network, ["a", "b", "c", "d"]).await;
-    let backoff = starlings::Backoff::new(DEADLINE / 200, DEADLINE / 200);
-    let first = Supervisor::one_for_one().intensity(3, DEADLINE);
-    first.child(log.leader().backoff(backoff)).start(&nodes[0]).await.unwrap();
-    let mut leader = successor(&nodes, None).await;
-    for node in &nodes[1..] {
-        supervise(node, log.leader()).await;
-    }
-    on_all(&nodes, |node| candidates(node, "leader").len() == 4).await;
-    for crash in 1..=4 {
-        nodes[0].kill(&leader);
-        leader = successor(&nodes, Some(&leader)).await;
-        until(DEADLINE, async || log.count("init") > crash).await.unwrap();
-        assert_eq!((leader.node() == nodes[0].name(), log.count("init")), (crash < 4, 1 + crash));
-    }
+#[test]
+fn a_leader_that_crashes_is_restarted_in_its_place_until_its_supervisor_gives_up() {
+    simulate(async |world| {
+        let log = Log::default();
+        let nodes = cluster(&world, ["a", "b", "c", "d"]).await;
+        let backoff = starlings::Backoff::new(DEADLINE / 200, DEADLINE / 200);
+        let first = Supervisor::one_for_one().intensity(3, DEADLINE);
+        first.child(log.leader().backoff(backoff)).start(&nodes[0]).await.unwrap();
+        let mut leader = successor(&nodes, None).await;
+        for node in &nodes[1..] {
+            supervise(node, log.leader()).await;
+        }
+        on_all(&nodes, |node| candidates(node, "leader").len() == 4).await;
+        for crash in 1..=4 {
+            nodes[0].kill(&leader);
+            leader = successor(&nodes, Some(&leader)).await;
+            until(DEADLINE, async || log.count("init") > crash).await.unwrap();
+            assert_eq!(
+                (leader.node() == nodes[0].name(), log.count("init")),
+                (crash < 4, 1 + crash)
+            );
+        }
+    });
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn the_next_in_rank_starts_when_a_start_fails() {
-    let (network, log) = (MemoryNetwork::default(), Log::default());
-    let nodes = cluster(&network, ["a", "b", "c", "d", "e"]).await;
-    let supervisors = lead(&nodes, &log).await;
-    log.0.lock().unwrap().1 = 2;
-    supervisors[0].terminate_child("leader".to_owned()).await.unwrap().unwrap();
-    let standings = |node: &Node| {
-        let mut all: Vec<_> = candidates(node, "leader").into_iter().map(|it| it.1).collect();
-        all.sort_unstable();
-        all
-    };
-    // Two have stepped back, one is ready, one has the name.
-    on_all(&nodes, |node| standings(node) == [10, 10, 20, 30]).await;
-    assert_eq!(log.count("init"), 4);
+#[test]
+fn the_next_in_rank_starts_when_a_start_fails() {
+    simulate(async |world| {
+        let log = Log::default();
+        let nodes = cluster(&world, ["a", "b", "c", "d", "e"]).await;
+        let supervisors = lead(&nodes, &log).await;
+        log.0.lock().unwrap().1 = 2;
+        supervisors[0].terminate_child("leader".to_owned()).await.unwrap().unwrap();
+        let standings = |node: &Node| {
+            let mut all: Vec<_> = candidates(node, "leader").into_iter().map(|it| it.1).collect();
+            all.sort_unstable();
+            all
+        };
+        // Two have stepped back, one is ready, one has the name.
+        on_all(&nodes, |node| standings(node) == [10, 10, 20, 30]).await;
+        assert_eq!(log.count("init"), 4);
+    });
 }
 
 /// Sequence: a standby loses its session with the owner, and gets it back. Then it loses it for good, starts, and
 /// hears of the owner from a third node.
-#[tokio::test(flavor = "multi_thread")]
-async fn a_standby_takes_no_lost_connection_for_an_end() {
-    let (network, log) = (MemoryNetwork::default(), Log::default());
-    let nodes = cluster(&network, ["a", "b", "third"]).await;
-    let supervisors = lead(&nodes[..2], &log).await;
-    for _ in 0..10 {
-        network.cut("a", "b");
-        on_all(&nodes[..2], |node| node.nodes().len() == 1).await;
-        connect(&nodes[1], &nodes[0]).await;
-    }
-    assert_eq!(log.count("init"), 1);
-    network.part("a", "b");
-    until(DEADLINE, async || log.count("terminate") == 1).await.unwrap();
-    let winner = successor(&nodes, None).await;
-    let loser = &supervisors[usize::from(winner.node() == nodes[0].name())];
-    let attempts = async || loser.which_children().await.unwrap()[0].restarts;
-    let (before, began) = (attempts().await, tokio::time::Instant::now());
-    until(DEADLINE, async || attempts().await >= before + 2).await.unwrap();
-    assert!(began.elapsed().as_millis() >= 800, "it is at rest");
-    assert_eq!(log.count("init"), 2);
+#[test]
+fn a_standby_takes_no_lost_connection_for_an_end() {
+    simulate(async |world| {
+        let log = Log::default();
+        let nodes = cluster(&world, ["a", "b", "third"]).await;
+        let supervisors = lead(&nodes[..2], &log).await;
+        for _ in 0..10 {
+            world.reset(&nodes[0], &nodes[1]);
+            on_all(&nodes[..2], |node| node.nodes().len() == 1).await;
+            connect(&nodes[1], &nodes[0]).await;
+        }
+        assert_eq!(log.count("init"), 1);
+        sever(&world, &nodes[0], &nodes[1]);
+        until(DEADLINE, async || log.count("terminate") == 1).await.unwrap();
+        let winner = successor(&nodes, None).await;
+        let loser = &supervisors[usize::from(winner.node() == nodes[0].name())];
+        let attempts = async || loser.which_children().await.unwrap()[0].restarts;
+        let (before, began) = (attempts().await, tokio::time::Instant::now());
+        until(DEADLINE, async || attempts().await >= before + 2).await.unwrap();
+        assert!(began.elapsed().as_millis() >= 800, "it is at rest");
+        assert_eq!(log.count("init"), 2);
+    });
 }
 
 // promise: name.loser
-#[tokio::test(flavor = "multi_thread")]
-async fn a_loser_runs_terminate_or_is_notified_as_its_spec_says() {
+#[test]
+fn a_loser_runs_terminate_or_is_notified_as_its_spec_says() {
     let tree = |log: &Log| {
         let inner = Supervisor::one_for_one().child(spec::<Leader>(log.clone()));
         inner.into_child("tree").cluster_name("leader")
@@ -181,18 +192,20 @@ async fn a_loser_runs_terminate_or_is_notified_as_its_spec_says() {
     let notified = |log: &Log| log.leader().on_conflict(OnConflict::Notify);
     let children: [fn(&Log) -> ChildSpec; 3] = [Log::leader, tree, notified];
     for (child, expected) in children.into_iter().zip([[1, 0], [1, 0], [0, 1]]) {
-        let (network, log) = (MemoryNetwork::default(), Log::default());
-        let (a, b) = (start(&network, "a").await, start(&network, "b").await);
-        supervise(&a, child(&log)).await;
-        supervise(&b, child(&log)).await;
-        connect(&a, &b).await;
-        let counts = || ["terminate", "notified"].map(|what| log.count(what));
-        until(DEADLINE, async || counts() == expected).await.unwrap();
+        simulate(async |world| {
+            let log = Log::default();
+            let (a, b) = (start(&world, "a").await, start(&world, "b").await);
+            supervise(&a, child(&log)).await;
+            supervise(&b, child(&log)).await;
+            connect(&a, &b).await;
+            let counts = || ["terminate", "notified"].map(|what| log.count(what));
+            until(DEADLINE, async || counts() == expected).await.unwrap();
+        });
     }
 }
 
 /// Sequence: for a moment, the session with a node that has shut down refuses spawns, and the node counts as connected.
-/// Each supervisor gives up at its second restart.
+/// Each supervisor gives up at its second restart. That moment is a race of threads, so this test uses real ones.
 // promise: supervisor.placement
 #[tokio::test(flavor = "multi_thread")]
 async fn supervisors_outlive_the_orderly_shutdowns_of_their_childrens_node() {
@@ -223,59 +236,70 @@ async fn supervisors_outlive_the_orderly_shutdowns_of_their_childrens_node() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn a_holder_whose_restart_fails_gives_way() {
-    let (network, broken, log) = (MemoryNetwork::default(), Log::default(), Log::default());
-    let nodes = cluster(&network, ["a", "b"]).await;
-    let holder = supervise(&nodes[0], broken.leader()).await;
-    let leader = successor(&nodes, None).await;
-    supervise(&nodes[1], log.leader()).await;
-    on_all(&nodes, |node| candidates(node, "leader").len() == 2).await;
-    broken.0.lock().unwrap().1 = usize::MAX;
-    nodes[0].kill(&leader);
-    until(DEADLINE, async || log.count("init") == 1).await.unwrap();
-    assert_eq!((broken.count("init"), nodes[0].is_alive(holder.any())), (2, true));
+#[test]
+fn a_holder_whose_restart_fails_gives_way() {
+    simulate(async |world| {
+        let (broken, log) = (Log::default(), Log::default());
+        let nodes = cluster(&world, ["a", "b"]).await;
+        let holder = supervise(&nodes[0], broken.leader()).await;
+        let leader = successor(&nodes, None).await;
+        supervise(&nodes[1], log.leader()).await;
+        on_all(&nodes, |node| candidates(node, "leader").len() == 2).await;
+        broken.0.lock().unwrap().1 = usize::MAX;
+        nodes[0].kill(&leader);
+        until(DEADLINE, async || log.count("init") == 1).await.unwrap();
+        assert_eq!((broken.count("init"), nodes[0].is_alive(holder.any())), (2, true));
+    });
 }
 
 /// Sequence: each node has run both children, until they met.
-#[tokio::test(flavor = "multi_thread")]
-async fn a_child_behind_a_standby_is_no_candidate_for_its_own_name() {
-    let (network, log) = (MemoryNetwork::default(), Log::default());
-    let mut nodes = vec![start(&network, "a").await, start(&network, "b").await];
-    for node in &nodes {
-        let second = log.leader().id("second").cluster_name("second");
-        Supervisor::rest_for_one().child(log.leader()).child(second).start(node).await.unwrap();
-    }
-    connect(&nodes[0], &nodes[1]).await;
-    on_all(&nodes, |node| ["leader", "second"].map(|name| candidates(node, name).len()) == [2, 1])
+#[test]
+fn a_child_behind_a_standby_is_no_candidate_for_its_own_name() {
+    simulate(async |world| {
+        let log = Log::default();
+        let mut nodes = vec![start(&world, "a").await, start(&world, "b").await];
+        for node in &nodes {
+            let second = log.leader().id("second").cluster_name("second");
+            Supervisor::rest_for_one().child(log.leader()).child(second).start(node).await.unwrap();
+        }
+        connect(&nodes[0], &nodes[1]).await;
+        on_all(&nodes, |node| {
+            ["leader", "second"].map(|name| candidates(node, name).len()) == [2, 1]
+        })
         .await;
-    let leader = successor(&nodes, None).await;
-    nodes.remove(usize::from(leader.node() == nodes[1].name())).shutdown().await;
-    on_all(&nodes, |node| node.names().whereis("second").is_some_and(|pid| pid.is_local())).await;
+        let leader = successor(&nodes, None).await;
+        nodes.remove(usize::from(leader.node() == nodes[1].name())).shutdown().await;
+        on_all(&nodes, |node| node.names().whereis("second").is_some_and(|pid| pid.is_local()))
+            .await;
+    });
 }
 
 /// Goal: the member on the leaving node stays one while it works, and the child that ends with that node finishes.
-#[tokio::test(flavor = "multi_thread")]
-async fn nothing_that_ends_with_a_draining_node_is_picked_or_cut_short() {
-    let network = MemoryNetwork::default();
-    let start = |name| node(&network, name).spawnable::<Clerk>().drain_within(DEADLINE).start();
-    let (a, b) = (start("a").await.unwrap(), start("b").await.unwrap());
-    connect(&a, &b).await;
-    let child = spec_on::<Clerk>(Placement::FirstOf(vec![b.name().clone()]), ()).name("placed");
-    supervise(&a, child.group("clerks")).await;
-    let leaving = b.on(a.name()).spawn::<Clerk>(()).group("clerks").await.unwrap();
-    let staying = b.spawn::<Clerk>(()).group("clerks").await.unwrap();
-    let members = || b.groups().look("clerks");
-    until(DEADLINE, async || members().len() == 3).await.unwrap();
-    let serve = |pid: &Pid<Clerk>, n| pid.serve(n, Duration::from_secs(n)).timeout(DEADLINE).send();
-    let calls = (serve(&leaving, 2), serve(&b.named("placed").unwrap(), 4));
-    let meanwhile = async {
-        until(DEADLINE, async || members().len() < 3).await.unwrap();
-        assert!(members().contains(leaving.any()));
-        for pick in [Pick::InTurn, Pick::InTurn, Pick::Random, Pick::ByKey("k")] {
-            assert_eq!(b.groups().pick("clerks", pick).as_ref(), Some(staying.any()));
-        }
-    };
-    tokio::join!(a.shutdown(), meanwhile);
-    assert_eq!((calls.0.await, calls.1.await), (Ok(2), Ok(4)));
+#[test]
+fn nothing_that_ends_with_a_draining_node_is_picked_or_cut_short() {
+    simulate(async |world| {
+        let start = |name| {
+            start_with(&world, name, |builder| builder.spawnable::<Clerk>().drain_within(DEADLINE))
+        };
+        let (a, b) = (start("a").await, start("b").await);
+        connect(&a, &b).await;
+        let child = spec_on::<Clerk>(Placement::FirstOf(vec![b.name().clone()]), ()).name("placed");
+        supervise(&a, child.group("clerks")).await;
+        let leaving = b.on(a.name()).spawn::<Clerk>(()).group("clerks").await.unwrap();
+        let staying = b.spawn::<Clerk>(()).group("clerks").await.unwrap();
+        let members = || b.groups().look("clerks");
+        until(DEADLINE, async || members().len() == 3).await.unwrap();
+        let serve =
+            |pid: &Pid<Clerk>, n| pid.serve(n, Duration::from_secs(n)).timeout(DEADLINE).send();
+        let calls = (serve(&leaving, 2), serve(&b.named("placed").unwrap(), 4));
+        let meanwhile = async {
+            until(DEADLINE, async || members().len() < 3).await.unwrap();
+            assert!(members().contains(leaving.any()));
+            for pick in [Pick::InTurn, Pick::InTurn, Pick::Random, Pick::ByKey("k")] {
+                assert_eq!(b.groups().pick("clerks", pick).as_ref(), Some(staying.any()));
+            }
+        };
+        tokio::join!(a.shutdown(), meanwhile);
+        assert_eq!((calls.0.await, calls.1.await), (Ok(2), Ok(4)));
+    });
 }

@@ -10,8 +10,9 @@ use starlings::{
 };
 use tokio::sync::oneshot;
 
-use crate::network::{cluster, connect, on_all};
+use crate::network::{self, connect, on_all};
 use crate::shell::DEADLINE;
+use crate::simulated::{cluster, sever, simulate};
 
 const GROUP: &str = "workers";
 
@@ -123,138 +124,149 @@ fn members(node: &Node) -> BTreeSet<(String, AnyPid)> {
 }
 
 // promise: group.metadata
-#[tokio::test(flavor = "multi_thread")]
-async fn a_member_has_the_metadata_of_its_last_join_on_all_nodes() {
-    let network = MemoryNetwork::default();
-    let nodes = cluster(&network, ["a", "b"]).await;
-    let [a, b] = &nodes;
-    let worker = a.spawn::<Worker>(()).await.unwrap();
-    for text in ["slow", "quick"] {
-        let metadata = Metadata::new(text.as_bytes()).unwrap();
-        a.groups().join_with(GROUP, &worker, metadata.clone()).unwrap();
-        on_all(&nodes, |node| {
-            node.groups().look(GROUP).metadata(worker.any()).as_ref() == Some(&metadata)
-        })
-        .await;
-    }
-    assert_eq!(b.groups().look(GROUP).len(), 1);
-    let refused = b.groups().join(GROUP, &worker);
-    assert_eq!(refused, Err(GroupError::NotLocal.into()), "it joins on its own node");
+#[test]
+fn a_member_has_the_metadata_of_its_last_join_on_all_nodes() {
+    simulate(async |world| {
+        let nodes = cluster(&world, ["a", "b"]).await;
+        let [a, b] = &nodes;
+        let worker = a.spawn::<Worker>(()).await.unwrap();
+        for text in ["slow", "quick"] {
+            let metadata = Metadata::new(text.as_bytes()).unwrap();
+            a.groups().join_with(GROUP, &worker, metadata.clone()).unwrap();
+            on_all(&nodes, |node| {
+                node.groups().look(GROUP).metadata(worker.any()).as_ref() == Some(&metadata)
+            })
+            .await;
+        }
+        assert_eq!(b.groups().look(GROUP).len(), 1);
+        let refused = b.groups().join(GROUP, &worker);
+        assert_eq!(refused, Err(GroupError::NotLocal.into()), "it joins on its own node");
+    });
 }
 
 /// Goal: whoever spreads work by keys sends the same key to the same member, from every node, and loses only what a
 /// lost member had.
 // promise: group.pick
-#[tokio::test(flavor = "multi_thread")]
-async fn a_key_leads_to_the_same_member_while_that_lives() {
-    const KEYS: usize = 600;
-    let network = MemoryNetwork::default();
-    let nodes = cluster(&network, ["a", "b", "c"]).await;
-    let mut all = Vec::new();
-    for node in &nodes {
-        all.extend(workers(node, 2).await);
-    }
-    on_all(&nodes, has(6)).await;
-    let places = |node: &Node| -> BTreeMap<String, AnyPid> {
-        let keys = (0..KEYS).map(|n| format!("key {n}"));
-        keys.map(|key| (key.clone(), node.groups().pick(GROUP, Pick::ByKey(&key)).unwrap()))
-            .collect()
-    };
-    let before = places(&nodes[0]);
-    assert!(nodes.iter().all(|node| places(node) == before));
-    for worker in &all {
-        let keys = before.values().filter(|pid| *pid == worker.any()).count();
-        assert!(keys > KEYS / 12, "a member has {keys} keys");
-    }
+#[test]
+fn a_key_leads_to_the_same_member_while_that_lives() {
+    simulate(async |world| {
+        const KEYS: usize = 600;
+        let nodes = cluster(&world, ["a", "b", "c"]).await;
+        let mut all = Vec::new();
+        for node in &nodes {
+            all.extend(workers(node, 2).await);
+        }
+        on_all(&nodes, has(6)).await;
+        let places = |node: &Node| -> BTreeMap<String, AnyPid> {
+            let keys = (0..KEYS).map(|n| format!("key {n}"));
+            keys.map(|key| (key.clone(), node.groups().pick(GROUP, Pick::ByKey(&key)).unwrap()))
+                .collect()
+        };
+        let before = places(&nodes[0]);
+        assert!(nodes.iter().all(|node| places(node) == before));
+        for worker in &all {
+            let keys = before.values().filter(|pid| *pid == worker.any()).count();
+            assert!(keys > KEYS / 12, "a member has {keys} keys");
+        }
 
-    let lost = all[3].any();
-    nodes[0].kill(lost);
-    on_all(&nodes, has(5)).await;
-    let after = places(&nodes[1]);
-    assert!(nodes.iter().all(|node| places(node) == after));
-    for (key, pid) in &before {
-        assert_eq!(after[key] == *pid, pid != lost, "{key}");
-    }
+        let lost = all[3].any();
+        nodes[0].kill(lost);
+        on_all(&nodes, has(5)).await;
+        let after = places(&nodes[1]);
+        assert!(nodes.iter().all(|node| places(node) == after));
+        for (key, pid) in &before {
+            assert_eq!(after[key] == *pid, pid != lost, "{key}");
+        }
+    });
 }
 
 // promise: group.pick
-#[tokio::test(flavor = "multi_thread")]
-async fn members_are_picked_in_turn_at_random_or_nearby() {
-    let network = MemoryNetwork::default();
-    let nodes = cluster(&network, ["a", "b", "c"]).await;
-    let [a, b, c] = &nodes;
-    let all = [workers(a, 2).await, workers(b, 3).await].concat();
-    on_all(&nodes, has(5)).await;
-    let pick = |node: &Node, pick| node.groups().pick_as::<Worker>(GROUP, pick).unwrap();
-    let picks = |node: &Node, how, count| {
-        (0..count).map(|_| pick(node, how)).map(|pid| pid.any().clone()).collect::<BTreeSet<_>>()
-    };
-    assert_eq!(picks(a, Pick::InTurn, 5).len(), 5);
-    assert_eq!(picks(a, Pick::Random, 1000).len(), 5);
-    assert_eq!(
-        picks(a, Pick::Nearest, 1000),
-        all[..2].iter().map(|pid| pid.any().clone()).collect()
-    );
-    assert_eq!(picks(c, Pick::Nearest, 1000).len(), 5, "none is near");
-    assert_eq!(c.groups().pick("nobody", Pick::Random), None);
-    assert!(pick(c, Pick::ByKey("key")).works_on().await.is_ok());
+#[test]
+fn members_are_picked_in_turn_at_random_or_nearby() {
+    simulate(async |world| {
+        let nodes = cluster(&world, ["a", "b", "c"]).await;
+        let [a, b, c] = &nodes;
+        let all = [workers(a, 2).await, workers(b, 3).await].concat();
+        on_all(&nodes, has(5)).await;
+        let pick = |node: &Node, pick| node.groups().pick_as::<Worker>(GROUP, pick).unwrap();
+        let picks = |node: &Node, how, count| {
+            (0..count)
+                .map(|_| pick(node, how))
+                .map(|pid| pid.any().clone())
+                .collect::<BTreeSet<_>>()
+        };
+        assert_eq!(picks(a, Pick::InTurn, 5).len(), 5);
+        assert_eq!(picks(a, Pick::Random, 1000).len(), 5);
+        assert_eq!(
+            picks(a, Pick::Nearest, 1000),
+            all[..2].iter().map(|pid| pid.any().clone()).collect()
+        );
+        assert_eq!(picks(c, Pick::Nearest, 1000).len(), 5, "none is near");
+        assert_eq!(c.groups().pick("nobody", Pick::Random), None);
+        assert!(pick(c, Pick::ByKey("key")).works_on().await.is_ok());
+    });
 }
 
 /// Goal: a member that fails does not hide the answers of the others.
 // promise: group.call
-#[tokio::test(flavor = "multi_thread")]
-async fn a_call_to_a_group_gives_one_answer_or_error_for_each_member() {
-    let network = MemoryNetwork::default();
-    let nodes = cluster(&network, ["a", "b"]).await;
-    let all = [workers(&nodes[0], 1).await, workers(&nodes[1], 2).await].concat();
-    on_all(&nodes, has(3)).await;
-    // It ends before the call reaches it, and after the members were looked up.
-    let call = |pid: &Pid<Worker>| {
-        if *pid == all[2] {
-            pid.fail().unwrap();
-        }
-        pid.works_on()
-    };
-    let answers = nodes[0].groups().call_all(GROUP, call).await;
-    let [(first, a), (second, b), (third, failed)] = &answers[..] else { panic!("{answers:?}") };
-    assert_eq!([first, second, third], [&all[0], &all[1], &all[2]]);
-    assert_eq!((a, b), (&Ok("a@h".to_owned()), &Ok("b@h".to_owned())));
-    let is_ended = matches!(failed, Err(CallError::Down(_) | CallError::NoProc));
-    assert!(is_ended, "{failed:?}");
+#[test]
+fn a_call_to_a_group_gives_one_answer_or_error_for_each_member() {
+    simulate(async |world| {
+        let nodes = cluster(&world, ["a", "b"]).await;
+        let all = [workers(&nodes[0], 1).await, workers(&nodes[1], 2).await].concat();
+        on_all(&nodes, has(3)).await;
+        // It ends before the call reaches it, and after the members were looked up.
+        let call = |pid: &Pid<Worker>| {
+            if *pid == all[2] {
+                pid.fail().unwrap();
+            }
+            pid.works_on()
+        };
+        let answers = nodes[0].groups().call_all(GROUP, call).await;
+        let [(first, a), (second, b), (third, failed)] = &answers[..] else {
+            panic!("{answers:?}")
+        };
+        assert_eq!([first, second, third], [&all[0], &all[1], &all[2]]);
+        assert_eq!((a, b), (&Ok("a@h".to_owned()), &Ok("b@h".to_owned())));
+        let is_ended = matches!(failed, Err(CallError::Down(_) | CallError::NoProc));
+        assert!(is_ended, "{failed:?}");
+    });
 }
 
 // promise: group.cast
-#[tokio::test(flavor = "multi_thread")]
-async fn a_cast_to_a_group_reaches_each_member_once() {
-    let network = MemoryNetwork::default();
-    let nodes = cluster(&network, ["a", "b", "c"]).await;
-    let all = [workers(&nodes[1], 3).await, workers(&nodes[2], 1).await].concat();
-    on_all(&nodes, has(4)).await;
-    for round in 1..=10 {
-        let sent = nodes[0].groups().cast_all::<Worker>(GROUP, &WorkerMessage::Work {});
-        assert_eq!(sent, Ok(2), "one message for each node");
-        for worker in &all {
-            until(DEADLINE, async || worker.done().await == Ok(round)).await.unwrap();
+#[test]
+fn a_cast_to_a_group_reaches_each_member_once() {
+    simulate(async |world| {
+        let nodes = cluster(&world, ["a", "b", "c"]).await;
+        let all = [workers(&nodes[1], 3).await, workers(&nodes[2], 1).await].concat();
+        on_all(&nodes, has(4)).await;
+        for round in 1..=10 {
+            let sent = nodes[0].groups().cast_all::<Worker>(GROUP, &WorkerMessage::Work {});
+            assert_eq!(sent, Ok(2), "one message for each node");
+            for worker in &all {
+                until(DEADLINE, async || worker.done().await == Ok(round)).await.unwrap();
+            }
         }
-    }
+    });
 }
 
 /// Goal: a monitor of a scope knows all members of all groups, by its snapshot and the events after it.
 // promise: group.monitor
-#[tokio::test(flavor = "multi_thread")]
-async fn a_monitor_of_a_scope_follows_all_groups() {
-    let network = MemoryNetwork::default();
-    let nodes = cluster(&network, ["a", "b"]).await;
-    let [a, b] = &nodes;
-    workers(a, 1).await;
-    let observer = b.spawn::<Observer>(None).await.unwrap();
-    let agrees = async || observer.seen().await.unwrap() == (members(b), 0);
-    let worker = a.spawn::<Worker>(()).group("another").await.unwrap();
-    until(DEADLINE, async || members(b).len() == 2 && agrees().await).await.unwrap();
-    a.kill(&worker);
-    until(DEADLINE, async || members(b).len() == 1 && agrees().await).await.unwrap();
-    network.part("a", "b");
-    until(DEADLINE, async || members(b).is_empty() && agrees().await).await.unwrap();
+#[test]
+fn a_monitor_of_a_scope_follows_all_groups() {
+    simulate(async |world| {
+        let nodes = cluster(&world, ["a", "b"]).await;
+        let [a, b] = &nodes;
+        workers(a, 1).await;
+        let observer = b.spawn::<Observer>(None).await.unwrap();
+        let agrees = async || observer.seen().await.unwrap() == (members(b), 0);
+        let worker = a.spawn::<Worker>(()).group("another").await.unwrap();
+        until(DEADLINE, async || members(b).len() == 2 && agrees().await).await.unwrap();
+        a.kill(&worker);
+        until(DEADLINE, async || members(b).len() == 1 && agrees().await).await.unwrap();
+        sever(&world, a, b);
+        until(DEADLINE, async || members(b).is_empty() && agrees().await).await.unwrap();
+    });
 }
 
 /// Goal: an observer that is too slow costs bounded memory, and knows what holds once it reads again.
@@ -265,7 +277,7 @@ async fn an_observer_that_did_not_keep_up_gets_the_members_instead() {
     /// More than 64 Ki, which a mailbox takes beyond its capacity.
     const CHANGES: usize = 80_000;
     let network = MemoryNetwork::default();
-    let [a, b] = cluster(&network, ["a", "b"]).await;
+    let [a, b] = network::cluster(&network, ["a", "b"]).await;
     let observer = a.spawn::<Observer>(Some(GROUP.to_owned())).await.unwrap();
     let (release, released) = oneshot::channel();
     a.notify(observer.any(), Busy(released));
@@ -286,68 +298,71 @@ async fn an_observer_that_did_not_keep_up_gets_the_members_instead() {
 /// Goal: a node takes part in a scope exactly while it runs it.
 /// Sequence: its supervisor stops the server of the scope; a member ends; the server is started again.
 // promise: group.scope
-#[tokio::test(flavor = "multi_thread")]
-async fn a_scope_that_is_stopped_leaves_and_comes_back_with_its_living_members() {
-    const SCOPE: &str = "jobs";
-    let network = MemoryNetwork::default();
-    let nodes = cluster(&network, ["a", "b"]).await;
-    let [a, b] = &nodes;
-    let worker = a.spawn::<Worker>(()).await.unwrap();
-    let refused = a.groups_in(SCOPE).join(GROUP, &worker);
-    assert_eq!(refused, Err(GroupsError::NoScope(SCOPE.to_owned())));
+#[test]
+fn a_scope_that_is_stopped_leaves_and_comes_back_with_its_living_members() {
+    simulate(async |world| {
+        const SCOPE: &str = "jobs";
+        let nodes = cluster(&world, ["a", "b"]).await;
+        let [a, b] = &nodes;
+        let worker = a.spawn::<Worker>(()).await.unwrap();
+        let refused = a.groups_in(SCOPE).join(GROUP, &worker);
+        assert_eq!(refused, Err(GroupsError::NoScope(SCOPE.to_owned())));
 
-    let mut supervisors = Vec::new();
-    for node in &nodes {
-        let scope = Supervisor::one_for_one().child(Groups::child(SCOPE));
-        supervisors.push(scope.start(node).await.unwrap());
-    }
-    let [living, ended] = [worker, a.spawn::<Worker>(()).await.unwrap()];
-    a.groups_in(SCOPE).join_all(GROUP, &[&living, &ended], Metadata::EMPTY).unwrap();
-    let seen = |count| move || async move { b.groups_in(SCOPE).look(GROUP).len() == count };
-    until(DEADLINE, seen(2)).await.unwrap();
+        let mut supervisors = Vec::new();
+        for node in &nodes {
+            let scope = Supervisor::one_for_one().child(Groups::child(SCOPE));
+            supervisors.push(scope.start(node).await.unwrap());
+        }
+        let [living, ended] = [worker, a.spawn::<Worker>(()).await.unwrap()];
+        a.groups_in(SCOPE).join_all(GROUP, &[&living, &ended], Metadata::EMPTY).unwrap();
+        let seen = |count| move || async move { b.groups_in(SCOPE).look(GROUP).len() == count };
+        until(DEADLINE, seen(2)).await.unwrap();
 
-    let id = format!("groups/{SCOPE}");
-    supervisors[0].terminate_child(id.clone()).await.unwrap().unwrap();
-    until(DEADLINE, seen(0)).await.unwrap();
-    let refused = a.groups_in(SCOPE).join(GROUP, &living);
-    assert_eq!(refused, Err(GroupsError::NoScope(SCOPE.to_owned())));
-    a.kill(&ended);
-    until(DEADLINE, async || !a.is_alive(ended.any())).await.unwrap();
+        let id = format!("groups/{SCOPE}");
+        supervisors[0].terminate_child(id.clone()).await.unwrap().unwrap();
+        until(DEADLINE, seen(0)).await.unwrap();
+        let refused = a.groups_in(SCOPE).join(GROUP, &living);
+        assert_eq!(refused, Err(GroupsError::NoScope(SCOPE.to_owned())));
+        a.kill(&ended);
+        until(DEADLINE, async || !a.is_alive(ended.any())).await.unwrap();
 
-    supervisors[0].restart_child(id).await.unwrap().unwrap();
-    until(DEADLINE, seen(1)).await.unwrap();
-    assert_eq!(b.groups_in(SCOPE).members(GROUP)[..], [living.any().clone()]);
-    assert_eq!(b.nodes().len(), 1, "the nodes stay connected");
+        supervisors[0].restart_child(id).await.unwrap().unwrap();
+        until(DEADLINE, seen(1)).await.unwrap();
+        assert_eq!(b.groups_in(SCOPE).members(GROUP)[..], [living.any().clone()]);
+        assert_eq!(b.nodes().len(), 1, "the nodes stay connected");
+    });
 }
 
 /// Goal: what both sides of a partition did to a group holds after it.
 // promise: group.agree
-#[tokio::test(flavor = "multi_thread")]
-async fn joins_and_leaves_on_both_sides_of_a_partition_are_merged() {
-    let network = MemoryNetwork::default();
-    let nodes = cluster(&network, ["a", "b", "c"]).await;
-    let mut stay = BTreeSet::new();
-    let mut leave = Vec::new();
-    for node in &nodes {
-        let workers = workers(node, 2).await;
-        stay.insert(workers[0].any().clone());
-        leave.push(workers[1].clone());
-    }
-    on_all(&nodes, has(6)).await;
-    for (one, other) in [("a", "b"), ("b", "c"), ("a", "c")] {
-        network.part(one, other);
-    }
-    on_all(&nodes, has(2)).await;
-    for (node, worker) in nodes.iter().zip(&leave) {
-        node.groups().leave(GROUP, worker).unwrap();
-        stay.insert(workers(node, 1).await[0].any().clone());
-    }
-    for (one, other) in [(0, 1), (1, 2), (0, 2)] {
-        let [one, other] = [&nodes[one], &nodes[other]];
-        network.heal(&one.name().as_str()[..1], &other.name().as_str()[..1]);
-        connect(one, other).await;
-    }
-    let is_merged =
-        |node: &Node| node.groups().members(GROUP).iter().cloned().collect::<BTreeSet<_>>() == stay;
-    on_all(&nodes, is_merged).await;
+#[test]
+fn joins_and_leaves_on_both_sides_of_a_partition_are_merged() {
+    simulate(async |world| {
+        let nodes = cluster(&world, ["a", "b", "c"]).await;
+        let mut stay = BTreeSet::new();
+        let mut leave = Vec::new();
+        for node in &nodes {
+            let workers = workers(node, 2).await;
+            stay.insert(workers[0].any().clone());
+            leave.push(workers[1].clone());
+        }
+        on_all(&nodes, has(6)).await;
+        let pairs = [(0, 1), (1, 2), (0, 2)].map(|(one, other)| (&nodes[one], &nodes[other]));
+        for (one, other) in pairs {
+            sever(&world, one, other);
+        }
+        on_all(&nodes, has(2)).await;
+        for (node, worker) in nodes.iter().zip(&leave) {
+            node.groups().leave(GROUP, worker).unwrap();
+            stay.insert(workers(node, 1).await[0].any().clone());
+        }
+        world.heal();
+        for (one, other) in pairs {
+            connect(one, other).await;
+        }
+        let is_merged = |node: &Node| {
+            node.groups().members(GROUP).iter().cloned().collect::<BTreeSet<_>>() == stay
+        };
+        on_all(&nodes, is_merged).await;
+    });
 }

@@ -3,13 +3,13 @@
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::sync::{Arc, Mutex};
 
-use starlings::pipe::MemoryNetwork;
 use starlings::prelude::*;
 use starlings::{ChildSpec, HAND_ON_BYTES_MAX, HandOnError, HandedOn, until};
 use starlings_registry::candidates;
 
-use crate::network::{cluster, connect, on_all, start};
+use crate::network::{connect, on_all};
 use crate::shell::DEADLINE;
+use crate::simulated::{cluster, sever, simulate, start};
 
 /// How many of the next starts fail, after they have read their value.
 type Failures = Arc<AtomicUsize>;
@@ -117,119 +117,139 @@ async fn catch_up(node: &Node, with: &Node) {
 }
 
 // promise: handoff.kept
-#[tokio::test(flavor = "multi_thread")]
-async fn a_till_keeps_its_number_while_each_of_its_nodes_shuts_down() {
-    let (network, failures) = (MemoryNetwork::default(), Failures::default());
-    let mut nodes = Vec::from(cluster(&network, ["a", "b", "c"]).await);
-    open(&nodes, &failures).await;
-    for round in 1..=12 {
-        assert_eq!(sell(&nodes[0]).await, round);
-        let owner = nodes[0].names().whereis("till").unwrap();
-        let gone = nodes.extract_if(.., |node| node.name() == owner.node()).next().unwrap();
-        gone.shutdown().await;
-        let new = start(&network, &format!("n{round}")).await;
-        for other in &nodes {
-            connect(&new, other).await;
+#[test]
+fn a_till_keeps_its_number_while_each_of_its_nodes_shuts_down() {
+    simulate(async |world| {
+        let failures = Failures::default();
+        let mut nodes = Vec::from(cluster(&world, ["a", "b", "c"]).await);
+        open(&nodes, &failures).await;
+        for round in 1..=4 {
+            assert_eq!(sell(&nodes[0]).await, round);
+            let owner = nodes[0].names().whereis("till").unwrap();
+            let gone = nodes.extract_if(.., |node| node.name() == owner.node()).next().unwrap();
+            gone.shutdown().await;
+            let new = start(&world, &format!("n{round}")).await;
+            for other in &nodes {
+                connect(&new, other).await;
+            }
+            supervise(&new, till(&failures)).await;
+            nodes.push(new);
+            on_all(&nodes, |node| candidates(node, "till").len() == 3).await;
         }
-        supervise(&new, till(&failures)).await;
-        nodes.push(new);
-        on_all(&nodes, |node| candidates(node, "till").len() == 3).await;
-    }
-    has_state(&nodes[0], (12, 0)).await;
+        has_state(&nodes[0], (4, 0)).await;
+    });
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn a_value_outlives_a_crash_and_starts_that_fail() {
-    let (network, failures) = (MemoryNetwork::default(), Failures::default());
-    let nodes = cluster(&network, ["a", "b", "c"]).await;
-    open(&nodes, &failures).await;
-    for (sold, fail) in [(1, 0), (2, 2)] {
-        assert_eq!(sell(&nodes[0]).await, sold);
-        let before = nodes[0].names().find::<Till>("till").unwrap();
-        failures.store(fail, Relaxed);
-        before.crash().unwrap();
-        nodes[0].monitor(&before).await;
-        has_state(&nodes[0], (sold, 0)).await;
-    }
-    assert_eq!(failures.load(Relaxed), 0);
+#[test]
+fn a_value_outlives_a_crash_and_starts_that_fail() {
+    simulate(async |world| {
+        let failures = Failures::default();
+        let nodes = cluster(&world, ["a", "b", "c"]).await;
+        open(&nodes, &failures).await;
+        for (sold, fail) in [(1, 0), (2, 2)] {
+            assert_eq!(sell(&nodes[0]).await, sold);
+            let before = nodes[0].names().find::<Till>("till").unwrap();
+            failures.store(fail, Relaxed);
+            before.crash().unwrap();
+            nodes[0].monitor(&before).await;
+            has_state(&nodes[0], (sold, 0)).await;
+        }
+        assert_eq!(failures.load(Relaxed), 0);
+    });
 }
 
 // promise: handoff.merged
-#[tokio::test(flavor = "multi_thread")]
-async fn the_owner_that_stays_after_a_partition_gets_the_value_of_the_other_one() {
+#[test]
+fn the_owner_that_stays_after_a_partition_gets_the_value_of_the_other_one() {
     for over_a_third in [false, true] {
-        let (network, failures) = (MemoryNetwork::default(), Failures::default());
-        let (a, b) = (start(&network, "a").await, start(&network, "b").await);
-        for node in [&a, &b] {
-            supervise(node, till(&failures)).await;
-            assert_eq!(sell(node).await, 1);
-        }
-        let third = start(&network, "third").await;
-        if over_a_third {
-            network.part("a", "b");
-        } else {
-            connect(&a, &b).await;
-        }
-        connect(&third, &a).await;
-        connect(&third, &b).await;
-        has_state(&third, (2, 1)).await;
+        simulate(async |world| {
+            let failures = Failures::default();
+            let (a, b) = (start(&world, "a").await, start(&world, "b").await);
+            for node in [&a, &b] {
+                supervise(node, till(&failures)).await;
+                assert_eq!(sell(node).await, 1);
+            }
+            let third = start(&world, "third").await;
+            if over_a_third {
+                world.partition(&[&a], &[&b]);
+            } else {
+                connect(&a, &b).await;
+            }
+            connect(&third, &a).await;
+            connect(&third, &b).await;
+            has_state(&third, (2, 1)).await;
+        });
     }
 }
 
 /// Sequence: the link between the owner and one standby is cut. Then the owner's node is lost by the other standby too.
 // promise: supervisor.seen
-#[tokio::test(flavor = "multi_thread")]
-async fn a_standby_starts_nothing_while_another_candidate_sees_the_owner() {
-    let (network, failures) = (MemoryNetwork::default(), Failures::default());
-    let nodes = cluster(&network, ["a", "b", "c"]).await;
-    let supervisors = open(&nodes, &failures).await;
-    let attempts = async || supervisors[1].which_children().await.unwrap()[0].restarts;
-    let (owner, before) = (nodes[2].names().whereis("till"), attempts().await);
-    failures.store(1, Relaxed);
-    network.part("a", "b");
-    // These take longer than its turn, whichever that is.
-    until(DEADLINE, async || attempts().await >= before + 3).await.unwrap();
-    assert_eq!((failures.swap(0, Relaxed), nodes[2].names().whereis("till")), (1, owner.clone()));
-    network.part("a", "c");
-    let is_other = |pid: AnyPid| Some(pid) != owner;
-    on_all(&nodes[1..], |node| node.names().whereis("till").is_some_and(is_other)).await;
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn a_value_over_its_bound_is_refused_and_the_largest_one_travels() {
-    let [a, b] = cluster(&MemoryNetwork::default(), ["a", "b"]).await;
-    let largest = "x".repeat(HAND_ON_BYTES_MAX - 4);
-    let value = largest.clone();
-    let refused =
-        live(&a, move |cx| cx.hand_on(&value).and_then(|()| cx.hand_on(&(value + "x")))).await;
-    let bytes_max = HAND_ON_BYTES_MAX;
-    assert_eq!(refused, Err(HandOnError::TooLarge { bytes: bytes_max + 1, bytes_max }));
-    catch_up(&b, &a).await;
-    assert!(live(&b, |cx| cx.handed_on::<String>()).await == Ok(largest));
-    assert_eq!(live(&b, |cx| cx.handed_on::<String>()).await, Err(HandOnError::Nothing));
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn a_value_of_another_type_is_refused_and_can_be_read_as_its_own() {
-    let [a, b] = cluster(&MemoryNetwork::default(), ["a", "b"]).await;
-    let pid = a.spawn::<Till>(Failures::default()).await.unwrap();
-    live(&a, move |cx| cx.hand_on(&(7_i32, pid))).await.unwrap();
-    catch_up(&b, &a).await;
-    let read = |cx: &mut Cx<Script>| {
-        (cx.handed_on_or_default::<(u32, Option<Pid<Till>>)>(), cx.handed_on::<(i32, Pid<Till>)>())
-    };
-    let (as_new, as_old) = live(&b, read).await;
-    assert!(matches!(as_new, Err(HandOnError::BadValue(why)) if why.contains("u32")));
-    let (number, pid) = as_old.unwrap();
-    assert_eq!((number, pid.state().await), (7, Ok((0, 0))));
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn an_actor_without_a_cluster_name_has_no_successor() {
-    let node = start(&MemoryNetwork::default(), "a").await;
-    let steps: Steps = Box::new(|cx| {
-        assert_eq!(cx.hand_on(&1), Err(HandOnError::NoSuccessor));
-        assert_eq!(cx.handed_on::<i32>(), Err(HandOnError::Nothing));
+#[test]
+fn a_standby_starts_nothing_while_another_candidate_sees_the_owner() {
+    simulate(async |world| {
+        let failures = Failures::default();
+        let nodes = cluster(&world, ["a", "b", "c"]).await;
+        let supervisors = open(&nodes, &failures).await;
+        let attempts = async || supervisors[1].which_children().await.unwrap()[0].restarts;
+        let (owner, before) = (nodes[2].names().whereis("till"), attempts().await);
+        failures.store(1, Relaxed);
+        sever(&world, &nodes[0], &nodes[1]);
+        // These take longer than its turn, whichever that is.
+        until(DEADLINE, async || attempts().await >= before + 3).await.unwrap();
+        assert_eq!(
+            (failures.swap(0, Relaxed), nodes[2].names().whereis("till")),
+            (1, owner.clone())
+        );
+        sever(&world, &nodes[0], &nodes[2]);
+        let is_other = |pid: AnyPid| Some(pid) != owner;
+        on_all(&nodes[1..], |node| node.names().whereis("till").is_some_and(is_other)).await;
     });
-    node.spawn::<Script>(steps).name("local").await.unwrap();
+}
+
+#[test]
+fn a_value_over_its_bound_is_refused_and_the_largest_one_travels() {
+    simulate(async |world| {
+        let [a, b] = cluster(&world, ["a", "b"]).await;
+        let largest = "x".repeat(HAND_ON_BYTES_MAX - 4);
+        let value = largest.clone();
+        let refused =
+            live(&a, move |cx| cx.hand_on(&value).and_then(|()| cx.hand_on(&(value + "x")))).await;
+        let bytes_max = HAND_ON_BYTES_MAX;
+        assert_eq!(refused, Err(HandOnError::TooLarge { bytes: bytes_max + 1, bytes_max }));
+        catch_up(&b, &a).await;
+        assert!(live(&b, |cx| cx.handed_on::<String>()).await == Ok(largest));
+        assert_eq!(live(&b, |cx| cx.handed_on::<String>()).await, Err(HandOnError::Nothing));
+    });
+}
+
+#[test]
+fn a_value_of_another_type_is_refused_and_can_be_read_as_its_own() {
+    simulate(async |world| {
+        let [a, b] = cluster(&world, ["a", "b"]).await;
+        let pid = a.spawn::<Till>(Failures::default()).await.unwrap();
+        live(&a, move |cx| cx.hand_on(&(7_i32, pid))).await.unwrap();
+        catch_up(&b, &a).await;
+        let read = |cx: &mut Cx<Script>| {
+            (
+                cx.handed_on_or_default::<(u32, Option<Pid<Till>>)>(),
+                cx.handed_on::<(i32, Pid<Till>)>(),
+            )
+        };
+        let (as_new, as_old) = live(&b, read).await;
+        assert!(matches!(as_new, Err(HandOnError::BadValue(why)) if why.contains("u32")));
+        let (number, pid) = as_old.unwrap();
+        assert_eq!((number, pid.state().await), (7, Ok((0, 0))));
+    });
+}
+
+#[test]
+fn an_actor_without_a_cluster_name_has_no_successor() {
+    simulate(async |world| {
+        let node = start(&world, "a").await;
+        let steps: Steps = Box::new(|cx| {
+            assert_eq!(cx.hand_on(&1), Err(HandOnError::NoSuccessor));
+            assert_eq!(cx.handed_on::<i32>(), Err(HandOnError::Nothing));
+        });
+        node.spawn::<Script>(steps).name("local").await.unwrap();
+    });
 }

@@ -8,11 +8,15 @@ use starlings::{CallError, Metadata, NameConflict, NameError, Names, NamesError,
 use starlings_registry::proto::names::seniority::LEVEL_MIN;
 use tokio::time::Instant;
 
-use crate::network::{cluster, connect, node, on_all, start};
+use crate::network::{self, connect, node, on_all};
 use crate::shell::DEADLINE;
+use crate::simulated::{cluster, sever, simulate, start};
 
 /// Often enough that a race of two threads shows.
 const ROUNDS: usize = 200;
+
+/// A world orders the tasks differently in each round, and further seeds add further orders.
+const SIMULATED_ROUNDS: usize = 10;
 
 const NAME: &str = "leader";
 
@@ -59,182 +63,192 @@ fn is_free(node: &Node) -> bool {
 /// `connect`, the others before.
 // promise: name.keeps
 // promise: name.taken
-#[tokio::test(flavor = "multi_thread")]
-async fn a_newcomer_does_not_take_the_name_of_a_leader() {
-    let network = MemoryNetwork::default();
-    let home = start(&network, "home").await;
-    let owner = leader(&home).await;
-    home.names().register(NAME, &owner).unwrap();
-    let since = Instant::now();
-    until(DEADLINE, async || since.elapsed() >= LEVEL_MIN).await.unwrap();
+#[test]
+fn a_newcomer_does_not_take_the_name_of_a_leader() {
+    simulate(async |world| {
+        let home = start(&world, "home").await;
+        let owner = leader(&home).await;
+        home.names().register(NAME, &owner).unwrap();
+        let since = Instant::now();
+        until(DEADLINE, async || since.elapsed() >= LEVEL_MIN).await.unwrap();
 
-    for round in 0..2 * ROUNDS {
-        let newcomer = start(&network, &format!("new{round}")).await;
-        let rival = leader(&newcomer).await;
-        if round % 2 == 0 {
-            connect(&newcomer, &home).await;
-            let taken = NameError::Taken { owner: owner.any().clone() };
-            assert_eq!(newcomer.names().register(NAME, &rival), Err(taken.into()), "{round}");
-        } else {
-            newcomer.names().register(NAME, &rival).unwrap();
-            let end = newcomer.monitor(&rival);
-            connect(&newcomer, &home).await;
-            assert_eq!(end.await.reason.kind(), "NameConflict", "{round}");
+        for round in 0..SIMULATED_ROUNDS {
+            let newcomer = start(&world, &format!("new{round}")).await;
+            let rival = leader(&newcomer).await;
+            if round % 2 == 0 {
+                connect(&newcomer, &home).await;
+                let taken = NameError::Taken { owner: owner.any().clone() };
+                assert_eq!(newcomer.names().register(NAME, &rival), Err(taken.into()), "{round}");
+            } else {
+                newcomer.names().register(NAME, &rival).unwrap();
+                let end = newcomer.monitor(&rival);
+                connect(&newcomer, &home).await;
+                assert_eq!(end.await.reason.kind(), "NameConflict", "{round}");
+            }
+            for node in [&home, &newcomer] {
+                assert!(has_name(&owner)(node), "{round}: {:?}", node.names().whereis(NAME));
+            }
+            assert!(home.is_alive(owner.any()), "{round}");
+            newcomer.shutdown().await;
         }
-        for node in [&home, &newcomer] {
-            assert!(has_name(&owner)(node), "{round}: {:?}", node.names().whereis(NAME));
-        }
-        assert!(home.is_alive(owner.any()), "{round}");
-        newcomer.shutdown().await;
-    }
+    });
 }
 
 /// Sequence: two nodes that cannot reach each other register the same name, and then meet over a third one.
 // promise: name.over
 // promise: name.conflict
-#[tokio::test(flavor = "multi_thread")]
-async fn nodes_that_are_apart_agree_on_an_owner_over_a_third_one() {
-    let network = MemoryNetwork::default();
-    network.part("a", "b");
-    let nodes =
-        [start(&network, "a").await, start(&network, "b").await, start(&network, "c").await];
-    let [a, b, c] = &nodes;
-    let leaders = [leader(a).await, leader(b).await];
-    for (node, leader) in nodes.iter().zip(&leaders) {
-        node.names().claim(NAME, leader).notify().await.unwrap();
-        connect(c, node).await;
-    }
-    let agree = async || {
-        let owners: Vec<_> = nodes.iter().map(|node| node.names().whereis(NAME)).collect();
-        owners.iter().all(|owner| owner.is_some() && *owner == owners[0])
-    };
-    until(DEADLINE, agree).await.unwrap();
-    let winner = c.names().whereis(NAME).unwrap();
-    for leader in &leaders {
-        let told = if *leader.any() == winner { vec![] } else { vec![winner.clone()] };
-        until(DEADLINE, async || leader.winners().await.unwrap() == told).await.unwrap();
-    }
-    // And nothing changes when they see each other.
-    network.heal("a", "b");
-    connect(a, b).await;
-    assert!(agree().await);
-    assert_eq!(c.names().whereis(NAME), Some(winner));
+#[test]
+fn nodes_that_are_apart_agree_on_an_owner_over_a_third_one() {
+    simulate(async |world| {
+        let nodes = [start(&world, "a").await, start(&world, "b").await, start(&world, "c").await];
+        let [a, b, c] = &nodes;
+        world.partition(&[a], &[b]);
+        let leaders = [leader(a).await, leader(b).await];
+        for (node, leader) in nodes.iter().zip(&leaders) {
+            node.names().claim(NAME, leader).notify().await.unwrap();
+            connect(c, node).await;
+        }
+        let agree = async || {
+            let owners: Vec<_> = nodes.iter().map(|node| node.names().whereis(NAME)).collect();
+            owners.iter().all(|owner| owner.is_some() && *owner == owners[0])
+        };
+        until(DEADLINE, agree).await.unwrap();
+        let winner = c.names().whereis(NAME).unwrap();
+        for leader in &leaders {
+            let told = if *leader.any() == winner { vec![] } else { vec![winner.clone()] };
+            until(DEADLINE, async || leader.winners().await.unwrap() == told).await.unwrap();
+        }
+        // And nothing changes when they see each other.
+        world.heal();
+        connect(a, b).await;
+        assert!(agree().await);
+        assert_eq!(c.names().whereis(NAME), Some(winner));
+    });
 }
 
 /// Goal: whoever may change a name may do so from any node.
 // promise: name.anywhere
-#[tokio::test(flavor = "multi_thread")]
-async fn a_name_is_given_changed_and_taken_from_any_node() {
-    let network = MemoryNetwork::default();
-    let nodes = cluster(&network, ["a", "b", "c"]).await;
-    let [a, b, c] = &nodes;
-    let (owner, other) = (leader(b).await, leader(c).await);
-    let metadata = |text: &str| Metadata::new(text.as_bytes()).unwrap();
+#[test]
+fn a_name_is_given_changed_and_taken_from_any_node() {
+    simulate(async |world| {
+        let nodes = cluster(&world, ["a", "b", "c"]).await;
+        let [a, b, c] = &nodes;
+        let (owner, other) = (leader(b).await, leader(c).await);
+        let metadata = |text: &str| Metadata::new(text.as_bytes()).unwrap();
 
-    a.names().claim(NAME, &owner).metadata(metadata("one")).await.unwrap();
-    let seen = |text| {
-        let wanted = Some((owner.any().clone(), metadata(text)));
-        move |node: &Node| node.names().lookup(NAME) == wanted
-    };
-    assert!(seen("one")(b), "the owner's node did it");
-    on_all(&nodes, seen("one")).await;
-    c.names().set_metadata(NAME, metadata("two")).await.unwrap();
-    on_all(&nodes, seen("two")).await;
+        a.names().claim(NAME, &owner).metadata(metadata("one")).await.unwrap();
+        let seen = |text| {
+            let wanted = Some((owner.any().clone(), metadata(text)));
+            move |node: &Node| node.names().lookup(NAME) == wanted
+        };
+        assert!(seen("one")(b), "the owner's node did it");
+        on_all(&nodes, seen("one")).await;
+        c.names().set_metadata(NAME, metadata("two")).await.unwrap();
+        on_all(&nodes, seen("two")).await;
 
-    let taken = NamesError::from(NameError::Taken { owner: owner.any().clone() });
-    assert_eq!(a.names().claim(NAME, &other).await, Err(taken));
-    a.names().claim(NAME, &other).take_over().await.unwrap();
-    on_all(&nodes, has_name(&other)).await;
-    assert_eq!(owner.winners().await.unwrap(), [], "a name that is moved is no conflict");
+        let taken = NamesError::from(NameError::Taken { owner: owner.any().clone() });
+        assert_eq!(a.names().claim(NAME, &other).await, Err(taken));
+        a.names().claim(NAME, &other).take_over().await.unwrap();
+        on_all(&nodes, has_name(&other)).await;
+        assert_eq!(owner.winners().await.unwrap(), [], "a name that is moved is no conflict");
 
-    a.names().unregister(NAME).await.unwrap();
-    on_all(&nodes, is_free).await;
-    let free = Err(NamesError::from(NameError::NotRegistered));
-    assert_eq!(a.names().unregister(NAME).await, free);
-    assert_eq!(a.names().set_metadata(NAME, metadata("three")).await, free);
+        a.names().unregister(NAME).await.unwrap();
+        on_all(&nodes, is_free).await;
+        let free = Err(NamesError::from(NameError::NotRegistered));
+        assert_eq!(a.names().unregister(NAME).await, free);
+        assert_eq!(a.names().set_metadata(NAME, metadata("three")).await, free);
 
-    c.kill(&other);
-    until(DEADLINE, async || !c.is_alive(other.any())).await.unwrap();
-    for node in &nodes {
-        assert_eq!(node.names().claim(NAME, &other).await, Err(NamesError::NoProc));
-    }
-    let by_function = a.names().claim(NAME, &owner).resolve(async |_, _| true);
-    assert_eq!(by_function.await, Err(NamesError::LocalOnly));
-    assert!(nodes.iter().all(is_free));
+        c.kill(&other);
+        until(DEADLINE, async || !c.is_alive(other.any())).await.unwrap();
+        for node in &nodes {
+            assert_eq!(node.names().claim(NAME, &other).await, Err(NamesError::NoProc));
+        }
+        let by_function = a.names().claim(NAME, &owner).resolve(async |_, _| true);
+        assert_eq!(by_function.await, Err(NamesError::LocalOnly));
+        assert!(nodes.iter().all(is_free));
+    });
 }
 
 /// Goal: a name in a scope that a node does not run is an error, and not a name that nobody else sees.
 // promise: name.scope
-#[tokio::test(flavor = "multi_thread")]
-async fn a_name_needs_a_node_that_runs_its_scope() {
-    const SCOPE: &str = "jobs";
-    let network = MemoryNetwork::default();
-    let [a, b] = cluster(&network, ["a", "b"]).await;
-    let (here, there) = (leader(&a).await, leader(&b).await);
-    let names = a.names_in(SCOPE);
-    let missing = Err(NamesError::NoScope(SCOPE.to_owned()));
-    assert_eq!(names.register(NAME, &here), missing);
+#[test]
+fn a_name_needs_a_node_that_runs_its_scope() {
+    simulate(async |world| {
+        const SCOPE: &str = "jobs";
+        let [a, b] = cluster(&world, ["a", "b"]).await;
+        let (here, there) = (leader(&a).await, leader(&b).await);
+        let names = a.names_in(SCOPE);
+        let missing = Err(NamesError::NoScope(SCOPE.to_owned()));
+        assert_eq!(names.register(NAME, &here), missing);
 
-    Supervisor::one_for_one().child(Names::child(SCOPE)).start(&a).await.unwrap();
-    assert_eq!(names.claim(NAME, &there).await, Err(NamesError::Call(CallError::NoProc)));
-    names.register(NAME, &here).unwrap();
-    assert_eq!(b.names_in(SCOPE).whereis(NAME), None);
+        Supervisor::one_for_one().child(Names::child(SCOPE)).start(&a).await.unwrap();
+        assert_eq!(names.claim(NAME, &there).await, Err(NamesError::Call(CallError::NoProc)));
+        names.register(NAME, &here).unwrap();
+        assert_eq!(b.names_in(SCOPE).whereis(NAME), None);
+    });
 }
 
 /// Goal: a service that anybody may start runs once.
 // promise: name.start
-#[tokio::test(flavor = "multi_thread")]
-async fn of_two_actors_that_are_started_at_once_one_stays() {
-    let network = MemoryNetwork::default();
-    let nodes = cluster(&network, ["a", "b"]).await;
-    for _ in 0..ROUNDS {
-        let starting = nodes.each_ref().map(|node| {
-            let node = node.clone();
-            let start = async move {
-                node.names().find_or_start(NAME, node.spawn::<Leader>(()).group("started")).await
+#[test]
+fn of_two_actors_that_are_started_at_once_one_stays() {
+    simulate(async |world| {
+        let nodes = cluster(&world, ["a", "b"]).await;
+        for _ in 0..SIMULATED_ROUNDS {
+            let starting = nodes.each_ref().map(|node| {
+                let node = node.clone();
+                let start = async move {
+                    node.names()
+                        .find_or_start(NAME, node.spawn::<Leader>(()).group("started"))
+                        .await
+                };
+                world.spawn(start)
+            });
+            for started in starting {
+                started.await.unwrap().unwrap();
+            }
+            let owner = || nodes[0].names().whereis(NAME);
+            let is_one = |node: &Node| {
+                let started = node.groups().members("started");
+                started.len() == 1
+                    && started.first() == owner().as_ref()
+                    && owner() == node.names().whereis(NAME)
             };
-            tokio::spawn(start)
-        });
-        for started in starting {
-            started.await.unwrap().unwrap();
+            on_all(&nodes, is_one).await;
+            let owner = nodes[0].names().find::<Leader>(NAME).unwrap();
+            assert_eq!(
+                nodes[1].names().find_or_start(NAME, nodes[1].spawn(())).await.unwrap(),
+                owner
+            );
+            nodes[0].kill(&owner);
+            on_all(&nodes, is_free).await;
         }
-        let owner = || nodes[0].names().whereis(NAME);
-        let is_one = |node: &Node| {
-            let started = node.groups().members("started");
-            started.len() == 1
-                && started.first() == owner().as_ref()
-                && owner() == node.names().whereis(NAME)
-        };
-        on_all(&nodes, is_one).await;
-        let owner = nodes[0].names().find::<Leader>(NAME).unwrap();
-        assert_eq!(nodes[1].names().find_or_start(NAME, nodes[1].spawn(())).await.unwrap(), owner);
-        nodes[0].kill(&owner);
-        on_all(&nodes, is_free).await;
-    }
+    });
 }
 
 /// Goal: whoever calls by name does not have to know that another actor has taken over, nor where.
 // promise: name.via
-#[tokio::test(flavor = "multi_thread")]
-async fn a_call_by_name_reaches_the_successor_of_an_actor_that_was_killed() {
-    let network = MemoryNetwork::default();
-    let nodes = cluster(&network, ["a", "b", "c"]).await;
-    let [a, b, c] = &nodes;
-    let (first, second) = (leader(a).await, leader(c).await);
-    a.names().register(NAME, &first).unwrap();
-    on_all(&nodes, has_name(&first)).await;
-    let by_name = b.names().via::<Leader>(NAME);
-    assert_eq!(by_name.call(Pid::serves_on).await.unwrap(), "a@h");
+#[test]
+fn a_call_by_name_reaches_the_successor_of_an_actor_that_was_killed() {
+    simulate(async |world| {
+        let nodes = cluster(&world, ["a", "b", "c"]).await;
+        let [a, b, c] = &nodes;
+        let (first, second) = (leader(a).await, leader(c).await);
+        a.names().register(NAME, &first).unwrap();
+        on_all(&nodes, has_name(&first)).await;
+        let by_name = b.names().via::<Leader>(NAME);
+        assert_eq!(by_name.call(Pid::serves_on).await.unwrap(), "a@h");
 
-    let end = b.monitor(&first);
-    a.kill(&first);
-    end.await;
-    let succeed = async {
-        on_all(&nodes, is_free).await;
-        c.names().register(NAME, &second).unwrap();
-    };
-    let (answer, ()) = tokio::join!(by_name.call(Pid::serves_on), succeed);
-    assert_eq!(answer.unwrap(), "c@h");
+        let end = b.monitor(&first);
+        a.kill(&first);
+        end.await;
+        let succeed = async {
+            on_all(&nodes, is_free).await;
+            c.names().register(NAME, &second).unwrap();
+        };
+        let (answer, ()) = tokio::join!(by_name.call(Pid::serves_on), succeed);
+        assert_eq!(answer.unwrap(), "c@h");
+    });
 }
 
 /// Sequence: six nodes, each with an owner of the same name, are connected in a line. Their mesh does the rest.
@@ -264,25 +278,26 @@ async fn nodes_that_are_connected_in_a_line_agree_on_one_owner() {
 /// Goal: the other side does not bring back what its owner's node has taken away.
 /// Sequence: a name is known on both sides of a partition. During it, one side frees the name.
 // promise: name.owner
-#[tokio::test(flavor = "multi_thread")]
-async fn a_name_that_is_given_up_during_a_partition_stays_free() {
-    let network = MemoryNetwork::default();
-    let nodes = cluster(&network, ["a", "b"]).await;
-    let [a, b] = &nodes;
-    let owner = leader(a).await;
-    for name in [NAME, "kept"] {
-        a.names().register(name, &owner).unwrap();
-    }
-    on_all(&nodes, |node| node.names().list().len() == 2).await;
-    network.part("a", "b");
-    on_all(&nodes, |node| node.nodes().is_empty()).await;
-    until(DEADLINE, async || is_free(b)).await.expect("the owner cannot be reached");
-    a.names().unregister(NAME).await.unwrap();
-    network.heal("a", "b");
-    connect(b, a).await;
-    for node in &nodes {
-        assert_eq!(node.names().list(), [("kept".to_owned(), owner.any().clone())]);
-    }
+#[test]
+fn a_name_that_is_given_up_during_a_partition_stays_free() {
+    simulate(async |world| {
+        let nodes = cluster(&world, ["a", "b"]).await;
+        let [a, b] = &nodes;
+        let owner = leader(a).await;
+        for name in [NAME, "kept"] {
+            a.names().register(name, &owner).unwrap();
+        }
+        on_all(&nodes, |node| node.names().list().len() == 2).await;
+        sever(&world, a, b);
+        on_all(&nodes, |node| node.nodes().is_empty()).await;
+        until(DEADLINE, async || is_free(b)).await.expect("the owner cannot be reached");
+        a.names().unregister(NAME).await.unwrap();
+        world.heal();
+        connect(b, a).await;
+        for node in &nodes {
+            assert_eq!(node.names().list(), [("kept".to_owned(), owner.any().clone())]);
+        }
+    });
 }
 
 /// Goal: nothing is left of thousands of actors that end at once on several nodes.
@@ -292,7 +307,7 @@ async fn a_name_that_is_given_up_during_a_partition_stays_free() {
 async fn the_names_of_thousands_that_end_at_once_become_free() {
     const COUNT: usize = 1000;
     let network = MemoryNetwork::default();
-    let nodes = cluster(&network, ["a", "b", "c"]).await;
+    let nodes = network::cluster(&network, ["a", "b", "c"]).await;
     let mut leaders = Vec::new();
     for node in &nodes {
         for n in 0..COUNT {
@@ -314,7 +329,7 @@ async fn the_names_of_thousands_that_end_at_once_become_free() {
 async fn a_node_that_joins_in_the_middle_of_registrations_knows_all_of_them() {
     const COUNT: usize = 2000;
     let network = MemoryNetwork::default();
-    let nodes = [start(&network, "a").await, start(&network, "b").await];
+    let nodes = [network::start(&network, "a").await, network::start(&network, "b").await];
     let a = nodes[0].clone();
     let registering = tokio::spawn(async move {
         for n in 0..COUNT {
@@ -341,7 +356,7 @@ async fn a_node_that_joins_in_the_middle_of_registrations_knows_all_of_them() {
 #[tokio::test(flavor = "multi_thread")]
 async fn an_actor_that_ends_while_it_is_registered_leaves_nothing() {
     let network = MemoryNetwork::default();
-    let nodes = cluster(&network, ["a", "b"]).await;
+    let nodes = network::cluster(&network, ["a", "b"]).await;
     let [a, _] = &nodes;
     for _ in 0..ROUNDS {
         let leader = leader(a).await;

@@ -1,11 +1,12 @@
 //! A supervised actor that runs once in the cluster, and elsewhere when it has ended.
 
-use starlings::pipe::MemoryNetwork;
 use starlings::prelude::*;
 use starlings::until;
+use starlings_testing::World;
 
-use crate::network::{cluster, start};
+use crate::network::connect;
 use crate::shell::DEADLINE;
+use crate::simulated::{cluster, simulate, start};
 
 struct Leader;
 
@@ -18,8 +19,8 @@ impl Leader {
 }
 
 /// A node with a leader, whose supervisor gives up at the first restart that counts.
-async fn lead(network: &MemoryNetwork, name: &str) -> (Node, Pid<Supervisor>) {
-    let node = start(network, name).await;
+async fn lead(world: &World, name: &str) -> (Node, Pid<Supervisor>) {
+    let node = start(world, name).await;
     let once = Supervisor::one_for_one().intensity(0, DEADLINE);
     let supervisor = once.child(spec::<Leader>(())).start(&node).await.unwrap();
     (node, supervisor)
@@ -29,25 +30,27 @@ async fn lead(network: &MemoryNetwork, name: &str) -> (Node, Pid<Supervisor>) {
 /// it is started again. Then the winner ends.
 // promise: name.loser
 // promise: supervisor.standby
-#[tokio::test(flavor = "multi_thread")]
-async fn a_leader_that_lost_its_name_leads_when_the_winner_is_gone() {
-    let network = MemoryNetwork::default();
-    let (one, two) = (lead(&network, "a").await, lead(&network, "b").await);
-    let end = |node: &Node| node.monitor(&node.names().whereis("leader").unwrap());
-    let (end_of_one, end_of_two) = (end(&one.0), end(&two.0));
-    one.0.connect(two.0.name(), Some("memory:b")).await.unwrap();
-    let (down, winner, loser) = tokio::select! {
-        down = end_of_one => (down, two, one),
-        down = end_of_two => (down, one, two),
-    };
-    assert_eq!(down.reason.kind(), "NameConflict");
+#[test]
+fn a_leader_that_lost_its_name_leads_when_the_winner_is_gone() {
+    simulate(async |world| {
+        let (one, two) = (lead(&world, "a").await, lead(&world, "b").await);
+        let end = |node: &Node| node.monitor(&node.names().whereis("leader").unwrap());
+        let (end_of_one, end_of_two) = (end(&one.0), end(&two.0));
+        connect(&one.0, &two.0).await;
+        let (down, winner, loser) = tokio::select! {
+            biased;
+            down = end_of_one => (down, two, one),
+            down = end_of_two => (down, one, two),
+        };
+        assert_eq!(down.reason.kind(), "NameConflict");
 
-    let child = async || loser.1.which_children().await.unwrap().remove(0);
-    until(DEADLINE, async || child().await.restarts >= 2).await.unwrap();
-    assert_eq!(child().await.pid, None);
-    winner.0.kill(&winner.1);
-    until(DEADLINE, async || child().await.pid.is_some()).await.unwrap();
-    assert_eq!(child().await.pid, loser.0.names().whereis("leader"));
+        let child = async || loser.1.which_children().await.unwrap().remove(0);
+        until(DEADLINE, async || child().await.restarts >= 2).await.unwrap();
+        assert_eq!(child().await.pid, None);
+        winner.0.kill(&winner.1);
+        until(DEADLINE, async || child().await.pid.is_some()).await.unwrap();
+        assert_eq!(child().await.pid, loser.0.names().whereis("leader"));
+    });
 }
 
 struct Singleton;
@@ -61,24 +64,30 @@ impl Singleton {
 
 /// Goal: each node has the same child, one of them runs, and it is followed as soon as it ends.
 // promise: supervisor.standby
-#[tokio::test(flavor = "multi_thread")]
-async fn child_with_a_cluster_name_runs_once_and_moves_when_its_node_ends() {
-    let network = MemoryNetwork::default();
-    let [observer, a, b, c] = cluster(&network, ["observer", "a", "b", "c"]).await;
-    let mut nodes = vec![a, b, c];
-    for node in &nodes {
-        let child = spec::<Singleton>(()).cluster_name("singleton");
-        Supervisor::one_for_one().intensity(0, DEADLINE).child(child).start(node).await.unwrap();
-    }
-    let owner = || observer.names().whereis("singleton");
-    let mut lives = Vec::new();
-    while !nodes.is_empty() {
-        let is_next = async || owner().is_some_and(|pid| !lives.contains(&pid));
-        until(DEADLINE, is_next).await.unwrap();
-        let pid = owner().unwrap();
-        let its_node = nodes.extract_if(.., |node| node.name() == pid.node()).next();
-        its_node.unwrap().shutdown().await;
-        lives.push(pid);
-    }
-    assert_eq!(lives.len(), 3);
+#[test]
+fn child_with_a_cluster_name_runs_once_and_moves_when_its_node_ends() {
+    simulate(async |world| {
+        let [observer, a, b, c] = cluster(&world, ["observer", "a", "b", "c"]).await;
+        let mut nodes = vec![a, b, c];
+        for node in &nodes {
+            let child = spec::<Singleton>(()).cluster_name("singleton");
+            Supervisor::one_for_one()
+                .intensity(0, DEADLINE)
+                .child(child)
+                .start(node)
+                .await
+                .unwrap();
+        }
+        let owner = || observer.names().whereis("singleton");
+        let mut lives = Vec::new();
+        while !nodes.is_empty() {
+            let is_next = async || owner().is_some_and(|pid| !lives.contains(&pid));
+            until(DEADLINE, is_next).await.unwrap();
+            let pid = owner().unwrap();
+            let its_node = nodes.extract_if(.., |node| node.name() == pid.node()).next();
+            its_node.unwrap().shutdown().await;
+            lives.push(pid);
+        }
+        assert_eq!(lives.len(), 3);
+    });
 }
