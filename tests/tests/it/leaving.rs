@@ -4,16 +4,17 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use starlings::pipe::MemoryNetwork;
 use starlings::prelude::*;
 use starlings::until;
 use starlings_replication::proto::batch::{Batch, Need};
 use starlings_replication::proto::{Input, Machine, Output};
 use starlings_replication::{Driver, Effects, Service, child};
 use starlings_runtime::NodeInstance;
+use starlings_testing::World;
 
-use crate::network::{cluster, on_all};
+use crate::network::on_all;
 use crate::shell::DEADLINE;
+use crate::simulated::{cluster, simulate};
 
 const GUESTS: &str = "test.guests";
 
@@ -78,8 +79,8 @@ impl Effects<Guests> for Quiet {
 type Running = Arc<Driver<Guests, Quiet>>;
 
 /// Two connected nodes that run the service, each under a supervisor with this local name.
-async fn pair(supervisor: &str, is_silent: bool) -> ([Node; 2], [Running; 2]) {
-    let nodes = cluster(&MemoryNetwork::default(), ["a", "b"]).await;
+async fn pair(world: &World, supervisor: &str, is_silent: bool) -> ([Node; 2], [Running; 2]) {
+    let nodes = cluster(world, ["a", "b"]).await;
     let mut all = Vec::new();
     for node in &nodes {
         let guests = Guests { is_silent, ..Guests::default() };
@@ -104,43 +105,49 @@ async fn are_met(guests: &[Running; 2]) {
 /// Sequence: the program's actors end, then the services say goodbye, then the sessions end. The service stands where
 /// caches do: its server ends after the sessions.
 // promise: shutdown.order
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_node_that_shuts_down_has_its_services_say_goodbye() {
-    let ([a, b], [_, there]) = pair("starlings.caches", false).await;
-    a.shutdown().await;
-    let has_gone = |_: &Node| there.read(|guests| guests.saw.contains(&"down"));
-    on_all(std::slice::from_ref(&b), has_gone).await;
-    assert_eq!(there.read(|guests| guests.saw.clone()), ["goodbye", "down"]);
-    b.shutdown().await;
+#[test]
+fn a_node_that_shuts_down_has_its_services_say_goodbye() {
+    simulate(async |world| {
+        let ([a, b], [_, there]) = pair(&world, "starlings.caches", false).await;
+        a.shutdown().await;
+        let has_gone = |_: &Node| there.read(|guests| guests.saw.contains(&"down"));
+        on_all(std::slice::from_ref(&b), has_gone).await;
+        assert_eq!(there.read(|guests| guests.saw.clone()), ["goodbye", "down"]);
+        b.shutdown().await;
+    });
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_service_that_is_closed_says_goodbye() {
-    let ([a, b], guests) = pair("starlings.caches", false).await;
-    let [here, there] = &guests;
-    let supervisor = a.pid::<Supervisor>(&a.whereis("starlings.caches").unwrap());
-    supervisor.terminate_child("guests".to_owned()).await.unwrap().unwrap();
-    assert!(here.read(Machine::has_left) && here.check_open().is_err());
-    let has_gone = |_: &Node| there.read(|guests| guests.saw.contains(&"down"));
-    on_all(std::slice::from_ref(&b), has_gone).await;
-    assert_eq!(there.read(|guests| guests.saw.clone()), ["goodbye", "down"]);
-    assert_eq!(b.nodes(), [a.name().clone()], "the session stands");
-    // It comes back, and leaves again.
-    supervisor.restart_child("guests".to_owned()).await.unwrap().unwrap();
-    are_met(&guests).await;
-    a.shutdown().await;
-    on_all(std::slice::from_ref(&b), |_| there.read(|guests| guests.saw.len() == 4)).await;
-    assert_eq!(there.read(|guests| guests.saw.clone()), ["goodbye", "down", "goodbye", "down"]);
-    b.shutdown().await;
+#[test]
+fn a_service_that_is_closed_says_goodbye() {
+    simulate(async |world| {
+        let ([a, b], guests) = pair(&world, "starlings.caches", false).await;
+        let [here, there] = &guests;
+        let supervisor = a.pid::<Supervisor>(&a.whereis("starlings.caches").unwrap());
+        supervisor.terminate_child("guests".to_owned()).await.unwrap().unwrap();
+        assert!(here.read(Machine::has_left) && here.check_open().is_err());
+        let has_gone = |_: &Node| there.read(|guests| guests.saw.contains(&"down"));
+        on_all(std::slice::from_ref(&b), has_gone).await;
+        assert_eq!(there.read(|guests| guests.saw.clone()), ["goodbye", "down"]);
+        assert_eq!(b.nodes(), [a.name().clone()], "the session stands");
+        // It comes back, and leaves again.
+        supervisor.restart_child("guests".to_owned()).await.unwrap().unwrap();
+        are_met(&guests).await;
+        a.shutdown().await;
+        on_all(std::slice::from_ref(&b), |_| there.read(|guests| guests.saw.len() == 4)).await;
+        assert_eq!(there.read(|guests| guests.saw.clone()), ["goodbye", "down", "goodbye", "down"]);
+        b.shutdown().await;
+    });
 }
 
 /// Goal: a peer that does not answer holds up a shutdown for a moment only, and the service still closes.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_silent_peer_does_not_hold_up_a_shutdown() {
-    let ([a, b], [here, there]) = pair("starlings.caches", true).await;
-    let shutdown = tokio::time::timeout(Duration::from_secs(4), a.shutdown());
-    shutdown.await.expect("the services have a second");
-    assert!(here.check_open().is_err());
-    on_all(std::slice::from_ref(&b), |_| there.read(|guests| guests.saw.len() == 2)).await;
-    b.shutdown().await;
+#[test]
+fn a_silent_peer_does_not_hold_up_a_shutdown() {
+    simulate(async |world| {
+        let ([a, b], [here, there]) = pair(&world, "starlings.caches", true).await;
+        let shutdown = tokio::time::timeout(Duration::from_secs(4), a.shutdown());
+        shutdown.await.expect("the services have a second");
+        assert!(here.check_open().is_err());
+        on_all(std::slice::from_ref(&b), |_| there.read(|guests| guests.saw.len() == 2)).await;
+        b.shutdown().await;
+    });
 }
