@@ -7,7 +7,7 @@ use starlings::tables::TableRows;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 
-use crate::group::{add, alone, assert_fails, numbers};
+use crate::common::{add, alone, assert_fails, numbers};
 
 async fn all_works_at_once() {
     let node = alone().await;

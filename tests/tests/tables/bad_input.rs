@@ -1,39 +1,46 @@
 //! What a program may get wrong: a typed error names the cause, and nothing is lost.
 
-use starlings::StartNodeError;
+use starlings::pipe::MemoryNetwork;
 use starlings::prelude::*;
 use starlings::tables::{Cause, KEY_BYTES_MAX, VALUE_BYTES_MAX, WRITES_MAX};
+use starlings::{StartNodeError, until};
 
-use crate::group::{
-    Group, Idle, LIST, agreed, alone, assert_fails, connect, numbers, on_one_clock, put,
+use crate::common::{
+    DEADLINE, Idle, LIST, agreed, alone, assert_fails, connect, leader_first, numbers, put,
 };
+use crate::in_process;
+use crate::simulated::{simulate, start, three_voters};
 
-#[tokio::test(start_paused = true)]
-async fn keys_values_and_transactions_are_taken_up_to_their_bounds() {
-    let group = Group::of_three().await;
-    let [_, node, other] = group.by_role();
-    let table = node.open_table::<String, String>("texts").await.unwrap();
-    // A key takes two bytes more than its text, and this value three.
-    let (key, value) = ("k".repeat(KEY_BYTES_MAX - 2), "v".repeat(VALUE_BYTES_MAX - 3));
-    table.put(&key, &value).await.unwrap();
-    let refused = table.put(&format!("{key}k"), &String::new()).await;
-    assert_fails!(refused, TableError::TooLarge { size_max: KEY_BYTES_MAX, .. });
-    let refused = table.put("k", &format!("{value}v")).await;
-    assert_fails!(refused, TableError::TooLarge { size_max: VALUE_BYTES_MAX, .. });
-    let write = async |count: usize, value: &String| {
-        node.transaction(|tx| (0..count).try_for_each(|it| tx.put(&table, &it.to_string(), value)))
+#[test]
+fn keys_values_and_transactions_are_taken_up_to_their_bounds() {
+    simulate(async |world| {
+        let [_, node, other] = three_voters(world).await;
+        let table = node.open_table::<String, String>("texts").await.unwrap();
+        // A key takes two bytes more than its text, and this value three.
+        let (key, value) = ("k".repeat(KEY_BYTES_MAX - 2), "v".repeat(VALUE_BYTES_MAX - 3));
+        table.put(&key, &value).await.unwrap();
+        let refused = table.put(&format!("{key}k"), &String::new()).await;
+        assert_fails!(refused, TableError::TooLarge { size_max: KEY_BYTES_MAX, .. });
+        let refused = table.put("k", &format!("{value}v")).await;
+        assert_fails!(refused, TableError::TooLarge { size_max: VALUE_BYTES_MAX, .. });
+        let write = async |count: usize, value: &String| {
+            node.transaction(|tx| {
+                (0..count).try_for_each(|it| tx.put(&table, &it.to_string(), value))
+            })
             .await
-    };
-    write(3, &value).await.unwrap();
-    assert_fails!(write(4, &value).await, TableError::TooLarge { .. });
-    write(WRITES_MAX, &String::new()).await.unwrap();
-    // Neither the description of a new table counts, nor a row that is written again.
-    let (new, keys) = (numbers(&node).await, || (0..WRITES_MAX as u64).chain([0]));
-    node.transaction(|tx| keys().try_for_each(|key| tx.put(&new, &key, &0))).await.unwrap();
-    let refused = write(WRITES_MAX + 1, &String::new()).await;
-    assert_fails!(refused, TableError::TooLarge { size_max: WRITES_MAX, .. });
-    let there = other.open_table::<String, String>("texts").await.unwrap().fresh().await.unwrap();
-    assert_eq!((there.stats().rows, there.get(&key).unwrap()), (WRITES_MAX + 1, Some(value)));
+        };
+        write(3, &value).await.unwrap();
+        assert_fails!(write(4, &value).await, TableError::TooLarge { .. });
+        write(WRITES_MAX, &String::new()).await.unwrap();
+        // Neither the description of a new table counts, nor a row that is written again.
+        let (new, keys) = (numbers(&node).await, || (0..WRITES_MAX as u64).chain([0]));
+        node.transaction(|tx| keys().try_for_each(|key| tx.put(&new, &key, &0))).await.unwrap();
+        let refused = write(WRITES_MAX + 1, &String::new()).await;
+        assert_fails!(refused, TableError::TooLarge { size_max: WRITES_MAX, .. });
+        let there =
+            other.open_table::<String, String>("texts").await.unwrap().fresh().await.unwrap();
+        assert_eq!((there.stats().rows, there.get(&key).unwrap()), (WRITES_MAX + 1, Some(value)));
+    });
 }
 
 #[tokio::test(start_paused = true)]
@@ -129,46 +136,59 @@ async fn a_bad_list_is_refused_at_the_start() {
     }
 }
 
-#[tokio::test(start_paused = true)]
-async fn lists_that_differ_found_no_group() {
-    let mut group = Group::default();
-    let a = group.start("a", LIST).await;
-    group.start("b", LIST).await;
-    group.start("c", ["a@h", "c@h"]).await;
-    let refused = numbers(&a).await.put(&1, &1).await;
-    assert_fails!(refused, TableError::NoQuorum(Cause::ListsDiffer(node)) if node.as_str() == "c@h");
-    group.stop("c").await;
-    put(&group.start("c", LIST).await, 1, 1).await;
+#[test]
+fn lists_that_differ_found_no_group() {
+    simulate(async |world| {
+        let a = start(world, "a", LIST).await;
+        start(world, "b", LIST).await;
+        let c = start(world, "c", ["a@h", "c@h"]).await;
+        let refused = numbers(&a).await.put(&1, &1).await;
+        assert_fails!(refused, TableError::NoQuorum(Cause::ListsDiffer(node)) if node.as_str() == "c@h");
+        c.shutdown().await;
+        put(&start(world, "c", LIST).await, 1, 1).await;
+    });
 }
 
-#[tokio::test(start_paused = true)]
-async fn nodes_without_a_list_keep_their_own_tables() {
-    let mut group = Group::default();
-    for (key, name) in [(1, "a"), (2, "b")] {
-        let node = group.add(group.builder(name).start().await.unwrap()).await;
-        put(&node, key, 0).await;
-    }
-    assert_eq!(agreed(&group.nodes[0]).await, [(1, 0)]);
-    assert_eq!(agreed(&group.nodes[1]).await, [(2, 0)]);
+#[test]
+fn nodes_without_a_list_keep_their_own_tables() {
+    simulate(async |world| {
+        let [a, b] = world.start(["a", "b"], async |it| it.start().await).await.unwrap();
+        connect(&a, &b).await;
+        put(&a, 1, 0).await;
+        put(&b, 2, 0).await;
+        assert_eq!(agreed(&a).await, [(1, 0)]);
+        assert_eq!(agreed(&b).await, [(2, 0)]);
+    });
 }
 
 /// Sequence: a second node of the same name reaches one voter, while the first one reaches the other.
+/// A world cannot run two nodes of one name.
 #[tokio::test(start_paused = true)]
 async fn a_voter_that_is_started_twice_votes_once() {
-    let group = Group::of_three().await;
-    let [leader, other, first] = group.by_role();
+    let network = MemoryNetwork::default();
+    let nodes = in_process::three_voters(&network, |_| LIST.into()).await;
+    let [leader, other, first] = leader_first(nodes.to_vec());
+    let [of_leader, of_other, of_first] =
+        [&leader, &other, &first].map(|node| node.name().as_str().trim_end_matches("@h"));
     put(&leader, 1, 1).await;
-    group.cut_off(&other).await;
-    let twin = Node::builder(first.name().as_str()).cookie("tables").full_mesh(false);
-    let twin = twin.listen("memory:twin").pipe(group.network.pipe("twin")).tables(LIST);
-    let twin = on_one_clock(twin).start().await.unwrap();
+    network.part(of_other, of_leader);
+    network.part(of_other, of_first);
+    let is_alone =
+        async || [&leader, &first].iter().all(|it| other.connected_instance(it.name()).is_none());
+    until(DEADLINE, is_alone).await.unwrap();
+    let twin =
+        in_process::builder(&network, of_first).listen("memory:twin").pipe(network.pipe("twin"));
+    let twin = twin.tables(LIST).start().await.unwrap();
     connect(&twin, &other).await;
     for node in [&twin, &other, &twin, &other] {
         assert_fails!(numbers(node).await.put(&1, &3).await, TableError::NoQuorum(_));
     }
     put(&first, 1, 2).await;
     twin.shutdown().await;
-    group.heal(&other).await;
+    for (node, name) in [(&leader, of_leader), (&first, of_first)] {
+        network.heal(of_other, name);
+        connect(&other, node).await;
+    }
     assert_eq!(agreed(&other).await, [(1, 2)]);
 }
 

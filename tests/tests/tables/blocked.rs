@@ -3,11 +3,13 @@
 use std::sync::mpsc;
 use std::time::Duration;
 
+use starlings::pipe::MemoryNetwork;
 use starlings::prelude::*;
 use tokio::runtime::Builder;
 use tokio::time::{Instant, sleep};
 
-use crate::group::{DEADLINE, Group, add, assert_fails, numbers, stored};
+use crate::common::{DEADLINE, add, assert_fails, leader_first, numbers, until_whole};
+use crate::in_process::{self, stored};
 
 /// Longer than a session lasts without a renewal.
 const BLOCKED_FOR: Duration = Duration::from_secs(12);
@@ -16,18 +18,25 @@ const BLOCKED_FOR: Duration = Duration::from_secs(12);
 fn a_leader_whose_program_blocks_all_threads_leads_on_and_keeps_its_lock() {
     let runtimes = [(); 4]
         .map(|()| Builder::new_multi_thread().worker_threads(1).enable_all().build().unwrap());
-    let (folder, mut group) = (tempfile::tempdir().unwrap(), Group::default());
+    let (folder, network, mut nodes) =
+        (tempfile::tempdir().unwrap(), MemoryNetwork::default(), Vec::new());
     for (runtime, name) in runtimes.iter().zip(["a", "b", "c"]) {
-        runtime.block_on(group.start(name, stored(folder.path(), name)));
+        let peers = Vec::from_iter(&nodes);
+        nodes.push(runtime.block_on(in_process::start(
+            &network,
+            name,
+            stored(folder.path(), name),
+            &peers,
+        )));
     }
     runtimes[3].block_on(async {
-        group.is_whole().await;
-        let [leader, writer, gone] = group.by_role();
+        until_whole(&nodes).await;
+        let [leader, writer, gone] = leader_first(nodes.clone());
         // So that each write needs the file of the leader.
         gone.shutdown().await;
         let lock = leader.lock(["x"]).await.unwrap();
         let (table, term) = (numbers(&writer).await, writer.tables().voters().term);
-        let at = group.nodes.iter().position(|node| node.name() == leader.name()).unwrap();
+        let at = nodes.iter().position(|node| node.name() == leader.name()).unwrap();
         let ((began, has_begun), (_ends, has_ended)) = (mpsc::channel(), mpsc::channel::<()>());
         runtimes[at].spawn(async move { began.send(()).map(|()| has_ended.recv()) });
         has_begun.recv_timeout(DEADLINE).unwrap();

@@ -4,72 +4,84 @@ use std::time::Duration;
 
 use starlings::prelude::*;
 use starlings::tables::VALUE_BYTES_MAX;
-use tokio::task::JoinSet;
+use starlings_testing::World;
 use tokio::time::{Instant, sleep};
 
-use crate::group::{Group, agreed, numbers, put};
+use crate::common::{Numbers, agreed, numbers, put};
+use crate::simulated::{cut_off, heal, silence, simulate, spawn_all, three_voters};
 
-async fn put_all(node: &Node, count: u64) -> JoinSet<Result<(), TableError>> {
-    let table = numbers(node).await;
+/// Starts writes at once. The result waits for their outcomes.
+fn put_all(
+    world: &World,
+    table: &Numbers,
+    count: u64,
+) -> impl Future<Output = Vec<Result<(), TableError>>> {
     let write = |key| {
         let table = table.clone();
         async move { table.put(&key, &0).await }
     };
-    (0..count).map(write).collect()
+    spawn_all(world, (0..count).map(write))
 }
 
 // promise: table.burst
-#[tokio::test(start_paused = true)]
-async fn a_burst_of_ten_times_the_window_waits_and_is_committed() {
-    let group = Group::of_three().await;
-    let [_, node, _] = group.by_role();
-    put(&node, 0, 0).await;
-    group.silence(&node);
-    let writes = put_all(&node, 10_240).await;
-    sleep(Duration::from_secs(2)).await;
-    group.heal(&node).await;
-    writes.join_all().await.into_iter().for_each(Result::unwrap);
-    assert_eq!(agreed(&node).await.len(), 10_240);
+#[test]
+fn a_burst_of_ten_times_the_window_waits_and_is_committed() {
+    simulate(async |world| {
+        let [_, node, _] = three_voters(world).await;
+        let table = numbers(&node).await;
+        put(&node, 0, 0).await;
+        silence(world, &node);
+        let writes = put_all(world, &table, 10_240);
+        sleep(Duration::from_secs(2)).await;
+        heal(world).await;
+        writes.await.into_iter().for_each(Result::unwrap);
+        assert_eq!(agreed(&node).await.len(), 10_240);
+    });
 }
 
-#[tokio::test(start_paused = true)]
-async fn small_writes_do_not_overtake_a_large_one_that_waits_for_room() {
-    let group = Group::of_three().await;
-    let [_, node, _] = group.by_role();
-    let texts = node.open_table::<u64, String>("texts").await.unwrap();
-    texts.put(&0, &String::new()).await.unwrap();
-    group.silence(&node);
-    // Leaves room for some small writes, and not for the large one.
-    let earlier = put_all(&node, 1000).await;
-    let mut writes = JoinSet::new();
-    for text in ["x".repeat(VALUE_BYTES_MAX - 100), "last".to_owned()] {
-        let texts = texts.clone();
+#[test]
+fn small_writes_do_not_overtake_a_large_one_that_waits_for_room() {
+    simulate(async |world| {
+        let [_, node, _] = three_voters(world).await;
+        let table = numbers(&node).await;
+        let texts = node.open_table::<u64, String>("texts").await.unwrap();
+        texts.put(&0, &String::new()).await.unwrap();
+        silence(world, &node);
+        // Leaves room for some small writes, and not for the large one.
+        let earlier = put_all(world, &table, 1000);
+        let mut writes = Vec::new();
+        for text in ["x".repeat(VALUE_BYTES_MAX - 100), "last".to_owned()] {
+            let texts = texts.clone();
+            sleep(Duration::from_millis(100)).await;
+            writes.push(world.spawn(async move { texts.put(&0, &text).await }));
+        }
         sleep(Duration::from_millis(100)).await;
-        writes.spawn(async move { texts.put(&0, &text).await });
-    }
-    sleep(Duration::from_millis(100)).await;
-    group.heal(&node).await;
-    for outcome in earlier.join_all().await.into_iter().chain(writes.join_all().await) {
-        outcome.unwrap();
-    }
-    assert!(texts.get(&0).unwrap().is_some_and(|text| text == "last"));
+        heal(world).await;
+        earlier.await.into_iter().for_each(Result::unwrap);
+        for write in writes {
+            write.await.unwrap().unwrap();
+        }
+        assert!(texts.get(&0).unwrap().is_some_and(|text| text == "last"));
+    });
 }
 
-#[tokio::test(start_paused = true)]
-async fn without_a_quorum_a_long_queue_fails_as_a_whole_and_frees_its_room() {
-    let group = Group::of_three().await;
-    let [_, node, _] = group.by_role();
-    put(&node, 0, 0).await;
-    group.cut_off(&node).await;
-    let began = Instant::now();
-    for outcome in put_all(&node, 10_240).await.join_all().await {
-        assert!(
-            matches!(outcome, Err(TableError::NoQuorum(_) | TableError::Overloaded)),
-            "{outcome:?}"
-        );
-    }
-    assert!(began.elapsed() < Duration::from_secs(12));
-    group.heal(&node).await;
-    assert_eq!(agreed(&node).await, [(0, 0)]);
-    put_all(&node, 2048).await.join_all().await.into_iter().for_each(Result::unwrap);
+#[test]
+fn without_a_quorum_a_long_queue_fails_as_a_whole_and_frees_its_room() {
+    simulate(async |world| {
+        let [_, node, _] = three_voters(world).await;
+        let table = numbers(&node).await;
+        put(&node, 0, 0).await;
+        cut_off(world, &node).await;
+        let began = Instant::now();
+        for outcome in put_all(world, &table, 10_240).await {
+            assert!(
+                matches!(outcome, Err(TableError::NoQuorum(_) | TableError::Overloaded)),
+                "{outcome:?}"
+            );
+        }
+        assert!(began.elapsed() < Duration::from_secs(12));
+        heal(world).await;
+        assert_eq!(agreed(&node).await, [(0, 0)]);
+        put_all(world, &table, 2048).await.into_iter().for_each(Result::unwrap);
+    });
 }

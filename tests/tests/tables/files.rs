@@ -2,12 +2,20 @@
 
 use std::path::Path;
 
+use starlings::pipe::MemoryNetwork;
 use starlings::prelude::*;
 use starlings::tables::{Cause, Halt, ReformError, VALUE_BYTES_MAX};
 use starlings::{StartNodeError, until};
 use tempfile::tempdir;
 
-use crate::group::{DEADLINE, Group, agreed, assert_fails, numbers, put, stored};
+use crate::common::{DEADLINE, LIST, agreed, assert_fails, numbers, put, until_whole};
+use crate::in_process::{self, stored};
+use crate::simulated::{simulate, start, three_voters_with};
+
+/// A voter of [`LIST`] with a file on its simulated disk.
+fn voter_in(file: &str) -> TablesConfig {
+    TablesConfig::voters(LIST).stored_in(file)
+}
 
 pub(crate) async fn alone_in(file: &Path) -> Result<Node, StartNodeError> {
     Node::builder("a@h").tables(TablesConfig::alone().stored_in(file)).start().await
@@ -30,124 +38,131 @@ async fn a_node_on_its_own_finds_its_rows_and_none_of_its_locks() {
 }
 
 // promise: table.stored
-#[tokio::test(flavor = "multi_thread")]
-async fn two_of_three_files_have_all_that_was_acknowledged() {
-    let folder = tempdir().unwrap();
-    let mut group = Group::stored_in(folder.path()).await;
-    group.crash("c").await;
-    put(&group.nodes[0], 1, 1).await;
-    group.crash("a").await;
-    group.crash("b").await;
-    let c = group.start("c", stored(folder.path(), "c")).await;
-    group.start("b", stored(folder.path(), "b")).await;
-    assert_eq!(agreed(&c).await, [(1, 1)]);
+#[test]
+fn two_of_three_files_have_all_that_was_acknowledged() {
+    simulate(async |world| {
+        let [a, b, c] = three_voters_with(world, voter_in("tables")).await;
+        world.crash(&c);
+        put(&a, 1, 1).await;
+        world.crash(&a);
+        world.crash(&b);
+        let c = world.restart(&c).await.unwrap();
+        world.restart(&b).await.unwrap();
+        assert_eq!(agreed(&c).await, [(1, 1)]);
+    });
 }
 
 // promise: table.stored
-#[tokio::test(flavor = "multi_thread")]
-async fn one_node_grows_to_three_which_save_its_snapshot() {
-    let (folder, mut group) = (tempdir().unwrap(), Group::default());
-    let b = group.start("b", TablesConfig::alone().stored_in(folder.path().join("b"))).await;
-    let big = b.open_table::<u8, String>("big").await.unwrap();
-    for key in 0..3 {
-        big.put(&key, &"x".repeat(VALUE_BYTES_MAX - 3)).await.unwrap();
-    }
-    group.stop("b").await;
-    put(&group.start("b", stored(folder.path(), "b")).await, 1, 1).await;
-    for name in ["a", "c"] {
-        group.start(name, stored(folder.path(), name)).await;
-    }
-    group.is_whole().await;
-    for name in ["b", "a", "c"] {
-        group.stop(name).await;
-    }
-    group.start("a", stored(folder.path(), "a")).await;
-    let c = group.start("c", stored(folder.path(), "c")).await;
-    assert_eq!(agreed(&c).await, [(1, 1)]);
-    let there = c.open_table::<u8, String>("big").await.unwrap();
-    assert_eq!(there.snapshot().unwrap().stats(), big.snapshot().unwrap().stats());
+#[test]
+fn one_node_grows_to_three_which_save_its_snapshot() {
+    simulate(async |world| {
+        let b = start(world, "b", TablesConfig::alone().stored_in("tables")).await;
+        let big = b.open_table::<u8, String>("big").await.unwrap();
+        for key in 0..3 {
+            big.put(&key, &"x".repeat(VALUE_BYTES_MAX - 3)).await.unwrap();
+        }
+        b.shutdown().await;
+        let b = start(world, "b", voter_in("tables")).await;
+        put(&b, 1, 1).await;
+        let a = start(world, "a", voter_in("tables")).await;
+        let c = start(world, "c", voter_in("tables")).await;
+        until_whole(&world.nodes()).await;
+        for node in [&b, &a, &c] {
+            node.shutdown().await;
+        }
+        world.restart(&a).await.unwrap();
+        let c = world.restart(&c).await.unwrap();
+        assert_eq!(agreed(&c).await, [(1, 1)]);
+        let there = c.open_table::<u8, String>("big").await.unwrap();
+        assert_eq!(there.snapshot().unwrap().stats(), big.snapshot().unwrap().stats());
+    });
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn what_takes_the_time_of_an_election() {
-    tokio::join!(
-        a_reformed_group_is_saved(),
-        a_file_of_another_group_is_named(),
-        a_backup_halts(),
-        all_go_back_to_a_backup()
-    );
+    tokio::join!(a_backup_halts(), all_go_back_to_a_backup());
 }
 
 /// The steps of the manual.
 async fn all_go_back_to_a_backup() {
-    let (folder, restored) = (tempdir().unwrap(), tempdir().unwrap());
-    let mut group = Group::stored_in(folder.path()).await;
-    put(&group.nodes[1], 1, 1).await;
-    group.stop("b").await;
+    let (folder, restored, network) =
+        (tempdir().unwrap(), tempdir().unwrap(), MemoryNetwork::default());
+    let [a, b, c] = in_process::three_voters(&network, |name| stored(folder.path(), name)).await;
+    put(&b, 1, 1).await;
+    b.shutdown().await;
     std::fs::copy(folder.path().join("b"), restored.path().join("b")).unwrap();
-    put(&group.nodes[0], 2, 2).await;
-    let token = group.nodes[0].lock(["x"]).await.unwrap().token();
-    for name in ["a", "c"] {
-        group.stop(name).await;
-    }
-    let b = group.start("b", stored(restored.path(), "b")).await;
+    put(&a, 2, 2).await;
+    let token = a.lock(["x"]).await.unwrap().token();
+    a.shutdown().await;
+    c.shutdown().await;
+    let b = in_process::start(&network, "b", stored(restored.path(), "b"), &[]).await;
     until(DEADLINE, async || b.tables().reform().await.is_ok()).await.unwrap();
-    for name in ["a", "c"] {
-        group.start(name, stored(restored.path(), name)).await;
-    }
-    group.is_whole().await;
-    assert_eq!(agreed(&group.nodes[0]).await, [(1, 1)]);
-    assert!(group.nodes[0].lock(["x"]).await.unwrap().token() > token);
-}
-
-async fn a_reformed_group_is_saved() {
-    let folder = tempdir().unwrap();
-    let mut group = Group::stored_in(folder.path()).await;
-    put(&group.nodes[2], 1, 1).await;
-    for name in ["a", "b"] {
-        group.crash(name).await;
-        std::fs::remove_file(folder.path().join(name)).unwrap();
-    }
-    until(DEADLINE, async || group.nodes[0].tables().reform().await.is_ok()).await.unwrap();
-    group.stop("c").await;
-    for name in ["c", "b", "a"] {
-        group.start(name, stored(folder.path(), name)).await;
-    }
-    group.is_whole().await;
-    assert_eq!(agreed(&group.nodes[0]).await, [(1, 1)]);
-}
-
-async fn a_file_of_another_group_is_named() {
-    let (ours, theirs) = (tempdir().unwrap(), tempdir().unwrap());
-    let mut other = Group::stored_in(theirs.path()).await;
-    put(&other.nodes[2], 7, 7).await;
-    other.stop("c").await;
-    let mut group = Group::stored_in(ours.path()).await;
-    put(&group.nodes[0], 1, 1).await;
-    group.stop("c").await;
-    let c = group.start("c", stored(theirs.path(), "c")).await;
-    let table = numbers(&c).await;
-    assert_fails!(table.get(&7), TableError::NoQuorum(Cause::OtherGroup(_)));
-    assert_eq!(agreed(&group.nodes[0]).await, [(1, 1)]);
-    group.stop("c").await;
-    assert_eq!(agreed(&other.start("c", stored(theirs.path(), "c")).await).await, [(7, 7)]);
+    let a = in_process::start(&network, "a", stored(restored.path(), "a"), &[&b]).await;
+    let c = in_process::start(&network, "c", stored(restored.path(), "c"), &[&a, &b]).await;
+    until_whole(&[a.clone(), b, c]).await;
+    assert_eq!(agreed(&a).await, [(1, 1)]);
+    assert!(a.lock(["x"]).await.unwrap().token() > token);
 }
 
 async fn a_backup_halts() {
-    let folder = tempdir().unwrap();
+    let (folder, network) = (tempdir().unwrap(), MemoryNetwork::default());
     let (file, backup) = (folder.path().join("c"), folder.path().join("backup"));
-    let mut group = Group::stored_in(folder.path()).await;
-    group.stop("c").await;
+    let [a, b, c] = in_process::three_voters(&network, |name| stored(folder.path(), name)).await;
+    let restart =
+        async || in_process::start(&network, "c", stored(folder.path(), "c"), &[&a, &b]).await;
+    c.shutdown().await;
     std::fs::copy(&file, &backup).unwrap();
-    put(&group.start("c", stored(folder.path(), "c")).await, 1, 1).await;
-    group.stop("c").await;
+    let c = restart().await;
+    put(&c, 1, 1).await;
+    c.shutdown().await;
     std::fs::copy(&backup, &file).unwrap();
-    let c = group.start("c", stored(folder.path(), "c")).await;
+    let c = restart().await;
     assert_fails!(c.open_table::<u64, i64>("numbers").await, TableError::Halted(Halt::Backup));
-    group.stop("c").await;
+    c.shutdown().await;
     std::fs::remove_file(&file).unwrap();
-    assert_eq!(agreed(&group.start("c", stored(folder.path(), "c")).await).await, [(1, 1)]);
-    group.is_whole().await;
+    let c = restart().await;
+    assert_eq!(agreed(&c).await, [(1, 1)]);
+    until_whole(&[a, b, c]).await;
+}
+
+#[test]
+fn a_reformed_group_is_saved() {
+    simulate(async |world| {
+        let [a, b, c] = three_voters_with(world, voter_in("tables")).await;
+        put(&c, 1, 1).await;
+        for node in [&a, &b] {
+            world.crash(node);
+            world.wipe_disk(node);
+        }
+        until(DEADLINE, async || c.tables().reform().await.is_ok()).await.unwrap();
+        c.shutdown().await;
+        for node in [&c, &b, &a] {
+            world.restart(node).await.unwrap();
+        }
+        until_whole(&world.nodes()).await;
+        assert_eq!(agreed(&world.nodes()[0]).await, [(1, 1)]);
+    });
+}
+
+#[test]
+fn a_file_of_another_group_is_named() {
+    simulate(async |world| {
+        let theirs = three_voters_with(world, voter_in("theirs")).await;
+        put(&world.nodes()[2], 7, 7).await;
+        world.nodes()[2].shutdown().await;
+        theirs.iter().for_each(|node| world.kill(node));
+        let ours = three_voters_with(world, voter_in("ours")).await;
+        put(&world.nodes()[0], 1, 1).await;
+        world.nodes()[2].shutdown().await;
+        let c = start(world, "c", voter_in("theirs")).await;
+        let table = numbers(&c).await;
+        assert_fails!(table.get(&7), TableError::NoQuorum(Cause::OtherGroup(_)));
+        assert_eq!(agreed(&world.nodes()[0]).await, [(1, 1)]);
+        c.shutdown().await;
+        ours.iter().for_each(|node| world.kill(node));
+        three_voters_with(world, voter_in("theirs")).await;
+        assert_eq!(agreed(&world.nodes()[2]).await, [(7, 7)]);
+    });
 }
 
 /// Goal: a file that cannot be used is refused by its name, and left as it is.
@@ -163,7 +178,7 @@ async fn a_file_that_is_in_use_torn_or_of_another_node_is_refused() {
     put(&node, 1, 1).await;
     assert!(refused(alone_in(&file).await).contains("already open"));
     node.shutdown().await;
-    let other = Group::default().builder("b").tables(stored(folder.path(), "a")).start().await;
+    let other = Node::builder("b@h").tables(stored(folder.path(), "a")).start().await;
     assert_eq!(refused(other), "the file belongs to the node a@h");
     let whole = std::fs::read(&file).unwrap();
     let cache = include_bytes!("../it/durable/format-2-all.redb");
@@ -217,15 +232,19 @@ async fn fill(file: &Path) {
     put(&node, 0, count.into()).await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_voter_that_is_started_without_its_list_is_told_so_and_cannot_reform() {
-    let folder = tempdir().unwrap();
-    let mut group = Group::stored_in(folder.path()).await;
-    put(&group.nodes[2], 1, 1).await;
-    group.stop("c").await;
-    let c = group.start("c", TablesConfig::alone().stored_in(folder.path().join("c"))).await;
-    assert_fails!(numbers(&c).await.put(&2, &2).await, TableError::NoQuorum(Cause::ListsDiffer(_)));
-    assert_fails!(c.tables().reform().await, TableError::Reform(ReformError::NotLost));
+#[test]
+fn a_voter_that_is_started_without_its_list_is_told_so_and_cannot_reform() {
+    simulate(async |world| {
+        three_voters_with(world, voter_in("tables")).await;
+        put(&world.nodes()[2], 1, 1).await;
+        world.nodes()[2].shutdown().await;
+        let c = start(world, "c", TablesConfig::alone().stored_in("tables")).await;
+        assert_fails!(
+            numbers(&c).await.put(&2, &2).await,
+            TableError::NoQuorum(Cause::ListsDiffer(_))
+        );
+        assert_fails!(c.tables().reform().await, TableError::Reform(ReformError::NotLost));
+    });
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -275,16 +294,19 @@ async fn damage_to_the_last_write_before_a_kill_is_noticed() {
 /// Sequence: a copy of a file is opened by a node without a list, which may have any name, and then gets the list.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_node_with_the_copy_of_a_file_halts_when_it_meets_the_owner() {
-    let (folder, mut group) = (tempdir().unwrap(), Group::default());
+    let (folder, network) = (tempdir().unwrap(), MemoryNetwork::default());
     let [own, copy] = ["a", "b"].map(|name| folder.path().join(name));
-    put(&group.start("a", TablesConfig::alone().stored_in(&own)).await, 1, 1).await;
-    group.stop("a").await;
+    let a = in_process::start(&network, "a", TablesConfig::alone().stored_in(&own), &[]).await;
+    put(&a, 1, 1).await;
+    a.shutdown().await;
     std::fs::copy(&own, &copy).unwrap();
-    agreed(&group.start("b", TablesConfig::alone().stored_in(&copy)).await).await;
-    group.stop("b").await;
-    let a = group.start("a", stored(folder.path(), "a")).await;
-    let b = group.start("b", stored(folder.path(), "b")).await.tables();
-    let has_halted = async || matches!(b.ready().await, Err(TableError::Halted(Halt::Twin)));
+    let b = in_process::start(&network, "b", TablesConfig::alone().stored_in(&copy), &[]).await;
+    agreed(&b).await;
+    b.shutdown().await;
+    let a = in_process::start(&network, "a", stored(folder.path(), "a"), &[]).await;
+    let b = in_process::start(&network, "b", stored(folder.path(), "b"), &[&a]).await;
+    let has_halted =
+        async || matches!(b.tables().ready().await, Err(TableError::Halted(Halt::Twin)));
     until(DEADLINE, has_halted).await.unwrap();
     assert_eq!(agreed(&a).await, [(1, 1)]);
 }

@@ -6,7 +6,8 @@ use serde::{Deserialize, Serialize};
 use starlings::prelude::*;
 use starlings::until;
 
-use crate::group::{DEADLINE, Group, assert_fails, stored};
+use crate::common::{DEADLINE, assert_fails};
+use crate::in_process::stored;
 
 /// The file of `c@h`, one of three voters, while it held a lock. Its snapshot has the rows with the keys of round 0, and
 /// its log those of round 1 and two changes of the voters.
@@ -51,9 +52,9 @@ async fn kept(node: &Node) -> Option<String> {
 // promise: table.stored
 #[tokio::test(flavor = "multi_thread")]
 async fn format_1_is_read() {
-    let (folder, mut group) = (tempfile::tempdir().unwrap(), Group::default());
+    let folder = tempfile::tempdir().unwrap();
     std::fs::write(folder.path().join("c"), FORMAT_1).unwrap();
-    let node = group.start("c", stored(folder.path(), "c")).await;
+    let node = Node::builder("c@h").tables(stored(folder.path(), "c")).start().await.unwrap();
     let votes: Vec<_> = node.tables().voters().members.iter().map(|it| it.votes).collect();
     assert_eq!(votes, [true; 3]);
     until(DEADLINE, async || node.tables().reform().await.is_ok()).await.unwrap();

@@ -7,7 +7,7 @@ use starlings::prelude::*;
 use starlings::until;
 use tokio::time::sleep;
 
-use crate::group::DEADLINE;
+use crate::common::DEADLINE;
 
 pub(crate) const SECOND: Duration = Duration::from_secs(1);
 

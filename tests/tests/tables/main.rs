@@ -1,6 +1,6 @@
 //! Tables, locks, strong names and saved state, on real nodes.
 //!
-//! Nodes without files run under a paused clock, so that leases pass at once. Those with files wait side by side.
+//! Tests of several nodes run in a simulated world, unless they need real threads, files or processes.
 
 #![expect(
     clippy::unwrap_used,
@@ -15,9 +15,10 @@ mod binary;
 mod blocked;
 mod bursts;
 mod commands;
+mod common;
 mod files;
 mod formats;
-mod group;
+mod in_process;
 mod indexes;
 mod ledger;
 mod locks;
@@ -30,6 +31,7 @@ mod saved;
 #[expect(dead_code, reason = "the other binary uses all of it")]
 #[path = "../it/shell.rs"]
 mod shell;
+mod simulated;
 mod strong;
 mod takeover;
 mod three;

@@ -3,7 +3,7 @@
 use starlings::prelude::*;
 use starlings::tables::TableKey;
 
-use crate::group::{alone, assert_fails};
+use crate::common::{alone, assert_fails};
 
 async fn table_with<K: TableKey>(node: &Node, name: &str, keys: &[K]) -> Table<K, usize> {
     let table = node.open_table(name).await.unwrap();

@@ -7,32 +7,34 @@ use std::time::Duration;
 use starlings::inspection::InspectorMethods as _;
 use starlings::prelude::*;
 use starlings::until;
-use tokio::task::JoinSet;
 use tokio::time::sleep;
 
-use crate::group::{DEADLINE, Group, Idle, IdleMethods as _, alone, assert_fails, numbers};
+use crate::common::{DEADLINE, Idle, IdleMethods as _, LIST, alone, assert_fails, numbers};
+use crate::simulated::{cut_off, heal, simulate, start, three_voters};
 
 // promise: name.strong
-#[tokio::test(start_paused = true)]
-async fn a_strong_name_has_one_owner_until_that_ends() {
-    let group = Group::of_three().await;
-    let [a, b, _] = group.by_role();
-    let (first, second) = (a.spawn::<Idle>(()).await.unwrap(), b.spawn::<Idle>(()).await.unwrap());
-    drop(a.register_strong("billing", &first).await.unwrap());
-    assert_fails!(b.register_strong("billing", &second).await, TableError::Busy { .. });
-    assert_fails!(b.register_strong("other", &first).await, TableError::NoProc);
-    assert_eq!(b.tables().whereis_strong("billing").await.unwrap().as_ref(), Some(first.any()));
-    assert!(a.tables().strong_lock("billing").is_some());
-    first.quit().unwrap();
-    let is_free = async || b.register_strong("billing", &second).await.is_ok();
-    until(Duration::from_secs(1), is_free).await.unwrap();
+#[test]
+fn a_strong_name_has_one_owner_until_that_ends() {
+    simulate(async |world| {
+        let [a, b, _] = three_voters(world).await;
+        let (first, second) =
+            (a.spawn::<Idle>(()).await.unwrap(), b.spawn::<Idle>(()).await.unwrap());
+        drop(a.register_strong("billing", &first).await.unwrap());
+        assert_fails!(b.register_strong("billing", &second).await, TableError::Busy { .. });
+        assert_fails!(b.register_strong("other", &first).await, TableError::NoProc);
+        assert_eq!(b.tables().whereis_strong("billing").await.unwrap().as_ref(), Some(first.any()));
+        assert!(a.tables().strong_lock("billing").is_some());
+        first.quit().unwrap();
+        let is_free = async || b.register_strong("billing", &second).await.is_ok();
+        until(Duration::from_secs(1), is_free).await.unwrap();
 
-    let end = b.monitor(&second);
-    group.cut_off(&b).await;
-    let third = a.spawn::<Idle>(()).await.unwrap();
-    until(DEADLINE, async || a.register_strong("billing", &third).await.is_ok()).await.unwrap();
-    assert!(!b.is_alive(second.any()));
-    assert_eq!(end.await.reason.kind(), ExitReason::NAME_CONFLICT);
+        let end = b.monitor(&second);
+        cut_off(world, &b).await;
+        let third = a.spawn::<Idle>(()).await.unwrap();
+        until(DEADLINE, async || a.register_strong("billing", &third).await.is_ok()).await.unwrap();
+        assert!(!b.is_alive(second.any()));
+        assert_eq!(end.await.reason.kind(), ExitReason::NAME_CONFLICT);
+    });
 }
 
 #[tokio::test(start_paused = true)]
@@ -86,35 +88,35 @@ async fn next(node: &Node, census: &Census, before: Option<&AnyPid>) -> AnyPid {
 }
 
 // promise: name.strong
-#[tokio::test(start_paused = true)]
-async fn a_child_with_a_strong_name_runs_once_and_only_with_a_majority() {
-    let (group, census) = (Group::of_three().await, Arc::default());
-    let mut supervisors = Vec::new();
-    for node in &group.nodes {
-        supervisors.push(supervise(node, &census).await);
-    }
-    let mut owner = next(&group.nodes[0], &census, None).await;
-    for _ in 0..3 {
-        let (apart, others): (Vec<_>, Vec<_>) =
-            group.nodes.iter().partition(|node| node.name() == owner.node());
-        group.cut_off(apart[0]).await;
-        sleep(Duration::from_secs(20)).await;
-        owner = next(others[0], &census, Some(&owner)).await;
-        group.heal(apart[0]).await;
-        sleep(Duration::from_secs(20)).await;
-        assert_eq!(next(apart[0], &census, None).await, owner, "the majority keeps its child");
-    }
-    for node in &group.nodes {
-        group.cut_off(node).await;
-    }
-    sleep(Duration::from_secs(60)).await;
-    assert_eq!(census.0.load(Ordering::SeqCst), 0);
-    for node in &group.nodes {
-        group.heal(node).await;
-    }
-    next(&group.nodes[0], &census, Some(&owner)).await;
-    assert_eq!(census.1.load(Ordering::SeqCst), 1);
-    assert!(group.nodes.iter().zip(&supervisors).all(|(node, it)| node.is_alive(it.any())));
+#[test]
+fn a_child_with_a_strong_name_runs_once_and_only_with_a_majority() {
+    simulate(async |world| {
+        let (nodes, census) = (three_voters(world).await, Arc::default());
+        let mut supervisors = Vec::new();
+        for node in &nodes {
+            supervisors.push(supervise(node, &census).await);
+        }
+        let mut owner = next(&nodes[0], &census, None).await;
+        for _ in 0..3 {
+            let (apart, others): (Vec<_>, Vec<_>) =
+                nodes.iter().partition(|node| node.name() == owner.node());
+            cut_off(world, apart[0]).await;
+            sleep(Duration::from_secs(20)).await;
+            owner = next(others[0], &census, Some(&owner)).await;
+            heal(world).await;
+            sleep(Duration::from_secs(20)).await;
+            assert_eq!(next(apart[0], &census, None).await, owner, "the majority keeps its child");
+        }
+        for node in &nodes {
+            cut_off(world, node).await;
+        }
+        sleep(Duration::from_secs(60)).await;
+        assert_eq!(census.0.load(Ordering::SeqCst), 0);
+        heal(world).await;
+        next(&nodes[0], &census, Some(&owner)).await;
+        assert_eq!(census.1.load(Ordering::SeqCst), 1);
+        assert!(nodes.iter().zip(&supervisors).all(|(node, it)| node.is_alive(it.any())));
+    });
 }
 
 #[tokio::test(start_paused = true)]
@@ -128,17 +130,19 @@ async fn a_child_with_a_strong_name_is_restarted_on_a_node_of_its_own() {
 }
 
 /// Goal: nodes start one after the other, each with its supervisor.
-#[tokio::test(start_paused = true)]
-async fn a_supervisor_starts_without_a_quorum_and_its_child_with_one() {
-    let (mut group, census) = (Group::default(), Arc::<Census>::default());
-    let a = group.start("a", crate::group::LIST).await;
-    supervise(&a, &census).await;
-    sleep(Duration::from_secs(60)).await;
-    assert_eq!(census.1.load(Ordering::SeqCst), 0);
-    for name in ["b", "c"] {
-        group.start(name, crate::group::LIST).await;
-    }
-    next(&a, &census, None).await;
+#[test]
+fn a_supervisor_starts_without_a_quorum_and_its_child_with_one() {
+    simulate(async |world| {
+        let census = Arc::<Census>::default();
+        let a = start(world, "a", LIST).await;
+        supervise(&a, &census).await;
+        sleep(Duration::from_secs(60)).await;
+        assert_eq!(census.1.load(Ordering::SeqCst), 0);
+        for name in ["b", "c"] {
+            start(world, name, LIST).await;
+        }
+        next(&a, &census, None).await;
+    });
 }
 
 /// Takes a strong name in its `init`.
@@ -155,29 +159,28 @@ impl Claimant {
 
 /// Sequence: all nodes keep writing, so the name is still being released when the next instance asks for it.
 // promise: lock.release
-#[tokio::test(start_paused = true)]
-async fn an_actor_that_is_restarted_after_a_crash_gets_its_strong_name_again() {
-    const CRASHES: usize = 50;
-    let group = Group::of_three().await;
-    let [_, node, _] = group.by_role();
-    let mut writers = JoinSet::new();
-    for node in &group.nodes {
-        let table = numbers(node).await;
-        writers.spawn(async move { while table.put(&1, &1).await.is_ok() {} });
-    }
-    let no_failed_start = Supervisor::one_for_one().intensity(CRASHES, DEADLINE);
-    let supervisor = no_failed_start.child(spec::<Claimant>(())).start(&node).await.unwrap();
-    let owner = async || node.tables().whereis_strong("claimed").await.unwrap();
-    let table = numbers(&node).await;
-    for _ in 0..CRASHES {
-        let last = owner().await.unwrap();
-        node.kill(&last);
-        // The writers keep the paused clock from advancing, so this cannot sleep.
-        while owner().await.is_none_or(|pid| pid == last) {
-            assert!(node.is_alive(supervisor.any()));
-            table.put(&2, &2).await.unwrap();
+#[test]
+fn an_actor_that_is_restarted_after_a_crash_gets_its_strong_name_again() {
+    simulate(async |world| {
+        const CRASHES: usize = 50;
+        let [_, node, _] = three_voters(world).await;
+        for node in &world.nodes() {
+            let table = numbers(node).await;
+            world.spawn(async move { while table.put(&1, &1).await.is_ok() {} });
         }
-    }
+        let no_failed_start = Supervisor::one_for_one().intensity(CRASHES, DEADLINE);
+        let supervisor = no_failed_start.child(spec::<Claimant>(())).start(&node).await.unwrap();
+        let owner = async || node.tables().whereis_strong("claimed").await.unwrap();
+        let table = numbers(&node).await;
+        for _ in 0..CRASHES {
+            let last = owner().await.unwrap();
+            node.kill(&last);
+            while owner().await.is_none_or(|pid| pid == last) {
+                assert!(node.is_alive(supervisor.any()));
+                table.put(&2, &2).await.unwrap();
+            }
+        }
+    });
 }
 
 /// Sequence: a task learns of the exit before the task that releases the name does.

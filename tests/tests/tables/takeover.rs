@@ -4,12 +4,14 @@ use std::time::Duration;
 
 use starlings::prelude::*;
 use starlings::{OnConflict, until};
+use starlings_testing::World;
 use tokio::time::{Instant, sleep, timeout};
 
-use crate::group::{DEADLINE, Group, LIST, alone, assert_fails, connect, short};
+use crate::common::{DEADLINE, LIST, alone, assert_fails, connect};
 use crate::ledger::{
     Ledger, LedgerMethods as _, SECOND, keyed, singleton, singleton_on, supervise,
 };
+use crate::simulated::{cut_off, heal, silence, simulate, three_voters};
 
 /// Lets a second instance of the singleton add an entry and exit, while the first one runs on and keeps its name.
 async fn rival_adds(node: &Node, entry: u64) {
@@ -35,46 +37,48 @@ enum Outage {
 /// Sequence: the instances on one node are senior, so they win the name and the keys back when the node returns. Their
 /// successors have saved meanwhile.
 // promise: state.owner
-#[tokio::test(start_paused = true)]
-async fn all_nodes_read_the_latest_state_after_a_partition_or_a_pause() {
+#[test]
+fn all_nodes_read_the_latest_state_after_a_partition_or_a_pause() {
     for outage in [Outage::Partition, Outage::Pause] {
-        let group = Group::of_three().await;
-        let [main, other, old] = group.by_role();
-        let mut supervisors = Vec::new();
-        for node in [&old, &main, &other] {
-            supervisors.push((node, supervise(node, singleton()).await));
-            supervisors.push((node, supervise(node, keyed()).await));
-            sleep(SECOND).await;
-        }
-        let keys =
-            |node: &Node| [1, 2, 3].map(|key| node.keyed::<Ledger>("ledgers").via(key.to_string()));
-        let add_to_all = async |entry| {
-            let named = main.names().via::<Ledger>("ledger");
-            named.call(|it| it.add(entry)).await.unwrap().unwrap();
-            for key in keys(&main) {
-                key.call(|it| it.add(entry)).await.unwrap().unwrap();
+        simulate(async |world| {
+            let [main, other, old] = three_voters(world).await;
+            let mut supervisors = Vec::new();
+            for node in [&old, &main, &other] {
+                supervisors.push((node, supervise(node, singleton()).await));
+                supervisors.push((node, supervise(node, keyed()).await));
+                sleep(SECOND).await;
             }
-        };
-        add_to_all(1).await;
-        sleep(6 * SECOND).await;
-        match outage {
-            Outage::Partition => group.cut_off(&old).await,
-            Outage::Pause => group.silence(&old),
-        }
-        sleep(10 * SECOND).await;
-        add_to_all(2).await;
-        group.heal(&old).await;
-        sleep(2 * SECOND).await;
-        for node in &group.nodes {
-            assert_eq!(entries(node).await, [1, 2], "{outage:?}");
-            for key in keys(node) {
-                assert_eq!(key.call(|it| it.entries()).await.unwrap(), [1, 2], "{outage:?}");
+            let keys = |node: &Node| {
+                [1, 2, 3].map(|key| node.keyed::<Ledger>("ledgers").via(key.to_string()))
+            };
+            let add_to_all = async |entry| {
+                let named = main.names().via::<Ledger>("ledger");
+                named.call(|it| it.add(entry)).await.unwrap().unwrap();
+                for key in keys(&main) {
+                    key.call(|it| it.add(entry)).await.unwrap().unwrap();
+                }
+            };
+            add_to_all(1).await;
+            sleep(6 * SECOND).await;
+            match outage {
+                Outage::Partition => cut_off(world, &old).await,
+                Outage::Pause => silence(world, &old),
             }
-        }
-        add_to_all(3).await;
-        assert!(supervisors.iter().all(|(node, it)| node.is_alive(it.any())));
-        let stats = main.kind_stats("ledgers").await;
-        assert!(stats.into_iter().all(|(_, stats)| stats.unwrap().crashes == 0));
+            sleep(10 * SECOND).await;
+            add_to_all(2).await;
+            heal(world).await;
+            sleep(2 * SECOND).await;
+            for node in &world.nodes() {
+                assert_eq!(entries(node).await, [1, 2], "{outage:?}");
+                for key in keys(node) {
+                    assert_eq!(key.call(|it| it.entries()).await.unwrap(), [1, 2], "{outage:?}");
+                }
+            }
+            add_to_all(3).await;
+            assert!(supervisors.iter().all(|(node, it)| node.is_alive(it.any())));
+            let stats = main.kind_stats("ledgers").await;
+            assert!(stats.into_iter().all(|(_, stats)| stats.unwrap().crashes == 0));
+        });
     }
 }
 
@@ -119,37 +123,38 @@ async fn the_successor_gets_the_messages_that_a_replaced_instance_has_not_begun(
 }
 
 // promise: state.owner
-#[tokio::test(start_paused = true)]
-async fn casts_follow_the_name_to_another_node() {
+#[test]
+fn casts_follow_the_name_to_another_node() {
     for on_conflict in [OnConflict::Exit, OnConflict::Notify] {
-        let group = Group::of_three().await;
-        let [main, _, apart] = group.by_role();
-        let child = spec::<Ledger>(Some(Duration::ZERO)).cluster_name("ledger");
-        supervise(&apart, child.on_conflict(on_conflict)).await;
-        let old = singleton_on(&apart, &apart).await;
-        group.cut_off(&apart).await;
-        for entry in 2..=4 {
-            old.push(entry).unwrap();
-        }
-        sleep(SECOND).await;
-        let new = main.spawn::<Ledger>(None).cluster_name("ledger").await.unwrap();
-        new.add(1).await.unwrap().unwrap();
-        main.names().re_register("ledger", &new).unwrap();
-        group.heal(&apart).await;
-        until(DEADLINE, async || !apart.is_alive(old.any())).await.unwrap();
-        sleep(5 * SECOND).await;
-        assert_eq!(entries(&main).await, [1, 2, 3, 4], "{on_conflict:?}");
+        simulate(async |world| {
+            let [main, _, apart] = three_voters(world).await;
+            let child = spec::<Ledger>(Some(Duration::ZERO)).cluster_name("ledger");
+            supervise(&apart, child.on_conflict(on_conflict)).await;
+            let old = singleton_on(&apart, &apart).await;
+            cut_off(world, &apart).await;
+            for entry in 2..=4 {
+                old.push(entry).unwrap();
+            }
+            sleep(SECOND).await;
+            let new = main.spawn::<Ledger>(None).cluster_name("ledger").await.unwrap();
+            new.add(1).await.unwrap().unwrap();
+            main.names().re_register("ledger", &new).unwrap();
+            heal(world).await;
+            until(DEADLINE, async || !apart.is_alive(old.any())).await.unwrap();
+            sleep(5 * SECOND).await;
+            assert_eq!(entries(&main).await, [1, 2, 3, 4], "{on_conflict:?}");
+        });
     }
 }
 
 /// Starts the singleton on `old`, cuts that node off, and lets a successor on `main` add the entry 1. The first instance is
 /// senior, so it will win the name back.
-async fn with_a_stale_senior(group: &Group, old: &Node, main: &Node) -> [Pid<Ledger>; 2] {
+async fn with_a_stale_senior(world: &World, old: &Node, main: &Node) -> [Pid<Ledger>; 2] {
     supervise(old, singleton()).await;
     let senior = singleton_on(old, main).await;
     sleep(6 * SECOND).await;
     supervise(main, singleton()).await;
-    group.cut_off(old).await;
+    cut_off(world, old).await;
     let junior = singleton_on(main, main).await;
     junior.add(1).await.unwrap().unwrap();
     sleep(3 * SECOND).await;
@@ -157,55 +162,59 @@ async fn with_a_stale_senior(group: &Group, old: &Node, main: &Node) -> [Pid<Led
 }
 
 // promise: state.owner
-#[tokio::test(start_paused = true)]
-async fn a_backlog_of_casts_is_not_lost_at_a_stale_instance_that_wins_the_name() {
-    let group = Group::of_three().await;
-    let [main, _, old] = group.by_role();
-    let [_, junior] = with_a_stale_senior(&group, &old, &main).await;
-    junior.nap().unwrap();
-    for entry in 2..=500 {
-        junior.push(entry).unwrap();
-    }
-    group.heal(&old).await;
-    sleep(10 * SECOND).await;
-    assert_eq!(entries(&main).await, Vec::from_iter(1..=500));
+#[test]
+fn a_backlog_of_casts_is_not_lost_at_a_stale_instance_that_wins_the_name() {
+    simulate(async |world| {
+        let [main, _, old] = three_voters(world).await;
+        let [_, junior] = with_a_stale_senior(world, &old, &main).await;
+        junior.nap().unwrap();
+        for entry in 2..=500 {
+            junior.push(entry).unwrap();
+        }
+        heal(world).await;
+        sleep(10 * SECOND).await;
+        assert_eq!(entries(&main).await, Vec::from_iter(1..=500));
+    });
 }
 
 /// Sequence: the stale instance has given up waiting for its check. A caller reaches it again 100 ms before the leader does.
 // promise: state.owner
-#[tokio::test(start_paused = true)]
-async fn an_instance_waits_for_its_check_again_when_a_partition_heals() {
-    let group = Group::of_three().await;
-    let [main, other, old] = group.by_role();
-    let [senior, _] = with_a_stale_senior(&group, &old, &main).await;
-    assert!(old.pid::<Ledger>(senior.any()).entries().await.unwrap().is_empty());
-    group.network.heal(short(&old), short(&other));
-    connect(&old, &other).await;
-    let answer = other.pid::<Ledger>(senior.any()).entries().send();
-    sleep(SECOND / 10).await;
-    group.heal(&old).await;
-    assert_fails!(answer.await, CallError::NoProc);
+#[test]
+fn an_instance_waits_for_its_check_again_when_a_partition_heals() {
+    simulate(async |world| {
+        let [main, other, old] = three_voters(world).await;
+        let [senior, _] = with_a_stale_senior(world, &old, &main).await;
+        assert!(old.pid::<Ledger>(senior.any()).entries().await.unwrap().is_empty());
+        world.heal();
+        world.partition(&[&old], &[&main]);
+        connect(&old, &other).await;
+        let answer = other.pid::<Ledger>(senior.any()).entries().send();
+        sleep(SECOND / 10).await;
+        heal(world).await;
+        assert_fails!(answer.await, CallError::NoProc);
+    });
 }
 
 /// Sequence: only casts are sent, so nothing else starts the next instance of the key.
 // promise: state.owner
-#[tokio::test(start_paused = true)]
-async fn casts_to_a_replaced_keyed_actor_start_its_successor() {
-    let group = Group::of_three().await;
-    let [main, _, apart] = group.by_role();
-    let strict = || Keyed::<Ledger>::by(|_| Some(Duration::ZERO)).into_child("ledgers");
-    let key = |node: &Node| node.keyed::<Ledger>("ledgers").via("key");
-    supervise(&apart, strict()).await;
-    let old = key(&apart).pid().await.unwrap();
-    group.cut_off(&apart).await;
-    for entry in 2..=4 {
-        old.push(entry).unwrap();
-    }
-    supervise(&main, strict()).await;
-    key(&main).call(|it| it.add(1)).await.unwrap().unwrap();
-    group.heal(&apart).await;
-    sleep(DEADLINE).await;
-    assert_eq!(key(&main).call(|it| it.entries()).await.unwrap(), [1, 2, 3, 4]);
+#[test]
+fn casts_to_a_replaced_keyed_actor_start_its_successor() {
+    simulate(async |world| {
+        let [main, _, apart] = three_voters(world).await;
+        let strict = || Keyed::<Ledger>::by(|_| Some(Duration::ZERO)).into_child("ledgers");
+        let key = |node: &Node| node.keyed::<Ledger>("ledgers").via("key");
+        supervise(&apart, strict()).await;
+        let old = key(&apart).pid().await.unwrap();
+        cut_off(world, &apart).await;
+        for entry in 2..=4 {
+            old.push(entry).unwrap();
+        }
+        supervise(&main, strict()).await;
+        key(&main).call(|it| it.add(1)).await.unwrap().unwrap();
+        heal(world).await;
+        sleep(DEADLINE).await;
+        assert_eq!(key(&main).call(|it| it.entries()).await.unwrap(), [1, 2, 3, 4]);
+    });
 }
 
 #[tokio::test(start_paused = true)]
@@ -221,79 +230,84 @@ async fn casts_without_a_successor_are_counted() {
     assert_eq!(node.counters().read().undeliverable, 2);
 }
 
-#[tokio::test(start_paused = true)]
-async fn without_a_quorum_an_instance_answers_after_one_short_wait() {
-    let group = Group::of_three().await;
-    let [_, _, apart] = group.by_role();
-    supervise(&apart, singleton()).await;
-    let ledger = singleton_on(&apart, &apart).await;
-    group.cut_off(&apart).await;
-    sleep(3 * SECOND).await;
-    let began = Instant::now();
-    for _ in 0..100 {
-        assert!(ledger.entries().await.unwrap().is_empty());
-    }
-    assert!((SECOND / 4..SECOND / 2).contains(&began.elapsed()), "{:?}", began.elapsed());
+#[test]
+fn without_a_quorum_an_instance_answers_after_one_short_wait() {
+    simulate(async |world| {
+        let [_, _, apart] = three_voters(world).await;
+        supervise(&apart, singleton()).await;
+        let ledger = singleton_on(&apart, &apart).await;
+        cut_off(world, &apart).await;
+        sleep(3 * SECOND).await;
+        let began = Instant::now();
+        for _ in 0..100 {
+            assert!(ledger.entries().await.unwrap().is_empty());
+        }
+        assert!((SECOND / 4..SECOND / 2).contains(&began.elapsed()), "{:?}", began.elapsed());
+    });
 }
 
 // promise: state.staleness
-#[tokio::test(start_paused = true)]
-async fn with_max_staleness_an_instance_answers_only_while_it_is_confirmed() {
+#[test]
+fn with_max_staleness_an_instance_answers_only_while_it_is_confirmed() {
     for bound in [Duration::ZERO, 3 * SECOND] {
-        let group = Group::of_three().await;
-        let [_, _, apart] = group.by_role();
-        supervise(&apart, spec::<Ledger>(Some(bound)).cluster_name("ledger")).await;
-        let ledger = singleton_on(&apart, &apart).await;
-        ledger.add(1).await.unwrap().unwrap();
-        group.silence(&apart);
-        assert_eq!(ledger.entries().timeout(SECOND).await.is_ok(), !bound.is_zero());
-        sleep(bound).await;
-        assert_fails!(ledger.entries().timeout(DEADLINE).await, CallError::Timeout);
-        group.heal(&apart).await;
-        assert_eq!(ledger.entries().await.unwrap(), [1]);
+        simulate(async |world| {
+            let [_, _, apart] = three_voters(world).await;
+            supervise(&apart, spec::<Ledger>(Some(bound)).cluster_name("ledger")).await;
+            let ledger = singleton_on(&apart, &apart).await;
+            ledger.add(1).await.unwrap().unwrap();
+            silence(world, &apart);
+            assert_eq!(ledger.entries().timeout(SECOND).await.is_ok(), !bound.is_zero());
+            sleep(bound).await;
+            assert_fails!(ledger.entries().timeout(DEADLINE).await, CallError::Timeout);
+            heal(world).await;
+            assert_eq!(ledger.entries().await.unwrap(), [1]);
 
-        group.cut_off(&apart).await;
-        sleep(bound).await;
-        ledger.nap().unwrap();
-        sleep(SECOND).await;
-        let reason = apart.stop_within(&ledger, ExitReason::Shutdown, SECOND).await;
-        assert_eq!(reason, ExitReason::Shutdown, "it can be stopped while it waits");
+            cut_off(world, &apart).await;
+            sleep(bound).await;
+            ledger.nap().unwrap();
+            sleep(SECOND).await;
+            let reason = apart.stop_within(&ledger, ExitReason::Shutdown, SECOND).await;
+            assert_eq!(reason, ExitReason::Shutdown, "it can be stopped while it waits");
+        });
     }
 }
 
 /// Sequence: keys are rebalanced to a node that joins, and a placed child fails over from a node that is cut off, all
 /// between writes.
 // promise: state.owner
-#[tokio::test(start_paused = true)]
-async fn state_follows_actors_wherever_they_are_placed() {
-    let mut group = Group::of_three().await;
-    let [main, other, _] = group.by_role();
-    let builder = group.builder("d").tables(LIST).spawnable::<Ledger>();
-    let worker = group.add(builder.start().await.unwrap()).await;
-    worker.tables().ready().await.unwrap();
-    let placement = Placement::FirstOf(vec![worker.name().clone(), main.name().clone()]);
-    let placed = spec_on::<Ledger>(placement, None).cluster_name("ledger");
-    Supervisor::one_for_one().child(placed).child(keyed()).start(&main).await.unwrap();
-    singleton_on(&worker, &main).await;
-    let keys = (0..20).map(|key| other.keyed::<Ledger>("ledgers").via(key.to_string()));
-    let named = other.names().via::<Ledger>("ledger");
-    for round in 0..4 {
-        named.call(|it| it.add(round)).await.unwrap().unwrap();
-        for key in keys.clone() {
-            key.call(|it| it.add(round)).await.unwrap().unwrap();
+#[test]
+fn state_follows_actors_wherever_they_are_placed() {
+    simulate(async |world| {
+        let [main, other, _] = three_voters(world).await;
+        let started =
+            world.start(["d@h"], async |it| it.tables(LIST).spawnable::<Ledger>().start().await);
+        let [worker] = started.await.unwrap();
+        worker.ready().await;
+        worker.tables().ready().await.unwrap();
+        let placement = Placement::FirstOf(vec![worker.name().clone(), main.name().clone()]);
+        let placed = spec_on::<Ledger>(placement, None).cluster_name("ledger");
+        Supervisor::one_for_one().child(placed).child(keyed()).start(&main).await.unwrap();
+        singleton_on(&worker, &main).await;
+        let keys = (0..20).map(|key| other.keyed::<Ledger>("ledgers").via(key.to_string()));
+        let named = other.names().via::<Ledger>("ledger");
+        for round in 0..4 {
+            named.call(|it| it.add(round)).await.unwrap().unwrap();
+            for key in keys.clone() {
+                key.call(|it| it.add(round)).await.unwrap().unwrap();
+            }
+            match round {
+                0 => drop(supervise(&worker, keyed()).await),
+                1 => cut_off(world, &worker).await,
+                _ => heal(world).await,
+            }
+            sleep(DEADLINE).await;
         }
-        match round {
-            0 => drop(supervise(&worker, keyed()).await),
-            1 => group.cut_off(&worker).await,
-            _ => group.heal(&worker).await,
+        assert_eq!(entries(&worker).await, [0, 1, 2, 3]);
+        let mut is_any_moved = false;
+        for key in keys {
+            assert_eq!(key.call(|it| it.entries()).await.unwrap(), [0, 1, 2, 3]);
+            is_any_moved |= key.pid().await.unwrap().any().node() == worker.name();
         }
-        sleep(DEADLINE).await;
-    }
-    assert_eq!(entries(&worker).await, [0, 1, 2, 3]);
-    let mut is_any_moved = false;
-    for key in keys {
-        assert_eq!(key.call(|it| it.entries()).await.unwrap(), [0, 1, 2, 3]);
-        is_any_moved |= key.pid().await.unwrap().any().node() == worker.name();
-    }
-    assert!(is_any_moved);
+        assert!(is_any_moved);
+    });
 }

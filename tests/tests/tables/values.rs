@@ -1,13 +1,17 @@
 //! Stored types that change, and values that cannot be stored.
 
+use std::time::Duration;
+
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use starlings::prelude::*;
 use starlings::tables::VALUE_BYTES_MAX;
+use starlings_testing::World;
 
-use crate::group::{DEADLINE, Group, Idle, IdleMethods as _, LIST, alone, assert_fails};
+use crate::common::{DEADLINE, Idle, IdleMethods as _, LIST, alone, assert_fails, until_whole};
 use crate::shell::{COOKIE, Shell};
+use crate::simulated::simulate;
 
 #[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize)]
 enum Status {
@@ -57,14 +61,15 @@ async fn named() -> Node {
 }
 
 /// Three voters, of which only the last has `named_values`.
-async fn mixed() -> Group {
-    let mut group = Group::default();
-    group.start("a", LIST).await;
-    group.start("b", LIST).await;
-    let builder = group.builder("c").tables(LIST).named_values();
-    group.add(builder.start().await.unwrap()).await;
-    group.is_whole().await;
-    group
+async fn mixed(world: &World) -> [Node; 3] {
+    let [a, b] =
+        world.start(["a@h", "b@h"], async |it| it.tables(LIST).start().await).await.unwrap();
+    let [c] = world
+        .start(["c@h"], async |it| it.tables(LIST).named_values().start().await)
+        .await
+        .unwrap();
+    until_whole(&world.nodes()).await;
+    [a, b, c]
 }
 
 #[track_caller]
@@ -138,68 +143,71 @@ async fn a_pid_in_a_row_with_names_can_be_sent_to() {
 }
 
 // promise: value.evolves
-#[tokio::test(start_paused = true)]
-async fn a_rewrite_lets_the_type_of_old_rows_change() {
-    let group = mixed().await;
-    let (plain, named) = (&group.nodes[0], &group.nodes[2]);
-    let (old, new) = (table::<Order>(plain).await, table::<Order>(named).await);
-    let by_cents = old.index("cents", |order| order.cents).unwrap();
-    new.index("cents", |order| order.cents).unwrap();
-    by_cents.build().await.unwrap();
-    let fill = plain.transaction(|tx| (0..300).try_for_each(|key| tx.put(&old, &key, &paid(1))));
-    fill.await.unwrap();
-    assert_eq!(old.snapshot().unwrap().stats().rows_without_names, 300);
-    assert_bad_value(old.rewrite().await, &["named_values()"]);
+#[test]
+fn a_rewrite_lets_the_type_of_old_rows_change() {
+    simulate(async |world| {
+        let [plain, _, named] = &mixed(world).await;
+        let (old, new) = (table::<Order>(plain).await, table::<Order>(named).await);
+        let by_cents = old.index("cents", |order| order.cents).unwrap();
+        new.index("cents", |order| order.cents).unwrap();
+        by_cents.build().await.unwrap();
+        let fill =
+            plain.transaction(|tx| (0..300).try_for_each(|key| tx.put(&old, &key, &paid(1))));
+        fill.await.unwrap();
+        assert_eq!(old.snapshot().unwrap().stats().rows_without_names, 300);
+        assert_bad_value(old.rewrite().await, &["named_values()"]);
 
-    assert_eq!(new.rewrite().await.unwrap(), 300);
-    assert_eq!(new.rewrite().await.unwrap(), 0);
-    let stats = old.fresh().await.unwrap().stats();
-    assert_eq!((stats.rows, stats.rows_without_names), (300, 0));
-    assert_eq!(by_cents.get(&1).unwrap().len(), 300);
-    assert_eq!(table(plain).await.get(&299).unwrap(), Some(later::paid(1)));
+        assert_eq!(new.rewrite().await.unwrap(), 300);
+        assert_eq!(new.rewrite().await.unwrap(), 0);
+        let stats = old.fresh().await.unwrap().stats();
+        assert_eq!((stats.rows, stats.rows_without_names), (300, 0));
+        assert_eq!(by_cents.get(&1).unwrap().len(), 300);
+        assert_eq!(table(plain).await.get(&299).unwrap(), Some(later::paid(1)));
 
-    old.put(&0, &paid(2)).await.unwrap();
-    old.remove(&1).await.unwrap();
-    let stats = old.snapshot().unwrap().stats();
-    assert_eq!((stats.rows, stats.rows_without_names), (299, 1));
+        old.put(&0, &paid(2)).await.unwrap();
+        old.remove(&1).await.unwrap();
+        let stats = old.snapshot().unwrap().stats();
+        assert_eq!((stats.rows, stats.rows_without_names), (299, 1));
+    });
 }
 
 /// Sequence: the rewrite reads a row, another node writes it, and then the rewrite reaches the leader.
-#[tokio::test(start_paused = true)]
-async fn a_rewrite_does_not_undo_a_write_that_comes_between() {
-    let group = mixed().await;
-    let (old, new) = (table::<Order>(&group.nodes[0]).await, table::<Order>(&group.nodes[2]).await);
-    for cents in 0..20 {
-        old.put(&1, &paid(0)).await.unwrap();
-        let write = async {
-            for _ in 0..cents {
-                tokio::task::yield_now().await;
-            }
-            old.put(&1, &paid(cents + 1)).await
-        };
-        let (rewritten, written) = tokio::join!(new.rewrite(), write);
-        rewritten.unwrap();
-        written.unwrap();
-        assert_eq!(old.fresh().await.unwrap().get(&1).unwrap(), Some(paid(cents + 1)));
-    }
+#[test]
+fn a_rewrite_does_not_undo_a_write_that_comes_between() {
+    simulate(async |world| {
+        let [plain, _, named] = &mixed(world).await;
+        let (old, new) = (table::<Order>(plain).await, table::<Order>(named).await);
+        for cents in 0..20 {
+            old.put(&1, &paid(0)).await.unwrap();
+            let write = async {
+                tokio::time::sleep(Duration::from_millis(u64::from(cents) / 2)).await;
+                old.put(&1, &paid(cents + 1)).await
+            };
+            let (rewritten, written) = tokio::join!(new.rewrite(), write);
+            rewritten.unwrap();
+            written.unwrap();
+            assert_eq!(old.fresh().await.unwrap().get(&1).unwrap(), Some(paid(cents + 1)));
+        }
+    });
 }
 
-#[tokio::test(start_paused = true)]
-async fn a_rewrite_converts_all_that_it_can_and_names_a_row_that_it_cannot_read() {
-    type Blob = Option<Option<Vec<u8>>>;
-    let group = mixed().await;
-    let (plain, named) = (&group.nodes[0], &group.nodes[2]);
-    let old = table::<Blob>(plain).await;
-    let large = Some(Some(vec![200; VALUE_BYTES_MAX / 2]));
-    table(plain).await.put(&1, &"a text".to_owned()).await.unwrap();
-    for (key, value) in [(2, &Some(None)), (3, &large), (4, &None)] {
-        old.put(&key, value).await.unwrap();
-    }
-    let new = table::<Blob>(named).await;
-    assert_bad_value(new.rewrite().await, &["row 1 of table `orders`"]);
-    assert_eq!(new.snapshot().unwrap().stats().rows_without_names, 3);
-    let rest: Vec<_> = new.range(2..).unwrap().map(|row| row.unwrap().1).collect();
-    assert!(rest == [Some(None), large, None]);
+#[test]
+fn a_rewrite_converts_all_that_it_can_and_names_a_row_that_it_cannot_read() {
+    simulate(async |world| {
+        type Blob = Option<Option<Vec<u8>>>;
+        let [plain, _, named] = &mixed(world).await;
+        let old = table::<Blob>(plain).await;
+        let large = Some(Some(vec![200; VALUE_BYTES_MAX / 2]));
+        table(plain).await.put(&1, &"a text".to_owned()).await.unwrap();
+        for (key, value) in [(2, &Some(None)), (3, &large), (4, &None)] {
+            old.put(&key, value).await.unwrap();
+        }
+        let new = table::<Blob>(named).await;
+        assert_bad_value(new.rewrite().await, &["row 1 of table `orders`"]);
+        assert_eq!(new.snapshot().unwrap().stats().rows_without_names, 3);
+        let rest: Vec<_> = new.range(2..).unwrap().map(|row| row.unwrap().1).collect();
+        assert!(rest == [Some(None), large, None]);
+    });
 }
 
 #[tokio::test]
@@ -297,33 +305,35 @@ async fn a_state_of_a_type_that_was_not_loaded_is_refused_only_with_named_values
 }
 
 // promise: value.evolves
-#[tokio::test(start_paused = true)]
-async fn a_rewrite_lets_the_type_of_saved_states_change_while_their_actors_run() {
-    let group = mixed().await;
-    let (plain, tables) = (&group.nodes[0], group.nodes[2].tables());
-    let singleton = desk(plain).await;
-    singleton.pay(5).await.unwrap().unwrap();
-    let kind = Keyed::<Desk>::by(|_| ()).into_child("desks");
-    Supervisor::one_for_one().child(kind).start(plain).await.unwrap();
-    let desks = plain.keyed::<Desk>("desks");
-    for key in ["x", "y"] {
-        desks.via(key).call(|desk| desk.pay(6)).await.unwrap().unwrap();
-    }
-    let refused = singleton.later_cents().await.unwrap().unwrap_err();
-    assert!(refused.contains("`desk`") && refused.contains("named_values()"), "{refused}");
+#[test]
+fn a_rewrite_lets_the_type_of_saved_states_change_while_their_actors_run() {
+    simulate(async |world| {
+        let [plain, _, named] = &mixed(world).await;
+        let tables = named.tables();
+        let singleton = desk(plain).await;
+        singleton.pay(5).await.unwrap().unwrap();
+        let kind = Keyed::<Desk>::by(|_| ()).into_child("desks");
+        Supervisor::one_for_one().child(kind).start(plain).await.unwrap();
+        let desks = plain.keyed::<Desk>("desks");
+        for key in ["x", "y"] {
+            desks.via(key).call(|desk| desk.pay(6)).await.unwrap().unwrap();
+        }
+        let refused = singleton.later_cents().await.unwrap().unwrap_err();
+        assert!(refused.contains("`desk`") && refused.contains("named_values()"), "{refused}");
 
-    assert_eq!(tables.rewrite_keyed_states::<Order>("desk").await.unwrap(), 0);
-    assert_bad_value(
-        tables.rewrite_keyed_states::<String>("desks").await,
-        &["key `x` of kind `desks`"],
-    );
-    assert_eq!(tables.saved_state_stats().unwrap().rows_without_names, 3);
-    assert_eq!(tables.rewrite_keyed_states::<Order>("desks").await.unwrap(), 2);
-    assert_eq!(tables.rewrite_singleton_state::<Order>("desk").await.unwrap(), 1);
-    assert_eq!(tables.saved_state_stats().unwrap().rows_without_names, 0);
+        assert_eq!(tables.rewrite_keyed_states::<Order>("desk").await.unwrap(), 0);
+        assert_bad_value(
+            tables.rewrite_keyed_states::<String>("desks").await,
+            &["key `x` of kind `desks`"],
+        );
+        assert_eq!(tables.saved_state_stats().unwrap().rows_without_names, 3);
+        assert_eq!(tables.rewrite_keyed_states::<Order>("desks").await.unwrap(), 2);
+        assert_eq!(tables.rewrite_singleton_state::<Order>("desk").await.unwrap(), 1);
+        assert_eq!(tables.saved_state_stats().unwrap().rows_without_names, 0);
 
-    assert_eq!(singleton.later_cents().await.unwrap(), Ok(Some(5)));
-    desks.via("x").call(|desk| desk.pay(7)).await.unwrap().unwrap();
+        assert_eq!(singleton.later_cents().await.unwrap(), Ok(Some(5)));
+        desks.via("x").call(|desk| desk.pay(7)).await.unwrap().unwrap();
+    });
 }
 
 // promise: value.evolves

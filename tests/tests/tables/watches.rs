@@ -8,7 +8,8 @@ use starlings::prelude::*;
 use starlings::tables::{TableChanged, TableLagged};
 use starlings::{CAPACITY_DEFAULT, until};
 
-use crate::group::{DEADLINE, Group, Idle, Numbers, agreed, alone, assert_fails, numbers, put};
+use crate::common::{DEADLINE, Idle, Numbers, agreed, alone, assert_fails, numbers, put};
+use crate::simulated::{cut_off, heal, simulate, three_voters};
 
 /// Keeps a copy of a range by a watch.
 #[derive(Debug)]
@@ -69,22 +70,23 @@ async fn sees(mirror: &Pid<Mirror>, rows: &[(u64, i64)], lags: u32) {
 }
 
 // promise: table.watch
-#[tokio::test(start_paused = true)]
-async fn a_watch_has_the_changes_of_its_range_also_over_a_partition() {
-    let group = Group::of_three().await;
-    let [writer, watcher, _] = group.by_role();
-    put(&writer, 10, 1).await;
-    let mirror = watcher.spawn::<Mirror>(numbers(&watcher).await).await.unwrap();
-    put(&writer, 9, 1).await;
-    put(&writer, 11, 1).await;
-    sees(&mirror, &[(10, 1), (11, 1)], 0).await;
-    group.cut_off(&watcher).await;
-    numbers(&writer).await.remove(&10).await.unwrap();
-    put(&writer, 11, 2).await;
-    put(&writer, 12, 1).await;
-    group.heal(&watcher).await;
-    sees(&mirror, &[(11, 2), (12, 1)], 0).await;
-    assert_fails!(numbers(&writer).await.watch(.., &mirror), TableError::NoProc);
+#[test]
+fn a_watch_has_the_changes_of_its_range_also_over_a_partition() {
+    simulate(async |world| {
+        let [writer, watcher, _] = three_voters(world).await;
+        put(&writer, 10, 1).await;
+        let mirror = watcher.spawn::<Mirror>(numbers(&watcher).await).await.unwrap();
+        put(&writer, 9, 1).await;
+        put(&writer, 11, 1).await;
+        sees(&mirror, &[(10, 1), (11, 1)], 0).await;
+        cut_off(world, &watcher).await;
+        numbers(&writer).await.remove(&10).await.unwrap();
+        put(&writer, 11, 2).await;
+        put(&writer, 12, 1).await;
+        heal(world).await;
+        sees(&mirror, &[(11, 2), (12, 1)], 0).await;
+        assert_fails!(numbers(&writer).await.watch(.., &mirror), TableError::NoProc);
+    });
 }
 
 // promise: table.watch

@@ -5,11 +5,11 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 use starlings::prelude::*;
 use starlings::until;
-use tokio::task::JoinSet;
 use tokio::time::sleep;
 
-use crate::group::{DEADLINE, Group, alone, numbers, short};
+use crate::common::{DEADLINE, alone, numbers};
 use crate::ledger::{Ledger, LedgerMethods as _, SECOND, count_owner_rows, keyed, supervise};
+use crate::simulated::{cut_off, heal, silence, simulate, spawn_all, three_voters};
 
 async fn start(node: &Node) -> Pid<Ledger> {
     node.spawn::<Ledger>(None).cluster_name("ledger").await.unwrap()
@@ -24,55 +24,58 @@ async fn entries_after_kill(node: &Node, ledger: &Pid<Ledger>) -> Vec<u64> {
 }
 
 // promise: state.saved
-#[tokio::test(start_paused = true)]
-async fn saves_take_effect_in_the_order_of_their_calls_and_share_writes() {
-    let group = Group::of_three().await;
-    let [_, node, _] = group.by_role();
-    let ledger = start(&node).await;
-    let before = node.tables().voters().version;
-    ledger.add_all((0..50).collect()).await.unwrap().unwrap();
-    let calls: Vec<_> = (50..100).map(|entry| ledger.add_in_task(entry).send()).collect();
-    for call in calls {
-        call.await.unwrap().unwrap();
-    }
-    assert!(node.tables().voters().version - before <= 4);
-    assert_eq!(entries_after_kill(&node, &ledger).await, Vec::from_iter(0..100));
+#[test]
+fn saves_take_effect_in_the_order_of_their_calls_and_share_writes() {
+    simulate(async |world| {
+        let [_, node, _] = three_voters(world).await;
+        let ledger = start(&node).await;
+        let before = node.tables().voters().version;
+        ledger.add_all((0..50).collect()).await.unwrap().unwrap();
+        let calls: Vec<_> = (50..100).map(|entry| ledger.add_in_task(entry).send()).collect();
+        for call in calls {
+            call.await.unwrap().unwrap();
+        }
+        assert!(node.tables().voters().version - before <= 4);
+        assert_eq!(entries_after_kill(&node, &ledger).await, Vec::from_iter(0..100));
+    });
 }
 
 // promise: state.saved
-#[tokio::test(start_paused = true)]
-async fn the_exit_of_an_instance_waits_for_its_saves() {
-    let group = Group::of_three().await;
-    let [_, node, _] = group.by_role();
-    let ledger = start(&node).await;
-    group.silence(&node);
-    for entry in [1, 2] {
-        ledger.add_unawaited(entry).await.unwrap();
-        sleep(SECOND / 10).await;
-    }
-    let exit = node.monitor(&ledger);
-    node.stop(&ledger, ExitReason::Normal);
-    sleep(3 * SECOND).await;
-    assert!(node.is_alive(ledger.any()));
-    group.heal(&node).await;
-    exit.await;
-    assert_eq!(start(&node).await.entries().await.unwrap(), [1, 2]);
+#[test]
+fn the_exit_of_an_instance_waits_for_its_saves() {
+    simulate(async |world| {
+        let [_, node, _] = three_voters(world).await;
+        let ledger = start(&node).await;
+        silence(world, &node);
+        for entry in [1, 2] {
+            ledger.add_unawaited(entry).await.unwrap();
+            sleep(SECOND / 10).await;
+        }
+        let exit = node.monitor(&ledger);
+        node.stop(&ledger, ExitReason::Normal);
+        sleep(3 * SECOND).await;
+        assert!(node.is_alive(ledger.any()));
+        heal(world).await;
+        exit.await;
+        assert_eq!(start(&node).await.entries().await.unwrap(), [1, 2]);
+    });
 }
 
 /// Sequence: the write is sent into silence, and its outcome is unknown after 5 s.
-#[tokio::test(start_paused = true)]
-async fn a_save_outlasts_a_short_outage_and_fails_in_a_long_one() {
+#[test]
+fn a_save_outlasts_a_short_outage_and_fails_in_a_long_one() {
     for (outage, expected) in [(8 * SECOND, Ok(())), (20 * SECOND, Err("Unknown".to_owned()))] {
-        let group = Group::of_three().await;
-        let [_, node, _] = group.by_role();
-        let ledger = start(&node).await;
-        group.silence(&node);
-        let adding = ledger.add(1).timeout(DEADLINE).send();
-        sleep(outage).await;
-        group.heal(&node).await;
-        assert_eq!(adding.await.unwrap(), expected);
-        ledger.add(2).await.unwrap().unwrap();
-        assert_eq!(entries_after_kill(&node, &ledger).await, [1, 2]);
+        simulate(async |world| {
+            let [_, node, _] = three_voters(world).await;
+            let ledger = start(&node).await;
+            silence(world, &node);
+            let adding = ledger.add(1).timeout(DEADLINE).send();
+            sleep(outage).await;
+            heal(world).await;
+            assert_eq!(adding.await.unwrap(), expected);
+            ledger.add(2).await.unwrap().unwrap();
+            assert_eq!(entries_after_kill(&node, &ledger).await, [1, 2]);
+        });
     }
 }
 
@@ -91,71 +94,75 @@ async fn a_key_that_was_only_read_leaves_no_row() {
 
 /// Goal: 8,000 keys load at once, and then ask for 104,000 saves at once. Other writes of the node overtake them.
 // promise: state.burst
-#[tokio::test(start_paused = true)]
-async fn a_burst_of_loads_and_saves_waits_for_room() {
-    const KEYS: usize = 8000;
-    let group = Group::of_three().await;
-    let [_, node, _] = group.by_role();
-    supervise(&node, keyed()).await;
-    let keys = (0..KEYS).map(|key| node.keyed::<Ledger>("ledgers").via(key.to_string()));
-    let loads: JoinSet<_> = keys.map(|key| async move { key.pid().await.unwrap() }).collect();
-    let ledgers = loads.join_all().await;
+#[test]
+fn a_burst_of_loads_and_saves_waits_for_room() {
+    simulate(async |world| {
+        const KEYS: usize = 8000;
+        let [_, node, _] = three_voters(world).await;
+        supervise(&node, keyed()).await;
+        let keys = (0..KEYS).map(|key| node.keyed::<Ledger>("ledgers").via(key.to_string()));
+        let loads = keys.map(|key| async move { key.pid().await.unwrap() });
+        let ledgers = spawn_all(world, loads).await;
 
-    let table = numbers(&node).await;
-    let saved = Arc::new(AtomicUsize::new(0));
-    let mut saves = JoinSet::new();
-    group.silence(&node);
-    for ledger in &ledgers {
-        let adding = ledger.add_all((0..13).collect()).timeout(DEADLINE).send();
-        let saved = Arc::clone(&saved);
-        saves.spawn(async move {
-            adding.await.unwrap().unwrap();
-            saved.fetch_add(1, Ordering::Relaxed);
+        let table = numbers(&node).await;
+        let saved = Arc::new(AtomicUsize::new(0));
+        silence(world, &node);
+        let saves = ledgers.iter().map(|ledger| {
+            let adding = ledger.add_all((0..13).collect()).timeout(DEADLINE).send();
+            let saved = Arc::clone(&saved);
+            async move {
+                adding.await.unwrap().unwrap();
+                saved.fetch_add(1, Ordering::Relaxed);
+            }
         });
-    }
-    sleep(SECOND).await;
-    group.heal(&node).await;
-    table.put(&1, &1).await.unwrap();
-    assert!(saved.load(Ordering::Relaxed) < KEYS / 2);
-    saves.join_all().await;
+        let saves = spawn_all(world, saves);
+        sleep(SECOND).await;
+        heal(world).await;
+        table.put(&1, &1).await.unwrap();
+        assert!(saved.load(Ordering::Relaxed) < KEYS / 2);
+        saves.await;
+    });
 }
 
-#[tokio::test(start_paused = true)]
-async fn saves_that_wait_for_room_fail_in_a_long_outage() {
-    let group = Group::of_three().await;
-    let [_, node, _] = group.by_role();
-    supervise(&node, keyed()).await;
-    let keys = (0..3000).map(|key| node.keyed::<Ledger>("ledgers").via(key.to_string()));
-    let loads: JoinSet<_> = keys.map(|key| async move { key.pid().await.unwrap() }).collect();
-    let ledgers = loads.join_all().await;
-    group.cut_off(&node).await;
-    let calls: Vec<_> = ledgers.iter().map(|it| it.add(1).timeout(25 * SECOND).send()).collect();
-    for call in calls {
-        assert_eq!(call.await.unwrap(), Err("NoQuorum".to_owned()));
-    }
+#[test]
+fn saves_that_wait_for_room_fail_in_a_long_outage() {
+    simulate(async |world| {
+        let [_, node, _] = three_voters(world).await;
+        supervise(&node, keyed()).await;
+        let keys = (0..3000).map(|key| node.keyed::<Ledger>("ledgers").via(key.to_string()));
+        let loads = keys.map(|key| async move { key.pid().await.unwrap() });
+        let ledgers = spawn_all(world, loads).await;
+        cut_off(world, &node).await;
+        let calls: Vec<_> =
+            ledgers.iter().map(|it| it.add(1).timeout(25 * SECOND).send()).collect();
+        for call in calls {
+            assert_eq!(call.await.unwrap(), Err("NoQuorum".to_owned()));
+        }
+    });
 }
 
 /// Sequence: saves that wait for a silent leader take all the room for three times the start timeout.
 // promise: state.burst
-#[tokio::test(start_paused = true)]
-async fn the_wait_for_room_does_not_count_towards_the_start_timeout() {
-    let group = Group::of_three().await;
-    let [_, node, _] = group.by_role();
-    let child = Keyed::<Ledger>::by(|_| None).start_timeout(SECOND).into_child("ledgers");
-    supervise(&node, child).await;
-    let key = |key: u32| node.keyed::<Ledger>("ledgers").via(key.to_string());
-    let loads: JoinSet<_> = (1..600).map(key).map(|key| async move { key.pid().await }).collect();
-    let ledgers = loads.join_all().await;
-    group.silence(&node);
-    for ledger in ledgers {
-        ledger.unwrap().push(1).unwrap();
-    }
-    sleep(SECOND / 10).await;
-    let late = key(0);
-    let starting = tokio::spawn(async move { late.pid().await });
-    sleep(3 * SECOND).await;
-    group.heal(&node).await;
-    starting.await.unwrap().unwrap();
+#[test]
+fn the_wait_for_room_does_not_count_towards_the_start_timeout() {
+    simulate(async |world| {
+        let [_, node, _] = three_voters(world).await;
+        let child = Keyed::<Ledger>::by(|_| None).start_timeout(SECOND).into_child("ledgers");
+        supervise(&node, child).await;
+        let key = |key: u32| node.keyed::<Ledger>("ledgers").via(key.to_string());
+        let loads = (1..600).map(key).map(|key| async move { key.pid().await });
+        let ledgers = spawn_all(world, loads).await;
+        silence(world, &node);
+        for ledger in ledgers {
+            ledger.unwrap().push(1).unwrap();
+        }
+        sleep(SECOND / 10).await;
+        let late = key(0);
+        let starting = world.spawn(async move { late.pid().await });
+        sleep(3 * SECOND).await;
+        heal(world).await;
+        starting.await.unwrap().unwrap();
+    });
 }
 
 /// Keeps its count in memory, and saves it only when it exits.
@@ -178,20 +185,21 @@ impl Visits {
 }
 
 // promise: state.burst
-#[tokio::test(start_paused = true)]
-async fn all_actors_of_a_node_can_save_when_it_shuts_down() {
-    let mut group = Group::of_three().await;
-    let [stays, leaves, _] = group.by_role();
-    let visit_all = async || {
-        let keys = (0..3000).map(|key| stays.keyed::<Visits>("visits").via(key.to_string()));
-        let calls = keys.map(|key| async move { key.call(|it| it.visit()).await.unwrap() });
-        calls.collect::<JoinSet<_>>().join_all().await
-    };
-    supervise(&leaves, Keyed::<Visits>::by(|_| ()).into_child("visits")).await;
-    visit_all().await;
-    group.stop(short(&leaves)).await;
-    supervise(&stays, Keyed::<Visits>::by(|_| ()).into_child("visits")).await;
-    assert!(visit_all().await.iter().all(|count| *count == 2));
+#[test]
+fn all_actors_of_a_node_can_save_when_it_shuts_down() {
+    simulate(async |world| {
+        let [stays, leaves, _] = three_voters(world).await;
+        let visit_all = async || {
+            let keys = (0..3000).map(|key| stays.keyed::<Visits>("visits").via(key.to_string()));
+            let calls = keys.map(|key| async move { key.call(|it| it.visit()).await.unwrap() });
+            spawn_all(world, calls).await
+        };
+        supervise(&leaves, Keyed::<Visits>::by(|_| ()).into_child("visits")).await;
+        visit_all().await;
+        leaves.shutdown().await;
+        supervise(&stays, Keyed::<Visits>::by(|_| ()).into_child("visits")).await;
+        assert!(visit_all().await.iter().all(|count| *count == 2));
+    });
 }
 
 #[tokio::test(start_paused = true)]

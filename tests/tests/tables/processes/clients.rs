@@ -12,7 +12,7 @@ use tokio::task::JoinSet;
 use tokio::time::sleep;
 
 use super::tellers::{ALL, Tellers};
-use crate::group::DEADLINE;
+use crate::common::DEADLINE;
 
 /// The first key of the lists that only one transaction writes. The generator's keys are below it.
 const INSERTS: i64 = 1 << 31;

@@ -13,7 +13,7 @@ use tokio::time::Instant;
 use super::clients::{Clients, Workload};
 use super::tellers::{ALL, Program, Tellers};
 use super::{linearizable, seed, serializable};
-use crate::group::DEADLINE;
+use crate::common::DEADLINE;
 
 /// If the test fails, dropping the run keeps the history, the logs and the files of the nodes.
 pub(super) struct Run {

@@ -16,7 +16,7 @@ use tokio::time::{Instant, sleep, timeout};
 
 use super::history::History;
 use super::relay::Links;
-use crate::group::DEADLINE;
+use crate::common::DEADLINE;
 
 /// The indexes of the nodes.
 pub(super) const ALL: [usize; 3] = [0, 1, 2];
