@@ -49,18 +49,18 @@ fn small_writes_do_not_overtake_a_large_one_that_waits_for_room() {
         silence(world, &node);
         // Leaves room for some small writes, and not for the large one.
         let earlier = put_all(world, &table, 1000);
-        let mut writes = Vec::new();
-        for text in ["x".repeat(VALUE_BYTES_MAX - 100), "last".to_owned()] {
-            let texts = texts.clone();
-            sleep(Duration::from_millis(100)).await;
-            writes.push(world.spawn(async move { texts.put(&0, &text).await }));
-        }
-        sleep(Duration::from_millis(100)).await;
-        heal(world).await;
+        let write = async |wait_ms, text: String| {
+            sleep(Duration::from_millis(wait_ms)).await;
+            texts.put(&0, &text).await.unwrap();
+        };
+        let healing = async {
+            sleep(Duration::from_millis(300)).await;
+            heal(world).await;
+        };
+        // Two tasks that get room at the same moment may run in either order, so one task makes both writes.
+        let large = "x".repeat(VALUE_BYTES_MAX - 100);
+        tokio::join!(biased; write(100, large), write(200, "last".to_owned()), healing);
         earlier.await.into_iter().for_each(Result::unwrap);
-        for write in writes {
-            write.await.unwrap().unwrap();
-        }
         assert!(texts.get(&0).unwrap().is_some_and(|text| text == "last"));
     });
 }

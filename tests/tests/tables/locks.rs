@@ -1,5 +1,7 @@
 //! Locks and leases.
 
+use std::cell::Cell;
+use std::rc::Rc;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -7,7 +9,7 @@ use starlings::prelude::*;
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::common::{agreed, assert_fails, numbers};
-use crate::simulated::{cut_off, heal, silence, simulate, spawn_all, three_voters};
+use crate::simulated::{cut_off, heal, silence, simulate, simulate_once, spawn_all, three_voters};
 
 const SECOND: Duration = Duration::from_secs(1);
 
@@ -71,7 +73,8 @@ fn a_holder_that_is_cut_off_loses_its_lock_before_another_gets_it() {
                 async { (nodes[2].lock(["x"]).await.unwrap(), began.elapsed()) }
             );
             assert!(lost <= 8 * SECOND && lost + 2 * SECOND < granted, "{lost:?}, {granted:?}");
-            assert!(granted < 12 * SECOND && !lock.is_held() && next.token() > lock.token());
+            assert!(granted < 12 * SECOND, "{granted:?}");
+            assert!(!lock.is_held() && next.token() > lock.token());
             heal(world).await;
             let late =
                 holder.transaction(|tx| tx.holds(&lock).and_then(|()| tx.put(&table, &1, &1)));
@@ -129,14 +132,20 @@ fn a_lease_runs_out_unless_it_is_extended() {
 /// Goal: waiters cost the group a grant and a release each, and those of one node and key are served in their order.
 #[test]
 fn many_waiters_for_one_key_ask_one_after_the_other() {
-    simulate(async |world| {
+    simulate_once(async |world| {
         const WAITERS: u64 = 1500;
         let [leader, node, _] = three_voters(world).await;
         let first = leader.lock(["hot"]).await.unwrap();
         numbers(&node).await.fresh().await.unwrap();
-        let waiters = (0..WAITERS).map(|number| {
-            let lock = node.lock([format!("own/{number}"), "hot".to_owned()]).timeout(600 * SECOND);
-            async move { (number, lock.await.unwrap().token()) }
+        // Tasks start in any order, so each takes its number when it asks.
+        let arrived = Rc::new(Cell::new(0));
+        let waiters = (0..WAITERS).map(|_| {
+            let (node, arrived) = (node.clone(), Rc::clone(&arrived));
+            async move {
+                let number = arrived.replace(arrived.get() + 1);
+                let lock = node.lock([format!("own/{number}"), "hot".to_owned()]);
+                (number, lock.timeout(600 * SECOND).await.unwrap().token())
+            }
         });
         let waiters = spawn_all(world, waiters);
         sleep(SECOND).await;

@@ -11,7 +11,7 @@ use tokio::time::{Instant, sleep, timeout};
 use tracing::subscriber::DefaultGuard;
 
 use crate::common::{DEADLINE, LIST, agreed, assert_fails, connect, numbers, put, until_whole};
-use crate::simulated::{heal, silence, simulate, start, three_voters};
+use crate::simulated::{cut_off, heal, silence, simulate, start, three_voters};
 
 /// The log of all nodes on this thread.
 #[derive(Clone, Default)]
@@ -180,10 +180,8 @@ fn reform_waits_until_a_group_counts_as_lost_and_can_be_asked_for_by_another_nod
         connect(&outside, &leader).await;
         assert_eq!(outside.tables().reform_on(leader.name()).await.unwrap_err().kind, "NotLost");
         for node in [one, other] {
+            cut_off(world, &node).await;
             world.kill(&node);
-            until(DEADLINE, async || leader.connected_instance(node.name()).is_none())
-                .await
-                .unwrap();
         }
         outside.tables().reform_on(leader.name()).await.unwrap();
         put(&leader, 2, 2).await;
@@ -199,6 +197,7 @@ fn of_two_survivors_that_wait_to_reform_only_one_succeeds() {
         put(&learner, 1, 1).await;
         sleep(Duration::from_secs(2)).await;
         for node in [one, other] {
+            cut_off(world, &node).await;
             world.kill(&node);
         }
         // The learner still follows the leader, and must wait for it to step down.

@@ -18,6 +18,15 @@ pub(crate) fn simulate(test: impl AsyncFn(&World)) {
     });
 }
 
+/// Like [`simulate`], for a test with a heavy load: it does not run its first seed again to check that the seed repeats.
+#[track_caller]
+pub(crate) fn simulate_once(test: impl AsyncFn(&World)) {
+    World::seeds(1).allow_nondeterminism().run(async |world| {
+        test(&world).await;
+        Ok(())
+    });
+}
+
 /// Starts the node `NAME@h`, and waits until it is connected to the running nodes.
 pub(crate) async fn start(world: &World, name: &str, config: impl Into<TablesConfig>) -> Node {
     let (name, config) = (format!("{name}@h"), config.into());

@@ -11,7 +11,7 @@ use crate::common::{DEADLINE, LIST, alone, assert_fails, connect};
 use crate::ledger::{
     Ledger, LedgerMethods as _, SECOND, keyed, singleton, singleton_on, supervise,
 };
-use crate::simulated::{cut_off, heal, silence, simulate, three_voters};
+use crate::simulated::{cut_off, heal, silence, simulate, simulate_once, three_voters};
 
 /// Lets a second instance of the singleton add an entry and exit, while the first one runs on and keeps its name.
 async fn rival_adds(node: &Node, entry: u64) {
@@ -277,7 +277,7 @@ fn with_max_staleness_an_instance_answers_only_while_it_is_confirmed() {
 // promise: state.owner
 #[test]
 fn state_follows_actors_wherever_they_are_placed() {
-    simulate(async |world| {
+    simulate_once(async |world| {
         let [main, other, _] = three_voters(world).await;
         let started =
             world.start(["d@h"], async |it| it.tables(LIST).spawnable::<Ledger>().start().await);
