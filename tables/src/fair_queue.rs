@@ -37,11 +37,17 @@ impl FairQueue {
 
     /// Waits for room for a write of this size. Returns `None` if the queue has stalled.
     pub(crate) async fn reserve(&self, bytes: usize) -> Option<OwnedSemaphorePermit> {
-        let mut room = pin!(Arc::clone(&self.bytes).acquire_many_owned(self.permits_for(bytes)));
+        let room = Arc::clone(&self.bytes).acquire_many_owned(self.permits_for(bytes));
+        self.unless_stalled(room).await?.ok()
+    }
+
+    /// Awaits a future for as long as this queue makes progress.
+    pub(crate) async fn unless_stalled<T>(&self, future: impl Future<Output = T>) -> Option<T> {
+        let mut future = pin!(future);
         let mut waiting_since = Instant::now();
         loop {
-            if let Ok(permit) = timeout_at(waiting_since + self.limits.stall, &mut room).await {
-                return permit.ok();
+            if let Ok(output) = timeout_at(waiting_since + self.limits.stall, &mut future).await {
+                return Some(output);
             }
             let progress_at = *self.progress_at.lock();
             if progress_at <= waiting_since {

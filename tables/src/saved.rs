@@ -70,8 +70,8 @@ pub trait SaveState {
     /// Bounds how stale the answers of this instance can be, even in a partition. Call it in `init`.
     ///
     /// The instance then begins a message or an event only if a quorum has confirmed it as the owner within `time`. With
-    /// zero, each message waits for a confirmation of its own, so reads are linearizable. Without a quorum, messages wait
-    /// in the mailbox and calls time out.
+    /// zero, each message waits for a confirmation of its own, so reads are linearizable if handlers await their saves.
+    /// Without a quorum, messages wait in the mailbox and calls time out.
     ///
     /// By default, an instance asks for a confirmation when its last one is 2 s old, and answers from memory if none
     /// arrives within 250 ms.

@@ -17,6 +17,7 @@ use crate::error::{TableError, Unsettled};
 use crate::lock::Holder;
 use crate::proto::wire::{Group, Outcome};
 use crate::proto::{Answer, Setup, Sizes, State, View, WAIT_MAX};
+use crate::write_window::WriteKind;
 
 /// The local name of the server, the same on all nodes.
 const TABLES: &str = "starlings.tables";
@@ -205,9 +206,10 @@ impl Tables {
         group: Group,
         change: Bytes,
         is_owned: bool,
+        kind: WriteKind,
     ) -> Result<Written, TableError> {
         self.check_open().await?;
-        let permit = self.shared().write_window.reserve(change.len()).await?;
+        let permit = self.shared().write_window.reserve(change.len(), kind).await?;
         let (reply_to, mut reply) = oneshot::channel();
         let taken = self
             .driver()

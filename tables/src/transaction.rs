@@ -23,6 +23,7 @@ use crate::proto::wire::{Change, Write};
 use crate::read_set::ReadSet;
 use crate::service::{Tables, Written};
 use crate::table::{Table, Untyped};
+use crate::write_window::WriteKind;
 
 /// Longest key. Bytes, encoded: a text takes two more than it has. Each branch of a table holds some keys.
 pub const KEY_BYTES_MAX: usize = 1 << 10;
@@ -69,6 +70,7 @@ pub struct Tx<'a> {
     written: usize,
     /// Whether the rows that it writes are held by it: those of a lock.
     pub(crate) is_owned: bool,
+    pub(crate) kind: WriteKind,
 }
 
 impl Tables {
@@ -117,14 +119,16 @@ impl Tables {
                 new_tables: 0,
                 written: 0,
                 is_owned: false,
+                kind: WriteKind::Ordinary,
             };
             match body(&mut tx) {
                 Ok(value) if !tx.writes.is_empty() => {
-                    let (change, is_owned, group) = (tx.encode()?, tx.is_owned, view.group);
+                    let (change, group) = (tx.encode()?, view.group);
+                    let Tx { is_owned, kind, .. } = tx;
                     drop(tx);
                     drop(view);
                     if let Written::Committed(version, holder) =
-                        self.write(group, change, is_owned).await?
+                        self.write(group, change, is_owned, kind).await?
                     {
                         return Ok((
                             value,

@@ -1,36 +1,63 @@
 //! The room for the writes of one node that have no outcome yet.
+//!
+//! Writers that find no room wait in a queue. Only a limited number of ordinary writers are in that queue at once, and the rest
+//! wait for a place in it. Saved state has a limit of its own and needs no place, so it never waits for a whole burst.
 
-use tokio::sync::OwnedSemaphorePermit;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use crate::error::TableError;
 use crate::fair_queue::{FairQueue, Limits};
 use crate::proto::{REQUESTS_BYTES_MAX, REQUESTS_MAX, WAIT_MAX};
 
+/// The ordinary writers that a write of saved state may find before it in the queue. Count. A quarter of the window, which
+/// is enough to refill the room that one commit frees.
+const PLACES: usize = REQUESTS_MAX / 4;
+
+/// Who waits for room.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum WriteKind {
+    Ordinary,
+    SavedState,
+}
+
 #[derive(Debug)]
-pub(crate) struct WriteWindow(FairQueue);
+pub(crate) struct WriteWindow {
+    room: FairQueue,
+    places: Semaphore,
+}
 
 impl Default for WriteWindow {
     fn default() -> Self {
-        Self(FairQueue::new(Limits {
-            writes: REQUESTS_MAX,
-            bytes: REQUESTS_BYTES_MAX,
-            stall: WAIT_MAX,
-        }))
+        let limits = Limits { writes: REQUESTS_MAX, bytes: REQUESTS_BYTES_MAX, stall: WAIT_MAX };
+        Self { room: FairQueue::new(limits), places: Semaphore::new(PLACES) }
     }
 }
 
 impl WriteWindow {
     /// Waits for room for a write of this size, for as long as earlier writes get outcomes.
-    pub(crate) async fn reserve(&self, bytes: usize) -> Result<OwnedSemaphorePermit, TableError> {
-        if let Some(permit) = self.0.try_reserve(bytes) {
+    pub(crate) async fn reserve(
+        &self,
+        bytes: usize,
+        kind: WriteKind,
+    ) -> Result<OwnedSemaphorePermit, TableError> {
+        if self.places.available_permits() == PLACES
+            && let Some(permit) = self.room.try_reserve(bytes)
+        {
             return Ok(permit);
         }
+        let waiting = self.room.unless_stalled(async {
+            let _place = match kind {
+                WriteKind::Ordinary => Some(self.places.acquire().await.ok()?),
+                WriteKind::SavedState => None,
+            };
+            self.room.reserve(bytes).await
+        });
         // Boxed, to keep the future of every write small.
-        Box::pin(self.0.reserve(bytes)).await.ok_or(TableError::Overloaded)
+        Box::pin(waiting).await.flatten().ok_or(TableError::Overloaded)
     }
 
     /// A write was committed or refused by the group.
     pub(crate) fn note_outcome(&self) {
-        self.0.note_progress();
+        self.room.note_progress();
     }
 }

@@ -34,13 +34,24 @@ pub(super) struct Reads {
     asked: Option<(Duration, u64, Option<u64>)>,
     /// When the last question was sent that has renewed the session.
     renewed: Option<(u64, Duration)>,
-    is_current: bool,
+    /// When the last question was sent that this copy has served.
+    fresh_as_of: Option<Duration>,
 }
 
 impl Reads {
     /// Whether this copy has once had all that was acknowledged.
     pub(super) const fn is_current(&self) -> bool {
-        self.is_current
+        self.fresh_as_of.is_some()
+    }
+
+    /// The latest time before which this copy is known to have all that was acknowledged.
+    pub(super) const fn fresh_as_of(&self) -> Option<Duration> {
+        self.fresh_as_of
+    }
+
+    /// Whether the leader has answered a question with an entry that this copy has not applied yet.
+    pub(super) fn has_answer(&self) -> bool {
+        self.questions.iter().any(|question| question.index.is_some())
     }
 
     /// When this session was last renewed.
@@ -68,7 +79,7 @@ impl Reads {
     pub(super) fn reset(&mut self) {
         self.asked = None;
         self.renewed = None;
-        self.is_current = false;
+        self.fresh_as_of = None;
         self.questions.clear();
     }
 
@@ -84,7 +95,7 @@ impl Reads {
             self.questions.iter().rposition(|it| it.index.is_some_and(|index| index <= applied))?;
         let question = self.questions.drain(..=at).next_back()?;
         self.renewed = question.session.map(|session| (session, question.sent)).or(self.renewed);
-        self.is_current = true;
+        self.fresh_as_of = Some(question.sent);
         self.take(|ticket, _| ticket <= question.ticket)
     }
 
@@ -101,7 +112,7 @@ impl Reads {
 
     /// When the next question is due. `renews`: the session that needs renewals.
     pub(super) fn ask_at(&self, renews: Option<u64>) -> Option<Duration> {
-        if self.waiting.is_empty() && self.is_current && renews.is_none() {
+        if self.waiting.is_empty() && self.is_current() && renews.is_none() {
             return None;
         }
         let Some((sent, ticket, session)) = self.asked else { return Some(Duration::ZERO) };

@@ -56,7 +56,11 @@ pub struct State {
     membership: Membership,
     /// When a related node last said its first hello.
     peer_met_at: Duration,
-    /// When a node last connected, or the leader last sent something.
+    /// When a member of its group last disconnected.
+    member_lost_at: Option<Duration>,
+    /// When a node last connected. The replica is *catching up* until it has served a read that was sent since then.
+    connected_at: Duration,
+    /// The last sign of progress while it was catching up.
     contact_at: Duration,
     may_bootstrap: bool,
     /// Whether it has created a group since that was last asked.
@@ -69,7 +73,8 @@ pub struct State {
     last_hello: LastHello,
     /// Its latest round: see [`HelloTail`].
     round: u64,
-    claims_reform: bool,
+    /// The last attempt of its claim to reform the group, if it has one.
+    reform_claimed_at: Option<Duration>,
     /// The group and the entry of the last [`View`].
     shown: Option<(Group, u64)>,
     leader_changes: LeaderChanges,
@@ -117,6 +122,8 @@ impl State {
             raft: None,
             fallback: None,
             peer_met_at: now,
+            member_lost_at: None,
+            connected_at: now,
             contact_at: now,
             may_bootstrap: true,
             has_bootstrapped: false,
@@ -133,7 +140,7 @@ impl State {
                 next_at: now,
             },
             round: 0,
-            claims_reform: false,
+            reform_claimed_at: None,
             shown: None,
             leader_changes: LeaderChanges::new(now),
             me,
@@ -197,9 +204,21 @@ impl State {
         self.may_bootstrap = false;
     }
 
-    /// When this node last had a sign that its group can be reached.
-    pub(crate) const fn contact_at(&self) -> Duration {
-        self.contact_at
+    /// For how long this node has had no sign that it is catching up after an outage. A replica that merely lags behind a
+    /// busy leader has no such signs.
+    pub(crate) fn silence(&self, now: Duration) -> Duration {
+        if self.is_making_progress() { Duration::ZERO } else { now.saturating_sub(self.contact_at) }
+    }
+
+    fn is_catching_up(&self) -> bool {
+        self.client.fresh_as_of().is_none_or(|at| at < self.connected_at)
+    }
+
+    /// Whether it is catching up, and waits only for its own disk or for entries that the leader has confirmed.
+    fn is_making_progress(&self) -> bool {
+        self.is_catching_up()
+            && self.leader().is_some()
+            && (self.is_saving() || self.client.has_answered_read())
     }
 
     /// Whether this node has created an empty group since the last call.
@@ -354,7 +373,7 @@ impl State {
     /// Forgets the group, and so the id: it has promised that group things.
     fn leave_group(&mut self, now: Duration, outbox: &mut Outbox) {
         self.raft = None;
-        self.claims_reform = false;
+        self.reform_claimed_at = None;
         self.id = new_id(&self.me.node, &mut self.random);
         self.membership.set_group(None);
         self.with_client(outbox, |client, events| client.reset(now, events));
@@ -452,7 +471,7 @@ impl State {
         }
         if self.group() == Some(route.group) {
             self.deliver(now, route.from, body, outgoing);
-            if self.leader() == Some(route.from) {
+            if self.leader() == Some(route.from) && self.is_catching_up() {
                 self.contact_at = now;
             }
         }
@@ -564,6 +583,9 @@ impl State {
 
     /// Applies what is committed, answers callers, and hands their requests to the leader. `true`: that has led to more.
     fn advance(&mut self, now: Duration, outgoing: &mut Outgoing, outbox: &mut Outbox) -> bool {
+        if self.is_making_progress() {
+            self.contact_at = now;
+        }
         let Some(raft) = &mut self.raft else { return false };
         if self.file.is_none() {
             raft.replica.mark_saved_without_file();
@@ -634,7 +656,11 @@ impl State {
             is_leader: self.leader() == Some(self.id),
             is_leaving,
             must_stay: is_leaving && self.would_lose(),
-            claims_reform: if is_saving { last.claims_reform } else { self.claims_reform },
+            claims_reform: if is_saving {
+                last.claims_reform
+            } else {
+                self.reform_claimed_at.is_some()
+            },
             round: self.round,
             acknowledged: if is_saving {
                 last.acknowledged.clone()
@@ -697,9 +723,13 @@ impl Machine for State {
             Input::Up { home, .. } => {
                 self.membership.on_up(home.instance().clone());
                 self.last_hello.next_at = now;
+                self.connected_at = now;
                 self.contact_at = now;
             }
             Input::Down(peer) => {
+                if self.membership.present().any(|(_, node)| *node == peer.node) {
+                    self.member_lost_at = Some(now);
+                }
                 if let Some((raft, hello)) = self.raft.as_mut().zip(self.membership.on_down(peer)) {
                     raft.on_member(now, hello.standing.id, None);
                 }
@@ -708,7 +738,7 @@ impl Machine for State {
                 self.on_received(now, from, &message, &mut outgoing, outbox);
             }
             Input::Leaving => {
-                self.claims_reform = false;
+                self.reform_claimed_at = None;
                 self.begin_round();
                 self.with_client(outbox, |client, events| client.set_leaving(true, events));
                 if let Some(raft) = &mut self.raft {

@@ -15,6 +15,7 @@ use crate::fair_queue::{FairQueue, Limits};
 use crate::proto::Cause;
 use crate::service::Tables;
 use crate::transaction::Tx;
+use crate::write_window::WriteKind;
 
 /// Writes of saved state that one node has in flight. Count. Half of all its open writes; further ones wait.
 const SAVES_MAX: usize = 512;
@@ -64,7 +65,10 @@ impl<'a> Room<'a> {
         let deadline = Instant::now() + OUTAGE_MAX;
         loop {
             let mut value = None;
-            let transaction = self.tables.transaction(|tx| body(tx).map(|it| value = Some(it)));
+            let transaction = self.tables.transaction(|tx| {
+                tx.kind = WriteKind::SavedState;
+                body(tx).map(|it| value = Some(it))
+            });
             let is_committed = match transaction.await {
                 Ok(()) => true,
                 Err(TableError::Unknown(unsettled)) => settle(unsettled, deadline).await?,

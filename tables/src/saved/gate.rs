@@ -9,7 +9,7 @@ use tokio::time::{sleep, timeout};
 use super::instance::Instance;
 use super::ownership::{CHECK_WAIT_MAX, Decision, Role};
 use crate::error::TableError;
-use crate::proto::{HEARTBEAT, State};
+use crate::proto::HEARTBEAT;
 
 /// How long the exit of an instance waits for the removal of an owner row without a state. After that the removal
 /// continues in the background. 1 s: an outage should not delay the exit for long, since no data depends on it.
@@ -72,11 +72,11 @@ impl Gate for Instance {
 }
 
 impl Instance {
-    /// For how long this node has had no sign that a check can succeed.
+    /// For how long this node has had no sign that it is catching up after an outage.
     fn silence(&self) -> Duration {
         let driver = self.tables.driver();
-        let contact_at = driver.read(State::contact_at);
-        driver.now().saturating_sub(contact_at)
+        let now = driver.now();
+        driver.read(|state| state.silence(now))
     }
 
     /// Reads the owner row, and tries until there is an answer. Checks that run at the same time share one linearizable

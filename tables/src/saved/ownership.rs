@@ -78,7 +78,7 @@ impl Ownership {
         matches!(self.check, Check::Running { .. })
     }
 
-    /// Decides about the next message. `silence` returns for how long nothing has been heard from the store.
+    /// Decides about the next message. `silence` returns for how long the replica has not been catching up.
     pub(super) fn decide(&mut self, now: Duration, silence: impl FnOnce() -> Duration) -> Decision {
         match self.role {
             Role::Unclaimed => return Decision::Begin,

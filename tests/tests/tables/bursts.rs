@@ -8,7 +8,10 @@ use starlings_testing::World;
 use tokio::time::{Instant, sleep};
 
 use crate::common::{Numbers, agreed, numbers, put};
-use crate::simulated::{cut_off, heal, silence, simulate, spawn_all, three_voters};
+use crate::ledger::{Ledger, LedgerMethods as _};
+use crate::simulated::{
+    cut_off, fix_delay, heal, silence, simulate, simulate_once, spawn_all, three_voters,
+};
 
 /// Starts writes at once. The result waits for their outcomes.
 fn put_all(
@@ -36,6 +39,23 @@ fn a_burst_of_ten_times_the_window_waits_and_is_committed() {
         heal(world).await;
         writes.await.into_iter().for_each(Result::unwrap);
         assert_eq!(agreed(&node).await.len(), 10_240);
+    });
+}
+
+// promise: state.burst
+#[test]
+fn an_actor_starts_and_saves_before_a_burst_of_other_writes_is_over() {
+    simulate_once(async |world| {
+        let [_, node, _] = three_voters(world).await;
+        let table = numbers(&node).await;
+        put(&node, 0, 0).await;
+        fix_delay(world, Duration::from_millis(40));
+        let writes = put_all(world, &table, 10_240);
+        sleep(Duration::from_millis(1)).await;
+        let ledger = node.spawn::<Ledger>(None).cluster_name("ledger").await.unwrap();
+        ledger.add(1).await.unwrap().unwrap();
+        assert!(table.snapshot().unwrap().stats().rows < 8000);
+        writes.await.into_iter().for_each(Result::unwrap);
     });
 }
 

@@ -11,7 +11,9 @@ use crate::common::{DEADLINE, LIST, alone, assert_fails, connect};
 use crate::ledger::{
     Ledger, LedgerMethods as _, SECOND, keyed, singleton, singleton_on, supervise,
 };
-use crate::simulated::{cut_off, heal, silence, simulate, simulate_once, three_voters};
+use crate::simulated::{
+    cut_off, heal, silence, simulate, simulate_once, three_voters, three_voters_with,
+};
 
 /// Lets a second instance of the singleton add an entry and exit, while the first one runs on and keeps its name.
 async fn rival_adds(node: &Node, entry: u64) {
@@ -192,6 +194,44 @@ fn an_instance_waits_for_its_check_again_when_a_partition_heals() {
         sleep(SECOND / 10).await;
         heal(world).await;
         assert_fails!(answer.await, CallError::NoProc);
+    });
+}
+
+// promise: state.owner
+#[test]
+fn an_instance_with_a_slow_disk_waits_for_its_check_when_a_partition_heals() {
+    simulate(async |world| {
+        let config = TablesConfig::voters(LIST).stored_in("tables");
+        let [main, _, old] = three_voters_with(world, config).await;
+        let [senior, _] = with_a_stale_senior(world, &old, &main).await;
+        let senior = old.pid::<Ledger>(senior.any());
+        assert!(senior.entries().await.unwrap().is_empty());
+        world.heal();
+        world.slow_disk(&old, SECOND..=SECOND);
+        connect(&old, &main).await;
+        sleep(SECOND / 2).await;
+        assert_fails!(senior.entries().timeout(DEADLINE).await, CallError::NoProc);
+    });
+}
+
+/// Sequence: the leader commits more than it can send to a distant follower, on which the instance runs.
+#[test]
+fn an_instance_on_a_lagging_replica_keeps_answering() {
+    simulate_once(async |world| {
+        let [leader, _, distant] = three_voters(world).await;
+        let ledger = distant.spawn::<Ledger>(None).cluster_name("ledger").await.unwrap();
+        distant.tables().ready().await.unwrap();
+        world.delay(&leader, &distant, SECOND / 5..=SECOND / 5);
+        let table = leader.open_table::<u64, String>("bulk").await.unwrap();
+        let text = "x".repeat(30_000);
+        for _ in 0..200 {
+            table.put(&0, &text).await.unwrap();
+        }
+        sleep(2 * SECOND).await;
+        let began = Instant::now();
+        ledger.entries().await.unwrap();
+        assert!(began.elapsed() < SECOND / 2);
+        assert!(distant.tables().voters().version < leader.tables().voters().version);
     });
 }
 

@@ -26,30 +26,19 @@ async fn a_listening_node_keeps_its_lock_and_loses_its_lease_on_time() {
     node.shutdown().await;
 }
 
+/// The clock of the first node stands still, and its only thread is blocked, while the second node connects.
 #[tokio::test(start_paused = true)]
-async fn a_node_without_tables_shares_a_cache_with_a_node_in_real_time() {
+async fn a_node_without_tables_keeps_the_threads_that_answer_nodes_in_real_time() {
     let start = async |name| {
         let builder = Node::builder(name).cookie("the cookie of this test").port_mapper(None);
         builder.listen("127.0.0.1:0").start().await.unwrap()
     };
     let paused = start("paused@test").await;
-    let cache = paused.open_cache("numbers").await.unwrap();
-    // The paused clock stands still while a blocking task runs.
-    let in_real_time = tokio::task::spawn_blocking(move || {
+    let in_real_time = std::thread::spawn(move || {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
         runtime.block_on(async {
-            let real = start("real@test").await;
-            real.connect(paused.name(), paused.address().as_deref()).await.unwrap();
-            let copy = real.open_cache("numbers").await.unwrap();
-            for number in 0..10_u8 {
-                cache.put("last", &number).unwrap();
-                starlings::until(secs(20), async || {
-                    copy.get::<u8>("last").unwrap() == Some(number)
-                })
-                .await
-                .unwrap();
-            }
-        });
+            start("real@test").await.connect(paused.name(), paused.address().as_deref()).await
+        })
     });
-    in_real_time.await.unwrap();
+    in_real_time.join().unwrap().unwrap();
 }

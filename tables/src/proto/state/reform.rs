@@ -6,6 +6,8 @@
 //! Two connected survivors never both reform. Each first claims the reform in a new round, and waits until the other survivors
 //! have acknowledged it. Of two claims, the one with the higher round wins, and then the one with the higher id. A claim that
 //! its caller has abandoned therefore hinders no later one.
+//!
+//! A broken connection is no acknowledgement. After a member has disconnected, a claim waits 5 s for it to return.
 
 use std::time::Duration;
 
@@ -26,7 +28,8 @@ impl State {
         now: Duration,
         outbox: &mut Outbox,
     ) -> Result<bool, ReformError> {
-        let had_claimed = std::mem::take(&mut self.claims_reform);
+        // A claim that was not repeated for long belongs to a call that was abandoned.
+        let had_claimed = self.reform_claimed_at.take().is_some_and(|at| now < at + SILENCE_MAX);
         self.check_reform(now)?;
         if !had_claimed {
             self.begin_round();
@@ -35,12 +38,12 @@ impl State {
             return Err(ReformError::Preempted(node.clone()));
         }
         let members = &self.membership;
-        let is_agreed =
-            members.present().all(|(id, _)| members.has_acknowledged(id, self.id, self.round));
+        let is_agreed = self.member_lost_at.is_none_or(|at| at + SILENCE_MAX <= now)
+            && members.present().all(|(id, _)| members.has_acknowledged(id, self.id, self.round));
         if is_agreed {
             self.reform(now, outbox)?;
         } else {
-            self.claims_reform = true;
+            self.reform_claimed_at = Some(now);
             self.announce(now, outbox);
         }
         Ok(is_agreed)

@@ -162,6 +162,31 @@ fn an_abandoned_claim_hinders_no_later_reform() {
     }
 }
 
+#[test]
+fn a_new_call_outranks_an_abandoned_claim_even_if_it_has_abandoned_one_itself() {
+    for [first, second] in [[VOTER, LEARNER], [LEARNER, VOTER]] {
+        with_two_survivors("two_abandoned_claims", Disc::Kept, |cluster, _| {
+            for node in [first, second] {
+                assert_eq!(claim(cluster, node), None);
+                cluster.world.run_for(secs(10));
+            }
+            assert!(claim_until_decided(cluster, first));
+        });
+    }
+}
+
+#[test]
+fn a_broken_connection_does_not_count_as_an_acknowledgement() {
+    with_two_survivors("a_broken_connection", Disc::Kept, |cluster, _| {
+        cluster.world.partition(&[LEARNER]);
+        cluster.world.drop_session(VOTER, LEARNER);
+        cluster.world.run_for(secs(1));
+        assert_eq!([claim(cluster, VOTER), claim(cluster, LEARNER)], [None, None]);
+        cluster.world.run_for(secs(5));
+        assert!(claim_until_decided(cluster, VOTER));
+    });
+}
+
 fn claim_until_decided(cluster: &mut Cluster, node: usize) -> bool {
     for _ in 0..500 {
         if let Some(has_reformed) = claim(cluster, node) {
