@@ -344,8 +344,8 @@ impl NodeBuilder {
     /// - its peer is kept connected;
     /// - names, groups or caches are shared over it.
     ///
-    /// A node also keeps a session that it could not reopen, because it does not know the peer's address or connects only
-    /// on request.
+    /// A node also keeps an idle session open if it would be unable to reconnect, because it does not know the peer's
+    /// address or connects only on request.
     ///
     /// Closing an idle session neither loses nor reorders messages. Actors that monitor nodes receive a `NodeEvent::Down`
     /// with [`DownReason::Idle`](crate::DownReason::Idle).

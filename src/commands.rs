@@ -1,4 +1,6 @@
-//! A program's own actors and commands in the shell: see [`Commands`]. Needs the feature `commands`.
+//! Lets operators call your actors and run your own commands from `starlings attach`. [`Commands`] has an example.
+//!
+//! Needs the feature `commands`.
 
 mod json;
 mod server;

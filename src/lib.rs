@@ -149,7 +149,9 @@
 //! | `async-trait` | ractor's feature of the same name, for programs that use it; see [`interop`] |
 
 #[cfg(feature = "commands")]
+#[doc(alias("shell", "attach"))]
 pub mod commands;
+#[doc(alias("transport", "tls", "encryption"))]
 pub mod pipe;
 
 mod builder;

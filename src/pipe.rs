@@ -1,7 +1,8 @@
-//! How nodes reach each other: what [`NodeBuilder::pipe`](crate::NodeBuilder::pipe) takes.
+//! Transports (*pipes*) that connect nodes. Choose one with [`NodeBuilder::pipe`](crate::NodeBuilder::pipe), for example
+//! to encrypt traffic with TLS.
 //!
-//! All of them carry the same sessions, with the same guarantees. `docs/security.md` compares them, and has
-//! examples with certificates and proxies. A pipe of your own implements [`Pipe`].
+//! All transports give the same delivery guarantees. `docs/security.md` compares them, and has examples with
+//! certificates and proxies. To write your own transport, implement [`Pipe`].
 //!
 //! [`TcpPipe`] is the default, and [`MemoryPipe`] is for tests. TLS, QUIC and WebSocket are [features](crate#features).
 //! Gossip ([`NodeBuilder::gossip`](crate::NodeBuilder::gossip)) works over TCP and TLS.

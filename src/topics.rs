@@ -56,6 +56,7 @@ pub mod actors {
 /// Most programs never need this module. Use it to implement [`Remote`] by hand, so that other nodes can reach an
 /// actor that the macro cannot express, such as a generic one. An actor that stays on its own node needs only the
 /// trait [`Actor`], whose documentation has an example.
+#[doc(alias("generic actor", "without macro"))]
 pub mod by_hand {
     pub use starlings_runtime::{
         CallRef, DecodeReply, Envelope, FunctionArgs, InitOutcome, LaneKey, Method, MethodKey,

@@ -39,7 +39,7 @@ pub trait KeyedActors {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct HostStats {
-    /// Actors, with those that start or end, and keys whose start has just failed.
+    /// The number of actors, including those that are starting or stopping, and keys whose actor has just failed to start.
     pub actors: u64,
     /// Values that were handed on for keys that have no actor.
     pub values: u64,

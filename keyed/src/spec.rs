@@ -109,7 +109,8 @@ impl<A: Remote> Keyed<A> {
         self
     }
 
-    /// Limits the actors of the kind on this node: further keys get `Full`. 1,048,576 by default.
+    /// Limits how many actors of this keyed actor type run on this node. At the limit, a message that would start another
+    /// actor fails with `Full`. The default is 1,048,576.
     #[must_use]
     pub const fn max_actors(mut self, count: usize) -> Self {
         self.rules.actors_max = count;

@@ -87,7 +87,7 @@ pub struct GroupEvent {
 pub struct GroupLagged {
     /// Which monitor.
     pub monitor: MonitorId,
-    /// The members of all groups that it watches.
+    /// The current members of all groups that the monitor watches, each with the name of its group.
     pub members: Vec<(Key, AnyPid)>,
 }
 

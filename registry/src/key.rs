@@ -66,10 +66,10 @@ impl Metadata {
     /// No bytes at all.
     pub const EMPTY: Self = Self(None);
 
-    /// Checks `bytes` and makes metadata of them.
+    /// Creates metadata from a copy of `bytes`.
     ///
     /// # Errors
-    /// `TooLong`.
+    /// `TooLong` if there are more than [`METADATA_BYTES_MAX`] bytes.
     pub fn new(bytes: &[u8]) -> Result<Self, KeyError> {
         check(bytes.len(), METADATA_BYTES_MAX)?;
         Ok(Self((!bytes.is_empty()).then(|| bytes.into())))

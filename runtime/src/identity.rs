@@ -115,7 +115,7 @@ impl fmt::Display for Incarnation {
     }
 }
 
-/// One life of one node.
+/// One incarnation of a node. A node that restarts under the same name is a different `NodeInstance`.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct NodeInstance {
     /// The node's name.

@@ -23,9 +23,10 @@ pub enum TableError {
         "it is not known yet whether the write was committed: call `settle` on this error's `Unsettled` to find out"
     )]
     Unknown(Unsettled),
-    /// As `Unknown`, and it cannot be learned any more: the node has shut down or changed its group.
+    /// The write may have been committed, and unlike with `Unknown`, there is no way to find out. The node has shut down
+    /// or changed its Raft group, or the write was a `save` that was merged into a later one whose outcome is unknown.
     #[error(
-        "the write may or may not have been committed: this node shut down or changed its Raft group before it learned the outcome"
+        "the write may or may not have been committed: this node shut down or changed its Raft group before it learned the outcome, or this `save` was merged into one whose outcome is unknown"
     )]
     Forgotten,
     /// The transaction ran 16 times, and each time something that it had read was changed meanwhile.

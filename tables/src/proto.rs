@@ -163,7 +163,7 @@ pub enum Halt {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum Cause {
-    /// These nodes of the list are not connected, or do not run tables.
+    /// These voters are not connected to this node, or do not run tables.
     #[error("these voters are not connected to this node, or do not run tables: {}", names(.0))]
     Missing(Vec<NodeId>),
     /// This node lists other voters.

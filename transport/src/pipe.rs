@@ -170,7 +170,7 @@ pub(crate) fn is_unspecified(address: &str) -> bool {
 pub struct Connection {
     /// The bytes that the other end sends.
     pub read: Box<dyn ReadHalf>,
-    /// The bytes for the other end. A shutdown ends what it reads.
+    /// Sends bytes to the other end. After this half is shut down, the other end reads the end of the stream.
     pub write: Box<dyn WriteHalf>,
     /// The address of the other end, for logs.
     pub remote_address: String,

@@ -509,7 +509,9 @@ pub(crate) async fn shut_down<R: Receiver>(hub: Arc<Hub<R>>) {
     let idle = until(&hub.ended, || hub.is_idle());
     // Each session takes the grace time at most.
     if timeout(2 * GRACE, idle).await.is_err() {
-        tracing::warn!("some sessions did not close in time during the shutdown");
+        tracing::warn!(
+            "some connections to peers did not close in time; the shutdown continues without waiting for them"
+        );
     }
 }
 

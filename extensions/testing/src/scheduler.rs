@@ -268,6 +268,8 @@ impl State {
     /// Gives the turn to a random ready task, if there is one.
     fn pass_turn(&mut self) {
         self.turn = None;
+        // Tasks that are aborted together are dropped in any order, so it is chance whether one of them wakes another.
+        self.woken.retain(|id| self.tasks.get(*id).is_some_and(|task| task.waker.is_some()));
         self.woken.sort_unstable();
         self.ready.append(&mut self.woken);
         while self.failure.is_none() && !self.ready.is_empty() {

@@ -104,8 +104,8 @@ impl Options {
 
 /// A spawn that has not started yet. Set its options, then await it.
 ///
-/// If a handler of the parent awaits the spawn, the reply comes before all other signals and messages of the
-/// child. With [`Spawn::request`], only what `init` sends comes before the reply. On failure there is no
+/// If a handler of the parent awaits the spawn, the parent receives the pid before any message or signal from
+/// the child. With [`Spawn::request`], only messages that `init` sends can arrive before the pid. On failure there is no
 /// child, no link, no monitor and no `Down`. Source: `erlang:spawn_request/5`.
 ///
 /// If the spawn is awaited in the runtime of the node on which the actor starts, the first part of `init`

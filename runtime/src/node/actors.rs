@@ -89,7 +89,7 @@ impl Node {
 
     /// Casts a message to a local or remote actor after a delay, even if the caller has exited by then.
     /// [`DelayedCast::cancel`] cancels it. The caller does not learn whether the cast fails.
-    /// Source: `erlang:send_after/3`.
+    /// The Erlang equivalent is `erlang:send_after/3`.
     pub fn cast_after<A: Actor>(
         &self,
         pid: &Pid<A>,

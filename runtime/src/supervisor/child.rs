@@ -35,10 +35,19 @@ type Encode = dyn Fn() -> Result<EncodedArgs, SpawnError> + Send + Sync;
 
 type Start = dyn Fn(ChildStart) -> BoxFuture<'static, Result<AnyPid, SpawnError>> + Send + Sync;
 
-/// How a supervisor starts one child, when it restarts it, and how it stops it.
+/// Tells a supervisor how to start one child, when to restart it, and how to stop it.
 ///
-/// Defaults as in OTP: the id is the type's name, restart `Permanent`, shutdown after 5 s, not
-/// significant; no backoff and no handover. `init` may take 5 s.
+/// Create one with [`spec`], or with [`spec_on`] if the child may run on another node, and add it to a
+/// [`Supervisor`](crate::Supervisor). Give the child a [`name`](Self::name) so that callers can find it after a restart,
+/// or a [`cluster_name`](Self::cluster_name) to make it a cluster singleton.
+///
+/// By default, the child's id is the name of its type, and the child is always restarted, without a delay and with fresh
+/// state. It has 5 s to start and 5 s to stop.
+///
+/// # Examples
+///
+#[cfg_attr(not(doctest), doc = include_str!("../examples/supervisor.md"))]
+#[doc(alias("child_spec", "Props", "restart policy"))]
 #[derive(Clone)]
 pub struct ChildSpec {
     pub(super) id: String,

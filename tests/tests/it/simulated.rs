@@ -6,10 +6,11 @@ use starlings_testing::World;
 
 use crate::network::connect;
 
-/// Runs a test with one seed, unless `STARLINGS_SEEDS` asks for more.
+/// Runs a test with one seed, unless `STARLINGS_SEEDS` asks for more. It saves the second run of the first seed, since the
+/// tests of `starlings-testing` check that nodes repeat.
 #[track_caller]
 pub(crate) fn simulate(test: impl AsyncFn(World)) {
-    World::seeds(1).run(async |world| {
+    World::seeds(1).allow_nondeterminism().run(async |world| {
         test(world).await;
         Ok(())
     });

@@ -9,9 +9,7 @@ use tokio::time::{Instant, sleep};
 
 use crate::common::{Numbers, agreed, numbers, put};
 use crate::ledger::{Ledger, LedgerMethods as _};
-use crate::simulated::{
-    cut_off, fix_delay, heal, silence, simulate, simulate_once, spawn_all, three_voters,
-};
+use crate::simulated::{cut_off, fix_delay, heal, silence, simulate, spawn_all, three_voters};
 
 /// Starts writes at once. The result waits for their outcomes.
 fn put_all(
@@ -45,7 +43,7 @@ fn a_burst_of_ten_times_the_window_waits_and_is_committed() {
 // promise: state.burst
 #[test]
 fn an_actor_starts_and_saves_before_a_burst_of_other_writes_is_over() {
-    simulate_once(async |world| {
+    simulate(async |world| {
         let [_, node, _] = three_voters(world).await;
         let table = numbers(&node).await;
         put(&node, 0, 0).await;

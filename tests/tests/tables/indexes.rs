@@ -7,7 +7,7 @@ use starlings::tables::Index;
 use tokio::time::sleep;
 
 use crate::common::{DEADLINE, agreed, alone, assert_fails, numbers};
-use crate::simulated::{fix_delay, simulate, simulate_once, three_voters};
+use crate::simulated::{fix_delay, simulate, three_voters};
 
 const MILLISECOND: Duration = Duration::from_millis(1);
 
@@ -181,7 +181,7 @@ fn a_build_ends_whatever_is_written_meanwhile() {
 /// Sequence: the leader writes the rows again in their order, so each batch of the builder has one that it changes next.
 #[test]
 fn a_build_outlasts_a_writer_that_is_ahead_of_it() {
-    simulate_once(async |world| {
+    simulate(async |world| {
         const ROWS: u64 = 5000;
         let [leader, builder, _] = three_voters(world).await;
         let (table, index) = (numbers(&leader).await, by_last_digit(&builder).await);

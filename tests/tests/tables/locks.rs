@@ -9,7 +9,7 @@ use starlings::prelude::*;
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::common::{agreed, assert_fails, numbers};
-use crate::simulated::{cut_off, heal, silence, simulate, simulate_once, spawn_all, three_voters};
+use crate::simulated::{cut_off, heal, silence, simulate, spawn_all, three_voters};
 
 const SECOND: Duration = Duration::from_secs(1);
 
@@ -132,7 +132,7 @@ fn a_lease_runs_out_unless_it_is_extended() {
 /// Goal: waiters cost the group a grant and a release each, and those of one node and key are served in their order.
 #[test]
 fn many_waiters_for_one_key_ask_one_after_the_other() {
-    simulate_once(async |world| {
+    simulate(async |world| {
         const WAITERS: u64 = 1500;
         let [leader, node, _] = three_voters(world).await;
         let first = leader.lock(["hot"]).await.unwrap();

@@ -8,7 +8,7 @@ use starlings::until;
 use tokio::time::sleep;
 
 use crate::common::{DEADLINE, LIST, agreed, assert_fails, numbers, put, until_whole};
-use crate::simulated::{cut_off, heal, silence, simulate, simulate_once, start, three_voters};
+use crate::simulated::{cut_off, heal, silence, simulate, start, three_voters};
 
 #[test]
 fn a_table_opens_before_the_other_voters_have_started() {
@@ -132,7 +132,7 @@ fn a_majority_keeps_its_rows_beside_a_group_that_was_reformed_by_mistake() {
 
 #[test]
 fn a_new_copy_takes_the_place_of_one_that_has_left_a_full_group() {
-    simulate_once(async |world| {
+    simulate(async |world| {
         let [leader, ..] = three_voters(world).await;
         put(&leader, 1, 1).await;
         let oldest = start(world, "old0", LIST).await;

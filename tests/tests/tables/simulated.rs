@@ -9,18 +9,10 @@ use tokio::task::JoinHandle;
 
 use crate::common::{DEADLINE, LIST, connect, leader_first, until_whole};
 
-/// Runs a test with one seed, or with those that `STARLINGS_SEEDS` selects.
+/// Runs a test with one seed, or with those that `STARLINGS_SEEDS` selects. It saves the second run of the first seed,
+/// since the tests of `starlings-testing` check that nodes repeat.
 #[track_caller]
 pub(crate) fn simulate(test: impl AsyncFn(&World)) {
-    World::seeds(1).run(async |world| {
-        test(&world).await;
-        Ok(())
-    });
-}
-
-/// Like [`simulate`], for a test with a heavy load: it does not run its first seed again to check that the seed repeats.
-#[track_caller]
-pub(crate) fn simulate_once(test: impl AsyncFn(&World)) {
     World::seeds(1).allow_nondeterminism().run(async |world| {
         test(&world).await;
         Ok(())

@@ -11,9 +11,7 @@ use crate::common::{DEADLINE, LIST, alone, assert_fails, connect};
 use crate::ledger::{
     Ledger, LedgerMethods as _, SECOND, keyed, singleton, singleton_on, supervise,
 };
-use crate::simulated::{
-    cut_off, heal, silence, simulate, simulate_once, three_voters, three_voters_with,
-};
+use crate::simulated::{cut_off, heal, silence, simulate, three_voters, three_voters_with};
 
 /// Lets a second instance of the singleton add an entry and exit, while the first one runs on and keeps its name.
 async fn rival_adds(node: &Node, entry: u64) {
@@ -217,7 +215,7 @@ fn an_instance_with_a_slow_disk_waits_for_its_check_when_a_partition_heals() {
 /// Sequence: the leader commits more than it can send to a distant follower, on which the instance runs.
 #[test]
 fn an_instance_on_a_lagging_replica_keeps_answering() {
-    simulate_once(async |world| {
+    simulate(async |world| {
         let [leader, _, distant] = three_voters(world).await;
         let ledger = distant.spawn::<Ledger>(None).cluster_name("ledger").await.unwrap();
         distant.tables().ready().await.unwrap();
@@ -317,7 +315,7 @@ fn with_max_staleness_an_instance_answers_only_while_it_is_confirmed() {
 // promise: state.owner
 #[test]
 fn state_follows_actors_wherever_they_are_placed() {
-    simulate_once(async |world| {
+    simulate(async |world| {
         let [main, other, _] = three_voters(world).await;
         let started =
             world.start(["d@h"], async |it| it.tables(LIST).spawnable::<Ledger>().start().await);

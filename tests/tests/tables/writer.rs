@@ -9,7 +9,7 @@ use tokio::time::sleep;
 
 use crate::common::{DEADLINE, alone, numbers};
 use crate::ledger::{Ledger, LedgerMethods as _, SECOND, count_owner_rows, keyed, supervise};
-use crate::simulated::{cut_off, heal, silence, simulate, simulate_once, spawn_all, three_voters};
+use crate::simulated::{cut_off, heal, silence, simulate, spawn_all, three_voters};
 
 async fn start(node: &Node) -> Pid<Ledger> {
     node.spawn::<Ledger>(None).cluster_name("ledger").await.unwrap()
@@ -96,7 +96,7 @@ async fn a_key_that_was_only_read_leaves_no_row() {
 // promise: state.burst
 #[test]
 fn a_burst_of_loads_and_saves_waits_for_room() {
-    simulate_once(async |world| {
+    simulate(async |world| {
         const KEYS: usize = 8000;
         let [_, node, _] = three_voters(world).await;
         supervise(&node, keyed()).await;
@@ -126,7 +126,7 @@ fn a_burst_of_loads_and_saves_waits_for_room() {
 
 #[test]
 fn saves_that_wait_for_room_fail_in_a_long_outage() {
-    simulate_once(async |world| {
+    simulate(async |world| {
         let [_, node, _] = three_voters(world).await;
         supervise(&node, keyed()).await;
         let keys = (0..3000).map(|key| node.keyed::<Ledger>("ledgers").via(key.to_string()));
@@ -187,7 +187,7 @@ impl Visits {
 // promise: state.burst
 #[test]
 fn all_actors_of_a_node_can_save_when_it_shuts_down() {
-    simulate_once(async |world| {
+    simulate(async |world| {
         let [stays, leaves, _] = three_voters(world).await;
         let visit_all = async || {
             let keys = (0..3000).map(|key| stays.keyed::<Visits>("visits").via(key.to_string()));

@@ -25,7 +25,8 @@ const URI: &str = "starlings://";
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Binding {
-    /// Nothing more. Every node with a certificate can pose as every other one.
+    /// Checks only that the certificate is valid and was issued by a trusted certificate authority (CA). Any node with
+    /// such a certificate can pose as any other node.
     Authority,
     /// For a node that is dialled: the host in the address, as a DNS name or an IP address. For a node that
     /// dials: nothing more. This is the usual check of TLS, and the default.

@@ -22,8 +22,8 @@ use super::Stream;
 /// both ends.
 pub const MESSAGE_BYTES_MAX: usize = 64 << 10;
 
-/// Largest message that is read. Bytes. A larger one breaks the connection before it is stored. Leaves room
-/// for peers that send larger messages than this version.
+/// The size in bytes of the largest WebSocket message that a node accepts. A larger one closes the connection before it
+/// is buffered. The limit leaves room for peers that send larger messages than this version does.
 pub const MESSAGE_BYTES_READ_MAX: usize = 1 << 20;
 
 /// Bytes that gather before they are written without a flush.

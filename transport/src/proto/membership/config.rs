@@ -13,7 +13,8 @@ pub struct Config {
     /// round trip of most pings, and at most half of `probe_interval`, as the rest is for the other members.
     /// 500 ms.
     pub probe_timeout: Duration,
-    /// How often news is sent while there is any. A smaller value spreads it faster and costs more. 200 ms.
+    /// How often pending membership updates are gossiped. A shorter interval spreads them faster, but sends more
+    /// packets. The default is 200 ms.
     pub gossip_interval: Duration,
     /// The shortest time of a suspicion is this, times the decimal logarithm of the number of members (at
     /// least 1), times `probe_interval`. A larger value gives the suspected member more time to refute. 4.
