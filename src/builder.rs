@@ -24,9 +24,9 @@ use crate::system::{self, Connections};
 /// which sends to another one each second, and to each once, holds at most 75 sessions and not a thousand.
 const CLOSE_IDLE_GOSSIP: Duration = Duration::from_secs(60);
 
-/// Adds `Node::builder`.
+/// The extension trait that provides `Node::builder`. The prelude imports it.
 pub trait StartNode {
-    /// The builder of a node with this name, `name@host`.
+    /// Creates a builder for a node with this name, which has the form `name@host`.
     fn builder(name: &str) -> NodeBuilder;
 }
 
@@ -155,17 +155,17 @@ impl fmt::Debug for SpawnRule {
 
 type AddType = fn(&mut NodeParts) -> Result<(), DuplicateType>;
 
-/// Why a node did not start. Nothing of it is left running.
+/// Why a node failed to start. No part of the node is left running.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum StartNodeError {
-    /// The name of the node or of a peer is not a node name.
+    /// The name of the node or of a peer is not a valid node name.
     #[error(transparent)]
     BadName(#[from] NodeIdError),
-    /// Two spawnable types or functions have the same wire name.
+    /// Two spawnable types or functions have the same name in the cluster.
     #[error(transparent)]
     DuplicateType(#[from] DuplicateType),
-    /// The node listens or connects, but has no cookie.
+    /// The node is configured to listen or connect, but has no cookie.
     #[error("a node that listens or connects needs a cookie: call `cookie` on the node builder")]
     NoCookie,
     /// The transport did not start.
@@ -174,16 +174,16 @@ pub enum StartNodeError {
     /// One of the node's own services did not start.
     #[error("a service of the node did not start: {0}")]
     Service(#[from] SpawnError),
-    /// The address of a peer is not one.
+    /// The address of a peer is invalid.
     #[error(transparent)]
     BadAddress(#[from] ConnectError),
-    /// A strategy that is to find nodes is not one.
+    /// The URL of a discovery strategy is invalid.
     #[error(transparent)]
     Discovery(#[from] UrlError),
-    /// The list of voters is not one, or the file of the tables cannot be opened.
+    /// The list of voters is invalid, or the file that stores the tables cannot be opened.
     #[error(transparent)]
     Tables(#[from] TableError),
-    /// A node in a `World` of `starlings-testing` was built with `gossip`.
+    /// The node was built with `gossip`, which a simulated `World` of `starlings-testing` does not support.
     #[error(
         "gossip needs a real UDP socket, so it cannot run in a simulation: leave out `gossip` in this test"
     )]
@@ -320,12 +320,12 @@ impl NodeBuilder {
         self
     }
 
-    /// Finds the other nodes by gossip, for clusters in which not every node is connected to every other.
-    /// Pids and node names work without [`NodeBuilder::peer`]: a session is made when it is used, and closed
-    /// when it is idle, see [`NodeBuilder::close_idle`].
+    /// Finds the other nodes by gossip, for clusters in which not every node is connected to every other. Pids and node
+    /// names work without [`NodeBuilder::peer`]: a session is established on first use, and closed when it is idle; see
+    /// [`NodeBuilder::close_idle`].
     ///
-    /// Needs [`NodeBuilder::listen`], and receives datagrams at the same port. It works over TCP and TLS;
-    /// with another [`NodeBuilder::pipe`], the node does not start.
+    /// Gossip needs [`NodeBuilder::listen`], and receives datagrams on the same port. It works over TCP and TLS; with
+    /// another [`NodeBuilder::pipe`], the node does not start.
     pub fn gossip(mut self, config: MembershipConfig) -> Self {
         self.gossip = Some(config);
         self
@@ -361,9 +361,9 @@ impl NodeBuilder {
     /// [`NodeBuilder::gossip`], [`NodeBuilder::close_idle`], or an [`NodeBuilder::auto_connect`] other than
     /// [`AutoConnect::Always`].
     ///
-    /// The mesh tries to restore a lost session for up to a day, and no session is closed as idle. It does not restore a
-    /// session that was closed deliberately, by a disconnect or a shutdown.
-    /// Source: `connect_all` of Erlang's kernel, which does not restore lost sessions.
+    /// The mesh tries to restore a lost session for up to a day, and no session is closed as idle. It does not restore
+    /// a session that was closed deliberately, by a disconnect or a shutdown. Modelled on the option `connect_all` of
+    /// Erlang's kernel, which does not restore lost sessions.
     pub fn full_mesh(mut self, is_wanted: bool) -> Self {
         self.full_mesh = Some(is_wanted);
         self
@@ -510,13 +510,13 @@ impl NodeBuilder {
 
     /// Starts the node with its services and, if it has a cookie, its transport.
     ///
-    /// Must be called within a tokio runtime, which runs all actors of the node.
+    /// Call this within a tokio runtime, which then runs all of the node's actors.
     ///
     /// # Errors
     /// Any [`StartNodeError`]; nothing is left running.
     ///
     /// # Cancel safety
-    /// What was started is shut down, by a task of its own.
+    /// If the future is dropped, a background task shuts down the parts of the node that have already started.
     pub fn start(self) -> BoxFuture<'static, Result<Node, StartNodeError>> {
         // Boxed here, so that it is compiled with this crate and not with each program.
         Box::pin(self.run())

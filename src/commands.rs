@@ -19,7 +19,7 @@ pub use server::{COMMANDS, CommandServer, CommandServerMethods, Listed, Refusal,
 /// An answer as JSON, or why there is none.
 type Answer = Result<String, Refusal>;
 
-/// What `starlings attach` can do on a node beyond looking at it.
+/// The actor types and custom commands that a node makes available to the shell, `starlings attach`.
 ///
 /// ```
 /// use starlings::commands::Commands;
@@ -71,36 +71,39 @@ struct Type {
     send: fn(&Node, &Origin, &Typed, Duration) -> BoxFuture<'static, Answer>,
 }
 
-/// Why no commands are offered. Those that were offered before stay.
+/// Why `Commands::serve` failed. Any commands that the node already serves remain available.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum ServeCommandsError {
-    /// A node has one set of commands.
+    /// The node already serves a set of commands, and can serve only one.
     #[error("this node already serves commands: add all of them to one `Commands`")]
     Served,
-    /// Their actor did not start, as when the node shuts down.
+    /// The actor that serves the commands failed to start, for example because the node is shutting down.
     #[error(transparent)]
     NotStarted(#[from] StartChildError),
 }
 
 impl Commands {
-    /// No types and no commands.
+    /// Creates an empty set, with no actor types and no commands.
     pub fn new() -> Self {
         Self::default()
     }
 
-    /// Lets `call` and `cast` reach the methods of the actors of a type. Arguments and answers are JSON, and pids in them
-    /// are texts as the shell prints them.
+    /// Lets the shell's `call` and `cast` commands invoke the methods of actors of type `A`. Arguments and replies are
+    /// JSON, in which a pid is a string in the form that the shell prints.
     pub fn actor<A: Remote>(mut self) -> Self {
         let methods = A::methods().iter().map(|method| method.name).collect();
         self.types.insert(A::NAME, Type { methods, send: json::send::<A> });
         self
     }
 
-    /// Adds a command, in place of one with that name. Its name is one word or several; the shell's own commands go
-    /// first. `args` and `about` are for `help`.
+    /// Adds a command, replacing any earlier one with the same name.
     ///
-    /// `run` gets the words behind the name, and runs as a task of the program, also when the shell waits no longer.
+    /// The name can have one or more words. The shell's built-in commands take precedence. `help` displays `args` and
+    /// `about`.
+    ///
+    /// `run` receives the words that follow the name. It runs as a task of the program, and continues even if the shell
+    /// stops waiting.
     pub fn add<T: Serialize, E: fmt::Display, F: Future<Output = Result<T, E>> + Send + 'static>(
         mut self,
         name: &str,
@@ -119,16 +122,20 @@ impl Commands {
         self
     }
 
-    /// Limits who may do what. `allows` gets the name of the shell's node, and that of a command, or of a type and its
-    /// method: `shop.prices get`. By default all is allowed.
+    /// Restricts which shells may use which commands and methods. By default, everything is allowed.
     ///
-    /// It guards against mistakes: whoever has the cookie chooses the name of their node.
+    /// `allows` receives the name of the shell's node, and either the name of a command or the names of a type and its
+    /// method, as in `shop.prices get`.
+    ///
+    /// This guards against mistakes but not against attackers, because anyone who has the cookie can choose the name of
+    /// their node.
     pub fn allow(mut self, allows: impl Fn(&NodeId, &str) -> bool + Send + Sync + 'static) -> Self {
         self.rule = Some(Box::new(allows));
         self
     }
 
-    /// Offers them on a node, until it shuts down. Each use is logged at `info`, with its sender and without its arguments.
+    /// Makes the commands available on a node until the node shuts down. Each use is logged at `info`, with its sender
+    /// but without its arguments.
     ///
     /// # Errors
     /// Any [`ServeCommandsError`].

@@ -4,8 +4,7 @@ use std::future::IntoFuture;
 
 use starlings_runtime::{BoxFuture, ConnectError, Node};
 
-/// A request to connect to a node: awaiting it carries it out. Made by
-/// [`NodeExt::connect_to`](crate::NodeExt::connect_to).
+/// A request to connect to a node, created by [`NodeExt::connect_to`](crate::NodeExt::connect_to). Await it to connect.
 #[derive(Debug)]
 #[must_use = "the node does not connect until this is awaited"]
 pub struct ConnectTo {
@@ -19,7 +18,7 @@ impl ConnectTo {
         Self { node, peer, address: None }
     }
 
-    /// Dials this address: `host:port`, unless the node's [pipe](crate::pipe) has another form.
+    /// Sets the address to connect to. It is `host:port`, unless the node's [transport](crate::pipe) uses another form.
     pub fn at(mut self, address: impl Into<String>) -> Self {
         self.address = Some(address.into());
         self

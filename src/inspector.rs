@@ -33,7 +33,8 @@ const SUPERVISOR_WAIT_MAX: Duration = Duration::from_secs(3);
 /// Calls of `tree` that are answered at once; further ones get `Overloaded`. Count. Each holds its tree.
 const WALKS_MAX: usize = 256;
 
-/// Answers questions about its node. Each node has one: [`inspector`](crate::NodeExt::inspector).
+/// The actor that answers questions about its node. Each node has one, which [`inspector`](crate::NodeExt::inspector)
+/// returns.
 #[derive(Debug)]
 pub struct Inspector;
 
@@ -42,39 +43,40 @@ pub struct Inspector;
 #[derive(Debug)]
 pub(crate) struct InspectorApart;
 
-/// One line of a supervision tree.
+/// One actor in the listing of a supervision tree.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TreeNode {
-    /// Its depth in the tree; the root has 0.
+    /// The actor's depth in the tree, which is 0 for a root.
     pub depth: u32,
-    /// Its id under its supervisor.
+    /// The actor's child id under its supervisor. For a root, this is its local name or its pid.
     pub id: String,
-    /// Its pid, unless it is starting or stopped.
+    /// The actor's pid, or `None` while it is starting or stopped.
     pub pid: Option<AnyPid>,
-    /// The name of its type.
+    /// The name of the actor's type.
     pub type_name: String,
-    /// How often it was restarted.
+    /// How many times the actor has been restarted.
     pub restarts: u64,
-    /// Messages in its mailbox, if the inspected node runs it.
+    /// The number of messages in the actor's mailbox, or `None` if the actor is not running on the inspected node.
     pub mailbox_len: Option<u64>,
 }
 
-/// Counts of a node at one moment.
+/// A snapshot of a node's statistics.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NodeStats {
-    /// Actors alive.
+    /// The number of running actors.
     pub actors: u64,
-    /// Actors started since the node did.
+    /// The number of actors that have been started since the node started.
     pub spawned: u64,
-    /// Actors ended since the node started.
+    /// The number of actors that have exited since the node started.
     pub exited: u64,
-    /// Casts from other nodes that did not decode, or found a full mailbox.
+    /// The number of casts from other nodes that could not be decoded, or arrived at a full mailbox.
     pub refused: u64,
-    /// Casts from other nodes to actors that had ended.
+    /// The number of casts from other nodes to actors that did not exist, plus casts to a replaced actor that reached
+    /// no successor.
     pub undeliverable: u64,
-    /// Connected visible nodes.
+    /// The connected nodes, except hidden ones.
     pub nodes: Vec<NodeId>,
-    /// The address that it listens on.
+    /// The address that the node listens on, if any.
     pub address: Option<String>,
 }
 
@@ -102,20 +104,20 @@ macro_rules! inspector {
                 Ok(Self)
             }
 
-            /// What is known of an actor of this node.
+            /// Returns a snapshot of an actor on the inspected node, or `None` if the actor does not exist.
             #[call]
             fn info(&self, pid: AnyPid, cx: &mut Cx<Self>) -> Option<ActorInfo> {
                 cx.node().actor_info(&pid)
             }
 
-            /// The supervision trees of the node's services and of the program, depth first. A supervisor that does not
-            /// answer within 3 s has no children here; the report `tree` marks it.
+            /// Lists the supervision trees of the node's services and of the program, depth first. A supervisor that
+            /// does not answer within 3 s is listed without its children; the report `tree` marks such supervisors.
             #[call]
             fn tree(&self, reply: Reply<Vec<TreeNode>>, cx: &mut Cx<Self>) {
                 answer_with_tree(cx.node().clone(), reply);
             }
 
-            /// The node's counts.
+            /// Returns the node's statistics.
             #[call]
             fn stats(&self, cx: &mut Cx<Self>) -> NodeStats {
                 stats(cx.node())

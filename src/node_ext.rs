@@ -49,7 +49,7 @@ pub trait NodeExt {
     #[must_use]
     fn groups_in(&self, scope: &str) -> Groups;
 
-    /// The address at which other nodes can dial this one, `host:port`; `None` if it does not listen.
+    /// The address at which other nodes can dial this one, as `host:port`, or `None` if it does not listen.
     #[must_use]
     fn address(&self) -> Option<String>;
 
@@ -82,7 +82,7 @@ pub trait NodeExt {
     /// provides more detail.
     ///
     /// # Errors
-    /// There is no session with that node, or it has no inspector.
+    /// Fails if there is no session with that node, or if it has no inspector.
     fn inspector(
         &self,
         of: &NodeId,
@@ -161,8 +161,8 @@ pub trait NodeExt {
         query: impl Into<Query>,
     ) -> impl Future<Output = Result<Report, ReportError>> + Send;
 
-    /// Returns what the services of this node or another hold: the names and groups of each scope, and which peers have
-    /// not received all of them yet.
+    /// Returns the replicated state that the services of this node or another hold: the names and groups of each scope,
+    /// and which peers have not received all of them yet.
     ///
     /// # Errors
     /// Any [`CallError`] of the request.

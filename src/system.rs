@@ -168,14 +168,14 @@ async fn open_transport(
     Ok(transport)
 }
 
-/// Why the heartbeat was not changed. It stays as it was.
+/// Why the heartbeat was not changed. The previous settings still apply.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum HeartbeatError {
     /// The node was started without a transport.
     #[error("this node has no transport: it was started without a cookie")]
     NoTransport,
-    /// The heartbeat, or the silent period that follows from it, is zero or too long.
+    /// The heartbeat interval, or the timeout that results from it and `missed_max`, is zero or too long.
     #[error(transparent)]
     Bad(#[from] StartError),
 }

@@ -207,10 +207,9 @@ pub mod nodes {
         ConnectError, DownReason, DuplicateType, Hold, Incarnation, NodeEvent, NodeId, NodeIdError,
         NodeInstance, PeerLimits,
     };
-    /// How quickly gossip probes members, suspects them and spreads news: the part `timings` of
-    /// [`MembershipConfig`].
+    /// How quickly gossip probes members, suspects them and spreads news: the field `timings` of [`MembershipConfig`].
     pub use starlings_transport::proto::membership::Config as GossipTimings;
-    /// Which refinements of gossip are on: the part `parts` of [`GossipTimings`].
+    /// Which optional refinements of the gossip protocol are enabled: the field `parts` of [`GossipTimings`].
     pub use starlings_transport::proto::membership::Parts as GossipParts;
     pub use starlings_transport::{
         AutoConnect, Compress, Cookie, MembershipConfig, MembershipError, StartError,

@@ -12,7 +12,7 @@ const LOOK_MIN: Duration = Duration::from_micros(100);
 /// Longest time between two checks of a condition.
 const LOOK_MAX: Duration = Duration::from_millis(10);
 
-/// A condition did not come true in time.
+/// The error that `until` returns if its condition does not become true in time.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("the condition at {place} did not come true within {within:?}")]
 pub struct NeverTrue {
@@ -20,10 +20,11 @@ pub struct NeverTrue {
     within: Duration,
 }
 
-/// Waits until a condition holds: a name is registered, a group has its members, a value has arrived.
+/// Waits until a condition is true, for example until a name is registered, a group has its members, or a value has
+/// arrived.
 ///
-/// Checks at once, then less and less often, up to every 10 ms. For tests, examples and start-up; a running
-/// service uses the events of groups, caches and nodes.
+/// The condition is checked immediately, and then at growing intervals of up to 10 ms. Use this in tests, in examples
+/// and during start-up. A running service should subscribe to the events of groups, caches and nodes instead.
 ///
 /// ```
 /// # use starlings::prelude::*;
@@ -34,14 +35,14 @@ pub struct NeverTrue {
 /// # Ok(()) }
 /// ```
 ///
-/// In a task that is spawned, give the condition what it needs with `async move ||`: the compiler may refuse one that
-/// borrows, with "implementation of `Send` is not general enough".
+/// In a spawned task, write the condition as `async move ||`. The compiler may reject a closure that borrows, with
+/// "implementation of `Send` is not general enough".
 ///
 /// # Errors
-/// [`NeverTrue`], which names the line that called.
+/// [`NeverTrue`] if the time runs out. The error names the source line that called `until`.
 ///
 /// # Cancel safety
-/// Nothing is lost. A call of the condition that is waiting is dropped.
+/// The future can be dropped at any time. A check of the condition that is in progress is dropped with it.
 #[track_caller]
 pub fn until(
     within: Duration,

@@ -26,7 +26,7 @@ use crate::remote::invoking::Invoker;
 use crate::remote::round_trip::RoundTrip;
 use crate::remote::wire::{MethodId, MethodKey};
 
-/// The result of `init` and of handlers. An error ends the actor, and is its exit reason.
+/// The result of `init` and of handlers. An error makes the actor exit, and becomes its exit reason.
 pub type Result<T, E = ExitReason> = std::result::Result<T, E>;
 
 /// State that handles one message at a time.
@@ -38,7 +38,7 @@ pub type Result<T, E = ExitReason> = std::result::Result<T, E>;
 /// replies arrived on the same thread, for up to 64 ms, or for their timeout if that is below 2 s. Move such work into
 /// [`Cx::task_blocking`], or set [`Actor::ON_THREAD`].
 ///
-/// Source: OTP `gen_server`.
+/// Modelled on OTP's `gen_server`.
 ///
 /// # Examples
 ///
@@ -48,10 +48,10 @@ pub trait Actor: Sized + Send + 'static {
     /// The argument of `init`. Must be `Serialize` and `DeserializeOwned` for remote spawn.
     type Args: Send + 'static;
 
-    /// The type of the actor's messages, usually an enum with a variant for each.
+    /// The type of the actor's messages, usually an enum with a variant for each kind of message.
     type Message: Send + 'static;
 
-    /// How many messages the mailbox holds. [`Actor::OVERFLOW`] says what happens to the next one.
+    /// How many messages the mailbox holds. [`Actor::OVERFLOW`] says what happens when it is full.
     const CAPACITY: usize = mailbox::CAPACITY_DEFAULT;
 
     /// What happens to a message that arrives when the mailbox is full.
@@ -106,10 +106,10 @@ pub trait Actor: Sized + Send + 'static {
 
     /// Returns a number for the message's method if that method has a guard, and `None` otherwise.
     ///
-    /// The number is the method's index in [`Remote::methods`], or any number for an actor that is only used locally. The
-    /// message is postponed until [`Actor::admits`] returns `true` for that number. Postponed messages keep their order,
-    /// and are handled before later ones. The macro generates this function from `#[cast(when = ..)]` and
-    /// `#[call(when = ..)]`. Source: `gen_statem`'s `postpone`.
+    /// The number is the method's index in [`Remote::methods`], or any number for an actor that is only used locally.
+    /// The message is postponed until [`Actor::admits`] returns `true` for that number. Postponed messages keep their
+    /// order, and are handled before later ones. The macro generates this function from `#[cast(when = ..)]` and
+    /// `#[call(when = ..)]`. Modelled on OTP's `gen_statem`'s `postpone`.
     #[must_use]
     fn guarded(message: &Self::Message) -> Option<usize> {
         let _ = message;
@@ -123,17 +123,17 @@ pub trait Actor: Sized + Send + 'static {
         true
     }
 
-    /// Whether the message is a call whose caller [has given up](crate::Reply::is_given_up). It is then refused, and
-    /// not handled. The macro writes this function.
+    /// Whether the message is a call whose caller [has stopped waiting](crate::Reply::is_given_up). Such a call is
+    /// refused instead of handled. The macro generates this function.
     #[must_use]
     fn is_given_up(message: &Self::Message) -> bool {
         let _ = message;
         false
     }
 
-    /// Whether the message is a call. When another instance takes over the actor's saved state, calls that were not
-    /// begun are [refused](Actor::refuse) with `NoProc`, and all other messages go to the successor. The macro writes
-    /// this function.
+    /// Whether the message is a call. When another instance takes over the actor's saved state, calls whose handler has
+    /// not started are [refused](Actor::refuse) with `NoProc`, and all other messages go to the successor. The macro
+    /// generates this function.
     #[must_use]
     fn is_call(message: &Self::Message) -> bool {
         let _ = message;
@@ -146,28 +146,29 @@ pub trait Actor: Sized + Send + 'static {
         drop((message, error));
     }
 
-    /// How other nodes reach the actor; `None` for an actor that stays on its own node.
+    /// Returns the functions that encode and decode the actor's messages, or `None` if other nodes cannot reach the
+    /// actor.
     #[must_use]
     fn wire() -> Option<Wire<Self>> {
         None
     }
 }
 
-/// An actor that other nodes can send to.
+/// An actor that can receive messages from other nodes.
 #[diagnostic::on_unimplemented(
     message = "other nodes cannot send to `{Self}`",
     label = "this actor type has no name that identifies it to other nodes",
     note = "give the actor type a name: `#[actor(name = \"shop.counter\")]`"
 )]
 pub trait Remote: Actor {
-    /// Its stable name in the cluster. Choose it once; moving or renaming the type must not change it.
+    /// The actor type's stable name in the cluster. Choose it once; moving or renaming the type must not change it.
     const NAME: &'static str;
 
-    /// Its methods, with the keys of their schemas.
+    /// Returns the actor's methods, each with its name and the hash of its schema.
     #[must_use]
     fn methods() -> &'static [Method];
 
-    /// Which method a message is for, as an index into [`Remote::methods`].
+    /// Returns the index in [`Remote::methods`] of the method that a message is for.
     #[must_use]
     fn method(message: &Self::Message) -> usize;
 
@@ -199,19 +200,19 @@ pub trait Remote: Actor {
         None
     }
 
-    /// Appends the arguments of a message.
+    /// Encodes the arguments of a message, and appends them to the envelope.
     ///
     /// # Errors
-    /// They do not serialize.
+    /// Fails if the arguments cannot be serialized.
     fn encode(
         message: &Self::Message,
         out: &mut Envelope,
     ) -> std::result::Result<(), postcard::Error>;
 
-    /// Decodes the arguments of a message. The answer of a call goes to `reply`.
+    /// Decodes a message from the arguments of a method. If the method is a call, its reply is sent to `reply`.
     ///
     /// # Errors
-    /// The bytes are not the arguments of that method.
+    /// Fails if the bytes are not valid arguments for that method.
     fn decode(
         method: usize,
         payload: &[u8],
@@ -235,13 +236,13 @@ impl<A: Remote<Args: Serialize + DeserializeOwned>> Spawnable for A {}
 /// One method of a remote actor.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Method {
-    /// Its name.
+    /// The method's name.
     pub name: &'static str,
-    /// The hash of its names and schemas.
+    /// A hash of the actor's name, the method's name, and the schemas of the arguments and the reply.
     pub key: MethodKey,
 }
 
-/// The functions of a [`Remote`] actor, as values.
+/// The functions of a [`Remote`] implementation, stored as function pointers for the runtime to call.
 pub struct Wire<A: Actor> {
     pub(crate) name: &'static str,
     pub(crate) methods: fn() -> &'static [Method],
@@ -255,7 +256,7 @@ type DecodeMessage<A> =
     fn(usize, &[u8], ReplyTo) -> std::result::Result<<A as Actor>::Message, postcard::Error>;
 
 impl<A: Remote> Wire<A> {
-    /// The functions of `A`.
+    /// Collects the functions of the remote actor type `A`.
     #[must_use]
     pub fn of() -> Self {
         Self {
@@ -285,17 +286,18 @@ impl<A: Actor> fmt::Debug for Wire<A> {
     }
 }
 
-/// What a `#[cast]` or `#[info]` method may return: nothing, or a result whose error ends the actor. With the
-/// macro, that is any error that has a `Display`.
+/// The return type of a `#[cast]` or `#[info]` method: `()`, or a `Result` whose error makes the actor exit.
+///
+/// With `#[actor]`, the error can be of any type that implements `Display`.
 #[diagnostic::on_unimplemented(
     message = "a #[cast] or #[info] method must return nothing, or a Result<(), E> where E implements Display",
     label = "unsupported return type; to reply with a value, make the method a #[call]"
 )]
 pub trait Outcome {
-    /// The outcome as a result.
+    /// Converts the method's return value to a `Result`.
     ///
     /// # Errors
-    /// Its own.
+    /// Returns the method's error as an exit reason.
     fn outcome(self) -> Result<()>;
 }
 
@@ -312,17 +314,18 @@ impl<E: Into<ExitReason>> Outcome for std::result::Result<(), E> {
     }
 }
 
-/// What an `init` method may return: the state, or a result with it. With the macro, its error is any that has a
-/// `Display`.
+/// The return type of an `init` method: the actor's state, or a `Result` that contains it.
+///
+/// With `#[actor]`, the error can be of any type that implements `Display`.
 #[diagnostic::on_unimplemented(
     message = "init must return Self, or a Result<Self, E> where E implements Display",
     label = "unsupported return type"
 )]
 pub trait InitOutcome<A> {
-    /// The outcome as a result.
+    /// Converts the return value of `init` to a `Result`.
     ///
     /// # Errors
-    /// Its own.
+    /// Returns the error of `init` as an exit reason.
     fn init_outcome(self) -> Result<A>;
 }
 

@@ -13,27 +13,27 @@ use crate::remote::carrier::OutletError;
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum CastError {
-    /// The local actor has ended, or never existed.
+    /// The actor has exited, or never existed. A remote actor is reported only if its node is known to have restarted.
     #[error("no such actor: it has exited, or never existed")]
     NoProc,
-    /// The actor's mailbox, or the lane to its node, is full.
+    /// The actor's mailbox, or the outgoing queue to its node, is full.
     #[error(
         "overloaded: the actor's mailbox, or the send queue to its node, is full; `cast_wait` waits for room"
     )]
     Overloaded,
-    /// There is no session with the actor's node, and none can be made.
+    /// The actor's node is not connected, and no session with it can be established.
     #[error("no connection to {0}")]
     NoConnection(NodeId),
-    /// The message cannot be encoded, or would be read as something else, or its schema is not that of the
-    /// remote actor.
+    /// The message cannot be encoded, would decode to a different value, or does not match the remote actor's schema.
     #[error("bad message: {}", Plain(.0))]
     BadMessage(String),
     /// The encoded message is larger than the limit for messages between nodes.
     #[error("the message has {bytes} bytes, but the limit between nodes is {bytes_max}")]
     TooLarge {
-        /// The size of the message. Bytes, with its header.
+        /// The size of the message in bytes, including its header.
         bytes: usize,
-        /// The limit. Lower while the session is being made, since the message is kept until then.
+        /// The limit in bytes. It is lower while the session is being established, because the message must be buffered
+        /// until then.
         bytes_max: usize,
     },
 }
@@ -72,47 +72,48 @@ impl CastError {
     }
 }
 
-/// Why a call has no reply.
+/// Why a call failed to return a reply.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 #[non_exhaustive]
 pub enum CallError {
-    /// No answer before the deadline. The call may have been carried out, or may still be.
+    /// No reply arrived before the timeout. The call may have been handled, or may still be handled later.
     #[error(
         "no answer within the timeout: the actor may have handled the call, or may still handle it"
     )]
     Timeout,
-    /// There is no such actor. The call was not carried out.
+    /// The actor does not exist. The call was not handled.
     #[error("no such actor: it has exited, or never existed")]
     NoProc,
-    /// The actor ended before it answered. The call may have been carried out.
+    /// The actor exited before it replied. The call may have been handled.
     #[error("the actor exited before it replied: {0}")]
     Down(ExitReason),
-    /// The session with the actor's node was lost before the answer came, or could not be made. The call may
-    /// have been carried out.
+    /// The session with the actor's node was lost before the reply arrived, or could not be established. The call may
+    /// have been handled.
     #[error("no connection to {0}")]
     NoConnection(NodeId),
-    /// The actor's mailbox, or the lane to its node, is full. The call was not carried out.
+    /// The actor's mailbox, or the outgoing queue to its node, is full. The call was not handled.
     #[error(
         "overloaded: the actor's mailbox, or the send queue to its node, is full; the call was not handled"
     )]
     Overloaded,
-    /// The call or the reply does not encode or decode, or the schemas differ. A call refused for
-    /// this was not carried out.
+    /// The call or its reply could not be encoded or decoded, or the two nodes have different schemas for the method.
+    /// If the call itself was refused, it was not handled.
     #[error("bad message: {}", Plain(.0))]
     BadMessage(String),
-    /// The encoded call is larger than the limit for messages between nodes. It was not carried out. Only the
-    /// caller's own node reports this; a reply that is too large is a `BadMessage`.
+    /// The encoded call is larger than the limit for messages between nodes, and was not handled. Only the caller's own
+    /// node reports this error; a reply that is too large causes `BadMessage`.
     #[error("the message has {bytes} bytes, but the limit between nodes is {bytes_max}")]
     TooLarge {
-        /// The size of the call. Bytes, with its header.
+        /// The size of the call in bytes, including its header.
         bytes: usize,
-        /// The limit. Lower while the session is being made, since the call is kept until then.
+        /// The limit in bytes. It is lower while the session is being established, because the call must be buffered
+        /// until then.
         bytes_max: usize,
     },
 }
 
 impl CallError {
-    /// Whether the call was surely not carried out, so that calling again cannot do it twice.
+    /// Whether the call was definitely not handled, so that a retry cannot execute it twice.
     #[must_use]
     pub fn is_retry_safe(&self) -> bool {
         matches!(self, Self::NoProc | Self::Overloaded)
@@ -145,12 +146,14 @@ impl From<CastError> for CallError {
     }
 }
 
-/// Why a spawn failed. There is no child, no link, no monitor and no `Down`, except after `Timeout` and
-/// `NoConnection`: then the child may exist, and dies if the spawn asked for a link.
+/// Why a spawn failed.
+///
+/// A failed spawn leaves no child, link or monitor, and sends no `Down`. The exceptions are `Timeout` and
+/// `NoConnection`: after those the child may exist, although it exits if the spawn requested a link.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 #[non_exhaustive]
 pub enum SpawnError {
-    /// That node does not know the type, or the function.
+    /// The target node has not registered the actor type or function.
     #[error(
         "{name:?} is not spawnable on {node}: register it with `spawnable` on that node's builder; registered there: {}",
         Listed(known)
@@ -158,12 +161,12 @@ pub enum SpawnError {
     NotSpawnable {
         /// The node that was asked to spawn.
         node: NodeId,
-        /// The type or function that was asked for.
+        /// The name of the requested type or function.
         name: String,
-        /// The types and functions that the node knows.
+        /// The types and functions that the target node has registered.
         known: Vec<String>,
     },
-    /// That node does not spawn this type for us.
+    /// The target node does not allow this node to spawn the type.
     #[error(
         "{0} does not allow this node to spawn this actor type: check `allow_spawn` on that node's builder"
     )]
@@ -171,16 +174,17 @@ pub enum SpawnError {
     /// `init` failed, panicked or was killed.
     #[error("init failed: {0}")]
     InitFailed(ExitReason),
-    /// The arguments cannot be decoded as those of the type.
+    /// The arguments cannot be decoded as the actor type's arguments, or an option of the spawn is invalid.
     #[error("bad arguments: {}", Plain(.0))]
     BadArguments(String),
-    /// The name asked for is taken on that node.
+    /// Another actor already has the requested name.
     #[error("the name {0:?} is taken")]
     NameTaken(String),
-    /// There is no session with that node, and none can be made; or it was lost.
+    /// The session with the target node was lost, or could not be established.
     #[error("no connection to {0}")]
     NoConnection(NodeId),
-    /// The lane to that node is full, or it has as many actors of this node as it allows.
+    /// The outgoing queue to the target node is full, or this node has reached its limit of actors on that node
+    /// (`PeerLimits`).
     #[error(
         "overloaded: the send queue to the target node is full, or that node's `peer_limits` allow no more actors from this node"
     )]
@@ -191,10 +195,10 @@ pub enum SpawnError {
     /// The node is shutting down.
     #[error("the node is shutting down")]
     ShuttingDown,
-    /// The placement of a child found no node for it.
+    /// The child's `Placement` found no node to run it on.
     #[error("no available node matches the `Placement` of the child {name:?}")]
     NoPlace {
-        /// The name of its type.
+        /// The name of the child's actor type.
         name: String,
     },
 }

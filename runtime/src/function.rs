@@ -29,13 +29,14 @@ use crate::remote::fingerprint::{self, Checks, Shape};
 use crate::remote::round_trip::RoundTrip;
 use crate::remote::wire::MethodKey;
 
-/// A function that other nodes can run by its name. `#[remote]` implements this for the type that it makes
-/// of a function.
+/// A function that other nodes can run by its name. `#[remote]` implements this for the type that it generates from a
+/// function.
 ///
-/// Arguments and output are sent between nodes, so serde has to be able to write both and read them back.
+/// The arguments and the output are sent between nodes, so both must implement `Serialize` and `Deserialize`.
 ///
 /// # Source
-/// OTP `erpc:call/5`, with a name and a schema in place of module, function and arity.
+/// Modelled on OTP's `erpc:call/5`, but a function is identified by its name and schema instead of its module, function
+/// and arity.
 pub trait RemoteFunction: Send + Sync + 'static {
     /// The function's stable name in the cluster. Functions and spawnable types share one namespace.
     const NAME: &'static str;
@@ -43,11 +44,11 @@ pub trait RemoteFunction: Send + Sync + 'static {
     /// The type of the argument, or a tuple of the arguments' types.
     type Args: Serialize + DeserializeOwned + Send + 'static;
 
-    /// The type of the output. A `Result` is an output like any other.
+    /// The type of the output. A `Result` gets no special treatment.
     type Output: Serialize + DeserializeOwned + Send + 'static;
 
-    /// The key of the name and of the schemas of arguments and output. The code that `#[remote]` writes
-    /// computes it once.
+    /// Returns a hash of the function's name and the schemas of its arguments and output. The code that `#[remote]`
+    /// generates computes it only once.
     #[must_use]
     fn key() -> MethodKey {
         function_key::<Self::Args, Self::Output>(Self::NAME)
@@ -87,7 +88,7 @@ impl FunctionTrips {
     }
 }
 
-/// The key of a function: see [`RemoteFunction::key`].
+/// Computes the hash that identifies a function: see [`RemoteFunction::key`].
 #[must_use]
 pub fn function_key<Args: DeserializeOwned, Output: DeserializeOwned>(name: &str) -> MethodKey {
     fingerprint::method_key::<Args, Output>(name, "run")

@@ -15,11 +15,11 @@ pub const NODE_NAME_BYTES_MAX: usize = 255;
 
 /// The name of a node, `name@host`.
 ///
-/// Cheap to clone. Ordered and compared by its text.
+/// Cloning is cheap. Names are compared and ordered as strings.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct NodeId(Arc<str>);
 
-/// A text that is not a node name.
+/// The error for a string that is not a valid node name.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{text:?} is not a node name: {why}")]
 pub struct NodeIdError {
@@ -103,9 +103,10 @@ impl<'de> Deserialize<'de> for NodeId {
     }
 }
 
-/// Numbers the lives of a node. Rises with each start under the same name, and is never reused for that name.
+/// A number that distinguishes the runs of a node. It increases each time a node starts under the same name, and is
+/// never reused for that name.
 ///
-/// Source: SWIM's incarnation, Erlang's creation.
+/// SWIM also calls this an incarnation, and Erlang calls it a creation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Incarnation(pub u64);
 
@@ -120,6 +121,6 @@ impl fmt::Display for Incarnation {
 pub struct NodeInstance {
     /// The node's name.
     pub node: NodeId,
-    /// The incarnation, which tells this life from the others.
+    /// The incarnation, which distinguishes this run of the node from other runs under the same name.
     pub incarnation: Incarnation,
 }

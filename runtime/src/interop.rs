@@ -1,15 +1,15 @@
-//! Gives Starlings pids to actors of ractor: any plain [`ractor::Actor`] takes part in links, monitors,
-//! names and groups.
+//! Hosts ractor actors: any [`ractor::Actor`] can get a Starlings pid, and with it use links, monitors, names and
+//! groups.
 //!
 //! ```text
 //!   Pid<Hosted<M>> ──cast──▶ Hosted (ours) ──message──▶ the ractor actor
 //!   links, monitors ◀──end── Hosted ◀──event── Keeper ◀──ractor's event── (its ractor supervisor)
 //! ```
 //!
-//! [`Hosted`] is a Starlings actor that stands in front of a ractor actor. [`spawn`] starts both. [`adopt`]
-//! puts a `Hosted` in front of a ractor actor that is already running. When either ends, so does the other:
+//! [`Hosted`] is a Starlings actor that acts as a proxy for a ractor actor. [`spawn`] starts both. [`adopt`] creates a
+//! `Hosted` for a ractor actor that is already running. When either actor exits, so does the other:
 //!
-//! | the ractor actor | ends the pid with |
+//! | When the ractor actor | The proxy exits with |
 //! |---|---|
 //! | stops without a reason, or with `"normal"` | `Normal` |
 //! | stops with `"shutdown"` | `Shutdown` |
@@ -18,22 +18,22 @@
 //! | panics | `Panic`; `Error` if it was adopted |
 //! | is killed | `Killed` |
 //!
-//! | the pid | does to the ractor actor |
+//! | When the proxy | Effect on the ractor actor |
 //! |---|---|
 //! | is stopped | stops it, with the reason as text, and waits until `post_stop` has run |
 //! | is drained | drains it: it handles what is queued, and stops |
-//! | gets an exit, or is killed | kills it |
+//! | receives an exit signal, or is killed | kills it |
 //!
-//! There are two ways to the actor: the pid, and its own `ActorRef`. Messages keep their order on each of
-//! them, but not between them.
+//! You can send to the ractor actor through the pid or through its own `ActorRef`. Messages keep their order on each
+//! path, but not between the two.
 //!
-//! This is the only public module that shows types of ractor, in the version at [`ractor`]. ractor's own
-//! names, groups and registry are not used: they belong to the process, and not to a node. Messages of such
-//! an actor do not travel to other nodes, but its pid can be linked, monitored and killed from them. The
-//! queue of the ractor actor has no bound, and this module sets none.
+//! This is the only public module that exposes ractor's types, and it re-exports the matching version as [`ractor`].
+//! ractor's own names, groups and registry are not used: they belong to the process, and not to a node. Other nodes
+//! cannot send messages to a hosted actor, but they can link to it, monitor it and kill it. The ractor actor's queue is
+//! unbounded, and this module does not limit it.
 //!
-//! A program that uses ractor with its feature `async-trait` needs the feature `async-trait` of Starlings too.
-//! Each `impl ractor::Actor` of the program then has `#[ractor::async_trait]`.
+//! A program that uses ractor with its feature `async-trait` needs the feature `async-trait` of Starlings too. Each
+//! `impl ractor::Actor` of the program must then have the attribute `#[ractor::async_trait]`.
 
 mod keeper;
 mod watched;
@@ -54,17 +54,18 @@ use crate::remote::carrier::BoxFuture;
 use keeper::Ended;
 use watched::{Panicked, Watched};
 
-/// The ractor crate, in the version whose actors this module takes.
+/// The version of the ractor crate that this module supports.
 pub use ::ractor;
 
-/// Starts a ractor actor, and gives it a pid of this node.
+/// Starts a ractor actor, and gives it a pid on this node.
 ///
 /// The actor has no name in ractor, so other ractor actors cannot find it. Its own children and its
 /// `handle_supervisor_evt` work as usual.
 ///
 /// # Errors
-/// [`SpawnError::InitFailed`] if `pre_start` fails or panics, [`SpawnError::Timeout`] if it takes longer
-/// than 5 s, [`SpawnError::ShuttingDown`]. Neither actor exists then.
+/// [`SpawnError::InitFailed`] if `pre_start` fails or panics, [`SpawnError::Timeout`] if it takes longer than 5 s, and
+/// [`SpawnError::ShuttingDown`] if the node is shutting down. In each case, neither the ractor actor nor its proxy
+/// exists afterwards.
 ///
 /// # Cancel safety
 /// If the future is dropped, both actors are killed as soon as `pre_start` has ended or timed out.
@@ -121,18 +122,19 @@ pub async fn spawn<T: ractor::Actor>(
     Ok((pid, handed.await.map_err(no_proc)?))
 }
 
-/// Gives a pid of this node to a ractor actor that is already running.
+/// Gives a ractor actor that is already running a pid on this node.
 ///
-/// ractor reports the reason of an actor's end to one supervisor only. An actor without a supervisor gets
-/// one of ours, and the pid ends with the true reason, except that a panic shows as `Error`. An actor with
-/// a supervisor keeps it, and the pid ends with `Custom`, kind `Unknown`.
+/// ractor reports an actor's exit reason only to its supervisor. If the actor has no supervisor, Starlings adds one,
+/// and the pid exits with the real reason, except that a panic is reported as `Error`. If the actor has a supervisor,
+/// it keeps that supervisor, and the pid exits with a `Custom` reason of the kind `Unknown`.
 ///
 /// # Errors
-/// [`SpawnError::InitFailed`] with `NoProc` if the ractor actor has stopped or is stopping,
-/// [`SpawnError::ShuttingDown`]. No pid exists then, and the ractor actor is left alone.
+/// [`SpawnError::InitFailed`] with `NoProc` if the ractor actor has stopped or is stopping, and
+/// [`SpawnError::ShuttingDown`] if the node is shutting down. In both cases no pid is created, and the ractor actor is
+/// unaffected.
 ///
 /// # Cancel safety
-/// If the future is dropped after the pid was made, both actors are killed.
+/// If the future is dropped after the pid was created, both the ractor actor and its proxy are killed.
 pub async fn adopt<M: Message>(
     node: &Node,
     actor: ActorRef<M>,
@@ -147,7 +149,7 @@ pub async fn adopt<M: Message>(
     node.spawn::<Hosted<M>>(start).await
 }
 
-/// The Starlings actor that stands in front of a ractor actor with messages of type `M`.
+/// The Starlings actor that acts as a proxy for a ractor actor whose messages have the type `M`.
 pub struct Hosted<M: Message> {
     actor: ActorRef<M>,
     /// Its drop ends the keeper.
@@ -155,7 +157,7 @@ pub struct Hosted<M: Message> {
     is_ended: bool,
 }
 
-/// How a [`Hosted`] gets its ractor actor.
+/// The argument that starts a [`Hosted`]. It says which ractor actor to spawn or adopt.
 pub struct HostedStart<M: Message>(Start<M>);
 
 type Start<M> = Box<dyn FnOnce(AnyPid, Node) -> BoxFuture<'static, Result<Hosted<M>>> + Send>;
@@ -176,8 +178,8 @@ impl<M: Message> Actor for Hosted<M> {
         start(cx.pid().into(), cx.node().clone()).await
     }
 
-    /// Passes the message on. If the ractor actor is gone, the message is lost, and the event that reports
-    /// that actor's end is on its way.
+    /// Forwards the message to the ractor actor. If that actor has stopped, the message is lost, and the proxy is about
+    /// to be notified of the exit.
     async fn handle(&mut self, message: M, _: &mut Cx<Self>) -> Result<()> {
         drop(self.actor.send_message(message));
         Ok(())
@@ -209,7 +211,7 @@ impl<M: Message> Actor for Hosted<M> {
 }
 
 impl<M: Message> Drop for Hosted<M> {
-    /// However this actor ends, the ractor actor does not outlive it.
+    /// Ensures that the ractor actor does not outlive its proxy, however the proxy exits.
     fn drop(&mut self) {
         self.actor.kill();
     }

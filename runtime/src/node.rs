@@ -175,8 +175,8 @@ impl Node {
         Pid::typed(self.bind(any))
     }
 
-    /// Binds a pid to this node, so that this node can use it. Pids that this node made or received are
-    /// bound already.
+    /// Binds a pid to this node, so that it can be used to send from this node. Pids that this node created or received
+    /// are already bound.
     #[must_use]
     pub fn bind(&self, pid: &AnyPid) -> AnyPid {
         self.bound(pid).into_owned()
@@ -194,7 +194,7 @@ impl Node {
     /// connected incarnation of `node`.
     ///
     /// # Errors
-    /// The text is not a pid, or its node is not connected, so that the incarnation is unknown.
+    /// Fails if the text is not a pid, or if its node is not connected, so that the incarnation is unknown.
     pub fn parse_pid(&self, text: &str) -> Result<AnyPid, PidTextError> {
         let PidText { node, incarnation, serial } = text.parse()?;
         let node = match node {
@@ -244,7 +244,7 @@ impl Node {
         self.0.names.unregister(name)
     }
 
-    /// The actor that holds a name on this node.
+    /// Returns the actor that has this local name, if there is one.
     #[must_use]
     pub fn whereis(&self, name: &str) -> Option<AnyPid> {
         self.0.names.find(name)
@@ -452,7 +452,7 @@ impl fmt::Debug for Node {
     }
 }
 
-/// A text that this node cannot read as a pid.
+/// Why this node could not parse a string as a pid.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum PidTextError {

@@ -18,7 +18,7 @@ use crate::life::cell::ActorCell;
 use crate::remote::decoding::decoding_node;
 use crate::remote::peer::Peer;
 
-/// An untyped pid. Unique among all actors of one incarnation of a node.
+/// An untyped pid. It is unique among all actors of one incarnation of a node.
 #[derive(Clone)]
 pub struct AnyPid {
     home: Arc<Peer>,
@@ -30,8 +30,8 @@ impl AnyPid {
         Self { home, serial }
     }
 
-    /// A pid without a node value. It can be compared, printed and sent, but sending a message to it fails
-    /// with `NoConnection` until it is bound.
+    /// Creates a pid that is not bound to a running `Node`. It can be compared, printed and sent in a message, but
+    /// sending a message to it fails with `NoConnection` until `Node::bind` has bound it.
     #[must_use]
     pub fn unbound(instance: NodeInstance, serial: u64) -> Self {
         Self { home: Arc::new(Peer::unbound(instance)), serial }
@@ -49,13 +49,13 @@ impl AnyPid {
         self.instance().incarnation
     }
 
-    /// Node and incarnation together.
+    /// The name and incarnation of the actor's node.
     #[must_use]
     pub fn instance(&self) -> &NodeInstance {
         self.home.instance()
     }
 
-    /// The actor's number on its node.
+    /// The serial number that identifies the actor on its node.
     #[must_use]
     pub fn serial(&self) -> u64 {
         self.serial
@@ -68,7 +68,7 @@ impl AnyPid {
         Self { home: Arc::clone(&self.home), serial }
     }
 
-    /// Whether the actor lives on the node to which this pid is bound.
+    /// Whether the actor runs on the node to which this pid is bound.
     #[must_use]
     pub fn is_local(&self) -> bool {
         self.home.is_own()
@@ -111,7 +111,7 @@ impl PartialOrd for AnyPid {
     }
 }
 
-/// Prints as `<node.serial>`, or as `<0.serial>` if the actor lives on the node to which the pid is bound.
+/// Prints as `<node.serial>`, or as `<0.serial>` if the actor runs on the node to which the pid is bound.
 impl fmt::Display for AnyPid {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         if self.is_local() {
@@ -128,22 +128,23 @@ impl fmt::Debug for AnyPid {
     }
 }
 
-/// A text that is not a pid.
+/// The error for a string that is not a valid pid.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{text:?} is not a pid: it must have the form <node@host.serial> or <0.serial>")]
 pub struct PidParseError {
     text: String,
 }
 
-/// The parts of a pid's text. `<0.serial>` has no node, and only the long form `<node#incarnation.serial>`
-/// has an incarnation.
+/// The parts of a pid in text form.
+///
+/// The form `<0.serial>` has no node, and only the long form `<node#incarnation.serial>` has an incarnation.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PidText {
-    /// The node, or `None` for the node that reads the text.
+    /// The actor's node, or `None` if the text refers to the local node.
     pub node: Option<NodeId>,
     /// The incarnation, if the text has it.
     pub incarnation: Option<Incarnation>,
-    /// The serial.
+    /// The serial number that identifies the actor on its node.
     pub serial: u64,
 }
 
@@ -168,8 +169,8 @@ impl FromStr for PidText {
     }
 }
 
-/// Parses the long form `<node@host#incarnation.serial>`, as `{:?}` prints it. The short forms leave
-/// the incarnation out, so only a node can read them: [`Node::parse_pid`](crate::Node::parse_pid).
+/// Parses the long form `<node@host#incarnation.serial>`, as `{:?}` prints it. The short forms omit the incarnation, so
+/// they can be parsed only with [`Node::parse_pid`](crate::Node::parse_pid).
 impl FromStr for AnyPid {
     type Err = PidParseError;
 

@@ -2,10 +2,10 @@
 
 use std::fmt::{self, Write};
 
-/// Shows a text so that it stays text: it is one line in a log, and a terminal obeys nothing in it. Characters that
-/// control either are escaped, such as `\n` and `\u{1b}`.
+/// Displays untrusted text safely, by escaping control characters such as `\n` and `\u{1b}`. The text stays on one line
+/// in a log, and cannot control a terminal.
 ///
-/// Errors and exit reasons show the texts of other programs like this.
+/// Errors and exit reasons display text from other programs in this way.
 ///
 /// ```
 /// let reason = "no such order\n2026-01-01 ERROR forged \u{1b}[31m";

@@ -6,13 +6,13 @@ use serde::{Deserialize, Serialize};
 
 use crate::plain::Plain;
 
-/// Longest message an exit reason keeps. Bytes. Longer ones are cut, so that a reason always fits in
-/// a frame.
+/// The longest message that an exit reason keeps, in bytes. Longer messages are truncated, so that a reason can always
+/// be sent to another node.
 pub const REASON_BYTES_MAX: usize = 4096;
 
-/// Why an actor ended.
+/// Why an actor exited.
 ///
-/// Source: OTP exit reasons; see `docs/guarantees.md`.
+/// Modelled on OTP's exit reasons; see `docs/guarantees.md`.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum ExitReason {
@@ -22,9 +22,9 @@ pub enum ExitReason {
     Shutdown,
     /// The actor was killed at an await point, without a chance to clean up.
     Killed,
-    /// The actor had already ended, or never existed.
+    /// The actor had already exited, or never existed.
     NoProc,
-    /// The session with the actor's node was lost, or could not be made.
+    /// The session with the actor's node was lost, or could not be established.
     NoConnection,
     /// A handler panicked with this message.
     Panic(String),
@@ -32,27 +32,27 @@ pub enum ExitReason {
     Error(String),
     /// A reason that the program defines.
     Custom {
-        /// The kind: a short word that programs match on.
+        /// A short word that identifies the reason, for programs to match on.
         kind: String,
-        /// The text for people.
+        /// A human-readable description.
         message: String,
     },
 }
 
 impl ExitReason {
-    /// The [kind](ExitReason::kind) of the reason with which an actor ends that has lost its cluster name.
+    /// The [kind](ExitReason::kind) of the reason with which an actor exits after it has lost its cluster name.
     pub const NAME_CONFLICT: &str = "NameConflict";
 
     /// The [kind](ExitReason::kind) of the reason with which an actor exits after another instance has taken over its
     /// saved state. This is not a crash: it does not count towards the restart intensity of a supervisor.
     pub const REPLACED: &str = "Replaced";
 
-    /// An [`ExitReason::Error`] with this message, cut at [`REASON_BYTES_MAX`].
+    /// Creates an [`ExitReason::Error`] with this message, truncated to [`REASON_BYTES_MAX`].
     pub fn error(message: impl fmt::Display) -> Self {
         Self::Error(bounded(message.to_string()))
     }
 
-    /// An [`ExitReason::Custom`], both parts cut at [`REASON_BYTES_MAX`].
+    /// Creates an [`ExitReason::Custom`]. The kind and the message are each truncated to [`REASON_BYTES_MAX`].
     pub fn custom(kind: impl Into<String>, message: impl fmt::Display) -> Self {
         Self::Custom { kind: bounded(kind.into()), message: bounded(message.to_string()) }
     }
@@ -80,7 +80,9 @@ impl ExitReason {
         Self::Panic(bounded(text.unwrap_or_else(|| "a panic without a message".to_owned())))
     }
 
-    /// Whether an exit for this reason spares linked actors and transient children.
+    /// Whether the reason is `Normal`, which does not stop linked actors and does not restart a transient child.
+    ///
+    /// This returns `false` for `Shutdown`, although that reason does not restart a transient child either.
     #[must_use]
     pub fn is_normal(&self) -> bool {
         matches!(self, Self::Normal)
@@ -138,7 +140,7 @@ fn bounded(mut text: String) -> String {
     text
 }
 
-/// Why a session with another node ended, or could not be made.
+/// Why a session with another node ended, or could not be established.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum DownReason {
@@ -146,13 +148,13 @@ pub enum DownReason {
     Closed,
     /// This node was asked to disconnect.
     Disconnected,
-    /// Nothing arrived from the other node for longer than the negotiated silent period.
+    /// Nothing arrived from the other node for longer than the heartbeat timeout that the two nodes negotiated.
     HeartbeatTimeout,
-    /// The handshake failed, for this reason. Of a session that was up: see [`DownReason::is_replaced`].
+    /// The handshake failed, for this reason. If the session was already established, see [`DownReason::is_replaced`].
     HandshakeFailed(String),
     /// The other node violated the protocol.
     ProtocolError(String),
-    /// The outgoing queue passed its hard limit.
+    /// The outgoing queue exceeded its hard limit.
     Overflow,
     /// The other node, or this one, shut down gracefully.
     Shutdown,
@@ -166,14 +168,14 @@ pub enum DownReason {
 const REPLACED: &str = "a later process has the name of this node";
 
 impl DownReason {
-    /// The reason for which [`DownReason::is_replaced`] holds.
+    /// Creates the reason for which [`DownReason::is_replaced`] returns `true`.
     #[must_use]
     pub fn replaced() -> Self {
         Self::HandshakeFailed(REPLACED.to_owned())
     }
 
-    /// Whether the other node ended the session because a process that was started later has the name of this
-    /// node, and has taken its place. It lets this process in again only when the later one is gone.
+    /// Whether the other node closed the session because a newer process has taken over this node's name. The other
+    /// node accepts this process again only after the newer one is gone.
     #[must_use]
     pub fn is_replaced(&self) -> bool {
         matches!(self, Self::HandshakeFailed(why) if why == REPLACED)

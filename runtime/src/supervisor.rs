@@ -136,7 +136,7 @@ impl Supervisor {
         this.ended.take().map_or(Ok(this), Err)
     }
 
-    /// Lists the children in start order. Source: `supervisor:which_children/1`.
+    /// Lists the children in start order. Modelled on OTP's `supervisor:which_children/1`.
     #[call]
     fn which_children(&self) -> Vec<ChildInfo> {
         self.infos()
@@ -159,7 +159,7 @@ impl Supervisor {
         self.ask(Request::Terminate(Whom::Id(id)), Asker::Stop(reply), cx);
     }
 
-    /// As `terminate_child`, for the child with this pid. A dynamic child is forgotten.
+    /// Like `terminate_child`, but identifies the child by its pid. A child of a dynamic supervisor is also removed.
     #[call]
     fn terminate_pid(
         &mut self,
@@ -181,7 +181,7 @@ impl Supervisor {
         self.ask(Request::StartAgain(id), Asker::Start(reply), cx);
     }
 
-    /// Forgets a stopped child, with the state that it handed over.
+    /// Removes a stopped child, together with any state that it handed over.
     #[call]
     fn delete_child(
         &mut self,
@@ -273,16 +273,18 @@ impl Drop for Supervisor {
     }
 }
 
-/// An operation on a child takes as long as the child does. These calls wait for it, as
-/// [`Pid::start_child`] does, unless they are given a `timeout`.
-/// Source: OTP `supervisor`, whose calls wait for ever.
+/// Operations on a supervisor's children.
+///
+/// Each takes as long as the child needs to start or stop. Like [`Pid::start_child`], these calls wait that long unless
+/// you set a `timeout`. The calls of OTP's `supervisor` also wait without a limit.
 impl Pid<Supervisor> {
     /// Stops a child within its shutdown time. The supervisor keeps the spec of a child that is not temporary.
     pub fn terminate_child(&self, id: String) -> Call<Supervisor, Result<(), ChildError>> {
         SupervisorMethods::terminate_child(self, id).timeout(CALL_TIMEOUT_MAX)
     }
 
-    /// As [`Pid::terminate_child`], for the child with this pid. A dynamic child is forgotten.
+    /// Like [`Pid::terminate_child`], but identifies the child by its pid. A child of a dynamic supervisor is also
+    /// removed.
     pub fn terminate_pid(&self, pid: AnyPid) -> Call<Supervisor, Result<(), ChildError>> {
         SupervisorMethods::terminate_pid(self, pid).timeout(CALL_TIMEOUT_MAX)
     }
@@ -292,7 +294,7 @@ impl Pid<Supervisor> {
         SupervisorMethods::restart_child(self, id).timeout(CALL_TIMEOUT_MAX)
     }
 
-    /// Forgets a stopped child, with the state that it handed over.
+    /// Removes a stopped child, together with any state that it handed over.
     pub fn delete_child(&self, id: String) -> Call<Supervisor, Result<(), ChildError>> {
         SupervisorMethods::delete_child(self, id).timeout(CALL_TIMEOUT_MAX)
     }
@@ -322,27 +324,27 @@ fn tell(supervisor: &AnyPid, event: impl Event) -> Option<()> {
     Some(())
 }
 
-/// The supervisors of [`SupervisorSpec`], by strategy.
+/// Shortcuts that create a [`SupervisorSpec`] for each restart strategy.
 impl Supervisor {
-    /// Restarts only the child that ended: see [`SupervisorSpec::one_for_one`].
+    /// Restarts only the child that exited: see [`SupervisorSpec::one_for_one`].
     #[must_use]
     pub fn one_for_one() -> SupervisorSpec {
         SupervisorSpec::one_for_one()
     }
 
-    /// Restarts all children with the one that ended: see [`SupervisorSpec::one_for_all`].
+    /// Restarts all children when one needs a restart: see [`SupervisorSpec::one_for_all`].
     #[must_use]
     pub fn one_for_all() -> SupervisorSpec {
         SupervisorSpec::one_for_all()
     }
 
-    /// Restarts the child that ended and those after it: see [`SupervisorSpec::rest_for_one`].
+    /// Restarts the child that exited and those after it: see [`SupervisorSpec::rest_for_one`].
     #[must_use]
     pub fn rest_for_one() -> SupervisorSpec {
         SupervisorSpec::rest_for_one()
     }
 
-    /// For many children of no fixed number: see [`SupervisorSpec::dynamic`].
+    /// Supervises any number of children that are added at run time: see [`SupervisorSpec::dynamic`].
     #[must_use]
     pub fn dynamic() -> SupervisorSpec {
         SupervisorSpec::dynamic()

@@ -81,9 +81,9 @@ pub fn actor(options: TokenStream, item: TokenStream) -> TokenStream {
 /// async fn total(cart: Vec<Item>, node: &Node) -> Result<u32, PriceError> { … }
 /// ```
 ///
-/// The function becomes a type without fields, `total`, whose only value has the same name.
-/// `total::here(cart, &node)` calls the function as written, `node.on(&peer).run(total, cart)` runs it on
-/// another node, and `.function(total)` on the builder of a node lets other nodes run it on that node.
+/// The attribute replaces the function with a unit struct of the same name, here `total`. `total::here(cart, &node)`
+/// calls the function as written, `node.on(&peer).run(total, cart)` runs it on another node, and `.function(total)` on
+/// a node's builder lets other nodes run it on that node.
 ///
 /// The function may be `async`, and may take `node: &Node`, the node on which it runs. All other parameters
 /// are arguments; they are serialized, and so is the output. A function that does not await blocks a thread
@@ -94,7 +94,7 @@ pub fn actor(options: TokenStream, item: TokenStream) -> TokenStream {
 ///   and the function, `package.total`, whatever the module.
 /// - `crate = path`: the path of the runtime crate.
 ///
-/// As with every constant, no local variable can have the name of the function.
+/// As with any constant, a local variable cannot have the same name as the function.
 #[proc_macro_attribute]
 pub fn remote(options: TokenStream, item: TokenStream) -> TokenStream {
     let expanded = function::remote(options.into(), item.into());

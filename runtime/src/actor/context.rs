@@ -117,8 +117,8 @@ impl<A: Actor> Cx<A> {
     /// Links this actor to another: when one of them exits abnormally, the other exits too.
     ///
     /// Links are symmetric, and linking twice is the same as linking once. If the other actor has exited or is
-    /// unreachable, this actor receives an exit with the reason `NoProc` or `NoConnection`. If you link again before the
-    /// exit of the earlier link was handled, the new link produces its own exit. Source: `erlang:link/1`.
+    /// unreachable, this actor receives an exit with the reason `NoProc` or `NoConnection`. If you link again before
+    /// the exit of the earlier link was handled, the new link produces its own exit. Modelled on `erlang:link/1`.
     pub fn link(&self, other: &impl AsRef<AnyPid>) {
         let other = self.node.bind(other.as_ref());
         if other == *self.me() {
@@ -135,7 +135,7 @@ impl<A: Actor> Cx<A> {
     }
 
     /// Removes a link on both sides. Afterwards this actor sees no exit from that link, not even one that is already in
-    /// its mailbox. Source: `erlang:unlink/1` with the flush of its documentation.
+    /// its mailbox. Modelled on `erlang:unlink/1`, followed by the mailbox flush that its documentation shows.
     pub fn unlink(&self, other: &impl AsRef<AnyPid>) {
         let other = self.node.bind(other.as_ref());
         let (core, unlink) = (self.cell.core(), self.node.next_ref());
@@ -147,8 +147,8 @@ impl<A: Actor> Cx<A> {
         core.await_outgoing();
     }
 
-    /// Monitors another actor: this actor receives exactly one [`Down`] when the target exits. An actor can have several
-    /// monitors on the same target, each with its own `Down`. Source: `erlang:monitor/2`.
+    /// Monitors another actor: this actor receives exactly one [`Down`] when the target exits. An actor can have
+    /// several monitors on the same target, each with its own `Down`. Modelled on `erlang:monitor/2`.
     pub fn monitor(&self, target: &impl AsRef<AnyPid>) -> MonitorRef {
         let target = self.node.bind(target.as_ref());
         let core = self.cell.core();
@@ -156,7 +156,7 @@ impl<A: Actor> Cx<A> {
     }
 
     /// Cancels a monitor, and removes its `Down` if that is already in the mailbox. Returns `false` if the monitor had
-    /// already ended. Source: `erlang:demonitor(Ref, [flush])`.
+    /// already ended. Modelled on `erlang:demonitor(Ref, [flush])`.
     pub fn demonitor(&self, monitor: MonitorRef) -> bool {
         match self.cell.core().with_bonds(|bonds| bonds.demonitor(monitor)) {
             Ok(Some(target)) => {
@@ -171,13 +171,13 @@ impl<A: Actor> Cx<A> {
     /// Sets whether exit signals arrive as [`Exit`](crate::Exit) events instead of stopping this actor.
     ///
     /// A kill is never trapped. The setting applies to signals that arrive after this call. If several fatal signals
-    /// arrive, the first one stops the actor. Source: `process_flag(trap_exit, true)`.
+    /// arrive, the first one stops the actor. Modelled on Erlang's `process_flag(trap_exit, true)`.
     pub fn trap_exits(&self, traps: bool) {
         let _ = self.cell.core().with_bonds(|bonds| bonds.set_trap_exits(traps));
     }
 
-    /// Sends an exit signal to another actor, as if this actor were linked to it and had exited with `reason`. `Normal` has
-    /// no effect on an actor that does not trap exits. Source: `exit/2`.
+    /// Sends an exit signal to another actor, as if this actor were linked to it and had exited with `reason`. `Normal`
+    /// has no effect on an actor that does not trap exits. Modelled on Erlang's `exit/2`.
     pub fn exit(&self, other: &impl AsRef<AnyPid>, reason: ExitReason) {
         let other = self.node.bind(other.as_ref());
         let from = self.me().clone();
@@ -186,7 +186,7 @@ impl<A: Actor> Cx<A> {
     }
 
     /// Subscribes this actor to [`NodeEvent`]s. It first receives an `Up` for each node that is already connected, and
-    /// then every change, with no gap or duplicate. Source: `net_kernel:monitor_nodes/1`.
+    /// then every change, with no gap or duplicate. Modelled on OTP's `net_kernel:monitor_nodes/1`.
     pub fn monitor_nodes(&self) {
         // Not within `list`: events are pushed, and the actor cannot end while it runs this.
         self.cell.core().list(|| ());
@@ -248,7 +248,7 @@ impl<A: Actor> Cx<A> {
     /// can read it.
     ///
     /// # Errors
-    /// `BadValue`.
+    /// `BadValue` if the value is not a `T`.
     pub fn handed_on_or_default<T: DeserializeOwned + Default>(&self) -> Result<T, HandOnError> {
         match self.handed_on() {
             Err(HandOnError::Nothing) => Ok(T::default()),
@@ -266,7 +266,7 @@ impl<A: Actor> Cx<A> {
     }
 }
 
-/// What `#[actor]` does before it hands a call to its method, for actors that are written by hand.
+/// For actors written by hand: the step that `#[actor]` performs before it passes a call to its method.
 impl<A: Actor> Cx<A> {
     /// Declares that a call will be answered after its handler has returned, so that a drain of the actor or of its node
     /// waits for the reply.
@@ -288,20 +288,20 @@ impl<A: Actor> Cx<A> {
     /// Schedules an event to be handled next, ahead of everything in the mailbox.
     ///
     /// An event from `init` is handled before the first message. Several events are handled in the order in which they
-    /// were scheduled. Source: `gen_server`'s `continue`, `gen_statem`'s `next_event`.
+    /// were scheduled. Modelled on `gen_server`'s `continue` and `gen_statem`'s `next_event`.
     pub fn continue_with(&self, event: impl Event) {
         self.next.lock().push_back(Info::new(event));
     }
 
-    /// Sends an event to this actor after a delay, accurate to a millisecond. Source: `erlang:send_after/3`.
+    /// Sends an event to this actor after a delay, accurate to a millisecond. Modelled on `erlang:send_after/3`.
     pub fn send_after(&self, after: Duration, event: impl Event) -> TimerRef {
         self.timers().once(after, event)
     }
 
     /// Sends an event to this actor periodically, starting after one period.
     ///
-    /// A period shorter than a millisecond is rounded up, and the timer does not drift. If the actor is slow, at most one
-    /// event waits in its mailbox, and the others are skipped. Source: `timer:send_interval/2`.
+    /// A period shorter than a millisecond is rounded up, and the timer does not drift. If the actor is slow, at most
+    /// one event waits in its mailbox, and the others are skipped. Modelled on OTP's `timer:send_interval/2`.
     pub fn send_every<E: Event>(
         &self,
         period: Duration,
@@ -310,7 +310,8 @@ impl<A: Actor> Cx<A> {
         self.timers().every(period, make)
     }
 
-    /// Like [`Cx::send_after`], but dropping the returned value cancels the event. Source: `gen_statem`'s state timeouts.
+    /// Like [`Cx::send_after`], but dropping the returned value cancels the event. Modelled on OTP's `gen_statem`'s
+    /// state timeouts.
     pub fn timeout(&self, after: Duration, event: impl Event) -> Timeout {
         let timers = self.timers();
         timers.guard(timers.once(after, event))
@@ -319,13 +320,13 @@ impl<A: Actor> Cx<A> {
     /// Cancels a timer. The actor does not see its event afterwards, even if the event is already in the mailbox.
     ///
     /// Returns the time that was left, or `None` if the event was already handled or the timer already cancelled.
-    /// Source: `erlang:cancel_timer/1`.
+    /// Modelled on `erlang:cancel_timer/1`.
     pub fn cancel(&self, timer: TimerRef) -> Option<Duration> {
         self.timers().cancel(timer)
     }
 
-    /// The time until a timer is due; `None` if its event was seen or the timer was cancelled.
-    /// Source: `erlang:read_timer/1`.
+    /// Returns the time until a timer fires, or `None` if its event was already handled or the timer was cancelled.
+    /// Modelled on `erlang:read_timer/1`.
     #[must_use]
     pub fn time_left(&self, timer: TimerRef) -> Option<Duration> {
         self.timers().left(timer)

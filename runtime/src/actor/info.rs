@@ -13,7 +13,7 @@ use crate::node::Node;
 use crate::pid::AnyPid;
 use crate::reason::{DownReason, ExitReason};
 
-/// Identifies one monitor. Unique on the node that made it.
+/// Identifies one monitor. It is unique on the node that created the monitor.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct MonitorRef(pub u64);
 
@@ -23,44 +23,46 @@ impl fmt::Display for MonitorRef {
     }
 }
 
-/// A monitored actor has ended, or its node was lost. Sent once for each monitor.
+/// The event that reports that a monitored actor has exited, or that its node was lost. It is sent once for each
+/// monitor.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Down {
-    /// The monitor, which ends with this event.
+    /// The monitor that fired. It is removed with this event.
     pub monitor: MonitorRef,
     /// The monitored actor.
     pub pid: AnyPid,
-    /// The exit reason; `NoProc` if the actor had ended before; `NoConnection` if its node was lost.
+    /// The actor's exit reason. It is `NoProc` if the actor had exited before it was monitored, and `NoConnection` if
+    /// its node was lost.
     pub reason: ExitReason,
 }
 
-/// A linked actor has ended, or an exit signal was sent to this actor. Only actors that trap exits get this
-/// event.
+/// The event that reports an exit signal: a linked actor has exited, or the signal was sent explicitly. Only actors
+/// that trap exits receive this event.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Exit {
-    /// The actor that ended, or that sent the exit.
+    /// The actor that exited, or that sent the exit signal.
     pub pid: AnyPid,
     /// The exit reason.
     pub reason: ExitReason,
-    /// Whether the exit came by a link; otherwise it was sent with `exit`.
+    /// `true` if the signal came through a link, and `false` if it was sent with `exit`.
     pub linked: bool,
 }
 
-/// A session with another node was made, or has ended.
+/// The event that reports that another node has connected or disconnected.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum NodeEvent {
-    /// A session was made. Comes before any signal from that node.
+    /// A session with another node was established. This event arrives before any signal from that node.
     Up {
         /// The other node.
         peer: NodeInstance,
-        /// Whether the session is hidden: not in `nodes()`.
+        /// Whether either node is hidden, in which case `nodes()` does not list the peer.
         hidden: bool,
     },
-    /// The session has ended. Comes after all signals from that node.
+    /// The session with another node has ended. This event arrives after all signals from that node.
     Down {
         /// The other node.
         peer: NodeInstance,
-        /// Whether the session was hidden.
+        /// Whether either node was hidden.
         hidden: bool,
         /// Why the session ended.
         reason: DownReason,
@@ -77,7 +79,8 @@ impl NodeEvent {
     }
 }
 
-/// Any event for an actor. An `#[info]` method takes the events that have the type of its argument.
+/// An event of any type, as an actor receives it. An `#[info]` method handles the events that have the type of its
+/// argument.
 pub struct Info(Box<Held>);
 
 /// Boxed, since an info lies in a mailbox beside messages, which are often small.
@@ -95,7 +98,7 @@ enum Content {
     Other(Box<dyn Event>),
 }
 
-/// A value that can be an event: any `Debug` value that may move between threads.
+/// A value that can be sent to an actor as an event. Every `Debug + Send + 'static` type implements this trait.
 pub trait Event: Any + Send + fmt::Debug {
     #[doc(hidden)]
     fn into_any(self: Box<Self>) -> Box<dyn Any + Send>;
@@ -115,7 +118,7 @@ impl<T: Any + Send + fmt::Debug> Event for T {
 }
 
 impl Info {
-    /// The name of the event's type, for logs, which must not show the event's content.
+    /// Returns the name of the event's type, for logging an event without revealing its content.
     #[must_use]
     pub fn type_name(&self) -> &'static str {
         self.event().type_name()
@@ -165,10 +168,10 @@ impl Info {
         Self::of(Content::Down(down))
     }
 
-    /// Takes the event out, if it is a `T`.
+    /// Extracts the event, if it is a `T`.
     ///
     /// # Errors
-    /// Gives itself back when the event is of another type.
+    /// Returns `self` unchanged if the event has another type.
     pub fn downcast<T: Event>(self) -> Result<T, Self> {
         if !self.is::<T>() {
             return Err(self);
@@ -197,7 +200,7 @@ impl Info {
         event.is::<T>()
     }
 
-    /// The event, if it is a `T`.
+    /// Returns a reference to the event, if it is a `T`.
     #[must_use]
     pub fn get<T: Event>(&self) -> Option<&T> {
         let event: &dyn Any = self.event();

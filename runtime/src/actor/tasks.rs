@@ -32,12 +32,13 @@ use crate::reason::ExitReason;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct TaskRef(u64);
 
-/// A task has ended. Sent once for each task that was not cancelled before.
+/// The event that reports that a background task has finished. It is sent once for each task, unless the task was
+/// cancelled.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct TaskDone<T> {
-    /// The task.
+    /// The task that finished.
     pub task: TaskRef,
-    /// The output of the task; `Panic` if it panicked.
+    /// The task's output, or the error `Panic` if the task panicked.
     pub result: Result<T, ExitReason>,
 }
 

@@ -19,17 +19,17 @@ use crate::node::Node;
 use crate::node::timers::{Ring, TimerKey, moment};
 use crate::panics::discard;
 
-/// Shortest period of an interval. A shorter one is raised to it.
+/// The shortest period of a periodic timer. A shorter period is rounded up to this value.
 pub const INTERVAL_MIN: Duration = Duration::from_millis(1);
 
 /// Identifies a timer of an actor.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct TimerRef(u64);
 
-/// A pending event. Dropping this value cancels it.
+/// A timer that is cancelled when this value is dropped.
 ///
-/// Kept in the part of the state that it belongs to, it is what `gen_statem` calls a state timeout: when that
-/// part is replaced, its timeout is cancelled.
+/// Store it in the part of the actor's state that it applies to, so that replacing that part cancels the timer.
+/// Erlang's `gen_statem` calls this a state timeout.
 #[must_use = "dropping a `Timeout` cancels its event"]
 pub struct Timeout {
     timers: Weak<ActorTimers>,

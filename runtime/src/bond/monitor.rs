@@ -27,9 +27,9 @@ use crate::remote::carrier::LaneKey;
 use crate::remote::decoding::Source;
 use crate::remote::pause::ReceiverKey;
 
-/// Resolves when the monitored actor has ended, or its node was lost. Dropping it demonitors.
+/// A future that resolves when the monitored actor exits or its node is lost. Dropping it cancels the monitor.
 ///
-/// Cancel safe: it may be polled again after any number of timeouts.
+/// It is cancel safe: you can await it again after any number of timeouts.
 #[must_use = "dropping a `Monitor` cancels it: await it to learn of the exit"]
 pub struct Monitor {
     listener: DownListener,
@@ -37,8 +37,8 @@ pub struct Monitor {
 }
 
 impl Node {
-    /// Monitors an actor from code that is not an actor. The returned future resolves to a [`Down`] when the actor exits
-    /// or its node is lost. Source: `erlang:monitor/2`.
+    /// Monitors an actor from code that is not an actor. The returned future resolves to a [`Down`] when the actor
+    /// exits or its node is lost. Modelled on `erlang:monitor/2`.
     pub fn monitor(&self, pid: &impl AsRef<AnyPid>) -> Monitor {
         let (sender, down) = oneshot::channel();
         let slot = Mutex::new(Some(sender));

@@ -7,53 +7,56 @@ use crate::identity::NodeId;
 use crate::plain::Plain;
 use crate::reason::ExitReason;
 
-/// Why a run of a function has no output. [`RunError::is_retry_safe`] separates the errors after which the
-/// function surely did not run from those after which it may have run, or may still run.
+/// Why a remote function call failed to return an output.
+///
+/// [`RunError::is_retry_safe`] tells whether the function definitely did not run. After the other errors, it may have
+/// run, or may still be running.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 #[non_exhaustive]
 pub enum RunError {
-    /// That node does not know the function. The function did not run.
+    /// The target node has not registered the function. The function did not run.
     #[error(
         "{name:?} is not a function of {node}: register it with `function` on that node's builder; registered there: {}",
         Listed(known)
     )]
     NotRunnable {
-        /// The node that was to run the function.
+        /// The node that was asked to run the function.
         node: NodeId,
         /// The name of the function.
         name: String,
-        /// The functions that the node knows.
+        /// The functions that the target node has registered.
         known: Vec<String>,
     },
-    /// The arguments do not encode or decode, or are too large for a frame, or the function has another
-    /// schema on that node. The function did not run.
+    /// The arguments could not be encoded or decoded, or exceed the message size limit, or the function has a different
+    /// schema on the target node. The function did not run.
     #[error("bad arguments: {}", Plain(.0))]
     BadArguments(String),
-    /// The lane to that node is full, or it runs as many functions for this node as it allows. The function did not run.
+    /// The outgoing queue to the target node is full, or this node has reached its limit of concurrent function calls
+    /// on that node (`PeerLimits`). The function did not run.
     #[error(
         "overloaded: the send queue to the target node is full, or that node's `peer_limits` allow no more function calls from this node"
     )]
     Overloaded,
-    /// That node is shutting down. The function did not run.
+    /// The target node is shutting down. The function did not run.
     #[error("the node is shutting down")]
     ShuttingDown,
     /// The function panicked with this message.
     #[error("the function panicked: {}", Plain(.0))]
     Panicked(String),
-    /// The run was killed or stopped for this reason. The function may have run in part.
+    /// The actor that ran the function was killed or stopped, with this reason. The function may have run in part.
     #[error("the function was stopped before it returned: {0}")]
     Down(ExitReason),
-    /// The function ran, but its output does not encode or decode, or is too large for a frame.
+    /// The function ran, but its output could not be encoded or decoded, or exceeds the message size limit.
     #[error("the function ran, but its result cannot be delivered: {}", Plain(.0))]
     BadOutput(String),
-    /// The session with that node was lost before the answer came, or could not be established. The
-    /// function may have run, or may still run.
+    /// The session with the target node was lost before the reply arrived, or could not be established. The function
+    /// may have run, or may still run.
     #[error("no connection to {0}")]
     NoConnection(NodeId),
-    /// No answer came before the deadline. The function may have run, or may still run.
+    /// No reply arrived before the timeout. The function may have run, or may still run.
     #[error("no answer within the timeout: the function may have run, or may still be running")]
     Timeout,
-    /// That node does not allow this one to run the function. The function did not run.
+    /// The target node does not allow this one to run the function. The function did not run.
     #[error(
         "{0} does not allow this node to run this function: check `allow_spawn` on that node's builder"
     )]
@@ -61,7 +64,7 @@ pub enum RunError {
 }
 
 impl RunError {
-    /// Whether the function surely did not run, so that running it again cannot do it twice.
+    /// Whether the function definitely did not run, so that a retry cannot run it twice.
     #[must_use]
     pub fn is_retry_safe(&self) -> bool {
         match self {

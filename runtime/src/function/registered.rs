@@ -115,7 +115,7 @@ impl<F: RemoteFunction> fmt::Debug for Registered<F> {
 }
 
 impl Node {
-    /// The names of the functions that this node runs for others, in order.
+    /// Returns the sorted names of the functions that other nodes can run on this one.
     #[must_use]
     pub fn function_names(&self) -> Vec<String> {
         self.types().function_names()

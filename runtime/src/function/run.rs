@@ -38,14 +38,14 @@ impl On {
         Run { node, place, args, timeout: CALL_TIMEOUT_DEFAULT }
     }
 
-    /// Runs a function on that node as an actor of its own, and returns its pid.
+    /// Runs a function on the selected node as its own actor, and returns its pid.
     ///
-    /// The pid takes part in links, monitors and names. The actor takes no messages, and its output is
-    /// dropped. It ends with `Normal` when the function returns and with `Panic` when the function panics.
-    /// A kill, an exit and a stop end it at its next await point.
+    /// The pid can be linked, monitored and given a name. The actor accepts no messages, and the function's output is
+    /// dropped. The actor exits with `Normal` when the function returns and with `Panic` when the function panics. A
+    /// kill, an exit signal or a stop takes effect at the function's next await point.
     ///
     /// # Source
-    /// OTP `spawn/4`, `spawn_request/5`.
+    /// Modelled on OTP's `spawn/4` and `spawn_request/5`.
     pub fn spawn_fn<F: RemoteFunction>(&self, function: F, args: F::Args) -> Spawn<Running<F>> {
         let _ = function;
         Spawn::on(self.node.clone(), self.place.clone(), FunctionArgs::spawned(args))
@@ -57,7 +57,7 @@ impl Node {
     /// node, in the order given. A node that is listed twice runs the function twice.
     ///
     /// # Source
-    /// OTP `erpc:multicall/5`.
+    /// Modelled on OTP's `erpc:multicall/5`.
     pub fn multi_run<F>(&self, nodes: &[NodeId], function: F, args: F::Args) -> MultiRun<F>
     where
         F: RemoteFunction<Args: Clone>,
@@ -71,19 +71,19 @@ impl Node {
     }
 }
 
-/// A run that has not been requested yet: await it.
+/// A remote function call that has not been sent yet. Await it to run the function and get its output.
 ///
-/// The timeout, 5 s unless set, is measured on this node, so it also holds if the other node is stuck.
+/// The timeout is 5 s by default. It is measured on this node, so it expires even if the other node is stuck.
 ///
 /// # Errors
 /// Any [`RunError`]: each says whether the function may have run.
 ///
 /// # Cancel safety
-/// If the future is dropped, or times out, the function runs on. Its output is dropped, and nothing waits
-/// for it on either node. The same holds if this node goes down.
+/// If the future is dropped or times out, or if this node goes down, the function keeps running. Its output is dropped,
+/// and nothing on either node waits for it.
 ///
 /// # Source
-/// OTP `erpc:call/5`, but for the timeout, which is infinite there.
+/// Modelled on OTP's `erpc:call/5`, except that OTP's default timeout is infinite.
 #[must_use = "a remote function call does nothing until it is awaited"]
 pub struct Run<F: RemoteFunction> {
     node: Node,
@@ -123,15 +123,15 @@ impl<F: RemoteFunction> IntoFuture for Run<F> {
     }
 }
 
-/// Runs on several nodes that have not been requested yet: see [`Node::multi_run`]. Dropping it has the
-/// same effect as dropping a [`Run`].
+/// A function call to several nodes that has not been sent yet: see [`Node::multi_run`]. Dropping it has the same
+/// effect as dropping a [`Run`].
 #[must_use = "a remote function call does nothing until it is awaited"]
 pub struct MultiRun<F: RemoteFunction> {
     runs: Vec<Run<F>>,
 }
 
 impl<F: RemoteFunction> MultiRun<F> {
-    /// Sets the time to wait for the outputs of all nodes together.
+    /// Sets how long to wait for the outputs. One deadline applies to all the nodes.
     pub fn timeout(mut self, timeout: Duration) -> Self {
         self.runs.iter_mut().for_each(|run| run.timeout = timeout);
         self

@@ -31,16 +31,16 @@ use crate::remote::peer::Peer;
 use crate::remote::round_trip::RoundTrip;
 use crate::remote::wire::{self, CallRef, Header};
 
-/// The actor that runs a function once and ends. [`On::spawn_fn`](crate::On::spawn_fn) returns its pid.
+/// The actor that runs a function once and then exits. [`On::spawn_fn`](crate::On::spawn_fn) returns its pid.
 ///
-/// It takes no messages. It ends with `Normal` when the function returns, and with `Panic` when the
-/// function panics. A stop and an exit take effect at the function's next await point, as a kill does.
-/// Source: OTP `spawn/4`.
+/// It accepts no messages. It exits with `Normal` when the function returns, and with `Panic` when the function panics.
+/// A stop or an exit signal takes effect at the function's next await point, as a kill does. Modelled on OTP's
+/// `spawn/4`.
 pub struct Running<F: RemoteFunction> {
     start: Option<FunctionArgs<F>>,
 }
 
-/// The arguments of a run. They are encoded exactly like the function's own arguments.
+/// The arguments of a remote function call. They are encoded exactly like the function's own arguments.
 pub struct FunctionArgs<F: RemoteFunction> {
     args: F::Args,
     /// Where the output goes; `None` if the function was spawned.

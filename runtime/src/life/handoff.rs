@@ -26,20 +26,22 @@ use crate::remote::carrier::BoxFuture;
 use crate::remote::wire::Form;
 use crate::stored::StoreError;
 
-/// Largest value that an actor hands on. Bytes, encoded; a larger one is refused. 8 MiB: its successor waits for it, and
-/// a network of 100 Mbit/s carries that within a second.
+/// The largest value that an actor can hand off to its successor, in encoded bytes. A larger value is refused.
+///
+/// The limit is 8 MiB because the successor waits for the value, and a 100 Mbit/s network transfers that much within a
+/// second.
 pub const HAND_ON_BYTES_MAX: usize = 8 << 20;
 
-/// Why a value was not handed on, or not taken. Nothing has changed.
+/// Why a state handoff failed, either in sending the value or in taking it. Nothing has changed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum HandOnError {
-    /// No earlier life has left a value.
+    /// No earlier instance of the actor has handed off a value.
     #[error(
         "there is no handoff state: no earlier instance of the actor has left any with `hand_on`"
     )]
     Nothing,
-    /// The actor has no next life in the cluster.
+    /// The actor cannot have a successor, because it has neither a cluster name nor a key.
     #[error(
         "the actor has no successor: only an actor that was started with a cluster name or a key can use state handoff"
     )]
@@ -47,30 +49,32 @@ pub enum HandOnError {
     /// The encoded value is larger than [`HAND_ON_BYTES_MAX`].
     #[error("the value has {bytes} bytes, but the limit for a state handoff is {bytes_max}")]
     TooLarge {
-        /// Its size.
+        /// The size of the encoded value in bytes.
         bytes: usize,
-        /// The limit.
+        /// The limit in bytes.
         bytes_max: usize,
     },
-    /// The value does not encode, or is of another type.
+    /// The value cannot be encoded, or does not have the requested type.
     #[error("cannot encode or decode the actor's handoff state: {}", Plain(.0))]
     BadValue(String),
 }
 
-/// A value that another life of the actor has handed on, and that `init` has not taken: an event.
+/// The event that delivers a value which another instance of the actor has handed off, and which `init` has not taken.
 ///
-/// Two lives run at once in a partition. When the parts meet, one life ends, and the other one gets its value in this
-/// way. Without an `#[info]` method for it, the value is dropped with a warning.
+/// During a network partition, two instances can run at once. When the partition heals, one instance exits, and the
+/// other receives its value as this event. If the actor has no `#[info]` method for the event, the value is dropped
+/// with a warning.
 pub struct HandedOn {
     node: Node,
     value: Encoded,
 }
 
 impl HandedOn {
-    /// The value.
+    /// Decodes the value as a `T`.
     ///
     /// # Errors
-    /// `BadValue`: it is not a `T`. That is logged, since the value goes with this event.
+    /// `BadValue` if the value is not a `T`. The failure is logged, because the value is lost when this event is
+    /// dropped.
     pub fn read<T: DeserializeOwned>(&self) -> Result<T, HandOnError> {
         self.value.read(&self.node).inspect_err(|error| {
             tracing::warn!(node = %self.node.name(), %error, "cannot decode the handoff state from another instance of the actor");

@@ -10,9 +10,9 @@ use crate::platform::Platform;
 
 /// Moves one task to the end of its thread's queue, behind all tasks that are ready to run.
 ///
-/// `yield_now` does that too, but first makes tokio look for work on other threads, ask the kernel for events
-/// and wake a thread. tokio does none of this for a task that is woken by a task whose slice is used up. Here
-/// a helper task does the waking; it ends when this value is dropped.
+/// `yield_now` does that too, but first makes tokio look for work on other threads, ask the kernel for events and wake
+/// a thread. tokio does none of this for a task that is woken by a task whose slice is used up. This type uses a helper
+/// task to do the waking, which stops when this value is dropped.
 #[derive(Debug)]
 pub struct Requeue {
     steps: Arc<Steps>,
@@ -26,10 +26,10 @@ struct Steps {
 }
 
 impl Requeue {
-    /// For a task of the runtime in which this is called.
+    /// Spawns the helper task on the current tokio runtime.
     ///
     /// # Panics
-    /// Outside of a runtime.
+    /// If called outside of a tokio runtime.
     #[must_use]
     pub fn spawn() -> Self {
         Self::spawn_on(&Platform::current())

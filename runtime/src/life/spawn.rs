@@ -31,7 +31,7 @@ use crate::pid::{AnyPid, Pid};
 use crate::remote::carrier::BoxFuture;
 use crate::supervisor::handover::LentSlot;
 
-/// How long `init` may take if the spawn sets no `timeout`. 5 s, as for a call: nothing waits for ever.
+/// How long `init` may take if the spawn sets no `timeout`. It is 5 s, as for a call, so that no spawn waits forever.
 pub const SPAWN_TIMEOUT_DEFAULT: Duration = Duration::from_secs(5);
 
 /// How much longer a spawner waits for the answer than `init` may take. The actor's own node enforces that
@@ -104,12 +104,12 @@ impl Options {
 
 /// A spawn that has not started yet. Set its options, then await it.
 ///
-/// If a handler of the parent awaits the spawn, the parent receives the pid before any message or signal from
-/// the child. With [`Spawn::request`], only messages that `init` sends can arrive before the pid. On failure there is no
-/// child, no link, no monitor and no `Down`. Source: `erlang:spawn_request/5`.
+/// If a handler of the parent awaits the spawn, the parent receives the pid before any message or signal from the
+/// child. With [`Spawn::request`], only messages that `init` sends can arrive before the pid. On failure there is no
+/// child, no link, no monitor and no `Down`. Modelled on `erlang:spawn_request/5`.
 ///
-/// If the spawn is awaited in the runtime of the node on which the actor starts, the first part of `init`
-/// runs in the awaiting task: several spawns that one task awaits together begin one after the other.
+/// If the spawn is awaited in the runtime of the node on which the actor starts, the first part of `init` runs in the
+/// awaiting task. If one task awaits several spawns concurrently, they therefore begin one after the other.
 #[must_use = "a spawn does nothing until it is awaited"]
 pub struct Spawn<A: Actor> {
     node: Node,
@@ -145,19 +145,23 @@ impl<A: Actor> Spawn<A> {
         self
     }
 
-    /// Makes the actor `cx` the parent, for `linked` and `monitored`. The parent must live on the node that
-    /// spawns, or the spawn is refused with `BadArguments`: start from [`Cx::node`].
+    /// Makes the actor that owns `cx` the parent, to which `linked` and `monitored` apply.
+    ///
+    /// The parent must run on the node that requests the spawn, or the spawn fails with `BadArguments`. To ensure that,
+    /// create the spawn from [`Cx::node`].
     pub fn from<B: Actor>(self, cx: &Cx<B>) -> Self {
         let parent = cx.pid();
         self.child_of(parent.any())
     }
 
-    /// Spawns for the actor `cx`, which does not wait. The reply comes to the actor as
-    /// [`TaskDone<Result<Pid<A>, SpawnError>>`](crate::TaskDone), before everything that the running child
-    /// sends, and before its `Exit` and `Down`. What `init` sends comes before the reply.
+    /// Starts the spawn on behalf of the actor that owns `cx`, without waiting for the result.
     ///
-    /// [`Cx::cancel_task`] gives the spawn up: a child whose reply the actor has not seen is killed.
-    /// Source: `erlang:spawn_request/5`, `erlang:spawn_request_abandon/1`.
+    /// That actor receives the result as a [`TaskDone<Result<Pid<A>, SpawnError>>`](crate::TaskDone) event. Messages
+    /// that the child's `init` sends arrive before the result. Everything that the child sends later, including its
+    /// `Exit` and `Down`, arrives after the result.
+    ///
+    /// [`Cx::cancel_task`] abandons the spawn, and kills the child if the actor has not handled the result yet.
+    /// Modelled on `erlang:spawn_request/5` and `erlang:spawn_request_abandon/1`.
     pub fn request<B: Actor>(self, cx: &Cx<B>) -> TaskRef {
         let mut spawn = self.from(cx);
         // `init` must not run in this task, since the end of this actor waits for its tasks.
@@ -168,20 +172,21 @@ impl<A: Actor> Spawn<A> {
         })
     }
 
-    /// Links the child to the spawning actor. Has no effect if no actor spawns.
+    /// Links the child to its parent, the actor that spawns it. This has no effect if the spawn has no parent.
     pub fn linked(mut self) -> Self {
         self.options.link = true;
         self
     }
 
-    /// Monitors the child for the spawning actor. If no actor spawns, nobody gets the `Down`.
+    /// Makes the parent, the actor that spawns the child, monitor it. If the spawn has no parent, nobody receives the
+    /// `Down`.
     pub fn monitored(mut self) -> MonitoredSpawn<A> {
         let monitor = self.node.next_monitor();
         self.options.monitor = Some(monitor);
         MonitoredSpawn::new(self, monitor)
     }
 
-    /// Registers the child under a name on its own node.
+    /// Registers the child under a local name, on the node where it runs.
     pub fn name(mut self, name: impl Into<String>) -> Self {
         self.options.name = Some(SpawnName::Local(name.into()));
         self
@@ -196,14 +201,14 @@ impl<A: Actor> Spawn<A> {
         self
     }
 
-    /// Adds the child to a group on its own node, in the default scope, before the spawn is answered. If the
-    /// child cannot join the group, the spawn fails with `BadArguments`, and there is no child.
+    /// Adds the child to a process group in the default scope. The child joins on its own node, before the spawn
+    /// completes. If the child cannot join the group, the spawn fails with `BadArguments`, and there is no child.
     pub fn group(mut self, group: impl Into<String>) -> Self {
         self.options.group = Some((None, group.into()));
         self
     }
 
-    /// As [`Spawn::group`], in another scope.
+    /// Like [`Spawn::group`], but in the given scope.
     pub fn group_in(mut self, scope: impl Into<String>, group: impl Into<String>) -> Self {
         self.options.group = Some((Some(scope.into()), group.into()));
         self
@@ -267,7 +272,8 @@ enum Begun<A: Actor> {
     UnderWay(SpawnState, Option<Arc<ActorCell<A>>>),
 }
 
-/// A spawn under way: see [`Spawn`]. If it is dropped early, the child is killed or never born.
+/// The future of a [`Spawn`] that is in progress. If it is dropped before it completes, the child is killed or never
+/// started.
 #[must_use = "the child is killed if this is dropped without being awaited"]
 pub struct Spawning<A: Actor> {
     asked: Option<Spawn<A>>,

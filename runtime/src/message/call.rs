@@ -35,22 +35,22 @@ use crate::remote::peer::Peer;
 use crate::remote::slots::ReplySlot;
 use crate::remote::wire::{self, CallRef, Header};
 
-/// How long a call waits if it sets no `timeout`. Source: `gen_server:call/2`.
+/// How long a call waits if it sets no `timeout`. The value is that of OTP's `gen_server:call/2`.
 pub const CALL_TIMEOUT_DEFAULT: Duration = Duration::from_secs(5);
 
-/// Longest timeout of a call: the limit of the `u32` of milliseconds in the envelope, some 49 days. A longer
-/// timeout is cut to it.
+/// The longest timeout of a call, about 49 days. A longer timeout is reduced to this value, because the timeout is sent
+/// as a `u32` of milliseconds.
 pub const CALL_TIMEOUT_MAX: Duration = Duration::from_millis(u32::MAX as u64);
 
 pub(crate) type Answer<R> = Result<R, CallError>;
 
-/// Decodes a reply of this type; `None` for actors that stay on their node.
+/// The function that decodes a reply of type `R`, or `None` for an actor that other nodes cannot reach.
 pub type DecodeReply<R> = Option<fn(&[u8]) -> Result<R, postcard::Error>>;
 
 /// Decodes a reply, which must take up all of the bytes. The macro passes this as [`DecodeReply`].
 ///
 /// # Errors
-/// The bytes are not an `R`.
+/// Fails if the bytes are not exactly one encoded `R`.
 pub fn decode_reply<R: DeserializeOwned + 'static>(mut bytes: &[u8]) -> Result<R, postcard::Error> {
     let reply = wire::take_argument(&mut bytes)?;
     wire::nothing_left(bytes)?;
@@ -68,7 +68,7 @@ pub struct Call<A: Actor, R> {
 }
 
 impl<A: Actor, R: Send + 'static> Call<A, R> {
-    /// Builds a call. `make` puts the reply into the message.
+    /// Builds a call. `make` receives the reply handle, and returns the message that carries it.
     pub fn new(
         pid: &Pid<A>,
         decode: DecodeReply<R>,
@@ -185,10 +185,10 @@ impl<R: Send> ReplySlot for Slot<R> {
     }
 }
 
-/// A call under way. Awaiting it gives the answer.
+/// A call that has been sent. Await it to get the reply.
 ///
-/// Dropping it gives up on the answer; the call may still be carried out. A call that was sent and never awaited is
-/// carried out within its timeout.
+/// Dropping it abandons the reply, but the call may still be handled. A call that is sent and never awaited is handled
+/// as long as its timeout has not expired.
 #[must_use = "await this to receive the reply"]
 pub struct PendingCall<R> {
     state: Pending<R>,

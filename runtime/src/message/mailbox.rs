@@ -31,14 +31,15 @@ use crate::message::queue::Queue;
 use crate::message::trace::TraceContext;
 use crate::reason::ExitReason;
 
-/// Messages that a mailbox holds unless the actor or the spawn says otherwise. Count.
+/// How many messages a mailbox holds, unless the actor or the spawn sets another capacity.
 ///
-/// 65 536 small messages are a few megabytes: room for any burst that an actor can work off within a
-/// second.
+/// 65,536 small messages take a few megabytes, and leave room for any burst that an actor can handle within a second.
 pub const CAPACITY_DEFAULT: usize = 65_536;
 
-/// Encoded bytes of messages from other nodes that a mailbox holds. Above that the mailbox is full for such
-/// messages, whatever their count. One message is always taken. 64 MiB: half of the largest message.
+/// How many bytes of encoded messages from other nodes a mailbox holds.
+///
+/// Above this limit, the mailbox counts as full for messages from other nodes, however few it holds. A single message
+/// is always accepted. The limit is 64 MiB, which is half the size of the largest message.
 pub const REMOTE_BYTES_MAX: usize = 64 << 20;
 
 /// Queued messages and infos beyond the capacity, above which an info that the actor did not ask for is

@@ -27,7 +27,7 @@ const STANDSTILL_MIN: Duration = Duration::from_millis(100);
 ///
 /// Take it as a parameter of a `#[call]` method to reply after the handler has returned, for example from a task. If it
 /// is dropped without being sent, the caller gets `Down(reason)` when the actor exits, or `Timeout` if the actor keeps
-/// running. Source: `gen_server:reply/2`.
+/// running. Modelled on OTP's `gen_server:reply/2`.
 #[must_use = "a caller is waiting for this reply"]
 pub struct Reply<R> {
     to: Option<To<R>>,
@@ -44,7 +44,7 @@ enum To<R> {
 type Encode<R> = fn(&R, &mut Envelope) -> Result<(), postcard::Error>;
 
 impl<R> Reply<R> {
-    /// Sends the answer. A caller that has given up does not see it.
+    /// Sends the reply. If the caller has stopped waiting, the reply is discarded.
     pub fn send(self, value: R) {
         self.answer(Ok(value));
     }
@@ -88,7 +88,7 @@ impl<R> Reply<R> {
 }
 
 impl<R> Reply<R> {
-    /// Answers with an error in place of a value.
+    /// Makes the call fail with `error`, instead of replying with a value.
     pub fn fail(self, error: CallError) {
         self.answer(Err(error));
     }
@@ -115,7 +115,7 @@ impl<R> Reply<R> {
 }
 
 impl<R: Serialize + 'static> Reply<R> {
-    /// The reply to a call that came over the wire.
+    /// Creates the reply handle for a call from another node.
     pub fn remote(to: ReplyTo) -> Self {
         Self::encoded(to, wire::append_argument::<R>)
     }
@@ -136,7 +136,7 @@ impl<R> fmt::Debug for Reply<R> {
     }
 }
 
-/// Where the answer to a call from another node goes, before the type of the reply is known.
+/// The destination of the reply to a call from another node. It is the untyped form of a `Reply`.
 #[derive(Debug, Default)]
 pub struct ReplyTo(pub(crate) Option<RemoteReply>);
 
@@ -243,8 +243,8 @@ impl RemoteReply {
 }
 
 impl Drop for RemoteReply {
-    /// A reply may be dropped unsent, from the mailbox or a handler, because the actor is ending. The exit
-    /// reason is not known yet then, so the caller gets it when the actor has ended.
+    /// If the reply is dropped unsent because the actor is exiting, the exit reason is not known yet. The caller
+    /// therefore receives the reason once the actor has exited.
     fn drop(&mut self) {
         let before = {
             let mut state = self.0.state.lock();

@@ -13,15 +13,16 @@ use crate::remote::pause::ReceiverKey;
 use crate::remote::wire::{Header, MethodId};
 
 impl<A: Actor> Pid<A> {
-    /// Sends a message and does not wait.
+    /// Sends a one-way message, without waiting.
     ///
-    /// Ordering: the message arrives after everything that this actor, or task, has sent to the same actor
-    /// before, of whatever kind and however addressed. Delivery: at most once; `Ok` means that the message is
-    /// in the mailbox of a local actor, or was handed to the session. A message to another node is encoded
-    /// before this returns.
+    /// The message arrives after everything that the calling actor or task has already sent to the same actor,
+    /// regardless of the kind of message or how the actor was addressed.
+    ///
+    /// Delivery is at most once. `Ok` means that the message is in a local actor's mailbox, or has been queued for
+    /// sending to the actor's node. A message to another node is encoded before this method returns.
     ///
     /// # Errors
-    /// Any [`CastError`]; the message was not enqueued. What goes wrong on another node is not seen.
+    /// Any [`CastError`]; the message was not enqueued. Failures on another node are not reported to the sender.
     pub fn cast(&self, message: A::Message) -> Result<(), CastError> {
         match self.place() {
             Place::Local(cell) => cell.push(message),
@@ -29,13 +30,13 @@ impl<A: Actor> Pid<A> {
         }
     }
 
-    /// Sends a message, waiting for room in the mailbox or the lane.
+    /// Sends a one-way message, and waits if the mailbox or the outgoing queue to the actor's node is full
+    /// (backpressure).
     ///
-    /// Senders that wait for the same mailbox are woken in the order in which they came, as the actor takes
-    /// messages out of it.
+    /// Senders that wait for the same mailbox are woken in order of arrival, as the actor takes messages out of it.
     ///
     /// # Errors
-    /// Any [`CastError`] but `Overloaded`; the message was not enqueued.
+    /// Any [`CastError`] except `Overloaded`; the message was not enqueued.
     ///
     /// # Cancel safety
     /// If the future is dropped early, the message is not sent.
@@ -57,7 +58,8 @@ impl<A: Actor> Pid<A> {
         }
     }
 
-    /// Builds a call by hand, for actors written without the macro: `make` puts the reply into the message.
+    /// Builds a call by hand, for actors written without the macro. `make` receives the reply handle, and returns the
+    /// message that carries it.
     ///
     /// Such a call reaches local actors only; see [`Call::new`] for the general form.
     pub fn call<R: Send + 'static>(&self, make: impl FnOnce(Reply<R>) -> A::Message) -> Call<A, R> {

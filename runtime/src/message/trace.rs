@@ -27,17 +27,18 @@ mod context;
 
 pub use context::{TraceContext, TraceContextError};
 
-/// The `tracing` target of the spans of handlers.
+/// The `tracing` target of the spans that are created for handlers.
 pub const TRACE_TARGET: &str = "starlings::trace";
 
-/// A place in a trace: one message of a chain. Prints as `trace/span` in hexadecimal.
+/// The position of one message in a trace, which is a chain of messages that caused each other. It is displayed as
+/// `trace/span` in hexadecimal.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Trace {
-    /// The chain. Made up by the node on which it began; as good as unique.
+    /// The id of the trace. The node on which the trace began generates it, and it is unique in practice.
     pub trace: u64,
-    /// This message.
+    /// The span id of this message.
     pub span: u64,
-    /// The message whose handler sent this one; 0 for the first of a chain.
+    /// The span id of the message whose handler sent this one, or 0 for the first message of a trace.
     pub parent: u64,
 }
 
@@ -55,8 +56,8 @@ enum Current {
 }
 
 impl Trace {
-    /// The trace of the message that is being handled, or whose handler began this task. `None` elsewhere,
-    /// and if no subscriber wants traces.
+    /// Returns the trace of the message that is being handled, or whose handler started the current task. Returns
+    /// `None` anywhere else, or if no `tracing` subscriber has enabled traces.
     #[must_use]
     pub fn current() -> Option<Self> {
         TraceContext::current().map(|context| context.place)

@@ -31,7 +31,7 @@ use crate::remote::carrier::{BoxFuture, LaneKey};
 use crate::remote::sender::{self, Acting};
 use crate::supervisor::is_supervisor;
 
-/// Ending actors.
+/// Stopping actors.
 impl Node {
     /// Asks a local or remote actor to stop after its current message; `terminate` runs.
     pub fn stop(&self, pid: &impl AsRef<AnyPid>, reason: ExitReason) {
@@ -41,7 +41,7 @@ impl Node {
     /// Stops an actor, waits for it to exit, and returns its exit reason.
     ///
     /// If the actor has not exited after `within`, it is killed, and this waits for up to `within` again. If no exit is
-    /// seen by then, the result is `Killed`. Source: `gen_server:stop/3`.
+    /// seen by then, the result is `Killed`. Modelled on OTP's `gen_server:stop/3`.
     pub async fn stop_within(
         &self,
         pid: &impl AsRef<AnyPid>,
@@ -120,8 +120,8 @@ impl Node {
         self.cell_of(pid).inspect(|cell| cell.core().kill(reason));
     }
 
-    /// Sends an exit signal on behalf of the node. An actor that does not trap exits stops with this reason.
-    /// Source: `exit/2`.
+    /// Sends an exit signal on behalf of the node. An actor that does not trap exits stops with this reason. Modelled
+    /// on Erlang's `exit/2`.
     pub fn exit(&self, pid: &impl AsRef<AnyPid>, reason: ExitReason) {
         let from = self.0.system.get().cloned().unwrap_or_else(|| self.own_pid(0));
         let reason = reason.bounded();
@@ -192,14 +192,14 @@ impl Node {
         self.0.system.set(supervisor.as_ref().clone()).is_ok()
     }
 
-    /// The supervisor of the node's own services.
+    /// Returns the supervisor of the node's built-in services.
     #[must_use]
     pub fn system(&self) -> Option<&AnyPid> {
         self.0.system.get()
     }
 }
 
-/// A cast that is sent later.
+/// A handle to a cast that `Node::cast_after` has scheduled.
 #[derive(Debug)]
 pub struct DelayedCast {
     node: Node,
@@ -207,7 +207,7 @@ pub struct DelayedCast {
 }
 
 impl DelayedCast {
-    /// Cancels the cast; `false` if it was sent already.
+    /// Cancels the cast. Returns `false` if it has already been sent.
     #[must_use = "the result says whether the cast was cancelled before it was sent"]
     pub fn cancel(self) -> bool {
         self.node.timers().cancel(self.key)

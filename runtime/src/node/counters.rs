@@ -3,7 +3,7 @@
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 
-/// Counts since the node started.
+/// A node's counters, which accumulate from its start.
 #[derive(Debug, Default)]
 pub struct Counters {
     spawned: AtomicU64,
@@ -18,27 +18,28 @@ pub struct Counters {
     refused_connections: OnceLock<Arc<AtomicU64>>,
 }
 
-/// [`Counters`] at one moment.
+/// A snapshot of a node's [`Counters`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Counts {
     /// Actors that were started, whether or not their `init` succeeded.
     pub spawned: u64,
-    /// Actors that have ended.
+    /// Actors that have exited.
     pub exited: u64,
-    /// Casts from other nodes that did not decode, or met a full mailbox.
+    /// Casts from other nodes that could not be decoded, or arrived at a full mailbox.
     pub refused: u64,
     /// Casts from other nodes to actors that did not exist, and casts to a replaced actor that reached no successor.
     pub undeliverable: u64,
-    /// Messages handled. An actor adds its count after every 64 messages, and the rest when it ends.
+    /// Messages that were handled. Each actor updates this count after every 64 messages, and when it exits.
     pub messages: u64,
-    /// Messages that met a full mailbox, and were refused or dropped.
+    /// Messages that arrived at a full mailbox, and were refused or dropped.
     pub overflows: u64,
-    /// Connections to this node that were not let in, whether or not anything was said on them.
+    /// Incoming connections that were refused, whether or not they sent any data.
     pub refused_connections: u64,
-    /// Calls that were not begun, since their callers had given up.
+    /// Calls that were skipped because their callers had stopped waiting.
     pub given_up: u64,
-    /// Runs, spawns, links and monitors that were refused for the [`PeerLimits`](crate::PeerLimits).
+    /// Remote function calls, spawns, links and monitors that were refused because a peer had reached its
+    /// [`PeerLimits`](crate::PeerLimits).
     pub over_limit: u64,
 }
 
@@ -82,7 +83,7 @@ impl Counters {
         let _ = self.refused_connections.set(count);
     }
 
-    /// The counts at this moment.
+    /// Returns a snapshot of the counters.
     #[must_use]
     pub fn read(&self) -> Counts {
         Counts {

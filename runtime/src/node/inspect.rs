@@ -10,38 +10,40 @@ use crate::life::cell::AnyCell;
 use crate::node::Node;
 use crate::pid::AnyPid;
 
-/// The state of a local actor at one moment.
+/// A snapshot of a local actor's mailbox, links, monitors and names.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ActorInfo {
-    /// Its pid.
+    /// The actor's pid.
     pub pid: AnyPid,
-    /// The wire name of its type, or its Rust name.
+    /// The cluster-wide name of the actor's type, or its Rust name if it has none.
     pub type_name: String,
-    /// Messages accepted and not yet taken by the actor, at most `mailbox_capacity`.
+    /// The number of messages that wait in the mailbox, at most `mailbox_capacity`.
     pub mailbox_len: u64,
-    /// The number of messages that its mailbox can hold.
+    /// The number of messages that the mailbox can hold.
     pub mailbox_capacity: u64,
-    /// How long the oldest of these messages has waited, to a few milliseconds; `None` if none waits. For
-    /// messages that the actor took together, and where the oldest are dropped, it is the age of the first
-    /// that came. Messages that were postponed until their guard holds do not count.
+    /// How long the oldest message in the mailbox has waited, accurate to a few milliseconds, or `None` if no message
+    /// waits. Messages that a guard has postponed do not count.
+    ///
+    /// If the actor took several messages from the mailbox as a batch, or if the mailbox drops its oldest messages,
+    /// this is the age of the first one that arrived.
     pub oldest: Option<Duration>,
-    /// Messages taken out of the mailbox since the actor began, including postponed ones.
+    /// The number of messages that the actor has taken from its mailbox since it started, including postponed ones.
     pub handled: u64,
-    /// Messages that wait for their guard: at most as many as the mailbox holds.
+    /// The number of messages that a guard has postponed, at most the mailbox's capacity.
     pub postponed: u64,
-    /// Messages that its overflow policy dropped.
+    /// The number of messages that the actor's overflow policy has dropped.
     pub dropped: u64,
-    /// The actor that spawned it with a link.
+    /// The actor that spawned this one with a link, if any.
     pub parent: Option<AnyPid>,
-    /// Whether it gets exits as events.
+    /// Whether the actor traps exits, and so receives exit signals as events.
     pub traps_exits: bool,
-    /// The actors that it is linked with.
+    /// The actors that this one is linked to.
     pub links: Vec<AnyPid>,
-    /// How many actors it monitors.
+    /// The number of monitors that this actor has on other actors.
     pub monitors: u64,
-    /// How often it is monitored.
+    /// The number of monitors that watch this actor.
     pub watchers: u64,
-    /// Its local names.
+    /// The actor's local names.
     pub names: Vec<String>,
 }
 
@@ -71,7 +73,7 @@ impl Seen<'_> {
 }
 
 impl Node {
-    /// The state of a local actor; `None` if the actor does not exist.
+    /// Returns a snapshot of a local actor, or `None` if the actor does not exist.
     #[must_use]
     pub fn actor_info(&self, pid: &AnyPid) -> Option<ActorInfo> {
         let pid = self.bind(pid);

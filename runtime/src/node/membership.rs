@@ -102,13 +102,13 @@ impl Membership {
 }
 
 impl Node {
-    /// The names of the connected visible nodes, in order.
+    /// Returns the sorted names of the connected nodes, except hidden ones.
     #[must_use]
     pub fn nodes(&self) -> Vec<NodeId> {
         self.connected(|hidden| !hidden)
     }
 
-    /// The names of the connected hidden nodes, in order.
+    /// Returns the sorted names of the connected hidden nodes.
     #[must_use]
     pub fn hidden_nodes(&self) -> Vec<NodeId> {
         self.connected(|hidden| hidden)
@@ -139,7 +139,7 @@ impl Node {
         self.membership().lock().events.subscribe()
     }
 
-    /// The types that a connected node can spawn, as it announced them; `None` if it is not connected.
+    /// Returns the spawnable actor types that a connected node has announced, or `None` if that node is not connected.
     #[must_use]
     pub fn types_of(&self, node: &NodeId) -> Option<Vec<String>> {
         if node == self.name() {

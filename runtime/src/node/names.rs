@@ -18,10 +18,10 @@ pub enum RegisterError {
     /// Another actor holds the name.
     #[error("the name is taken by {0}")]
     Taken(AnyPid),
-    /// The actor has ended.
+    /// The actor has exited.
     #[error("no such actor: it has exited")]
     NoProc,
-    /// The pid is of another node.
+    /// The actor runs on another node.
     #[error("{0} does not run on this node, so it cannot have a local name here")]
     NotLocal(AnyPid),
     /// The name is empty or longer than 255 bytes.

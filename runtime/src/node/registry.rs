@@ -157,15 +157,18 @@ pub trait Candidacy: Send + Sync + fmt::Debug {
     fn publish(&mut self, standing: u8);
 }
 
-/// What happens to an actor that loses its cluster name to another one, registered at the same time on a node that
-/// was out of reach. `Names::claim` has more choices.
+/// What happens to an actor that loses its cluster name in a conflict (split brain).
+///
+/// A conflict arises when another actor has registered the same name on a node that was unreachable at the time.
+/// `Names::claim` offers more options.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum OnConflict {
-    /// It stops after the message at hand, with the exit reason `NameConflict`, and `terminate` runs; after 5 s it is
-    /// killed. An actor that traps exits gets an `Exit` event instead, unless it is a supervisor.
+    /// The actor stops after its current message with the exit reason `NameConflict`, and `terminate` runs. It is
+    /// killed if it has not stopped within 5 s. An actor that traps exits receives an `Exit` event instead, unless it
+    /// is a supervisor.
     #[default]
     Exit,
-    /// It gets a `NameConflict` event and lives on.
+    /// The actor receives a `NameConflict` event, and keeps running.
     Notify,
 }
 

@@ -37,9 +37,9 @@ impl Node {
     /// A node that was built with `drain_within` first stops accepting work, and finishes the work in progress. A handler
     /// that awaits the shutdown counts as unfinished work, so an actor should await it in a task instead.
     ///
-    /// A supervisor may take as long as the shutdown times of its children allow, which can be forever. Any other actor is
-    /// killed if it does not stop within 5 s. Any number of callers can wait for the same shutdown. An actor or remote
-    /// function on the node can call this too, and is stopped by the shutdown. Source: OTP `init:stop/0`.
+    /// A supervisor may take as long as the shutdown times of its children allow, which can be forever. Any other actor
+    /// is killed if it does not stop within 5 s. Any number of callers can wait for the same shutdown. An actor or
+    /// remote function on the node can call this too, and is stopped by the shutdown. Modelled on OTP's `init:stop/0`.
     ///
     /// # Cancel safety
     /// Once polled, the shutdown continues even if the future is dropped.

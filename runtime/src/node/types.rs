@@ -51,7 +51,8 @@ impl fmt::Debug for SpawnRule {
     }
 }
 
-/// Two types, two functions, or one of each claim one wire name.
+/// The error for two actor types or functions that are registered under the same name. Types and functions share one
+/// namespace.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{first} and {second} are both named {name:?}: rename one of them")]
 pub struct DuplicateType {

@@ -26,7 +26,7 @@ use crate::plain::Plain;
 use crate::reason::DownReason;
 use crate::remote::envelope::Envelope;
 
-/// A boxed future, as the object-safe methods of the port return it.
+/// A boxed future that is `Send`, as returned by the methods of object-safe traits.
 pub type BoxFuture<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
 
 /// How a node reaches other nodes.
@@ -112,9 +112,11 @@ pub trait Outlet: Send + Sync + fmt::Debug + 'static {
     }
 }
 
-/// Identifies the sender of an envelope. Envelopes with the same key arrive in the order sent, whatever
-/// their sizes and receivers. So a session always puts them into the same lane, where each waits for the
-/// long ones before it. Envelopes with different keys have no order.
+/// Identifies the sender of an envelope (an encoded message), for ordering.
+///
+/// Envelopes with the same key arrive in the order sent, regardless of their sizes and receivers. A session therefore
+/// always sends them on the same lane (an ordered stream), where each waits for any large ones ahead of it. Envelopes
+/// with different keys are not ordered.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub struct LaneKey(pub u64);
 
@@ -169,9 +171,9 @@ pub enum ConnectError {
     /// The text is not an address, or cannot be resolved.
     #[error("cannot use the address {address:?}: {}", Plain(why))]
     BadAddress {
-        /// The given text.
+        /// The address as it was given.
         address: String,
-        /// What is wrong with it.
+        /// Why the address is invalid.
         why: String,
     },
     /// No connection could be made to that address.
@@ -189,25 +191,25 @@ pub enum ConnectError {
     HandshakeFailed {
         /// The node to connect to.
         node: NodeId,
-        /// The reason.
+        /// Why the handshake failed.
         why: String,
     },
-    /// It took longer than the connect timeout (5 s by default).
+    /// Connecting took longer than the connect timeout (5 s by default).
     #[error("connecting to {0} took too long")]
     Timeout(NodeId),
-    /// A node does not connect to itself.
+    /// The target is this node, which cannot connect to itself.
     #[error("cannot connect to {0}: a node cannot connect to itself")]
     SelfConnect(NodeId),
     /// This node was started without a transport, or is shutting down.
     #[error("this node has no transport: it was started without a cookie, or is shutting down")]
     NoTransport,
-    /// This node does not talk to that one: see its list of allowed peers.
+    /// This node's `allow_peers` rule does not allow the other node.
     #[error("{0} is not allowed by this node's `allow_peers`")]
     NotAllowed(NodeId),
-    /// The text is not the name of a node.
+    /// The string is not a valid node name.
     #[error(transparent)]
     BadName(#[from] NodeIdError),
-    /// There is no session, and this node establishes one only at an explicit request.
+    /// The node is not connected, and this node's `auto_connect` rule requires an explicit request to connect.
     #[error(
         "{0} is not connected, and this node does not connect to it automatically: call `connect`"
     )]

@@ -113,19 +113,20 @@ pub(crate) fn kept(part: &[u8]) -> Option<Bytes> {
     })
 }
 
-/// The node that sent a message, as an argument that the sender cannot forge. It takes no bytes, and
-/// decodes to the node at the other end of the session that the message came by.
+/// A message argument that identifies the sending node, and that the sender cannot forge.
+///
+/// It is encoded as zero bytes, and decodes to the peer of the session on which the message arrived.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Origin(Option<NodeInstance>);
 
 impl Origin {
-    /// This node. The sender passes it in case the receiver is local.
+    /// Creates the origin for a message from this node. The sender passes it in case the receiver is local.
     #[must_use]
     pub fn of(node: &Node) -> Self {
         Self(Some(node.instance().clone()))
     }
 
-    /// The node that sent the message; `None` if the message was not decoded for a session.
+    /// Returns the node that sent the message, or `None` if the value was decoded outside of a session.
     #[must_use]
     pub fn instance(&self) -> Option<&NodeInstance> {
         self.0.as_ref()

@@ -25,7 +25,8 @@ const MOVED_BYTES_MIN: usize = 4 << 10;
 /// Largest capacity that `clear` keeps for the next envelope. Bytes. Two short envelopes need as much.
 const ROOM_BYTES_MAX: usize = 128 << 10;
 
-/// The bytes of an envelope. One long [`Bytes`] among them is not copied, but shared with its sender.
+/// The buffer that holds an encoded message for another node. One large [`Bytes`] value in it can be shared with the
+/// sender instead of copied.
 #[derive(Debug, Default, Clone, PartialEq, Eq)]
 pub struct Envelope {
     copied: Vec<u8>,
@@ -49,26 +50,26 @@ impl Drop for Shared {
 }
 
 impl Envelope {
-    /// Its length. Bytes.
+    /// The length of the envelope in bytes.
     #[must_use]
     #[inline]
     pub fn len(&self) -> usize {
         self.copied.len() + self.shared.as_ref().map_or(0, |shared| shared.bytes.len())
     }
 
-    /// Whether it holds no bytes.
+    /// Whether the envelope is empty.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.len() == 0
     }
 
-    /// The end of the envelope, to append bytes to.
+    /// Returns the buffer at the end of the envelope, to which you can append bytes.
     #[inline]
     pub fn end(&mut self) -> &mut Vec<u8> {
         &mut self.copied
     }
 
-    /// Appends bytes. They are copied if they are few, or if the envelope already shares others.
+    /// Appends bytes without copying them, unless they are short or the envelope already shares another `Bytes`.
     #[inline]
     pub fn append_shared(&mut self, bytes: &Bytes) {
         if bytes.len() < SHARED_BYTES_MIN || self.shared.is_some() {
@@ -78,7 +79,7 @@ impl Envelope {
         }
     }
 
-    /// Appends all of it to `out`.
+    /// Appends a copy of the whole envelope to `out`.
     #[inline]
     pub fn copy_to(&self, out: &mut Vec<u8>) {
         match &self.shared {
@@ -87,8 +88,8 @@ impl Envelope {
         }
     }
 
-    /// A part of the envelope, in up to three pieces, some of which may be empty. The range may reach
-    /// beyond the end.
+    /// Returns a range of the envelope's bytes as three slices, some of which may be empty. The range may extend beyond
+    /// the end.
     #[must_use]
     pub fn range(&self, range: Range<usize>) -> [&[u8]; 3] {
         let (at, shared) = match &self.shared {
@@ -118,7 +119,7 @@ impl Envelope {
         self.refusal.take().map_or_else(|| error.to_string(), String::from)
     }
 
-    /// Takes the envelope out, and leaves an empty one.
+    /// Takes the contents, and leaves this envelope empty.
     #[must_use]
     pub fn take(&mut self) -> Self {
         if self.shared.is_none() || self.copied.len() >= MOVED_BYTES_MIN {
@@ -129,7 +130,7 @@ impl Envelope {
         Self { copied, shared: self.shared.take(), refusal: None }
     }
 
-    /// Empties it for reuse.
+    /// Empties the envelope for reuse.
     #[inline]
     pub fn clear(&mut self) {
         self.copied.clear();

@@ -38,8 +38,8 @@ const ASKS_MAX: usize = 4096;
 /// How deep a shape is followed. Recursive types end here.
 const DEPTH_MAX: usize = 12;
 
-/// The key of a method: a hash over its names and schemas, the same in every build of the same
-/// source.
+/// Computes the key of a method: a hash of the actor's name, the method's name, and the schemas of the arguments and
+/// the reply. Every build of the same source computes the same key.
 #[must_use]
 pub fn method_key<Args: DeserializeOwned, R: DeserializeOwned>(
     actor: &str,
@@ -111,7 +111,7 @@ impl fmt::Debug for Shape {
     }
 }
 
-/// The shape of a type as text.
+/// Returns the serde schema of a type as text.
 #[must_use]
 pub fn shape<T: DeserializeOwned>() -> String {
     described(&Shape::of::<T>().probe)

@@ -7,7 +7,8 @@ use crate::node::Node;
 use crate::reason::ExitReason;
 use crate::remote::peer::Peer;
 
-/// What each other node may cause on this one at a time. One more is refused with `Overloaded`, and counted.
+/// Limits on the resources that each peer may use on this node at one time. A request beyond a limit is refused with
+/// `Overloaded`, and counted in `Counts::over_limit`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[must_use]
 pub struct PeerLimits {
@@ -23,21 +24,25 @@ impl Default for PeerLimits {
 }
 
 impl PeerLimits {
-    /// Sets how many functions run for it, whether or not their callers still wait. 65,536 by default, as many as
-    /// calls wait in a mailbox.
+    /// Sets how many functions a peer may have running on this node, whether or not their callers still wait. The
+    /// default is 65,536, the same as the default capacity of a mailbox.
     pub const fn runs(mut self, count: usize) -> Self {
         self.runs = count;
         self
     }
 
-    /// Sets how many of the actors that it has spawned live. 1,048,576 by default, some 1.5 GB of idle actors.
+    /// Sets how many running actors a peer may have spawned on this node. The default is 1,048,576, which is about
+    /// 1.5 GB of idle actors.
     pub const fn actors(mut self, count: usize) -> Self {
         self.actors = count;
         self
     }
 
-    /// Sets how many links and monitors it has asked for, beside those of its spawns. 4,194,304 by default, four for
-    /// each actor. One more ends at once, with an exit reason of the kind `Overloaded`.
+    /// Sets how many links and monitors a peer may have on this node's actors, not counting those created by its
+    /// spawns.
+    ///
+    /// The default is 4,194,304, which is four for each actor. A link or monitor beyond the limit fires immediately,
+    /// with an exit reason of the kind `Overloaded`.
     pub const fn bonds(mut self, count: usize) -> Self {
         self.bonds = count;
         self

@@ -16,16 +16,17 @@ use crate::remote::on::On;
 use crate::remote::together::together;
 
 impl On {
-    /// Finds the actor that holds a local name on that node, as an `A`. Whether it is one shows when the
-    /// pid is used: messages that do not fit are answered with `BadMessage`, or with `NoProc` on this node
-    /// itself.
+    /// Finds the actor that has a local name on the selected node, and returns it as a `Pid<A>`.
+    ///
+    /// The actor's type is checked only when the pid is used. If it is not an `A`, messages fail with `BadMessage`, or
+    /// with `NoProc` if the actor is on this node.
     ///
     /// # Errors
-    /// [`CallError::NoProc`] if no actor holds it, [`CallError::NoConnection`], or [`CallError::Timeout`]
-    /// after 5 s.
+    /// [`CallError::NoProc`] if no actor has the name, [`CallError::NoConnection`], or [`CallError::Timeout`] after
+    /// 5 s.
     ///
     /// # Cancel safety
-    /// Nothing is lost: this only asks for a pid.
+    /// The future can be dropped at any time, because the lookup changes nothing.
     pub async fn named<A: Actor>(&self, name: &str) -> Result<Pid<A>, CallError> {
         let found = self.whereis_by(name, LaneKey::of_sender().to::<A>()).await?;
         found.map(|pid| self.node.pid(&pid)).ok_or(CallError::NoProc)
@@ -40,21 +41,21 @@ impl Node {
         self.whereis(name).map(|pid| self.pid(&pid))
     }
 
-    /// Calls the actor that holds a local name on each of several nodes, all at once. Returns one answer
-    /// for each node, in the order given.
+    /// Calls the actor that has a local name on each of several nodes, concurrently. Returns one result for each node,
+    /// in the order given.
     ///
-    /// `timeout` covers all nodes together and every step: connecting, finding the name, and the call
-    /// itself, whose own timeout it replaces. A node that does not answer delays none of the others. A node
-    /// that is listed twice is called twice.
+    /// `timeout` is one deadline for all the nodes and for every step: connecting, finding the name, and the call
+    /// itself, whose own timeout it replaces. A node that does not answer delays none of the others. A node that is
+    /// listed twice is called twice.
     ///
     /// # Errors
-    /// Any [`CallError`], in the place of its node: `NoProc` if no actor holds the name on that node.
+    /// Each node's result can be any [`CallError`]. It is `NoProc` if no actor has the name on that node.
     ///
     /// # Cancel safety
-    /// When the future is dropped, calls that were sent may still be carried out.
+    /// When the future is dropped, calls that were sent may still be handled.
     ///
     /// # Source
-    /// OTP `gen_server:multi_call/4`, which leaves the order of the answers open.
+    /// Modelled on OTP's `gen_server:multi_call/4`, which does not specify the order of the replies.
     pub async fn multi_call<A: Actor, R: Send + 'static>(
         &self,
         nodes: &[NodeId],

@@ -21,7 +21,7 @@ pub(crate) struct Needs {
 
 type Service = dyn Fn(&NodeInstance) -> bool + Send + Sync;
 
-/// Keeps an idle session with a node from being closed, until this is dropped: see [`Node::hold`].
+/// A guard that keeps the session with a node open while it is idle, until the guard is dropped: see [`Node::hold`].
 #[must_use = "the session is kept open only until this is dropped"]
 pub struct Hold {
     node: Node,
@@ -30,9 +30,8 @@ pub struct Hold {
 
 /// Keeping idle sessions open.
 impl Node {
-    /// Keeps the session with `peer`, and any later one, from being closed when it is idle, until the
-    /// returned [`Hold`] is dropped. It establishes no session, and a session may still end for any other
-    /// reason.
+    /// Keeps the session with `peer`, and any later one, from being closed when it is idle, until the returned [`Hold`]
+    /// is dropped. This does not connect to the peer, and a session may still end for any other reason.
     pub fn hold(&self, peer: &NodeId) -> Hold {
         *self.needs().holds.lock().entry(peer.clone()).or_default() += 1;
         Hold { node: self.clone(), peer: peer.clone() }

@@ -10,7 +10,7 @@ use crate::pid::AnyPid;
 use crate::remote::carrier::LaneKey;
 use crate::remote::lookup::{self, Purpose};
 
-/// The node on which to spawn or find actors: [`Node::on`] returns it.
+/// A selected node, on which you can spawn actors, find them and call functions. [`Node::on`] returns it.
 #[derive(Debug, Clone)]
 pub struct On {
     pub(crate) node: Node,
@@ -18,12 +18,12 @@ pub struct On {
 }
 
 impl On {
-    /// Spawns an actor on that node.
+    /// Spawns an actor on the selected node.
     pub fn spawn<A: Spawnable>(&self, args: A::Args) -> Spawn<A> {
         Spawn::on(self.node.clone(), self.place.clone(), args)
     }
 
-    /// Finds the actor that holds a local name on that node.
+    /// Finds the actor that has a local name on the selected node.
     ///
     /// # Errors
     /// [`CallError::NoConnection`], or [`CallError::Timeout`] after 5 s.
@@ -41,22 +41,26 @@ impl On {
         found.unwrap_or(Err(CallError::Timeout))
     }
 
-    /// Sends a message to the actor that holds a local name on that node. If no actor holds it, the message
-    /// is lost. As with a pid, a session that has ended is established anew; if that finds another life of
-    /// the node, the message is lost too.
+    /// Casts a message to the actor that has a local name on the selected node. If no actor has the name, the message
+    /// is lost.
+    ///
+    /// As with a pid, this reconnects if the session has ended. If the node has restarted in the meantime, the message
+    /// is also lost.
     ///
     /// # Errors
-    /// There has been no session with that node, its lane is full, or the message does not encode.
+    /// Fails if this node has never been connected to the selected node, if the outgoing queue is full, or if the
+    /// message cannot be encoded. If the selected node is this one, an unknown name fails with `NoProc`.
     pub fn cast_named<A: Remote>(&self, name: &str, message: A::Message) -> Result<(), CastError> {
         lookup::cast_named::<A>(&self.node, &self.place, name, message, Purpose::Message)
     }
 
-    /// Like [`On::cast_named`], for the upkeep of state that nodes share. It establishes no session, and
-    /// does not keep an idle one from being closed. A service that needs the session for its shared state
-    /// says so with [`Node::hold_while`].
+    /// Like [`On::cast_named`], but for background traffic that keeps shared state up to date.
+    ///
+    /// It does not connect to the node, and does not keep an idle session open. A service that needs the session for
+    /// its shared state declares that with [`Node::hold_while`].
     ///
     /// # Errors
-    /// As [`On::cast_named`].
+    /// The same as [`On::cast_named`].
     pub fn cast_named_in_background<A: Remote>(
         &self,
         name: &str,

@@ -100,8 +100,8 @@ impl LaneKey {
         self.for_services(A::ON_SERVICE_THREAD)
     }
 
-    /// Whether the envelope takes the service lane, if the session has one. That lane is read and written by threads
-    /// that the program cannot block.
+    /// Whether the envelope is sent on the lane for the node's built-in services, if the session has one. That lane is
+    /// read and written by threads that the program cannot block.
     #[must_use]
     pub const fn is_for_services(self) -> bool {
         self.0 & FOR_SERVICES != 0

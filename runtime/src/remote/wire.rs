@@ -40,7 +40,7 @@ use crate::message::trace::{Trace, TraceContext};
 use crate::panics::catch_panic;
 use crate::reason::ExitReason;
 
-/// Identifies a call or spawn that waits for its answer. Unique on the asking node.
+/// Identifies a call or spawn that is waiting for its reply. It is unique on the node that made the request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct CallRef(pub u64);
 
@@ -338,10 +338,10 @@ fn split_frequent(envelope: &[u8]) -> Option<(Header, &[u8])> {
     }
 }
 
-/// Encodes a value onto the end of `out`.
+/// Encodes a value, and appends it to `out`.
 ///
 /// # Errors
-/// The value does not serialize; `out` may then hold a part of it.
+/// Fails if the value cannot be serialized. `out` may then contain part of it.
 pub fn append<T: Serialize + ?Sized>(value: &T, out: &mut Vec<u8>) -> Result<(), postcard::Error> {
     Ok(append_noting(value, out, ())?)
 }
@@ -359,8 +359,8 @@ pub(crate) fn append_noting<T: Serialize + ?Sized, N: Notes>(
 /// Decodes a value that must take up all of `bytes`.
 ///
 /// # Errors
-/// The bytes are not a `T`, or more follow it; or it is nested so deeply that to decode it takes 512 KiB of the
-/// stack.
+/// Fails if the bytes are not a `T`, if bytes are left over, or if the value is nested so deeply that decoding it takes
+/// 512 KiB of stack.
 pub fn decode<'a, T: Deserialize<'a>>(bytes: &'a [u8]) -> Result<T, postcard::Error> {
     let (value, rest) = nesting::take(bytes)?;
     nothing_left(rest)?;

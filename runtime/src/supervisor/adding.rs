@@ -17,22 +17,23 @@ use crate::remote::decoding::Origin;
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 #[non_exhaustive]
 pub enum StartChildError {
-    /// There is no such supervisor, or it ended before it answered.
+    /// The supervisor does not exist, or exited before it replied.
     #[error("the supervisor does not exist, or exited before it replied")]
     NoSupervisor,
-    /// The request does not fit the existing children. Nothing has changed.
+    /// The supervisor refused the request, for example because it conflicts with an existing child. Nothing has
+    /// changed.
     #[error(transparent)]
     Refused(#[from] ChildError),
-    /// The child's `init` declined to start, with `Normal`. The child is kept as a stopped one, unless it
-    /// is temporary or dynamic: then it is forgotten.
+    /// The child's `init` declined to start, by returning the exit reason `Normal`. The supervisor keeps the child as
+    /// stopped, but removes a temporary or dynamic child.
     #[error("the child declined to start: its `init` exited with `Normal`")]
     Ignored,
-    /// The child did not start. If it was to be added, it is forgotten; if it was to be restarted, it is
+    /// The child failed to start. A child that was being added is removed, and one that was being restarted stays
     /// stopped.
     #[error("the child did not start: {0}")]
     Failed(#[source] SpawnError),
-    /// The supervisor is on another node, and the spec cannot be sent to it: [`spec_on`] did not make it,
-    /// a function chooses its place, or it has an `on_conflict`. Nothing was sent.
+    /// The supervisor is on another node, and the spec cannot be sent there: it was not created by [`spec_on`], its
+    /// placement is a function, or its `on_conflict` is `Notify`. Nothing was sent.
     #[error(
         "this child cannot be sent to a supervisor on another node: create it with `spec_on`, without a placement function or `on_conflict`"
     )]
@@ -52,22 +53,23 @@ pub(super) struct AddChild {
 }
 
 impl Pid<Supervisor> {
-    /// Adds a child to a running supervisor, behind the existing ones.
+    /// Adds a child to a running supervisor, after the existing children, and starts it.
     ///
-    /// Waits for the child's `init`, and before that for a restart of the child's group.
+    /// If the children that restart together with this one are being restarted, this first waits for that restart. It
+    /// then waits for the child's `init`.
     ///
-    /// A supervisor on another node takes only children of [`spec_on`], and evaluates their placement from
-    /// its own node. That node must allow this one to spawn the type. If the child is placed on a third
-    /// node, that node must allow the supervisor's node to spawn it; it does not learn which node asked
-    /// first.
+    /// A supervisor on another node accepts only specs created by [`spec_on`], and evaluates their placement from its
+    /// own node. That node must allow this one to spawn the type. If the child is placed on a third node, that node
+    /// must allow the supervisor's node to spawn it; the third node does not learn which node made the original
+    /// request.
     /// # Errors
     /// Any [`StartChildError`]; each says whether the child exists.
     ///
     /// # Cancel safety
-    /// If the future is dropped after its first poll, the child is started all the same.
+    /// If the future is dropped after its first poll, the child is still started.
     ///
     /// # Source
-    /// `supervisor:start_child/2`.
+    /// Modelled on OTP's `supervisor:start_child/2`.
     pub async fn start_child(&self, spec: ChildSpec) -> Result<AnyPid, StartChildError> {
         let started = match self.any().is_local() {
             true => self.start_child_here(spec).await,
@@ -87,9 +89,9 @@ impl Pid<Supervisor> {
         answer.await.map_err(|_| gone())?.map_err(|_| gone())?
     }
 
-    /// As [`Pid::start_child`], for an actor type that other nodes can spawn: the supervisor may be on any
-    /// node, and the returned pid is typed. `with` changes the defaults of the [`ChildSpec`]. Without a
-    /// placement, the child runs on the supervisor's node.
+    /// Like [`Pid::start_child`], but for an actor type that other nodes can spawn: the supervisor may be on any node,
+    /// and the returned pid is typed. `with` changes the defaults of the [`ChildSpec`]. Without a placement, the child
+    /// runs on the supervisor's node.
     ///
     /// ```
     /// # use starlings_runtime as starlings;
@@ -100,10 +102,11 @@ impl Pid<Supervisor> {
     /// ```
     ///
     /// # Errors
-    /// As [`Pid::start_child`], but `StaysHere` only if `with` lets a function choose the place.
+    /// The same as [`Pid::start_child`], except that `StaysHere` occurs only if `with` sets a placement function or
+    /// `OnConflict::Notify`.
     ///
     /// # Cancel safety
-    /// As [`Pid::start_child`].
+    /// The same as [`Pid::start_child`].
     pub async fn start_as<A: Spawnable>(
         &self,
         args: A::Args,

@@ -69,7 +69,7 @@ pub struct ChildSpec {
     pub(super) encode: Option<Arc<Encode>>,
 }
 
-/// A child of type `A`, started with a copy of `args` each time.
+/// Creates the spec for a child of type `A`. Each start of the child receives a clone of `args`.
 #[must_use]
 pub fn spec<A: Actor>(args: A::Args) -> ChildSpec
 where
@@ -78,10 +78,10 @@ where
     ChildSpec::of::<A>(None, move |place| place.node.spawn::<A>(args.clone()))
 }
 
-/// As [`spec`], for a child that may live on another node.
+/// Like [`spec`], but for a child that may run on another node, which `placement` chooses.
 ///
-/// If that node does not know the type, the start fails with [`SpawnError::NotSpawnable`], and the restart
-/// rules apply as after any start that fails.
+/// If that node has not registered the type, the start fails with [`SpawnError::NotSpawnable`], and the restart rules
+/// apply as after any failed start.
 #[must_use]
 pub fn spec_on<A: Spawnable>(placement: Placement, args: A::Args) -> ChildSpec
 where
@@ -177,15 +177,16 @@ impl ChildSpec {
         self
     }
 
-    /// Makes the child trigger the supervisor's [`AutoShutdown`](crate::AutoShutdown) when it exits by itself and is not
-    /// restarted. This is refused for a permanent child, and under `AutoShutdown::Never`. Source: OTP `significant`.
+    /// Makes the child trigger the supervisor's [`AutoShutdown`](crate::AutoShutdown) when it exits by itself and is
+    /// not restarted. This is refused for a permanent child, and under `AutoShutdown::Never`. Modelled on OTP's
+    /// `significant`.
     #[must_use]
     pub fn significant(mut self) -> Self {
         self.significant = true;
         self
     }
 
-    /// Delays each restart.
+    /// Delays each restart of the child, with exponential backoff.
     #[must_use]
     pub fn backoff(mut self, backoff: Backoff) -> Self {
         self.backoff = Some(Box::new(backoff));
@@ -259,7 +260,7 @@ impl ChildSpec {
         self
     }
 
-    /// As [`ChildSpec::group`], in another scope.
+    /// Like [`ChildSpec::group`], but in the given scope.
     #[must_use]
     pub fn group_in(mut self, scope: impl Into<String>, group: impl Into<String>) -> Self {
         self.group = Some((Some(scope.into()), group.into()));

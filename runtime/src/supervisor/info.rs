@@ -7,48 +7,49 @@ use super::adopted::Adopted;
 use crate::pid::AnyPid;
 use crate::proto::supervision::{Child, Life};
 
-/// A child of a supervisor.
+/// A description of one child of a supervisor.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ChildInfo {
-    /// Its id; for a dynamic child, its pid as text.
+    /// The child's id. For a child of a dynamic supervisor, this is its pid as text.
     pub id: String,
-    /// Its pid, unless it is starting or stopped.
+    /// The child's pid, or `None` while it is starting or stopped.
     pub pid: Option<AnyPid>,
-    /// The name of its type.
+    /// The name of the child's actor type.
     pub type_name: String,
-    /// How often it was restarted.
+    /// How many times the child has been restarted.
     pub restarts: u64,
-    /// Whether it is a supervisor itself.
+    /// Whether the child is itself a supervisor.
     pub is_supervisor: bool,
-    /// The stage of its life.
+    /// The child's lifecycle state.
     pub state: ChildState,
 }
 
-/// The stage of a child's life.
+/// The lifecycle state of a supervised child.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum ChildState {
-    /// Its `init` is under way.
+    /// The child's `init` is running.
     Starting,
-    /// It runs.
+    /// The child is running.
     Running,
-    /// Its stop is under way.
+    /// The child is being stopped.
     Stopping,
-    /// It has ended, or did not start, and will be started again.
+    /// The child has exited or failed to start, and will be started again.
     Restarting,
-    /// It is started again only on request, or with its group.
+    /// The child is stopped. It is started again only on request, or when the strategy restarts it together with its
+    /// siblings.
     Stopped,
 }
 
-/// How many children a supervisor has. Source: `supervisor:count_children/1`.
+/// How many children a supervisor has. Modelled on OTP's `supervisor:count_children/1`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ChildCounts {
-    /// Children, running or not.
+    /// The number of children, running or not.
     pub specs: u64,
-    /// Children that run.
+    /// The number of running children.
     pub active: u64,
-    /// Children that are supervisors, running or not.
+    /// The number of children that are supervisors, running or not.
     pub supervisors: u64,
-    /// Children that are not, running or not.
+    /// The number of children that are not supervisors, running or not.
     pub workers: u64,
 }
 

@@ -9,33 +9,36 @@ use crate::identity::{NodeId, NodeInstance};
 use crate::node::Node;
 use crate::panics::catch_panic;
 
-/// Where a child is started. Each start evaluates it anew. So when the node of a child is lost, the child
-/// is restarted on the node that the placement chooses then.
+/// The node on which a supervisor starts a child.
+///
+/// The placement is evaluated at every start. If a child's node is lost, the child is therefore restarted on the node
+/// that the placement chooses at that time.
 #[derive(Clone)]
 #[non_exhaustive]
 pub enum Placement {
     /// On the supervisor's own node.
     Here,
-    /// On the first of these that is connected and not shutting down, or is the supervisor's own node. If
-    /// there is none, on the first that is not known to shut down, else on the first.
+    /// On the first node in the list that is either the supervisor's own node, or connected and not shutting down. If
+    /// there is none, the supervisor tries the first node that is not known to be shutting down, or else the first in
+    /// the list.
     FirstOf(Vec<NodeId>),
-    /// On the connected node that knows the type and has the fewest children of this supervisor. The
-    /// supervisor's own node takes part. Of several equal nodes it comes first, then the others by name.
+    /// On the node that has the fewest children of this supervisor, among the supervisor's own node and the connected
+    /// nodes that have registered the type. A tie goes to the supervisor's own node, and then to the first node by
+    /// name.
     Spread,
-    /// On the node that a function chooses among those that know the type: see
-    /// [`Placement::choose`].
+    /// On the node that a function chooses among those that have registered the type: see [`Placement::choose`].
     Choose(Choice),
 }
 
-/// A node that a child can be started on. It knows the type, and it is the supervisor's own node, or
-/// connected and not known to shut down.
+/// A node on which a child can be started. It has registered the child's type, and is either the supervisor's own node,
+/// or connected and not known to be shutting down.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Candidate {
-    /// Its name.
+    /// The node's name.
     pub node: NodeId,
-    /// Whether it is the supervisor's own node.
+    /// Whether this is the supervisor's own node.
     pub is_own: bool,
-    /// How many placed children of the supervisor it has.
+    /// How many of the supervisor's children are placed on this node.
     pub children: usize,
 }
 
@@ -63,8 +66,10 @@ impl fmt::Debug for Placement {
 }
 
 impl Placement {
-    /// A placement by a function of the candidates, which are sorted by name. If the function returns
-    /// `None` or panics, the start fails with `NoPlace`. The supervisor calls it, so it should be quick.
+    /// Creates a placement in which a function chooses the node from the candidates, which are sorted by name.
+    ///
+    /// If the function returns `None` or panics, the start fails with `NoPlace`. The function runs in the supervisor,
+    /// so it should return quickly.
     pub fn choose(
         function: impl Fn(&[Candidate]) -> Option<NodeId> + Send + Sync + 'static,
     ) -> Self {

@@ -9,10 +9,10 @@ use crate::node::Node;
 use crate::pid::Pid;
 use crate::proto::supervision::{AutoShutdown, Intensity, Rules, SpecError, Strategy};
 
-/// A supervisor that is not started yet: its strategy, intensity and children.
+/// Describes a supervisor that has not been started yet: its strategy, restart intensity and children.
 ///
-/// Children start in order and stop in reverse order, each within its own shutdown time. The children of a
-/// dynamic supervisor stop all at once. Source: OTP `supervisor`.
+/// Children start in order and stop in reverse order, each within its own shutdown time. The children of a dynamic
+/// supervisor stop concurrently. Modelled on OTP's `supervisor`.
 #[derive(Debug, Clone)]
 pub struct SupervisorSpec {
     pub(super) name: Option<String>,
@@ -44,7 +44,7 @@ impl SupervisorSpec {
     ///
     /// It restarts only the child that exited, forgets children that are not restarted, and stops all its children
     /// concurrently. It suits large numbers of children: starting or stopping one takes at most logarithmic time.
-    /// Source: OTP `simple_one_for_one`, Elixir's `DynamicSupervisor`.
+    /// Modelled on OTP's `simple_one_for_one` and Elixir's `DynamicSupervisor`.
     #[must_use]
     pub fn dynamic() -> Self {
         Self::of(Strategy::Dynamic)
@@ -95,8 +95,8 @@ impl SupervisorSpec {
         self
     }
 
-    /// Checks whether the supervisor can be started. A spec that fails is refused before anything starts,
-    /// with this error as text.
+    /// Checks whether the supervisor can be started. Starting an invalid spec fails before any child starts, with the
+    /// text of this error.
     ///
     /// # Errors
     /// Any [`SpecError`].
@@ -109,8 +109,8 @@ impl SupervisorSpec {
     /// Starts the supervisor and its children on a node.
     ///
     /// # Errors
-    /// `BadArguments` if [`SupervisorSpec::check`] refuses it: nothing was started. `InitFailed` if a child
-    /// does not start: the children before it are stopped, in reverse order.
+    /// `BadArguments` if [`SupervisorSpec::check`] refuses the spec; nothing was started. `InitFailed` if a child does
+    /// not start: the children before it are then stopped, in reverse order.
     pub async fn start(self, node: &Node) -> Result<Pid<Supervisor>, SpawnError> {
         self.check().map_err(|error| SpawnError::BadArguments(error.to_string()))?;
         node.spawn::<Supervisor>(self).timeout(START_TIMEOUT).await

@@ -12,8 +12,8 @@ use crate::error::SpawnError;
 use crate::pid::Pid;
 use crate::remote::carrier::BoxFuture;
 
-/// A spawn whose child is monitored from its first moment. Awaiting it gives the pid and the monitor. It has
-/// all options of [`Spawn`].
+/// A spawn that monitors its child from the start. Awaiting it returns the pid and the monitor. It has all the options
+/// of [`Spawn`].
 #[must_use = "a spawn does nothing until it is awaited"]
 #[derive(Debug)]
 pub struct MonitoredSpawn<A: Actor> {
@@ -35,7 +35,7 @@ impl<A: Actor> MonitoredSpawn<A> {
         self.with(|spawn| spawn.from(cx))
     }
 
-    /// See [`Spawn::request`]: the reply is the same, and the monitor is known at once.
+    /// Like [`Spawn::request`], but also returns the monitor immediately. The result arrives as the same event.
     pub fn request<B: Actor>(self, cx: &Cx<B>) -> (TaskRef, MonitorRef) {
         (self.spawn.request(cx), self.monitor)
     }

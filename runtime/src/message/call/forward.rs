@@ -5,18 +5,19 @@ use crate::actor::Actor;
 use crate::message::reply::Reply;
 
 impl<R: Send + 'static> Reply<R> {
-    /// Sends `call`, whose answer or error becomes the answer of the call that this reply belongs to.
+    /// Forwards a call: sends `call`, and uses its reply or error to answer the original call that this `Reply` belongs
+    /// to.
     ///
-    /// The actor that forwards does not wait: it goes on with its next message, and may end. The first call
-    /// is answered within the timeout of `call`, 5 s unless set, with `Timeout` at the latest. The first
-    /// caller's own timeout applies as well. An actor on this node can be sent the reply itself in a message,
-    /// which is cheaper.
+    /// The forwarding actor does not wait: it continues with its next message, and may even exit. The original call is
+    /// answered within the timeout of `call` (5 s by default), with `Timeout` if no reply has arrived by then. The
+    /// original caller's own timeout also applies. If the target actor is on this node, it is cheaper to send it the
+    /// `Reply` itself in a message.
     ///
-    /// An error is passed on as it is: a `NoProc` of `call` becomes a `NoProc` of the first call, though the
-    /// actor in between has handled that one.
+    /// Errors are passed on unchanged. If `call` fails with `NoProc`, the original call also fails with `NoProc`, even
+    /// though the forwarding actor has handled it.
     ///
     /// # Source
-    /// OTP `gen_server:reply/2` from another process; ractor `call_and_forward`.
+    /// Modelled on calling OTP's `gen_server:reply/2` from another process, and on ractor's `call_and_forward`.
     pub fn forward<A: Actor>(self, call: Call<A, R>) {
         let node = call.pid.any().home().owner();
         let pending = call.send();

@@ -8,22 +8,24 @@ use crate::actor::info::Info;
 
 use crate::message::trace::TraceContext;
 
-/// What happens to a message that meets a full mailbox. A cast never waits;
-/// [`Pid::cast_wait`](crate::Pid::cast_wait) does. Dropped messages are counted
-/// ([`Counts::overflows`](crate::Counts)), and a dropped call answers `Overloaded`.
+/// What happens to a message that arrives when the mailbox is full.
+///
+/// A cast never waits for room; use [`Pid::cast_wait`](crate::Pid::cast_wait) for that. Dropped messages are counted in
+/// [`Counts::overflows`](crate::Counts), and a dropped call fails with `Overloaded`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Overflow {
-    /// The message is refused: a cast and a call answer `Overloaded`.
+    /// The message is refused: casts and calls fail with `Overloaded`.
     Refuse,
-    /// A cast answers `Overloaded`. A call from this node waits for room, and answers `Overloaded` if there
-    /// is none within its timeout. Waiting calls are woken in the order in which they came; a message that
-    /// finds room when it is sent may come before them. A call from another node answers `Overloaded`.
+    /// A call from this node waits for room, and fails with `Overloaded` if there is none within its timeout. Casts,
+    /// and calls from other nodes, fail with `Overloaded` immediately.
+    ///
+    /// Waiting calls are woken in order of arrival, but a new message that finds room may overtake them.
     Wait,
-    /// The oldest message that waits is dropped to make room. Up to twice the capacity is held, since
-    /// messages that the actor has taken are not dropped. Above
-    /// [`REMOTE_BYTES_MAX`](super::REMOTE_BYTES_MAX), the new message is refused instead.
+    /// The oldest queued message is dropped to make room. The actor may hold up to twice the capacity, because messages
+    /// that it has already taken from the mailbox are not dropped. Above [`REMOTE_BYTES_MAX`](super::REMOTE_BYTES_MAX),
+    /// the new message is refused instead.
     DropOldest,
-    /// The new message is dropped, and the cast is `Ok`.
+    /// The new message is dropped, and the cast returns `Ok`.
     DropNewest,
 }
 

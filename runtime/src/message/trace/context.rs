@@ -11,10 +11,11 @@ use serde::{Deserialize, Serialize};
 use super::{CURRENT, Carried, Chain, Current, Trace, is_wanted};
 use crate::remote::wire::Header;
 
-/// A [`Trace`] with a trace id of 128 bits. Prints as the HTTP header `traceparent`, and is parsed from it.
+/// A [`Trace`] with a 128-bit trace id. It is displayed as, and parsed from, the value of the HTTP header
+/// `traceparent`.
 ///
-/// An id that a node makes up has 64 bits, with zeros before them. One that came from outside keeps all of its
-/// bits, also on other nodes.
+/// An id that a node generates has 64 bits, and is padded with leading zeros. An id from outside the cluster keeps all
+/// 128 bits, even on other nodes.
 ///
 /// ```
 /// # use starlings_runtime as starlings;
@@ -33,7 +34,7 @@ pub struct TraceContext {
     pub(super) place: Trace,
 }
 
-/// A text is no `traceparent`.
+/// The error for a string that is not a valid `traceparent` header.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error(
     "a traceparent must have the form 00-TRACE-SPAN-FLAGS, with 32, 16 and 2 hex digits, and neither id may be zero"
@@ -41,7 +42,7 @@ pub struct TraceContext {
 pub struct TraceContextError;
 
 impl TraceContext {
-    /// The context of [`Trace::current`].
+    /// Returns [`Trace::current`] as a `TraceContext`.
     #[must_use]
     pub fn current() -> Option<Self> {
         match CURRENT.get() {
@@ -56,14 +57,14 @@ impl TraceContext {
         (u128::from(self.upper) << 64) | u128::from(self.place.trace)
     }
 
-    /// The id of the span, which is that of one message.
+    /// The span id, which identifies one message.
     #[must_use]
     pub fn span_id(&self) -> u64 {
         self.place.span
     }
 
-    /// Runs a future as part of this trace: messages that it sends follow from the span. Does nothing else if no
-    /// subscriber wants traces.
+    /// Runs a future as part of this trace, so that the messages it sends are children of this span. If no `tracing`
+    /// subscriber has enabled traces, this only runs the future.
     pub fn run<F: Future>(self, future: F) -> impl Future<Output = F::Output> {
         Carried { chain: Chain(is_wanted().then_some(Current::Handles(self))), future }
     }

@@ -4,22 +4,24 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-/// A delay before each restart of a child, or each dial of a peer that is kept connected. It doubles from
-/// `base` to `max` while the failures go on.
+/// Exponential backoff with jitter: the delay before each restart of a child, or before each attempt to reach a peer
+/// that is kept connected.
 ///
-/// Delayed restarts count against the supervisor's intensity as soon as they are decided. Under `OneForAll`
-/// and `RestForOne` the other children are stopped at once, and started after the delay.
-/// Source: ours; the delays are those of "exponential backoff and jitter".
+/// The delay starts at `base`, and doubles with each consecutive failure, up to `max`.
+///
+/// A delayed restart counts towards the supervisor's restart intensity as soon as it is scheduled. Under `OneForAll`
+/// and `RestForOne`, the other children are stopped immediately, and started after the delay. OTP's supervisors have no
+/// equivalent.
 #[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize)]
 pub struct Backoff {
-    /// The delay before the first restart. Greater than zero.
+    /// The delay before the first restart. It must be greater than zero.
     pub base: Duration,
-    /// The longest delay. Not less than `base`, and at most a day.
+    /// The longest delay. It must be at least `base`, and at most one day.
     pub max: Duration,
-    /// The random part of each delay, 0 to 1. With 0.2 a delay of 10 s becomes one between 8 and 10 s, so
-    /// that children that failed together do not restart together.
+    /// The fraction of each delay that is random, from 0 to 1. With 0.2, a delay of 10 s becomes a delay between 8 and
+    /// 10 s, so that children that failed together do not restart together.
     pub jitter: f64,
-    /// After a child was up for this long, its delays begin at `base` again.
+    /// How long a child must run before its delay is reset to `base`.
     pub reset_after: Duration,
 }
 
@@ -27,21 +29,21 @@ pub struct Backoff {
 const DELAY_MAX: Duration = Duration::from_secs(24 * 60 * 60);
 
 impl Backoff {
-    /// Delays from `base` to `max`, with a random part of a fifth. They begin anew after a child was up for
-    /// twice `max`.
+    /// Creates a backoff from `base` to `max`, with a jitter of 0.2. The delay is reset after a child has run for twice
+    /// `max`.
     #[must_use]
     pub fn new(base: Duration, max: Duration) -> Self {
         Self { base, max, jitter: 0.2, reset_after: max.saturating_mul(2) }
     }
 
-    /// Sets the random part of each delay, 0 to 1.
+    /// Sets the fraction of each delay that is random, from 0 to 1.
     #[must_use]
     pub fn jitter(mut self, fraction: f64) -> Self {
         self.jitter = fraction;
         self
     }
 
-    /// Sets how long a child must be up for its delays to begin anew.
+    /// Sets how long a child must run before its delay is reset to `base`.
     #[must_use]
     pub fn reset_after(mut self, up: Duration) -> Self {
         self.reset_after = up;
@@ -55,7 +57,8 @@ impl Backoff {
         !self.base.is_zero() && bounds.contains(&self.max) && (0.0..=1.0).contains(&self.jitter)
     }
 
-    /// The delay after `streak` restarts in a row; `chance` is in 0 to 1.
+    /// Returns the delay after `streak` consecutive restarts. `chance` is a random number from 0 to 1, which determines
+    /// the jitter.
     #[must_use]
     pub fn delay(&self, streak: u32, chance: f64) -> Duration {
         let doubled = 1_u32.checked_shl(streak).map(|by| self.base.saturating_mul(by));

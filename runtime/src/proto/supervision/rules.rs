@@ -7,42 +7,44 @@ use serde::{Deserialize, Serialize};
 
 use super::backoff::Backoff;
 
-/// When a child that ended is started again.
+/// Whether a supervisor restarts a child that has exited.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Restart {
-    /// Always.
+    /// The child is always restarted.
     Permanent,
-    /// When it ended abnormally: not with `Normal` or `Shutdown`.
+    /// The child is restarted only after an abnormal exit, which is one with a reason other than `Normal` or
+    /// `Shutdown`.
     Transient,
-    /// Never.
+    /// The child is never restarted.
     Temporary,
 }
 
 /// How long a child may take to stop before it is killed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Shutdown {
-    /// It is killed at once.
+    /// The child is killed immediately.
     Brutal,
-    /// It is asked to stop, and killed after this time.
+    /// The child is asked to stop, and is killed if it has not stopped after this time.
     After(Duration),
-    /// It is asked to stop, and awaited without a limit: for supervisors, whose children have their own
-    /// times.
+    /// The child is asked to stop, and may take any amount of time. Use this for a supervisor, whose children have
+    /// their own shutdown times.
     Infinity,
 }
 
-/// Which children are restarted with the one that ended. Source: OTP `supervisor`.
+/// Which children a supervisor restarts when one of them exits. Modelled on OTP's `supervisor`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum Strategy {
-    /// Only the child that ended.
+    /// Restarts only the child that exited.
     OneForOne,
-    /// All: the others are stopped in reverse order, then all are started in order.
+    /// Restarts all children: the others are stopped in reverse order, and then all are started in order.
     OneForAll,
-    /// The child that ended and those after it, as with `OneForAll`. The children before it are left alone.
+    /// Restarts the child that exited and the children after it, in the same order as `OneForAll`. The children before
+    /// it keep running.
     RestForOne,
-    /// Only the child that ended. Children have no ids and are identified by their pids. Those that have
-    /// ended and are not restarted are forgotten, and all are stopped at once. Source: OTP
-    /// `simple_one_for_one`, Elixir's `DynamicSupervisor`.
+    /// Restarts only the child that exited. Children have no ids, and are identified by their pids. A child that exits
+    /// and is not restarted is removed, and a shutdown stops all children concurrently. Modelled on OTP's
+    /// `simple_one_for_one` and Elixir's `DynamicSupervisor`.
     Dynamic,
 }
 
@@ -56,25 +58,25 @@ impl Strategy {
     }
 }
 
-/// Whether a supervisor ends with its significant children. Source: OTP `auto_shutdown`.
+/// Whether a supervisor exits when its significant children have exited. Modelled on OTP's `auto_shutdown`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub enum AutoShutdown {
-    /// It does not, and no child can be significant.
+    /// The supervisor never shuts down automatically, and no child may be marked as significant.
     #[default]
     Never,
-    /// When one significant child has ended by itself and is not restarted.
+    /// The supervisor exits when any significant child exits by itself and is not restarted.
     AnySignificant,
-    /// When the last significant child has ended in that way.
+    /// The supervisor exits when the last significant child exits by itself and is not restarted.
     AllSignificant,
 }
 
-/// How often children may be restarted before the supervisor gives up. The loss of a node counts once,
-/// however many children it had.
+/// How often children may be restarted before the supervisor gives up. The loss of a node counts once, however many
+/// children ran on it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Intensity {
-    /// More restarts than this ...
+    /// The number of restarts that are allowed within `period`. One more makes the supervisor exit with `Shutdown`.
     pub restarts: usize,
-    /// ... within this time end the supervisor with `Shutdown`. Greater than zero.
+    /// The time window in which restarts are counted. It must be greater than zero.
     pub period: Duration,
 }
 
@@ -158,37 +160,38 @@ impl Rules {
     }
 }
 
-/// Why a spec is refused. Nothing was started.
+/// Why a supervisor spec or child spec is invalid. Nothing was started.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 #[non_exhaustive]
 pub enum SpecError {
-    /// The period of the intensity is zero.
+    /// The period of the restart intensity is zero.
     #[error("the period of the restart `intensity` must be greater than zero")]
     ZeroPeriod,
     /// Two children have this id.
     #[error("two children have the id {0:?}: give one of them a different `id`")]
     DuplicateId(String),
-    /// A dynamic supervisor begins without children.
+    /// The spec of a dynamic supervisor has children. A dynamic supervisor must start without any.
     #[error("a dynamic supervisor must start without children: add them with `start_child`")]
     ChildOfDynamic,
-    /// More children than `max_children`.
+    /// The spec has more children than `max_children` allows.
     #[error("the supervisor has more than {0} children: raise `max_children`")]
     MaxChildren(usize),
     /// A child is significant, and the supervisor's auto-shutdown is `Never`.
     #[error("the child {0:?} is marked `significant`, so its supervisor must set `auto_shutdown`")]
     SignificantUnderNever(String),
-    /// A permanent child cannot be significant: it never ends for good.
+    /// A child is both permanent and significant. That is not allowed, because a permanent child is always restarted.
     #[error(
         "the child {0:?} is marked `significant`, so it must be transient or temporary instead of permanent"
     )]
     SignificantPermanent(String),
-    /// Its backoff has a zero base, a maximum below the base, or a jitter outside of 0 to 1.
+    /// A child's backoff has a `base` of zero, a `max` below `base` or above one day, or a `jitter` outside the range 0
+    /// to 1.
     #[error(
         "the backoff of the child {0:?} is invalid: the base must be above zero, the maximum must be at least the base, and the jitter must be between 0 and 1"
     )]
     BadBackoff(String),
-    /// The child has a slot for handed-over state, and may run on another node, where it could not use the
-    /// slot.
+    /// A child sets `handover` but may run on another node, where it could not reach the state that its supervisor
+    /// keeps.
     #[error(
         "the child {0:?} may run on another node, but `handover` works only on the supervisor's node"
     )]
@@ -205,25 +208,26 @@ pub enum ChildError {
     /// There is no child with this id, or this pid.
     #[error("the supervisor has no child {0:?}")]
     NotFound(String),
-    /// The child runs, or is about to; the request is for stopped children.
+    /// The child is running or about to start, but the request applies only to stopped children.
     #[error("the child {0:?} is running: stop it first")]
     Running(String),
-    /// The child is between two lives; the request is for stopped children.
+    /// The child is being restarted, but the request applies only to stopped children.
     #[error("the child {0:?} is restarting: stop it first")]
     Restarting(String),
-    /// The spec is refused.
+    /// The child's spec is invalid.
     #[error(transparent)]
     BadSpec(#[from] SpecError),
-    /// The supervisor has as many children as it may.
+    /// The supervisor already has as many children as `max_children` allows.
     #[error("the supervisor has reached its limit of {0} children: raise `max_children`")]
     MaxChildren(usize),
-    /// Children of a dynamic supervisor have no ids, and are forgotten once they are stopped.
+    /// A dynamic supervisor does not support the request: its children have no ids, and are removed once they are
+    /// stopped.
     #[error("the children of a dynamic supervisor have no ids: refer to them by pid")]
     Dynamic,
-    /// Too many requests wait for a child to start or stop.
+    /// Too many requests are already waiting for a child to start or stop.
     #[error("too many requests are waiting for the supervisor: try again later")]
     Busy,
-    /// The supervisor is ending.
+    /// The supervisor is shutting down.
     #[error("the supervisor is stopping")]
     Ending,
 }

@@ -9,12 +9,13 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use super::Check;
 
-/// Identifies a method of an actor type with its whole schema: see `fingerprint`.
+/// A hash that identifies a method of an actor type together with its schema. `method_key` computes it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct MethodKey(pub [u8; 8]);
 
 impl Hash for MethodKey {
-    /// As one number: an array is hashed as a slice, with its length, and each send looks a key up.
+    /// Hashes the key as one number. Every send looks up a key, and an array would be hashed as a slice, with its
+    /// length.
     fn hash<H: Hasher>(&self, state: &mut H) {
         state.write_u64(u64::from_le_bytes(self.0));
     }
