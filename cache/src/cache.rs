@@ -56,7 +56,7 @@ pub use supervising::children;
 use wall::wall_ms;
 pub use watch::{CacheChanged, CacheLagged, Snapshot, WATCHES_MAX, WatchId};
 
-/// Longest name of a cache. Bytes.
+/// The maximum length of a cache's name, in bytes.
 pub const CACHE_NAME_BYTES_MAX: usize = 200;
 
 /// The version of what caches say to other nodes.
@@ -89,11 +89,11 @@ pub struct Cache {
     loads: Arc<Loads>,
 }
 
-/// Why a cache did nothing. It is unchanged.
+/// The error of a cache operation. The cache is unchanged, unless the variant or the method says otherwise.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum CacheError {
-    /// The name of the cache has no bytes, or more than [`CACHE_NAME_BYTES_MAX`].
+    /// The cache's name is empty, or longer than [`CACHE_NAME_BYTES_MAX`].
     #[error("a cache name must have 1 to {CACHE_NAME_BYTES_MAX} bytes")]
     BadName,
     /// The cache is not open on this node.
@@ -105,16 +105,16 @@ pub enum CacheError {
     /// The key or value is too long, or there are too many keys.
     #[error(transparent)]
     Refused(#[from] PutError),
-    /// The value does not encode, or what is stored is not of the type asked for.
+    /// The value cannot be serialized, or the stored value is not of the requested type.
     #[error("invalid cache value: {}", Plain(.0))]
     BadValue(String),
-    /// The key of a group is refused. Caches do not give this.
+    /// The key of a group is invalid. Caches never return this error.
     #[error(transparent)]
     Group(#[from] KeyError),
-    /// The subscriber does not live on this node, or has ended.
+    /// The subscriber has exited, or runs on another node.
     #[error("no such actor: the subscriber has exited, or runs on another node")]
     NoProc,
-    /// The file of the cache cannot be used. It is unchanged.
+    /// The cache's file cannot be used. The file is unchanged.
     #[error("cannot use the cache file {}: {}", Plain(path), Plain(why))]
     Storage {
         /// The file.
@@ -125,17 +125,17 @@ pub enum CacheError {
     /// The cache was opened without a file.
     #[error("the cache {0:?} has no file on this node: open it with `stored_in`")]
     NoFile(String),
-    /// There are too many watches.
+    /// The cache already has the maximum number of watches on this node (`WATCHES_MAX`).
     #[error("the cache has reached its limit of {WATCHES_MAX} watches: cancel unused watches")]
     TooManyWatches,
-    /// Too few nodes have said in time that they have what was written. It stays written here.
+    /// Too few nodes confirmed the writes in time. The writes are not rolled back.
     #[error(
         "only {has} of {needs} required nodes confirmed the writes in time; the writes were not rolled back"
     )]
     Unconfirmed {
-        /// How many have it, this one among them.
+        /// The number of nodes that have the writes, including this node.
         has: usize,
-        /// How many should.
+        /// The number of nodes that were required.
         needs: usize,
     },
 }
@@ -201,36 +201,36 @@ impl CacheEntry {
         self.0.value()
     }
 
-    /// Whether it was put as a value of a type, and not as bytes.
+    /// Whether the value was written as a serialized type, rather than as raw bytes.
     #[must_use]
     pub fn has_type(&self) -> bool {
         self.0.form() != 0
     }
 
-    /// The value.
+    /// Deserializes the value.
     ///
     /// # Errors
-    /// `BadValue`: it is not a `T`.
+    /// `BadValue` if the value is not a `T`.
     pub fn read<T: DeserializeOwned>(&self) -> Result<T, CacheError> {
         decode_kept(self.0.value(), self.0.form()).map_err(CacheError::BadValue)
     }
 }
 
-/// Counts of a cache on one node.
+/// Statistics of one node's replica of a cache.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct CacheStats {
     /// How many keys have a value.
     pub entries: usize,
-    /// How often a key was found; counted if the cache has a bound.
+    /// The number of lookups that found their key, or `None` if the cache has no size limit.
     pub hits: Option<u64>,
-    /// How often a key was not found; counted if the cache has a bound.
+    /// The number of lookups that did not find their key, or `None` if the cache has no size limit.
     pub misses: Option<u64>,
-    /// Changes that are not on disc yet, if the cache has a file.
+    /// The number of changes that are not on disk yet, if the cache has a file.
     pub unsaved: usize,
-    /// Connected nodes that run the cache too.
+    /// The number of connected nodes that also have the cache open.
     pub replicas: usize,
-    /// The nodes that lack operations of this one, and how many.
+    /// The nodes that have not yet received all of this node's operations, each with the number that it is missing.
     pub behind: Vec<(NodeId, u64)>,
 }
 
@@ -350,7 +350,7 @@ impl Cache {
         self.put_value(key, value, Some(ttl))
     }
 
-    /// Sets a key, for a time or for ever.
+    /// Sets a key. The entry expires after `ttl`, or never if `ttl` is `None`.
     ///
     /// # Errors
     /// The same as [`Cache::put`].
@@ -440,7 +440,7 @@ impl Cache {
         self.put_again(key, None)
     }
 
-    /// Has an entry live for `ttl` from now on, or for ever.
+    /// Makes an entry expire `ttl` from now, or never if `ttl` is `None`.
     ///
     /// # Errors
     /// `NotOpen`.
@@ -698,7 +698,7 @@ impl Cache {
         })
     }
 
-    /// Removes all entries that are seen; does nothing if the cache is closed.
+    /// Removes every entry that this node has seen. Does nothing if the cache is closed.
     #[deprecated = "use `try_clear`, which reports a closed cache"]
     pub fn clear(&self) {
         let _ = self.try_clear();

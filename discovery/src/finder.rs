@@ -34,17 +34,17 @@ pub struct Discovery {
     is_settled: AtomicBool,
 }
 
-/// What a strategy has found, and when it looks again.
+/// The latest results of a discovery strategy, and when it polls next.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct StrategyStatus {
-    /// How the strategy is written in a config.
+    /// The strategy as it is written in a configuration.
     pub strategy: String,
-    /// The addresses that it has found, and the nodes that were there.
+    /// The addresses that the strategy has found, each with the node at that address if it is known.
     pub places: Vec<(String, Option<NodeId>)>,
-    /// Why the last look failed.
+    /// The error of the last poll, if it failed.
     pub error: Option<String>,
-    /// When it looks again; `None` while it looks.
+    /// When the strategy polls next, or `None` while a poll is in progress.
     pub next: Option<Duration>,
 }
 

@@ -36,7 +36,7 @@ use server::{Server, names_max};
 use wire::{ANSWER_BYTES_MAX, Answer, Entry, Request, receive, send};
 pub use wire::{NAMES_PURPOSE, NamedNode};
 
-/// The port at which the names of a machine are served.
+/// The port of the port mapper, which lists the nodes that run on a machine.
 pub const NAMES_PORT: u16 = 4368;
 
 /// How long anything between two processes of a machine may take.
@@ -379,10 +379,11 @@ const fn reserve(mut place: SocketAddr) -> SocketAddr {
     place
 }
 
-/// All names that are served at a place, of all clusters; or beside it, if nobody answers there. Nothing proves them.
+/// Lists the nodes of all clusters that the port mapper at `place` knows. If it does not answer, the next lower port
+/// is tried. The results are not authenticated.
 ///
 /// # Errors
-/// Nobody serves names there.
+/// Fails if no port mapper answers.
 pub async fn names_at(place: impl ToSocketAddrs) -> io::Result<Vec<NamedNode>> {
     let mut failed = io::ErrorKind::AddrNotAvailable.into();
     let places: Vec<_> = timeout(ANSWER_MAX, lookup_host(place)).await??.collect();

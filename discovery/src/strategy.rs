@@ -41,12 +41,13 @@ const INTERVAL: Duration = Duration::from_secs(5);
 /// The same for what costs no more than a file or a message of this machine.
 const INTERVAL_LOCAL: Duration = Duration::from_secs(1);
 
-/// The node for which a strategy looks for others.
+/// The local node, on whose behalf a discovery strategy looks for peers.
 #[derive(Debug, Clone)]
 pub struct LocalNode {
     /// Its name and incarnation.
     pub node: NodeInstance,
-    /// Where it listens. The host is unspecified if it listens on all interfaces; `None` if it does not listen.
+    /// The node's listening address, or `None` if it does not listen. If it listens on all interfaces, the host is a
+    /// wildcard address.
     pub address: Option<String>,
     pub(crate) seal: Seal,
     pub(crate) mapper: Option<Arc<Mapper>>,
@@ -66,24 +67,25 @@ impl LocalNode {
     }
 }
 
-/// A way to find nodes. A program can bring its own.
+/// A discovery strategy: a source of the addresses of other nodes. Implement it to add your own.
 pub trait Strategy: Send + Sync + fmt::Debug + 'static {
-    /// How it is written in a config, such as `dns:shop.internal:4040`. It names the strategy in logs.
+    /// Returns the strategy as it is written in a configuration, such as `dns:shop.internal:4040`. This identifies it
+    /// in logs.
     fn url(&self) -> String;
 
-    /// Looks for nodes.
+    /// Polls the source for the addresses of nodes.
     ///
     /// # Errors
-    /// The source cannot be read. What was found before is kept, and the strategy is asked again.
+    /// Fails if the source cannot be read. The previous results are kept, and the strategy is polled again.
     fn look(&self, here: &LocalNode) -> BoxFuture<'static, Result<Vec<Place>, DiscoveryError>>;
 
-    /// How long after an answer it is asked again.
+    /// How long to wait after one poll returns before polling again.
     fn interval(&self) -> Duration {
         INTERVAL
     }
 }
 
-/// Why a strategy could not find out where nodes are.
+/// Why a discovery strategy failed to look up nodes.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{}", Plain(.0))]
 pub struct DiscoveryError(pub String);

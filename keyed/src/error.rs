@@ -5,11 +5,11 @@ use starlings_runtime::{CallError, CastError, NodeId, Plain, SpawnError};
 
 use crate::proto::KIND_BYTES_MAX;
 
-/// Why the actor of a key was not reached, or has not answered. Unless it is `Call`, no message was sent to it.
+/// Why a keyed actor could not be reached, or did not answer. Except with `Call`, no message was sent to the actor.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum KeyedError {
-    /// The name of the kind is not valid: see [`Keyed::into_child`](crate::Keyed::into_child).
+    /// The name of the keyed actor type (kind) is invalid: see [`Keyed::into_child`](crate::Keyed::into_child).
     #[error(
         "the name of a keyed actor type must have 1 to {KIND_BYTES_MAX} bytes, and must not contain a slash"
     )]
@@ -22,18 +22,21 @@ pub enum KeyedError {
         "no reachable node hosts this key of the keyed actor type {0:?}: check that a connected node has a `Keyed` child with that name under a supervisor"
     )]
     Unavailable(String),
-    /// Two nodes have declared the kind with different slots or actors, or the caller has named another actor.
+    /// Two nodes have declared the kind with different numbers of slots or different actor types, or the caller expects
+    /// another actor type.
     #[error("this keyed actor type must be declared the same way by all nodes and callers: {}", Plain(.0))]
     Mismatch(String),
-    /// The node of the key runs as many actors of the kind as its `max_actors` allows.
+    /// The node that hosts the key has reached its `max_actors` limit for this kind.
     #[error(
         "{0} has reached `max_actors` for this keyed actor type: add nodes, or raise the limit"
     )]
     Full(NodeId),
-    /// The actor did not start. Messages to its key get this error for 1 s; the next one starts it again.
+    /// The actor failed to start. Messages to its key fail with this error for 1 s, and the next message after that
+    /// tries to start it again.
     #[error("the keyed actor did not start: {0}")]
     Start(SpawnError),
-    /// The key is kept, or released, on its own node. No other node has confirmed that in time; they may have it later.
+    /// `keep` or `release` took effect on the node that hosts the key, but no other node confirmed the change in time.
+    /// Other nodes may still receive it later.
     #[error(
         "`keep` or `release` took effect on the node that hosts the key, but no other node confirmed the change in time: the change may be lost if the hosting node fails"
     )]
@@ -47,7 +50,7 @@ pub enum KeyedError {
 }
 
 impl KeyedError {
-    /// Whether the message was surely not carried out, and may be when it is sent again.
+    /// Whether the message was certainly not handled, and sending it again may succeed.
     #[must_use]
     pub fn is_retry_safe(&self) -> bool {
         match self {
@@ -60,7 +63,7 @@ impl KeyedError {
         }
     }
 
-    /// The name of the variant; for `Call` and `Cast`, that of their error.
+    /// Returns the name of the variant. For `Call` and `Cast`, returns the name of the inner error's variant.
     #[must_use]
     pub fn kind(&self) -> &'static str {
         match self {

@@ -13,51 +13,55 @@ use crate::routes::Routes;
 use crate::service;
 use crate::via::ViaKey;
 
-/// The keyed actors of the cluster, as seen from one node.
+/// Adds methods to `Node` that reach and inspect the cluster's keyed actors.
 pub trait KeyedActors {
-    /// The actors of a kind. This node need not have declared it, and no other one has to have yet.
+    /// Returns a handle to the actors of a keyed actor type (kind). The kind need not be declared on this node, or on
+    /// any node yet.
     fn keyed<A: Remote>(&self, kind: &str) -> Kind<A>;
 
-    /// The kinds that connected nodes have declared, in the order of their names. Read from a table, without a message.
+    /// Lists the kinds that connected nodes have declared, sorted by name. This reads local state, and sends no
+    /// message.
     fn kinds(&self) -> Vec<KindInfo>;
 
-    /// Has the nodes of a kind even out its slots at once, and not 10 s after the last of them has come or gone.
-    /// Gives what each has answered; the slots move after that.
+    /// Rebalances the shards (slots) of a kind immediately, instead of 10 s after a node last joined or left.
+    ///
+    /// Returns the answer of each node that hosts the kind. The shards move afterwards.
     fn spread(
         &self,
         kind: &str,
     ) -> impl Future<Output = Vec<(NodeId, Result<(), CallError>)>> + Send;
 
-    /// What each node of a kind runs and holds.
+    /// Returns the statistics of a kind from each node that hosts it.
     fn kind_stats(
         &self,
         kind: &str,
     ) -> impl Future<Output = Vec<(NodeId, Result<HostStats, CallError>)>> + Send;
 }
 
-/// What one node runs and holds of a kind.
+/// Statistics of one keyed actor type (kind) on one node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct HostStats {
     /// The number of actors, including those that are starting or stopping, and keys whose actor has just failed to start.
     pub actors: u64,
-    /// Values that were handed on for keys that have no actor.
+    /// The number of handoff values (`hand_on`) that are stored for keys without a running actor.
     pub values: u64,
-    /// What these weigh.
+    /// The total size of those handoff values, in bytes.
     pub value_bytes: u64,
-    /// Starts that have failed since the kind was declared.
+    /// The number of failed starts since the kind was declared.
     pub failed_starts: u64,
-    /// Values that were dropped since then for `max_idle_bytes`.
+    /// The number of handoff values dropped because of `max_idle_bytes` since the kind was declared.
     pub dropped_values: u64,
-    /// How often a key has found no room since then, for `max_actors`.
+    /// The number of starts refused because of `max_actors` since the kind was declared.
     pub refused: u64,
-    /// Actors that did not end within their `shutdown` time since then.
+    /// The number of actors that did not exit within their `shutdown` time since the kind was declared.
     pub overruns: u64,
-    /// Actors that have ended by an error or a panic since then.
+    /// The number of actors that exited with an error or a panic since the kind was declared.
     pub crashes: u64,
 }
 
-/// The actors of a kind, by their keys. Made by [`KeyedActors::keyed`]. Cheap to clone.
+/// A handle that addresses the actors of one keyed actor type (kind) by key. [`KeyedActors::keyed`] returns it, and it
+/// is cheap to clone.
 pub struct Kind<A> {
     pub(crate) shared: Arc<Shared>,
     actor: PhantomData<fn() -> A>,
@@ -71,28 +75,33 @@ pub(crate) struct Shared {
 }
 
 impl<A: Remote> Kind<A> {
-    /// A key as an address: 1 to 512 bytes. Keys that are the same up to their first slash are on the same node.
+    /// Returns the address of a key's actor. A key must have 1 to 512 bytes.
+    ///
+    /// Keys that are equal up to their first slash are placed on the same node.
     #[must_use]
     pub fn via(&self, key: impl Into<String>) -> ViaKey<A> {
         ViaKey::new(self.clone(), key.into())
     }
 
-    /// Has the actor of a key always run: it is started now, is never idle, and is started again after each end and
-    /// on each node that takes over its key.
+    /// Keeps the actor of a key running permanently.
     ///
-    /// The kept keys are in the memory of all nodes of the kind. Two of these, or the only one, have the key when this
-    /// returns; its actor may still start.
+    /// The actor is started now, and is never passivated. It is restarted whenever it exits, and on any node that takes
+    /// over its key.
+    ///
+    /// The set of kept keys is replicated in memory to all nodes that host the kind. When this returns, two of those
+    /// nodes have recorded the key, or one if there is only one. The actor may still be starting.
     ///
     /// # Errors
-    /// Any [`KeyedError`] but `Start`, `Call` and `Cast`. After `Unavailable` and `Unconfirmed`, the key may be kept or not.
+    /// Any [`KeyedError`] except `Start`, `Call` and `Cast`. After `Unavailable` or `Unconfirmed`, it is unknown
+    /// whether the key is kept.
     pub async fn keep(&self, key: &str) -> Result<(), KeyedError> {
         self.via(key).set_kept(true).await
     }
 
-    /// Takes back [`Kind::keep`]: the actor runs on until it is idle, or moves.
+    /// Undoes [`Kind::keep`]. The actor continues to run until it is passivated or its shard moves.
     ///
     /// # Errors
-    /// As there.
+    /// The same as [`Kind::keep`].
     pub async fn release(&self, key: &str) -> Result<(), KeyedError> {
         self.via(key).set_kept(false).await
     }

@@ -71,7 +71,7 @@ type Start = dyn Fn(Node, String, Arc<Handoff>, Duration) -> BoxFuture<'static, 
     + Sync;
 
 impl<A: Remote> Keyed<A> {
-    /// Actors of type `A`, whose `init` gets what `args` makes of the key.
+    /// Declares keyed actors of type `A`. `args` turns a key into the arguments for that actor's `init`.
     #[must_use]
     pub fn by(args: impl Fn(String) -> A::Args + Send + Sync + 'static) -> Self {
         let start = move |node: Node, key, handoff, timeout| -> BoxFuture<'static, _> {
@@ -91,18 +91,21 @@ impl<A: Remote> Keyed<A> {
         Self { rules, actor: PhantomData }
     }
 
-    /// Sets how long an actor gets no message before it ends with the reason `Idle`: 2 min by default, 1 s at least.
-    /// It ends up to half of that later. Events, such as those of its timers, do not count as messages.
-    /// An actor that is at work, owes a reply, or has messages that wait for a guard is not idle.
+    /// Sets how long an actor may go without a message before it is passivated: 2 min by default, and at least 1 s.
+    ///
+    /// The actor then exits with the reason `Idle`, up to half of that time late. Events, such as those of its timers,
+    /// do not count as messages. An actor is not idle while it is running a handler, owes a reply, or has messages that
+    /// wait for a guard.
     #[must_use]
     pub fn idle(mut self, time: Duration) -> Self {
         self.rules.idle = time.min(TIME_MAX);
         self
     }
 
-    /// Sets into how many slots the keys fall, which move between nodes as a whole: 1,024 by default, 1 to 16,384.
+    /// Sets the number of shards (slots) that keys are hashed to: 1 to 16,384, and 1,024 by default.
     ///
-    /// All nodes need the same number, so it changes only when the kind has stopped on all.
+    /// A shard moves between nodes as a whole. All nodes must use the same number, so to change it, first stop the kind
+    /// on every node.
     #[must_use]
     pub const fn slots(mut self, count: u16) -> Self {
         self.rules.shape.slots = count;
@@ -117,9 +120,10 @@ impl<A: Remote> Keyed<A> {
         self
     }
 
-    /// Limits what idle keys have handed on, on this node: 256 MiB by default, with 128 bytes more for each value.
-    /// Beyond it, the oldest values are dropped with a warning. No value is dropped before it has waited for the idle
-    /// time.
+    /// Limits the total size of the handoff values (`hand_on`) that passivated actors leave on this node.
+    ///
+    /// The default is 256 MiB, and each value counts as its size plus 128 bytes. Above the limit, the oldest values are
+    /// dropped with a warning, but only after they have been kept for the `idle` time.
     #[must_use]
     pub const fn max_idle_bytes(mut self, bytes: usize) -> Self {
         self.rules.idle_bytes_max = bytes;
@@ -134,22 +138,27 @@ impl<A: Remote> Keyed<A> {
         self
     }
 
-    /// Limits the time in which an actor finishes its messages when it moves: 5 s by default. Then its other messages
-    /// are dropped with a warning, and it has as long again for `terminate`, until it is killed.
+    /// Limits how long an actor may take to finish its messages when its shard moves. The default is 5 s.
     ///
-    /// All actors of a node that shuts down end at once: the time has to do for all that share a database.
-    /// Under `shutdown_within`, the first time is half of what the node has left at most.
+    /// After that, its remaining messages are dropped with a warning. It then has the same time again for `terminate`,
+    /// before it is killed.
+    ///
+    /// When a node shuts down, all its keyed actors stop at once, so allow enough time for all of them if they share a
+    /// database. Under `shutdown_within`, the time for finishing messages is at most half of the time that the node has
+    /// left.
     #[must_use]
     pub fn shutdown(mut self, time: Duration) -> Self {
         self.rules.shutdown = time.min(TIME_MAX);
         self
     }
 
-    /// The child that runs this node's share of the keys. `kind` is its id, and the name by which callers know the
-    /// kind: 1 to 128 bytes without a slash.
+    /// Returns the child spec that hosts this node's share of the keys.
     ///
-    /// Its start fails if a name or a setting is out of bounds, if this node has the kind already, or if a connected
-    /// node has it with other slots or another actor.
+    /// `kind` is both the child's id and the name by which callers address these actors. It must have 1 to 128 bytes,
+    /// and no slash.
+    ///
+    /// The child fails to start if the name or a setting is out of range, if this node already hosts the kind, or if a
+    /// connected node has declared it with another number of slots or another actor type.
     #[must_use]
     pub fn into_child(mut self, kind: impl Into<String>) -> ChildSpec {
         self.rules.kind = kind.into().into();

@@ -26,10 +26,12 @@ const MOVE_WAIT_MAX: Duration = Duration::from_secs(30);
 const LOOK_MIN: Duration = Duration::from_millis(1);
 const LOOK_MAX: Duration = Duration::from_millis(50);
 
-/// The actor of a key, wherever it runs; it is started if it does not. Made by [`Kind::via`].
+/// The address of a key's actor on any node, returned by [`Kind::via`]. A message starts the actor if it is not
+/// running.
 ///
-/// The first message of a node to a key takes two round trips, since it asks for the pid. Later ones take one.
-/// A message waits while the key moves or its actor starts, for 30 s at most, and for 5 s while no node has the key.
+/// A node's first message to a key takes two round trips, because the node must look up the pid. Later messages take
+/// one. A message waits for up to 30 s while the key moves or its actor starts, and for up to 5 s while no node hosts
+/// the key.
 pub struct ViaKey<A> {
     kind: Kind<A>,
     key: String,
@@ -51,11 +53,12 @@ impl<A: Remote> ViaKey<A> {
         Self { kind, key }
     }
 
-    /// Calls the actor. A call that it has not begun, since it has moved or ended, goes to the next actor of the key.
+    /// Calls the actor. If the actor moves or exits before it begins to handle the call, the call goes to the key's
+    /// next actor.
     ///
     /// # Errors
-    /// `Call` if the call has failed, and may have been carried out as [`CallError`] says. Any other [`KeyedError`] but
-    /// `Cast` and `Unconfirmed` if it was not sent.
+    /// `Call` if the call failed; the [`CallError`] says whether it may have been handled. If the call was not sent,
+    /// any other [`KeyedError`] except `Cast` and `Unconfirmed`.
     ///
     /// # Cancel safety
     /// When the future is dropped, the actor may be started, and a call that was sent may be carried out.
@@ -73,12 +76,13 @@ impl<A: Remote> ViaKey<A> {
         }
     }
 
-    /// Sends a cast to the actor. Casts that are awaited one after the other arrive in this order, also over a move.
+    /// Sends a cast to the actor. Casts that are awaited one after another arrive in that order, even if the actor
+    /// moves.
     ///
-    /// A cast that is on its way when the actor crashes or stops by itself, or when its node is lost, is lost too.
+    /// A cast in flight is lost if the actor crashes or stops itself, or if its node is lost.
     ///
     /// # Errors
-    /// Any [`KeyedError`] but `Call` and `Unconfirmed`; nothing was sent.
+    /// Any [`KeyedError`] except `Call` and `Unconfirmed`; nothing was sent.
     ///
     /// # Cancel safety
     /// When the future is dropped, nothing was sent; the actor may be started.
@@ -96,10 +100,11 @@ impl<A: Remote> ViaKey<A> {
         }
     }
 
-    /// The pid of the actor at this moment, for a link or a monitor. It goes stale when the actor moves or is idle.
+    /// Returns the actor's current pid, for a link or a monitor. The pid becomes stale when the actor moves or is
+    /// passivated.
     ///
     /// # Errors
-    /// Any [`KeyedError`] but `Call`, `Cast` and `Unconfirmed`.
+    /// Any [`KeyedError`] except `Call`, `Cast` and `Unconfirmed`.
     ///
     /// # Cancel safety
     /// When the future is dropped, the actor may be started.

@@ -1,4 +1,5 @@
-//! One port that shows a Starlings node and its cluster: a page for people, metrics for Prometheus, and three probes.
+//! An HTTP server that monitors a Starlings node and its cluster, with a dashboard, Prometheus metrics and three health
+//! probes on one port.
 //!
 //! ```
 //! use starlings::prelude::*;
@@ -10,14 +11,14 @@
 //! # Ok(()) }
 //! ```
 //!
-//! | Path | Gives | To |
+//! | Path | Response | Available to |
 //! |---|---|---|
-//! | `/` | the page, without data | callers of this machine; all, if the token was set |
-//! | `/api/report` | the reports of all nodes as JSON | the same, with the token |
-//! | `/metrics` | this node, in Prometheus' text format | all |
-//! | `/health/startup`, `/health/live`, `/health/ready` | 200 or 503, and why | all |
+//! | `/` | the dashboard page, without data | clients on this machine; all clients if a token was set |
+//! | `/api/report` | the reports of all nodes as JSON | the same clients, if they send the token |
+//! | `/metrics` | this node's metrics, in Prometheus' text format | all clients |
+//! | `/health/startup`, `/health/live`, `/health/ready` | 200 or 503, with the reason | all clients |
 //!
-//! Nothing can be changed through it. It runs on a thread of its own, and so answers while the program blocks.
+//! The server is read-only. It runs on its own thread, so it responds even while the program is blocked.
 //!
 //! ```text
 //!   server ──▶ routes ──▶ access

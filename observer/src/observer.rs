@@ -19,7 +19,7 @@ use crate::server;
 /// The variable that gives the token unless the program does.
 const TOKEN_VARIABLE: &str = "STARLINGS_OBSERVER_TOKEN";
 
-/// The settings of an observer.
+/// Configures and starts an observer: the HTTP server for a node's dashboard, metrics and health probes.
 #[derive(Debug)]
 #[must_use = "the observer does not listen until `start` is called"]
 pub struct Observer {
@@ -30,31 +30,32 @@ pub struct Observer {
     is_outside: bool,
 }
 
-/// An observer that runs. It goes on when this is dropped, and ends when its node has shut down.
+/// A handle to a running observer. Dropping the handle does not stop the observer, which runs until its node has shut
+/// down.
 #[derive(Debug, Clone)]
 pub struct Observing {
     address: SocketAddr,
     site: Arc<Site>,
 }
 
-/// Why an observer did not start. Nothing listens, and the node is as it was.
+/// Why an observer failed to start. No port is left open, and the node is unchanged.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum ObserverError {
-    /// The address is none, or cannot be bound.
+    /// The address is invalid, or cannot be bound.
     #[error("the observer cannot listen on {}: {source}", Plain(address))]
     Listen {
         /// The address as it was given.
         address: String,
-        /// What the system said.
+        /// The operating system's error.
         source: io::Error,
     },
-    /// The token is short enough to be guessed, or does not fit into a header.
+    /// The token is short enough to be guessed, or is not valid in an HTTP header.
     #[error(
         "invalid observer token: `token` or {TOKEN_VARIABLE} must have {TOKEN_BYTES_MIN} to 1024 ASCII characters, without spaces"
     )]
     BadToken,
-    /// The system has refused a thread, or random numbers.
+    /// The operating system could not provide a thread or random numbers.
     #[error("the observer cannot start: {0}")]
     System(#[from] io::Error),
 }
@@ -71,34 +72,37 @@ impl Observer {
         Self { address: address.into(), token: None, hosts: Vec::new(), probes, is_outside: false }
     }
 
-    /// Sets the secret that the page needs, and lets callers of other machines see the page. Spaces and line ends around
-    /// it do not count.
+    /// Sets the secret token that the dashboard requires, and allows clients on other machines to open the dashboard.
+    /// Surrounding spaces and line endings are ignored.
     ///
-    /// By default it is the variable `STARLINGS_OBSERVER_TOKEN`, with the same effect, or else random. It travels in the
-    /// clear: outside of a network that you trust, put a proxy with TLS before the port.
+    /// By default, the token comes from the environment variable `STARLINGS_OBSERVER_TOKEN`, which has the same effect.
+    /// If that is not set, the token is random. The token is sent unencrypted, so outside a trusted network, put a TLS
+    /// proxy in front of the port.
     pub fn token(mut self, token: impl AsRef<str>) -> Self {
         self.token = Some(Token::of(token.as_ref()));
         self
     }
 
-    /// Lets callers of this machine use a name as their `Host`, as a proxy or a scraper may. By default they use an IP
-    /// address or `localhost`: a site of a stranger can have any other name lead a browser here.
+    /// Allows clients on this machine, such as a proxy or a scraper, to send this name in the `Host` header.
+    ///
+    /// By default, only IP addresses and `localhost` are accepted, because a malicious site could point any other name
+    /// at this machine (DNS rebinding).
     pub fn allow_host(mut self, name: impl Into<String>) -> Self {
         self.hosts.push(name.into());
         self
     }
 
-    /// Adds a condition to `/health/startup`. Once all have held, they are not asked again.
+    /// Adds a check to `/health/startup`. Once all startup checks have passed, they are not run again.
     ///
-    /// A check runs on a thread for blocking work. One that panics, or takes more than 500 ms, does not hold.
+    /// Each check runs on a thread for blocking work. A check fails if it panics, or takes more than 500 ms.
     pub fn startup(mut self, name: &str, holds: impl Fn() -> bool + Send + Sync + 'static) -> Self {
         self.probes.startup.push(Check::new(name, holds));
         self
     }
 
-    /// Adds a condition to `/health/ready`, which is asked for each probe, as those of [`Observer::startup`] are.
+    /// Adds a check to `/health/ready`. It runs on every probe, in the same way as the checks of [`Observer::startup`].
     ///
-    /// It should not depend on other nodes: else a partition takes all of them out of service.
+    /// The check should not depend on other nodes, or a partition would take all of them out of service.
     pub fn ready(mut self, name: &str, holds: impl Fn() -> bool + Send + Sync + 'static) -> Self {
         self.probes.ready.push(Check::new(name, holds));
         self
@@ -110,8 +114,10 @@ impl Observer {
         self
     }
 
-    /// For a hidden node: the page shows the nodes that it is connected with and not itself, and it connects with all
-    /// nodes that those know. This is `starlings observe`.
+    /// Observes a cluster from a hidden node, as `starlings observe` does.
+    ///
+    /// The dashboard shows the node's peers instead of the node itself, and the node connects to every node that those
+    /// peers know.
     pub const fn outside(mut self) -> Self {
         self.is_outside = true;
         self
@@ -182,7 +188,8 @@ impl Observing {
         self.address
     }
 
-    /// The link to the page, for a browser on this machine. It holds the token: it is not for a log that many read.
+    /// Returns the dashboard's URL, for a browser on this machine. The URL contains the token, so keep it out of shared
+    /// logs.
     #[must_use]
     pub fn url(&self) -> String {
         let mut address = self.address;
@@ -193,22 +200,24 @@ impl Observing {
         format!("http://{address}/#token={}", self.site.access.token_in_url())
     }
 
-    /// Has `/health/ready` fail from now on, and waits so that load balancers notice. Call it before the program ends what
-    /// takes requests. The shutdown of the node has the same effect, without the wait.
+    /// Makes `/health/ready` fail from now on, and then waits for `wait` so that load balancers notice.
+    ///
+    /// Call it before the program stops accepting requests. Shutting down the node has the same effect, but without the
+    /// wait.
     ///
     /// # Cancel safety
-    /// Once polled, the probe fails.
+    /// Once the future has been polled, the probe fails even if the future is dropped.
     pub async fn withdraw(&self, wait: Duration) {
         self.site.health.withdraw();
         tokio::time::sleep(wait).await;
     }
 
-    /// What `/metrics` gives: for a program that has an endpoint of its own, to append to its text.
+    /// Returns the text that `/metrics` serves, so that a program can append it to its own metrics endpoint.
     pub async fn metrics(&self) -> String {
         crate::metrics::text(&self.site.answers, &self.site.health).await
     }
 
-    /// Ends the observer; its port is closed shortly after.
+    /// Stops the observer. Its port is closed shortly afterwards.
     pub fn stop(&self) {
         self.site.stopped.notify_one();
     }

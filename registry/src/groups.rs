@@ -44,20 +44,20 @@ pub use pick::Pick;
 #[derive(Clone)]
 pub struct Groups(Arc<Driver<State, GroupsEffects>>);
 
-/// Why a join, leave or monitor did nothing.
+/// Why joining, leaving or monitoring a group failed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum GroupsError {
     /// The key of the group is empty or too long.
     #[error(transparent)]
     BadKey(#[from] KeyError),
-    /// The pid is of another node, or is no member, or this node has too many memberships.
+    /// The actor runs on another node or is not a member, or this node has too many memberships.
     #[error(transparent)]
     Refused(#[from] GroupError),
-    /// The actor has ended.
+    /// The actor has exited.
     #[error("no such actor: it has exited")]
     NoProc,
-    /// Too many monitors.
+    /// The limit on the number of monitors has been reached.
     #[error(transparent)]
     TooManyMonitors(#[from] TooManyMonitors),
     /// This node does not run the scope: see [`Groups::child`].
@@ -67,25 +67,26 @@ pub enum GroupsError {
     NoScope(String),
 }
 
-/// A pid has joined or left a group: what a monitor of the group gets as an event.
+/// The event that a subscriber receives when an actor joins or leaves a monitored group.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct GroupEvent {
-    /// Which monitor.
+    /// The monitor that produced this event.
     pub monitor: MonitorId,
-    /// Which group.
+    /// The name of the group.
     pub group: Key,
-    /// Whether it joined or left.
+    /// Whether the actor joined or left.
     pub change: Change,
     /// The actor that joined or left.
     pub pid: AnyPid,
 }
 
-/// A subscriber did not keep up: events of its monitor are missing. This is what holds instead, and later events
-/// continue it.
+/// The event that a subscriber receives when it has fallen behind and missed membership changes.
+///
+/// It carries the current members, which replace the subscriber's view. Later events apply on top of them.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct GroupLagged {
-    /// Which monitor.
+    /// The monitor that missed changes.
     pub monitor: MonitorId,
     /// The current members of all groups that the monitor watches, each with the name of its group.
     pub members: Vec<(Key, AnyPid)>,
@@ -155,8 +156,8 @@ impl GroupsEffects {
 }
 
 impl Groups {
-    /// The groups of a scope on a node. Nodes see each other's members in scopes that both run:
-    /// [`Groups::child`].
+    /// Returns the process groups of a scope, which is an independent namespace. Two nodes see each other's members if
+    /// both run the scope: see [`Groups::child`].
     #[deprecated = "use `node.groups_in(scope)`"]
     #[must_use]
     pub fn of(node: &Node, scope: &str) -> Self {
@@ -195,7 +196,8 @@ impl Groups {
 
     /// Adds a local actor to a group. An actor that joins n times must leave n times, and leaves all groups when it exits.
     ///
-    /// The new member is visible on this node when the call returns, and on other nodes shortly after. Source: `pg:join/3`.
+    /// The new member is visible on this node when the call returns, and on other nodes shortly after. This corresponds
+    /// to Erlang's `pg:join/3`.
     ///
     /// # Errors
     /// Any [`GroupsError`]; nothing is changed.
@@ -244,7 +246,7 @@ impl Groups {
         })
     }
 
-    /// Undoes one join. Source: `pg:leave/3`.
+    /// Undoes one join of a local actor. This corresponds to Erlang's `pg:leave/3`.
     ///
     /// # Errors
     /// Any [`GroupsError`]; nothing is changed.
@@ -265,31 +267,31 @@ impl Groups {
     /// Returns the members of a group on all connected nodes, without duplicates and sorted by pid.
     ///
     /// The first reader after each change rebuilds the list, so [`Groups::look`] is faster for large groups that change
-    /// often. Source: `pg:get_members/2`.
+    /// often. This corresponds to Erlang's `pg:get_members/2`.
     #[must_use]
     pub fn members(&self, group: &str) -> Arc<[AnyPid]> {
         self.group(group).map_or_else(Arc::default, |group| group.list())
     }
 
-    /// The members, as pids of actors of type `A`.
+    /// Returns the members of a group as pids of actors of type `A`.
     #[must_use]
     pub fn members_as<A: Actor>(&self, group: &str) -> Vec<Pid<A>> {
         self.look(group).iter().map(|pid| self.0.node().pid(&pid)).collect()
     }
 
-    /// Returns the members that run on this node. Source: `pg:get_local_members/2`.
+    /// Returns the members that run on this node. This corresponds to Erlang's `pg:get_local_members/2`.
     #[must_use]
     pub fn local_members(&self, group: &str) -> Vec<AnyPid> {
         self.look(group).on(self.0.node().instance()).iter().collect()
     }
 
-    /// All groups that have members, in order. Source: `pg:which_groups/1`.
+    /// Returns the sorted names of all groups that have members. This corresponds to Erlang's `pg:which_groups/1`.
     #[must_use]
     pub fn list(&self) -> Vec<String> {
         self.0.read(|state| state.groups().map(|group| group.as_str().to_owned()).collect())
     }
 
-    /// All groups that have members, in order.
+    /// Returns the sorted names of all groups that have members.
     #[deprecated = "renamed to `list`"]
     #[must_use]
     pub fn groups(&self) -> Vec<String> {
@@ -300,7 +302,7 @@ impl Groups {
     ///
     /// The actor receives a [`GroupEvent`] for every later change, with no gap or duplicate after the returned members. If
     /// it lets too many events queue up, it receives [`GroupLagged`] instead. The monitor ends when the actor exits.
-    /// Source: `pg:monitor/2`.
+    /// This corresponds to Erlang's `pg:monitor/2`.
     ///
     /// # Errors
     /// Any [`GroupsError`]; nothing is monitored.
@@ -313,7 +315,7 @@ impl Groups {
         Ok((monitor, members.into_iter().map(|(_, pid)| pid).collect()))
     }
 
-    /// Like [`Groups::monitor`], for all groups of the scope. Source: `pg:monitor_scope/1`.
+    /// Like [`Groups::monitor`], for all groups of the scope. This corresponds to Erlang's `pg:monitor_scope/1`.
     ///
     /// # Errors
     /// Any [`GroupsError`]; nothing is monitored.
@@ -336,7 +338,7 @@ impl Groups {
     /// misses it if its mailbox is full, which its node counts.
     ///
     /// # Errors
-    /// The message cannot be encoded; nothing was sent.
+    /// Fails if the message cannot be encoded; nothing is sent.
     pub fn cast_all<A: Remote>(
         &self,
         group: &str,

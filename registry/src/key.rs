@@ -8,19 +8,23 @@ use std::sync::Arc;
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 pub use starlings_replication::KeyError;
 
-/// Longest key. Bytes; longer ones are refused when made and when decoded. 512: twice a node name, and a batch
-/// of changes has many of them.
+/// The maximum length of a cluster name or a group's name, in bytes.
+///
+/// Longer keys are rejected, both on creation and on decoding. The limit is twice the length of a node name, and is
+/// kept small because a batch of changes contains many keys.
 pub const KEY_BYTES_MAX: usize = 512;
 
-/// Most metadata of a name. Bytes; more is refused when made and when decoded. 4 KiB: state belongs
-/// into an actor or a cache, metadata is for choosing among names.
+/// The maximum size of a name's metadata, in bytes.
+///
+/// Larger metadata is rejected, both on creation and on decoding. The limit is 4 KiB because metadata is meant for
+/// choosing among names; state belongs in an actor or a cache.
 pub const METADATA_BYTES_MAX: usize = 4096;
 
-/// The key of a group, or a name: a text of 1 to [`KEY_BYTES_MAX`] bytes. Cheap to clone.
+/// A cluster name or the name of a process group: a string of 1 to [`KEY_BYTES_MAX`] bytes. Cheap to clone.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Key(Arc<str>);
 
-/// Bytes that a name or a member of a group carries for its readers, at most [`METADATA_BYTES_MAX`]. Cheap to clone.
+/// Up to [`METADATA_BYTES_MAX`] bytes of application data, attached to a name or a group member. Cheap to clone.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Hash)]
 pub struct Metadata(Option<Arc<[u8]>>);
 
@@ -29,7 +33,7 @@ fn check(bytes: usize, bytes_max: usize) -> Result<(), KeyError> {
 }
 
 impl Key {
-    /// Checks `text` and makes a key of it.
+    /// Validates `text` and creates a key from it.
     ///
     /// # Errors
     /// `Empty` and `TooLong`.
@@ -37,7 +41,7 @@ impl Key {
         Self::check(text).map(|()| Self(text.into()))
     }
 
-    /// Whether `text` is a key.
+    /// Checks that `text` is a valid key.
     ///
     /// # Errors
     /// `Empty` and `TooLong`.
@@ -63,7 +67,7 @@ impl Key {
 }
 
 impl Metadata {
-    /// No bytes at all.
+    /// Empty metadata.
     pub const EMPTY: Self = Self(None);
 
     /// Creates metadata from a copy of `bytes`.

@@ -31,7 +31,7 @@ use starlings_runtime::Node;
 /// The scope that every node runs.
 pub const DEFAULT_SCOPE: &str = "default";
 
-/// The groups and names of a node.
+/// Adds methods to `Node` that return its process groups and cluster names.
 pub trait Registry {
     /// The process groups of the default scope.
     fn groups(&self) -> Groups;

@@ -63,22 +63,23 @@ pub struct Names(Arc<Driver<State, NamesEffects>>);
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum NamesError {
-    /// The name or the metadata is out of bounds.
+    /// The name is empty or too long, or the metadata is too large.
     #[error(transparent)]
     BadKey(#[from] KeyError),
-    /// The name is taken, or not registered, or the pid is of another node.
+    /// The name is taken or is not registered, or the actor runs on another node.
     #[error(transparent)]
     Refused(#[from] NameError),
-    /// The actor has ended.
+    /// The actor has exited.
     #[error("no such actor: it has exited")]
     NoProc,
-    /// The node that owns the name, or that the actor lives on, did not answer.
+    /// The node of the name's owner, or of the actor being registered, did not answer.
     #[error("the node of the name's owner did not answer: {0}")]
     Call(#[from] CallError),
-    /// The actor that was to get the name did not start.
+    /// The actor that would have received the name failed to start.
     #[error(transparent)]
     Spawn(#[from] SpawnError),
-    /// The name was to go to an actor of another node, with a function for conflicts: functions are not sent.
+    /// The claim has a function that resolves conflicts, but the actor runs on another node, and functions cannot be
+    /// sent between nodes.
     #[error(
         "a function that resolves name conflicts cannot be sent to another node: register the name on the node where the actor runs"
     )]
@@ -163,8 +164,8 @@ impl NamesEffects {
 }
 
 impl Names {
-    /// The names of a scope on a node. Nodes see each other's names in scopes that both run:
-    /// [`Names::child`].
+    /// Returns the registry of a scope, which is an independent namespace of names. Two nodes see each other's names if
+    /// both run the scope: see [`Names::child`].
     #[deprecated = "use `node.names_in(scope)`"]
     #[must_use]
     pub fn of(node: &Node, scope: &str) -> Self {
@@ -192,7 +193,8 @@ impl Names {
     ///
     /// The name is visible on this node when the call returns, and on other nodes shortly after. If another node registers
     /// the same name concurrently, all nodes choose the same winner, and the loser exits with the reason `NameConflict`.
-    /// [`Names::claim`] works for an actor on any node, and has options. Source: `global:register_name/2`.
+    /// [`Names::claim`] works for an actor on any node, and has options. This corresponds to Erlang's
+    /// `global:register_name/2`.
     ///
     /// # Errors
     /// Any [`NamesError`]; nothing is changed.
@@ -200,7 +202,8 @@ impl Names {
         self.put(&Key::new(name)?, pid.as_ref(), Metadata::EMPTY, Policy::default(), false)
     }
 
-    /// As [`Names::register`], with metadata, and with a choice of what a lost conflict does.
+    /// Like [`Names::register`], but attaches metadata, and chooses what happens to the actor if it loses a name
+    /// conflict.
     ///
     /// # Errors
     /// Any [`NamesError`]; nothing is changed.
@@ -215,8 +218,9 @@ impl Names {
         self.put(&Key::new(name)?, pid.as_ref(), metadata, on_conflict.into(), false)
     }
 
-    /// Gives a cluster name to a local actor, taking it from its current owner if there is one. The previous owner keeps
-    /// running without the name. Source: `global:re_register_name/2`.
+    /// Gives a cluster name to a local actor, taking it from its current owner if there is one.
+    ///
+    /// The previous owner keeps running without the name. This corresponds to Erlang's `global:re_register_name/2`.
     ///
     /// # Errors
     /// Any [`NamesError`] except `Taken`; nothing is changed.
@@ -309,7 +313,8 @@ impl Names {
         }
     }
 
-    /// Returns the owner of a name, according to the local replica. Source: `global:whereis_name/1`.
+    /// Returns the owner of a name, according to the local replica. This corresponds to Erlang's
+    /// `global:whereis_name/1`.
     #[must_use]
     pub fn whereis(&self, name: &str) -> Option<AnyPid> {
         let found = self.0.effects().owners.get(name)?;
@@ -338,7 +343,7 @@ impl Names {
         })
     }
 
-    /// All names, in order, with their owners.
+    /// Returns all names with their owners, sorted by name.
     #[must_use]
     pub fn list(&self) -> Vec<(String, AnyPid)> {
         let bind = |pid: &AnyPid| self.0.node().bind(pid);
@@ -348,7 +353,7 @@ impl Names {
         })
     }
 
-    /// All names, in order, with their owners.
+    /// Returns all names with their owners, sorted by name.
     #[deprecated = "renamed to `list`"]
     #[must_use]
     pub fn names(&self) -> Vec<(String, AnyPid)> {

@@ -28,7 +28,7 @@ const REPORTS_AT_ONCE: usize = 16;
 /// Threads that make one report at once; further queries wait. Count. A report that hangs holds no more.
 const THREADS_MAX: usize = 2;
 
-/// The reports of one node.
+/// A handle for adding and querying reports, which are named tables of diagnostic data about a node.
 #[derive(Debug, Clone)]
 pub struct Reports(Arc<Driver<(), Sources>>);
 
@@ -53,7 +53,7 @@ impl fmt::Debug for Source {
 type FillBlocking = dyn Fn(&Node, &mut Rows) + Send + Sync;
 
 impl Reports {
-    /// The reports of a node.
+    /// Returns the handle to a node's reports.
     #[must_use]
     pub fn of(node: &Node) -> Self {
         Self::clone(&node.extension(|| {
@@ -70,8 +70,9 @@ impl Reports {
         Driver::child("reports", |node| Self::of(node).0)
     }
 
-    /// Adds a report; `false` if there is one of that name, which stays. `fill` pushes all its rows. It must not block,
-    /// and is dropped after 5 s.
+    /// Adds a report. If one with that name exists, keeps the existing report and returns `false`.
+    ///
+    /// `fill` pushes all rows of the report. It must not block, and is cancelled after 5 s.
     pub fn add<F: Future<Output = Rows> + Send + 'static>(
         &self,
         name: &str,
@@ -89,7 +90,8 @@ impl Reports {
         !by_name.contains_key(name) && by_name.insert(name.to_owned(), source).is_none()
     }
 
-    /// As [`Reports::add`], for rows that take a lock or long to make: `fill` runs on a thread for blocking work.
+    /// Like [`Reports::add`], but runs `fill` on a thread for blocking work. Use it if producing the rows takes a lock,
+    /// or is slow.
     pub fn add_blocking(
         &self,
         name: &str,
@@ -128,10 +130,10 @@ impl Reports {
         fill(self.0.node().clone(), &source, rows).await
     }
 
-    /// Asks a node for a report, this one or another.
+    /// Requests a report from this node or another.
     ///
     /// # Errors
-    /// Any [`ReportError`]; `Call(NoProc)` from a build without reports.
+    /// Any [`ReportError`]. `Call(NoProc)` if the node runs a build that has no reports.
     pub async fn ask(&self, of: &NodeId, query: &Query) -> Result<Report, ReportError> {
         let mut report = report::decode(&self.0.ask(of, query.encode()).await?)?;
         for cell in report.rows.iter_mut().flatten() {

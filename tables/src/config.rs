@@ -25,7 +25,7 @@ impl TablesConfig {
         Self::default()
     }
 
-    /// Whether it has a list of voters.
+    /// Whether this configuration has a list of voters.
     #[must_use]
     pub const fn has_voters(&self) -> bool {
         self.voters.is_some()

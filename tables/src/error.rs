@@ -11,14 +11,16 @@ use crate::effects::Reply;
 use crate::proto::wire::Outcome;
 use crate::proto::{Answer, Cause, Halt, ReformError, WAIT_MAX};
 
-/// Why an operation of tables has failed. Nothing has changed, unless it is `Unknown` or `Forgotten`.
+/// The error of an operation on tables. Nothing has changed, unless the error is `Unknown` or `Forgotten`.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum TableError {
-    /// No leader was reached within 5 s. A read gives this until the node's copy has once been up to date.
+    /// No leader was reached within 5 s. Reads also fail with this error until the local replica has caught up for the
+    /// first time.
     #[error("no quorum: {0}")]
     NoQuorum(Cause),
-    /// A leader has got the write, and no outcome came within 5 s. It may be committed: [`Unsettled::settle`] tells.
+    /// The write reached a leader, but no outcome arrived within 5 s. It may have been committed: call
+    /// [`Unsettled::settle`] to find out.
     #[error(
         "it is not known yet whether the write was committed: call `settle` on this error's `Unsettled` to find out"
     )]
@@ -34,7 +36,7 @@ pub enum TableError {
         "the transaction conflicted with other writes on every attempt, and was not committed: retry it, or take a lock first"
     )]
     Contended,
-    /// The transaction has given up with an [`Abort`].
+    /// The transaction's closure returned an [`Abort`].
     #[error("the transaction was aborted: {}", Plain(&.0.to_string()))]
     Aborted(Box<dyn Error + Send + Sync>),
     /// Something is larger than its limit.
@@ -42,17 +44,17 @@ pub enum TableError {
     TooLarge {
         /// What is counted, such as "bytes of a key".
         what: &'static str,
-        /// How many there are.
+        /// The actual size or count.
         size: usize,
         /// The limit.
         size_max: usize,
     },
-    /// The write waited for room behind other writes of this node, and none of those got an outcome for 5 s.
+    /// This node's write queue is full, and no queued write has finished for 5 s. The write was not sent.
     #[error(
         "the write was not sent: this node's write queue is full, and no queued write has finished for 5 s"
     )]
     Overloaded,
-    /// A value does not encode, or is of another type.
+    /// A value cannot be serialized, or the stored value is of another type.
     #[error("cannot encode or decode a stored value: {}", Plain(.0))]
     BadValue(String),
     /// A name is empty, too long or reserved, or has a control character.
@@ -60,24 +62,24 @@ pub enum TableError {
         "invalid name: it must have 1 to 255 bytes, contain no control characters, and not begin with `starlings.`"
     )]
     BadName,
-    /// The table, or its index, has another kind of key.
+    /// The table or its index was written with another key type.
     #[error(
         "wrong key type: the stored keys are {}, but the caller expects {wanted}",
         Plain(stored)
     )]
     WrongKey {
-        /// The kind that it has.
+        /// The key type that is stored.
         stored: String,
-        /// The kind of this handle.
+        /// The key type that this handle expects.
         wanted: String,
     },
-    /// The table has rows or an index, so it is not reset.
+    /// The table cannot be reset, because it has rows or an index.
     #[error("cannot reset a table that has rows or an index: remove them first")]
     NotEmpty,
-    /// The table has an index that this node has not declared, so it could not write it along.
+    /// The table has an index that this node has not declared, so this node cannot update the index with its write.
     #[error("the table has the index {}, which this node has not declared: declare the index before writing", Plain(.0))]
     UndeclaredIndex(String),
-    /// The index is not whole: [`Index::build`](crate::Index::build) has not finished.
+    /// The index is incomplete, because [`Index::build`](crate::Index::build) has not finished.
     #[error("the index {} is not built: call `build` on it, and wait for that to finish", Plain(.0))]
     IndexNotBuilt(String),
     /// Another holder has the lock or the name.
@@ -91,41 +93,42 @@ pub enum TableError {
     /// The lock is not held any more.
     #[error("the lock is no longer held")]
     LockLost,
-    /// The actor is not one of this node, or has ended.
+    /// The actor has exited, or runs on another node.
     #[error("no such actor on this node: it has exited, or runs on another node")]
     NoProc,
-    /// The actor was started with neither a cluster name nor a key, so no later life could find its state.
+    /// The actor was started with neither a cluster name nor a key, so no later instance could find its state.
     #[error("only an actor that was started with a cluster name or a key can save its state")]
     NoSuccessor,
     /// The actor has not called [`saved`](crate::SaveState::saved).
     #[error("the actor does not own its saved state yet: call `saved` before `save`")]
     NotTakenOver,
-    /// Another life of the actor has taken its state over.
+    /// Another instance of the actor has taken over its saved state.
     #[error("another instance of the actor has taken over its saved state: let this instance exit")]
     Replaced,
-    /// The list of voters is not one.
+    /// The list of voters is invalid.
     #[error("invalid list of voters: {0}")]
     BadList(String),
-    /// The file cannot be opened, or takes no more. A save that has failed is tried again each second.
+    /// The tables file cannot be opened or written. A failed save is retried every second.
     #[error("cannot use the tables file {}: {}", Plain(&path.to_string_lossy()), Plain(why))]
     Storage {
-        /// Where it lies.
+        /// The path of the file.
         path: PathBuf,
         /// What is wrong.
         why: String,
     },
-    /// The node takes no part in its group any more.
+    /// This node has stopped participating in its Raft group.
     #[error(transparent)]
     Halted(#[from] Halt),
-    /// The group was not reformed.
+    /// `reform` did not form a new Raft group.
     #[error(transparent)]
     Reform(#[from] ReformError),
-    /// The node shuts down.
+    /// The node is shutting down.
     #[error("the tables are closed, because the node is shutting down")]
     Closed,
 }
 
-/// Ends a transaction without a write: `.ok_or(Abort("no payer"))?`. It holds a text, or an error of the program.
+/// Aborts a transaction without writing anything, as in `.ok_or(Abort("no payer"))?`. It wraps a message or an
+/// application error.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Abort<E>(pub E);
 
@@ -136,7 +139,7 @@ impl<E: Into<Box<dyn Error + Send + Sync>>> From<Abort<E>> for TableError {
 }
 
 impl TableError {
-    /// The name of the variant; for `Reform`, that of its error.
+    /// Returns the name of the variant. For `Reform`, returns the name of the inner error's variant.
     #[must_use]
     pub const fn kind(&self) -> &'static str {
         match self {
@@ -179,7 +182,8 @@ impl TableError {
     }
 }
 
-/// A write whose outcome is not known. Its node has asked the group to refuse it, unless it is committed already.
+/// A write whose outcome is not known yet. Its node has asked the Raft group to reject it, unless it is already
+/// committed.
 #[derive(Debug)]
 pub struct Unsettled(pub(crate) oneshot::Receiver<Reply>);
 

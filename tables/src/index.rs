@@ -171,7 +171,7 @@ impl<I: TableKey, K: TableKey, V: Serialize + DeserializeOwned> Index<I, K, V> {
         self.in_batches(&self.rows, remove, false).await
     }
 
-    /// The rows that have this key in the index, in this node's copy, in the order of their own keys.
+    /// Returns the rows that have this index key, from the local replica, sorted by primary key.
     ///
     /// # Errors
     /// `IndexNotBuilt`, and those of [`Table::get`].
@@ -182,7 +182,7 @@ impl<I: TableKey, K: TableKey, V: Serialize + DeserializeOwned> Index<I, K, V> {
         self.within(Span::beginning_with(bytes_of(key)))?.collect()
     }
 
-    /// The rows whose keys in the index are within a range, in that order.
+    /// Returns the rows whose index keys are within a range, sorted by index key.
     ///
     /// # Errors
     /// The same as [`Index::get`].
@@ -196,7 +196,7 @@ impl<I: TableKey, K: TableKey, V: Serialize + DeserializeOwned> Index<I, K, V> {
         self.within(Span::of_first_parts(&keys))
     }
 
-    /// The rows whose keys in the index start with this text, in the order of those keys.
+    /// Returns the rows whose index keys start with this text, sorted by index key.
     ///
     /// # Errors
     /// The same as [`Index::get`].

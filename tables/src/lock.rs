@@ -34,7 +34,8 @@ const FAR: Duration = Duration::from_secs(1_000_000_000);
 #[doc(alias("fencing token"))]
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Token {
-    /// When the group began, in microseconds since 1970. It rises when a group is reformed, or founded anew.
+    /// When the Raft group was formed, in microseconds since 1970. It increases when the group is reformed or created
+    /// anew.
     pub epoch: u64,
     /// The version of the lock's rows.
     pub version: u64,

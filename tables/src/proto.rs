@@ -135,24 +135,24 @@ pub enum Event {
     OtherGroup(NodeId),
 }
 
-/// Why a node takes no part in its group any more. Its file is as it was.
+/// Why a node has stopped participating in its Raft group. Its tables file is left unchanged.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum Halt {
-    /// Other nodes have seen its file further on.
+    /// This node's file is an old copy, such as a restored backup: other nodes have seen a later state of it.
     #[error(
         "the tables file is an old copy, and lacks votes or writes that this node has acknowledged: move the file away and restart the node, which will then rejoin"
     )]
     Backup,
-    /// The leader lacks an entry that is committed here.
+    /// The leader lacks a log entry that this node has committed.
     #[error(
         "the leader lacks a committed write: some voter's tables file was replaced by an older copy"
     )]
     Diverged,
-    /// The log has an operation that this build does not know.
+    /// The Raft log contains an operation from a newer release, which this node does not understand.
     #[error("the Raft log was written by a newer release: upgrade this node")]
     LaterBuild,
-    /// Another node is the same member.
+    /// Another node has the same identity in the Raft group, because both were started from copies of one file.
     #[error(
         "this node and another node were started from copies of the same tables file: restart one of them without its file"
     )]
@@ -166,34 +166,35 @@ pub enum Cause {
     /// These voters are not connected to this node, or do not run tables.
     #[error("these voters are not connected to this node, or do not run tables: {}", names(.0))]
     Missing(Vec<NodeId>),
-    /// This node lists other voters.
+    /// The given node has a different list of voters.
     #[error("{0} has a different list of voters: give all nodes the same list")]
     ListsDiffer(NodeId),
-    /// This node has the rows of another group.
+    /// The tables of the given node belong to a different Raft group.
     #[error(
         "the tables of {0} belong to a different Raft group: decide which node's data to keep, and restart the other node without its tables file"
     )]
     OtherGroup(NodeId),
-    /// Most voters have lost their memory or their file.
+    /// Most voters have lost their rows, whether those were in memory or in a file.
     #[error(
         "most voters have lost their rows: run `reform` on a node that still has them, to form a new Raft group"
     )]
     MajorityLost,
-    /// Others have a leader, which has not made this node a copy.
+    /// Other nodes have a leader, but it has not added this node as a replica.
     #[error(
         "the leader has not added this node as a replica: the leader is unreachable, or already has {COPIES_MAX} replicas"
     )]
     NoCopy,
-    /// The file of this node, or of a voter that a majority needs, has taken no save for 5 s.
+    /// This node, or a voter that is needed for a quorum, has been unable to save its file for 5 s.
     #[error("{0} cannot save its tables: see that node's log for the cause")]
     Stuck(NodeId),
-    /// A majority is connected, and has not answered in time.
+    /// A quorum is connected, but has not answered in time.
     #[error("the voters are connected, but have not answered in time")]
     Electing,
     /// This voter has restarted without its rows, and the leader has not given it its vote back yet.
     #[error("this voter has restarted without its rows, and is still catching up with the leader")]
     CatchingUp,
-    /// No node has a group, and [`TablesConfig::bootstrap`](crate::TablesConfig::bootstrap) forbids creating one.
+    /// No node belongs to a Raft group, and [`TablesConfig::bootstrap`](crate::TablesConfig::bootstrap) forbids
+    /// creating one.
     #[error(
         "no node has any rows, and `bootstrap(false)` forbids starting with empty tables: check that the nodes have their tables files"
     )]
@@ -204,24 +205,25 @@ fn names(nodes: &[NodeId]) -> String {
     nodes.iter().map(NodeId::as_str).collect::<Vec<_>>().join(", ")
 }
 
-/// Why a group was not reformed. Nothing has changed.
+/// Why `reform` did not form a new Raft group. Nothing has changed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum ReformError {
-    /// This node is in no group, has got nothing of it yet, or takes no part in it.
+    /// This node belongs to no Raft group, has not received any of its data yet, or has stopped participating in it.
     #[error(
         "this node has no rows from which to form a Raft group: run `reform` on a node that has them"
     )]
     NoRows,
-    /// A quorum is connected and has had less than 15 s to elect a leader, or a leader was heard within 5 s.
+    /// The Raft group is not lost: a quorum is connected and has had less than 15 s to elect a leader, or a leader was
+    /// heard from within the last 5 s.
     #[error(
         "`reform` was refused because the Raft group is not lost: a quorum is connected, or the group had a leader moments ago"
     )]
     NotLost,
-    /// That node has a longer log, or knows a leader.
+    /// The given node has a longer log, or knows of a leader.
     #[error("{0} has more recent data: run `reform` there instead")]
     Behind(NodeId),
-    /// That node was asked to reform the group at the same time, and goes first.
+    /// The given node was asked to reform the Raft group at the same time, and takes precedence.
     #[error("{0} is reforming the tables at the same time: check `voters` before you try again")]
     Preempted(NodeId),
 }

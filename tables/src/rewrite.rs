@@ -31,7 +31,8 @@ impl<K: TableKey, V: Serialize + DeserializeOwned> Table<K, V> {
     /// [`TableStats::rows_without_names`] is 0, the next release can change `V`.
     ///
     /// It works in small transactions, so other writes continue and are never overwritten. Watches see each converted
-    /// row as a change. A value that names would alter, such as `Some(None)`, or make too large is left as it is.
+    /// row as a change. A value is left unchanged if storing it with names would alter it, as with `Some(None)`, or
+    /// make it too large.
     ///
     /// ```
     /// # async fn f(orders: &starlings_tables::Table<u64, String>) -> Result<(), starlings_tables::TableError> {
@@ -60,11 +61,13 @@ impl<K: TableKey, V: Serialize + DeserializeOwned> Table<K, V> {
 }
 
 impl Tables {
-    /// As [`Table::rewrite`], for the saved states of the keyed actors of one kind. `T` is the type that they pass to
-    /// [`saved`](crate::SaveState::saved). Running actors keep the ownership of their states, and no actor is started.
+    /// Like [`Table::rewrite`], for the saved states of the keyed actors of one kind.
+    ///
+    /// `T` is the type that they pass to [`saved`](crate::SaveState::saved). Running actors keep the ownership of their
+    /// states, and no actor is started.
     ///
     /// # Errors
-    /// As [`Table::rewrite`].
+    /// The same as [`Table::rewrite`].
     pub async fn rewrite_keyed_states<T: Serialize + DeserializeOwned>(
         &self,
         kind: &str,
@@ -72,10 +75,10 @@ impl Tables {
         self.rewrite_states::<T>(bytes_of(kind)).await
     }
 
-    /// As [`Tables::rewrite_keyed_states`], for the saved state of the actor with this cluster name or strong name.
+    /// Like [`Tables::rewrite_keyed_states`], for the saved state of the actor with this cluster name or strong name.
     ///
     /// # Errors
-    /// As [`Table::rewrite`].
+    /// The same as [`Table::rewrite`].
     pub async fn rewrite_singleton_state<T: Serialize + DeserializeOwned>(
         &self,
         name: &str,

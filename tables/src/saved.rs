@@ -64,7 +64,7 @@ pub trait SaveState {
     /// Removes the state and its owner, in order with the saves. To save again, call [`SaveState::saved`] first.
     ///
     /// # Errors
-    /// As [`SaveState::save`].
+    /// The same as [`SaveState::save`].
     fn remove_saved(&self) -> BoxFuture<'static, Result<(), TableError>>;
 
     /// Bounds how stale the answers of this instance can be, even in a partition. Call it in `init`.

@@ -53,13 +53,13 @@ pub(crate) struct Untyped {
     checked: AtomicU64,
 }
 
-/// A table as it was at one moment. It keeps those rows in memory.
+/// An immutable view of a table at one moment. Its rows stay in memory for as long as the snapshot exists.
 pub struct TableSnapshot<K, V> {
     table: Table<K, V>,
     view: Arc<View>,
 }
 
-/// Rows of a snapshot, in the order of their keys, and from the other end too.
+/// A double-ended iterator over rows of a snapshot, in key order.
 #[must_use = "iterators do nothing until they are consumed"]
 pub struct TableRows<K, V> {
     table: Table<K, V>,
@@ -75,14 +75,14 @@ struct WrongPrefix(String);
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct TableStats {
-    /// Its rows. Count.
+    /// The number of rows.
     pub rows: usize,
-    /// Their keys and values, and 19 bytes for each.
+    /// The size of all keys and values in bytes, plus 19 bytes for each row.
     pub bytes: usize,
-    /// The version of its last change.
+    /// The version of the table's last change.
     pub version: u64,
-    /// The rows whose values are stored by position. Count. Change the type of the values only once this is 0: see
-    /// [`Table::rewrite`].
+    /// The number of rows whose values are stored by position, without field names. Change the value type only once
+    /// this is 0: see [`Table::rewrite`].
     pub rows_without_names: usize,
 }
 
@@ -303,7 +303,7 @@ impl<K: TableKey, V: Serialize + DeserializeOwned> TableSnapshot<K, V> {
     /// The value of a key.
     ///
     /// # Errors
-    /// `BadValue`: it is of another type.
+    /// `BadValue` if the stored value is of another type.
     pub fn get<Q: ToKey + ?Sized>(&self, key: &Q) -> Result<Option<V>, TableError>
     where
         K: Borrow<Q>,
@@ -317,12 +317,13 @@ impl<K: TableKey, V: Serialize + DeserializeOwned> TableSnapshot<K, V> {
         self.within(Span::of(&keys))
     }
 
-    /// Where keys are tuples: the rows whose keys begin with this part, or with these parts. Parts are compared whole;
-    /// [`TableSnapshot::starts_with`] finds texts by their start.
+    /// For tuple keys, returns the rows whose keys begin with the given element or elements.
     ///
-    /// The compiler does not check the type of `first`, so write `&7_u64` instead of `&7`, which is an `i32`. For an
-    /// argument of another type than the first parts, the only item is the error `WrongKey`. As an exception, an
-    /// argument other than an `i32` still finds the rows whose keys happen to begin with its bytes.
+    /// Elements are compared whole. To match the start of a string, use [`TableSnapshot::starts_with`].
+    ///
+    /// The compiler does not check the type of `first`, so write `&7_u64` instead of `&7`, which is an `i32`. If the
+    /// type differs from that of the leading elements, the iterator yields only the error `WrongKey`. As an exception,
+    /// an argument other than an `i32` still finds the rows whose keys happen to begin with its bytes.
     pub fn prefix(&self, first: &(impl ToKey + ?Sized)) -> TableRows<K, V> {
         let found = self.within(Span::beginning_with(bytes_of(first)));
         let Some(kind) = mismatched_prefix(&self.table.raw.keys, first) else { return found };
@@ -334,7 +335,7 @@ impl<K: TableKey, V: Serialize + DeserializeOwned> TableSnapshot<K, V> {
         TableRows { error: Some(WrongPrefix(kind)), ..nothing }
     }
 
-    /// The rows whose keys start with this text. Of a tuple, the first part is compared.
+    /// Returns the rows whose keys start with this text. For tuple keys, the first element is compared.
     pub fn starts_with(&self, start: &str) -> TableRows<K, V>
     where
         K: TextKey,

@@ -25,16 +25,24 @@ use crate::service::{Tables, Written};
 use crate::table::{Table, Untyped};
 use crate::write_window::WriteKind;
 
-/// Longest key. Bytes, encoded: a text takes two more than it has. Each branch of a table holds some keys.
+/// The maximum size of an encoded key, in bytes. Encoding adds two bytes to a string.
+///
+/// Keys are limited because every branch of a table's tree stores some of them.
 pub const KEY_BYTES_MAX: usize = 1 << 10;
 
-/// Largest value. Bytes, encoded. All other writes wait while one is copied and saved.
+/// The maximum size of an encoded value, in bytes.
+///
+/// Values are limited because all other writes wait while one is replicated and saved.
 pub const VALUE_BYTES_MAX: usize = 1 << 20;
 
-/// Most that a transaction writes, with the keys that it has read. Bytes, for the same reason.
+/// The maximum size of a transaction, in bytes: its writes, plus the keys that it has read.
+///
+/// Transactions are limited because all other writes wait while one is replicated and saved.
 pub const TRANSACTION_BYTES_MAX: usize = 4 << 20;
 
-/// Most rows that a transaction writes, those of indexes among them. Count. Each copy takes some 20 ms for them.
+/// The maximum number of rows that a transaction may write, including index rows.
+///
+/// Each replica takes about 20 ms to apply this many.
 pub const WRITES_MAX: usize = 10_000;
 
 /// How often a transaction runs before it is given up. Count. Between the later runs it waits, up to a second in all.
@@ -153,7 +161,7 @@ impl Tx<'_> {
     /// The value of a key.
     ///
     /// # Errors
-    /// `BadValue` or `WrongKey`: the table has other types.
+    /// `BadValue` or `WrongKey` if the table was written with other types.
     pub fn get<K, V, Q>(&mut self, table: &Table<K, V>, key: &Q) -> Result<Option<V>, TableError>
     where
         K: TableKey + Borrow<Q>,

@@ -16,12 +16,12 @@ use crate::service::Tables;
 pub struct Voters {
     /// The leader, if the node knows one.
     pub leader: Option<NodeId>,
-    /// The term: it rises with each election.
+    /// The Raft term, which increases with each election.
     pub term: u64,
-    /// The version of this node's copy.
+    /// The version of this node's replica.
     pub version: u64,
-    /// The members, and the listed nodes that have not joined, which neither vote nor are up. Before the node is in a
-    /// group: the nodes of its list, none of them up.
+    /// The members of the Raft group, and the listed nodes that have not joined it; the latter are shown as not voting
+    /// and not up. Until this node joins a group, these are the nodes on its list of voters, all shown as not up.
     pub members: Vec<Member>,
 }
 
@@ -29,11 +29,12 @@ pub struct Voters {
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Member {
-    /// Its node; `None` for one that is neither connected nor on the list.
+    /// The member's node, or `None` if that node is neither connected nor on the list of voters.
     pub node: Option<NodeId>,
     /// Whether it votes.
     pub votes: bool,
-    /// Whether it is connected, and has not waited for its file for 5 s. A node that has lost its rows is another member.
+    /// Whether the member is connected, and has not been stuck saving its file for 5 s. A node that has lost its rows
+    /// counts as a new member.
     pub is_up: bool,
     /// Whether this node's list of voters names it.
     pub is_listed: bool,

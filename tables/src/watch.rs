@@ -26,7 +26,7 @@ const WATCHES_MAX: usize = 10_000;
 /// messages of other nodes in a mailbox.
 const BEHIND_BYTES_MAX: usize = 64 << 20;
 
-/// Names a watch on its node.
+/// Identifies a watch of a table on its node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct TableWatch {
     /// The serial of its actor.
@@ -34,9 +34,10 @@ pub struct TableWatch {
     number: u64,
 }
 
-/// A row of a watched range was put or removed: an event.
+/// The event that a subscriber receives when a row in a watched range is put or removed.
 ///
-/// Changes that a copy applies together come in the order of their keys, and of several to one row only the last.
+/// Changes that the replica applies together arrive in key order. If several of them affect one row, only the last is
+/// delivered.
 pub struct TableChanged<K, V> {
     table: Table<K, V>,
     watch: TableWatch,
@@ -48,8 +49,10 @@ pub struct TableChanged<K, V> {
     behind: Arc<AtomicUsize>,
 }
 
-/// A watch has ended: an event. Its actor did not keep up, the table has got another kind of key, or the node has halted
-/// or follows a reformed group. Watch again, and begin with the new snapshot.
+/// The event that tells a subscriber that its watch has ended. Watch again, and continue from the new snapshot.
+///
+/// This happens if the subscriber falls behind, if the table's key type changes, or if the node halts or joins a
+/// reformed Raft group.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct TableLagged {
@@ -226,7 +229,7 @@ impl<K: TableKey, V: Serialize + DeserializeOwned> TableChanged<K, V> {
         self.watch
     }
 
-    /// Rises with each change of this row.
+    /// Returns the row's version, which increases with each change to the row.
     #[must_use]
     pub const fn version(&self) -> u64 {
         self.version
@@ -235,7 +238,7 @@ impl<K: TableKey, V: Serialize + DeserializeOwned> TableChanged<K, V> {
     /// The key of the row.
     ///
     /// # Errors
-    /// `WrongKey`: the table was written with another kind.
+    /// `WrongKey` if the table was written with another key type.
     pub fn key(&self) -> Result<K, TableError> {
         self.table.key_of(self.row.key())
     }
@@ -243,7 +246,7 @@ impl<K: TableKey, V: Serialize + DeserializeOwned> TableChanged<K, V> {
     /// The new value; `None` if the row is removed.
     ///
     /// # Errors
-    /// `BadValue`: it is of another type.
+    /// `BadValue` if the value is of another type.
     pub fn value(&self) -> Result<Option<V>, TableError> {
         (!self.is_removed).then(|| self.table.value_of(&self.row)).transpose()
     }
@@ -255,7 +258,7 @@ impl<K, V> Drop for TableChanged<K, V> {
     }
 }
 
-/// Without the program's bytes, since events are logged.
+/// Omits the key and the value, because events are logged.
 impl<K, V> fmt::Debug for TableChanged<K, V> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_tuple("TableChanged").field(&self.table).field(&self.version).finish()

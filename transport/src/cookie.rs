@@ -13,13 +13,13 @@ use crate::wire::{CHANNEL_SINCE, Challenge, ChannelBinding, Hello, PROOF_BYTES};
 
 /// The secret that the nodes of a cluster share. It never crosses the wire.
 ///
-/// `Debug` does not show it. Any bytes will do. An attacker who listens can test guesses against the proofs
-/// offline, so the cookie should be random and at least 16 bytes long.
+/// `Debug` does not show the secret. Any bytes are accepted, but an eavesdropper can test guesses offline against a
+/// recorded handshake, so the cookie should be random and at least 16 bytes long.
 ///
-/// It is the same text however it was saved. Line ends and other white space around it do not count, nor does
-/// a byte order mark, nor whether the text is UTF-8 or, with such a mark, UTF-16.
+/// A text cookie is normalized, so it does not matter how it was saved. Surrounding white space, including line
+/// endings, is ignored, and so is a byte order mark. UTF-16 with a byte order mark equals the same text in UTF-8.
 ///
-/// While a cluster changes its cookie, its nodes accept several: see [`Cookie::or`].
+/// To rotate a cluster's cookie, let its nodes accept several during the change: see [`Cookie::or`].
 #[derive(Clone, PartialEq, Eq)]
 pub struct Cookie {
     first: Arc<Secret>,
@@ -61,7 +61,7 @@ pub struct Said<'a> {
 }
 
 impl Cookie {
-    /// A cookie of these bytes, or of the text that they hold: see [`Cookie`].
+    /// Creates a cookie from these bytes. Text is normalized, as [`Cookie`] describes.
     pub fn new(secret: impl Into<Vec<u8>>) -> Self {
         let mut secret = secret.into();
         let mut text = text::decode(&secret);
@@ -74,7 +74,7 @@ impl Cookie {
         Self { first, others: Vec::new() }
     }
 
-    /// Accepts the proofs of another cookie too. What this end proves by itself, it proves with the first.
+    /// Also accepts peers that authenticate with `other`. This node still authenticates itself with the first cookie.
     #[must_use]
     pub fn or(mut self, other: Self) -> Self {
         self.others.push(other.first);
@@ -82,7 +82,8 @@ impl Cookie {
         self
     }
 
-    /// Whether a cookie is empty. An empty cookie proves nothing, and is refused at start.
+    /// Whether any of the accepted cookies is empty. An empty cookie proves nothing, so a node refuses to start with
+    /// one.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.secrets().any(|secret| secret.0.is_empty())
@@ -126,7 +127,8 @@ impl Cookie {
         Some(Self { first, others: Vec::new() })
     }
 
-    /// Tells clusters on one machine apart. Whoever reads it can test guesses of the cookie, as with proofs.
+    /// Returns an identifier derived from the cookie, which distinguishes clusters on one machine. Anyone who reads it
+    /// can test guesses of the cookie offline, as with a recorded handshake.
     #[must_use]
     pub fn cluster(&self) -> [u8; 16] {
         let code = self.first.derive(b"starlings cluster").map(|mac| mac.finalize().into_bytes());

@@ -38,52 +38,53 @@ const BURST: usize = 64;
 /// The pause after the system could not receive a datagram.
 const RECEIVE_PAUSE: Duration = Duration::from_millis(50);
 
-/// How a node takes part in gossip membership.
+/// Configures gossip membership for a node.
 #[derive(Debug, Clone)]
 #[non_exhaustive]
 pub struct MembershipConfig {
-    /// The addresses of possible members, `host:port`: those of [`crate::TransportConfig::listen`] of other
-    /// nodes. One that is up is enough. Up to [`crate::proto::membership::SEEDS_MAX`] are kept. Empty: other
-    /// nodes find this one.
+    /// The seed nodes, as the `host:port` at which each listens ([`crate::TransportConfig::listen`]).
+    ///
+    /// One reachable seed is enough, and up to [`crate::proto::membership::SEEDS_MAX`] are kept. If the list is empty,
+    /// this node waits for other nodes to find it.
     pub seeds: Vec<String>,
-    /// The address at which others reach this node, if it is not the one that the node listens on: its name
-    /// behind a wildcard address, for instance. `None`: the one that it listens on.
+    /// The address at which other nodes reach this node, such as its host name if it listens on a wildcard address.
+    /// With `None`, the listening address is used.
     pub advertise: Option<String>,
     /// The intervals and timeouts.
     pub timings: Config,
 }
 
 impl MembershipConfig {
-    /// Finds the cluster through these seeds, with default timings.
+    /// Creates a configuration that finds the cluster through these seeds, with default timings.
     pub fn new(seeds: impl IntoIterator<Item = impl Into<String>>) -> Self {
         let seeds = seeds.into_iter().map(Into::into).collect();
         Self { seeds, advertise: None, timings: Config::default() }
     }
 }
 
-/// Why the membership of a node did not start. Nothing is bound then.
+/// Why gossip membership failed to start. No port is left bound.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum MembershipError {
     /// The node does not listen, so no member could answer it.
     #[error("gossip needs a listening address: call `listen` on the node builder")]
     NotListening,
-    /// The pipe of the node has no UDP port for gossip, which works over TCP and TLS.
+    /// The node's transport leaves no UDP port for gossip. Gossip works only with TCP and TLS.
     #[error(
         "gossip works only over TCP and TLS, but this node listens at {0:?}: remove `gossip`, or choose another transport with `pipe`"
     )]
     NoDatagrams(String),
-    /// The node listens on all addresses of its host, and advertises none.
+    /// The node listens on a wildcard address, and has no address to advertise.
     #[error(
         "gossip needs an address to advertise when the node listens on {0:?}: call `advertise` on the node builder"
     )]
     NoAddress(String),
-    /// An interval is zero, so the node would do nothing else; or suspicions take no time.
+    /// An interval is below 1 ms, which would keep the node permanently busy, or a suspicion factor is zero.
     #[error(
         "invalid gossip timings: intervals must be at least 1 ms, and suspicion factors at least 1"
     )]
     BadTimings,
-    /// A text that is not an address.
+    /// The given text is not a valid address.
     #[error(
         "{0:?} is not a valid gossip address: it must have the form host:port, and at most 255 bytes"
     )]
@@ -93,7 +94,7 @@ pub enum MembershipError {
     Bind {
         /// The address.
         address: String,
-        /// The error of the system.
+        /// The operating system's error.
         why: io::Error,
     },
 }

@@ -9,24 +9,25 @@
 
 use crate::frame::{self, FRAME_BYTES_MAX, HEADER_BYTES};
 
-/// Chooses which outgoing data is compressed: the size from which on, for each kind of lane. Compression is
-/// of no use where messages are compressed or encrypted already, or where the network is faster than lz4,
-/// some 1.5 GB/s for each core. Data that does not get smaller is sent as it is. The control lane is never
+/// Sets the size thresholds at which outgoing data is compressed, for each type of lane (a stream within a session).
+///
+/// Compression does not help if messages are already compressed or encrypted, or if the network is faster than lz4,
+/// which handles about 1.5 GB/s per core. Data that does not shrink is sent uncompressed. The control lane is never
 /// compressed.
 ///
 /// Needs the feature `lz4`.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Compress {
-    /// On the user lanes, which carry messages up to 64 KiB: the smallest body of a frame that is compressed.
-    /// Messages that are written together share a frame. Bytes. `None`: nothing is compressed.
+    /// The minimum size in bytes at which a frame's body is compressed on the user lanes, which carry messages of up to
+    /// 64 KiB. Messages that are written together share a frame. `None` disables compression on these lanes.
     pub messages: Option<usize>,
-    /// On the bulk lane, which carries longer messages in parts of up to 64 KiB: the smallest part that is
-    /// compressed. Bytes. `None`: nothing is compressed.
+    /// The minimum size in bytes at which a part is compressed on the bulk lane, which carries larger messages in parts
+    /// of up to 64 KiB. `None` disables compression on this lane.
     pub bulk: Option<usize>,
 }
 
 impl Compress {
-    /// Compresses from this many bytes on, on user lanes and the bulk lane.
+    /// Compresses data of at least this many bytes, on both the user lanes and the bulk lane.
     #[must_use]
     pub const fn above(bytes: usize) -> Self {
         Self { messages: Some(bytes), bulk: Some(bytes) }

@@ -60,12 +60,12 @@ pub use unix::UnixPipe;
 #[cfg(feature = "websocket")]
 pub use websocket::{MESSAGE_BYTES_MAX, MESSAGE_BYTES_READ_MAX, WebSocketPipe};
 
-/// A way to other nodes. An `Arc` of a pipe is a pipe too.
+/// A transport that connects nodes, such as TCP or TLS. An `Arc` of a pipe also implements this trait.
 pub trait Pipe: Send + Sync + fmt::Debug + 'static {
-    /// Checks whether an address can be dialled, without a dial.
+    /// Checks that an address is valid for this transport, without connecting to it.
     ///
     /// # Errors
-    /// What is wrong with the address.
+    /// A description of what is wrong with the address.
     fn check(&self, address: &str) -> Result<(), String>;
 
     /// Opens a connection. The caller limits how long that may take.
@@ -73,19 +73,20 @@ pub trait Pipe: Send + Sync + fmt::Debug + 'static {
         self.dial_beside(address, None)
     }
 
-    /// Opens a connection beside another one, whose `remote_address` is `remote`: if the address leads to
-    /// several places, that one is tried first.
+    /// Opens an additional connection to a peer. `remote` is the `remote_address` of an existing connection: if
+    /// `address` resolves to several endpoints, that endpoint is tried first.
     fn dial_beside(
         &self,
         address: &str,
         remote: Option<&str>,
     ) -> BoxFuture<'static, Result<Connection, DialError>>;
 
-    /// Opens a connection to another place of the address. At the places in `others`, which are values of
-    /// `remote_address`, other nodes than the wanted one answered.
+    /// Opens a connection to an endpoint of `address` that is not in `others`.
+    ///
+    /// `others` lists the `remote_address` of each endpoint at which the wrong node answered.
     ///
     /// # Errors
-    /// Those of [`Pipe::dial`], also if the address has no further place.
+    /// The same as [`Pipe::dial`]. Also fails if the address has no other endpoint.
     fn dial_elsewhere(
         &self,
         address: &str,
@@ -96,7 +97,7 @@ pub trait Pipe: Send + Sync + fmt::Debug + 'static {
         Box::pin(std::future::ready(Err(DialError::BadAddress(why))))
     }
 
-    /// Listens. Other nodes can then dial [`PipeListener::local_address`].
+    /// Starts listening at an address. Other nodes can then dial [`PipeListener::local_address`].
     fn listen(&self, address: &str) -> BoxFuture<'static, io::Result<Box<dyn PipeListener>>>;
 }
 
@@ -126,13 +127,15 @@ impl<P: Pipe + ?Sized> Pipe for Arc<P> {
     }
 }
 
-/// Accepts connections at one address. Dropping it frees the address; connections live on.
+/// Accepts connections at one address. Dropping it frees the address, but leaves accepted connections open.
 pub trait PipeListener: Send + Sync + fmt::Debug + 'static {
-    /// The next connection. If the pipe has a handshake of its own, it is complete. A handshake that stalls
-    /// holds up no other connection; one that fails is logged, and is no error of this method.
+    /// Waits for the next connection, and completes the transport's own handshake if it has one.
+    ///
+    /// A stalled handshake does not delay other connections. A failed handshake is logged, and not returned as an
+    /// error.
     ///
     /// # Errors
-    /// The error of the system; the next call may succeed.
+    /// The operating system's error. The next call may succeed.
     ///
     /// # Cancel safety
     /// No connection is lost when the future is dropped.
@@ -141,8 +144,8 @@ pub trait PipeListener: Send + Sync + fmt::Debug + 'static {
     /// The address that other nodes dial.
     fn local_address(&self) -> String;
 
-    /// The address that this node gives to other nodes: the same, unless they could not check a certificate
-    /// by it.
+    /// The address that this node advertises to other nodes. It is `local_address`, unless they could not verify a
+    /// certificate against that address.
     fn told_address(&self) -> String {
         self.local_address()
     }
@@ -153,7 +156,7 @@ pub trait PipeListener: Send + Sync + fmt::Debug + 'static {
         Refusals::default()
     }
 
-    /// Whether gossip may use the UDP port of the same number.
+    /// Whether gossip may use the UDP port with the same number as this listener's port.
     fn leaves_datagrams(&self) -> bool {
         true
     }
@@ -174,15 +177,15 @@ pub struct Connection {
     pub write: Box<dyn WriteHalf>,
     /// The address of the other end, for logs.
     pub remote_address: String,
-    /// The nodes that the other end may be, if the pipe knows: see [`Connection::allows`].
+    /// Which nodes the other end may claim to be, if the transport knows: see [`Connection::allows`].
     pub identity: Option<PeerIdentity>,
-    /// A value that only the two ends of an encrypted channel know, if the channel goes all the way. With it,
-    /// the session notices an attacker in between.
+    /// The channel binding: a value known only to the two ends of an end-to-end encrypted channel. The session uses it
+    /// to detect a man-in-the-middle attack.
     pub channel: Option<ChannelBinding>,
 }
 
 impl Connection {
-    /// A connection of two halves, without an identity or a channel.
+    /// Creates a connection from its two halves, without a peer identity or a channel binding.
     pub fn new(
         read: impl AsyncRead + Send + Unpin + 'static,
         write: impl AsyncWrite + Send + Unpin + 'static,
@@ -192,8 +195,10 @@ impl Connection {
         Self { read, write, remote_address, identity: None, channel: None }
     }
 
-    /// Whether the other end may be this node, as far as the pipe knows. If the pipe knows nothing of the
-    /// other end, it may be any node. The session still makes it prove that it knows the cookie.
+    /// Whether the transport allows the other end to identify itself as `node`.
+    ///
+    /// Without a peer identity, any node is allowed. In either case, the other end must still prove that it knows the
+    /// cookie.
     #[must_use]
     pub fn allows(&self, node: &NodeId) -> bool {
         self.mismatch(node).is_none()
@@ -215,13 +220,13 @@ impl Connection {
 
 /// The reading half of a connection.
 pub trait ReadHalf: AsyncRead + Send + Unpin + Any {
-    /// The half as `Any`.
+    /// Converts this half to `Any`, for downcasting.
     fn into_any(self: Box<Self>) -> Box<dyn Any>;
 }
 
 /// The writing half of a connection.
 pub trait WriteHalf: AsyncWrite + Send + Unpin + Any {
-    /// The half as `Any`.
+    /// Converts this half to `Any`, for downcasting.
     fn into_any(self: Box<Self>) -> Box<dyn Any>;
 }
 
@@ -249,7 +254,7 @@ impl fmt::Debug for Connection {
 /// Why a connection could not be opened.
 #[derive(Debug, thiserror::Error)]
 pub enum DialError {
-    /// The text is not an address, or its host is not known.
+    /// The address is malformed, or its host cannot be resolved.
     #[error("cannot use the address: {}", Plain(.0))]
     BadAddress(String),
     /// Nothing answers at the address.

@@ -39,24 +39,24 @@ mod config;
 pub use config::{AllowPeers, AutoConnect, Spawner, TransportConfig};
 use config::{CLOSE_IDLE_MIN, CONNECT_TIMEOUT_MAX, USER_LANES_MAX, pulse};
 
-/// Why a transport did not start. It does not listen, and nothing runs.
+/// Why the transport failed to start. Nothing is left listening or running.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum StartError {
     /// The cookie is empty.
     #[error("the cookie is empty: give all nodes the same secret, of at least 16 random bytes")]
     EmptyCookie,
-    /// The highest version to speak is not one that this code speaks.
+    /// The configured maximum protocol version is not supported by this build.
     #[error(
         "protocol version {0} is not supported: `protocol_max` must be {VERSION_MIN} to {VERSION_MAX}"
     )]
     BadVersion(u16),
-    /// The heartbeat, or the silent period that follows from it, is zero or too long.
+    /// The heartbeat interval, or the resulting time for which a peer may stay silent, is zero or too long.
     #[error(
         "invalid `heartbeat`: the interval must be between 1 ms and 49 days, and so must the interval multiplied by the number of heartbeats that may be missed"
     )]
     BadHeartbeat,
-    /// The system does not start threads.
+    /// The operating system could not start the network threads.
     #[error("cannot start the network threads: {0}")]
     Threads(io::Error),
     /// The address cannot be listened on.
@@ -64,7 +64,7 @@ pub enum StartError {
     Listen {
         /// The address.
         address: String,
-        /// The error of the system.
+        /// The operating system's error.
         why: io::Error,
     },
     /// The node cannot take part in gossip membership.

@@ -28,27 +28,27 @@ use crate::proto::table::Table;
 /// wait for the actor of a watch.
 const WAITING_MAX: usize = 1 << 16;
 
-/// What happens to the keys that a stream follows.
+/// An item of a `Changes` stream, which reports on the keys that it watches.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum CacheChange {
-    /// All of them, with their values: the first item, and again if the reader was too slow.
+    /// All watched keys with their values. This is the first item, and is sent again if the reader falls behind.
     Snapshot(Snapshot),
-    /// A key has another value.
+    /// A key was set to a new value.
     Set {
         /// The key.
         key: Arc<[u8]>,
-        /// Its value.
+        /// The new value.
         value: Arc<[u8]>,
     },
-    /// A key has no value any more.
+    /// A key no longer has a value.
     Removed {
         /// The key.
         key: Arc<[u8]>,
     },
 }
 
-/// A stream of changes. Made by [`Cache::changes`]; ends when the cache is closed on this node.
+/// A stream of changes to a cache, returned by [`Cache::changes`]. It ends when the cache is closed on this node.
 pub struct Changes {
     /// The first item, until it is read.
     first: Option<Snapshot>,
@@ -116,7 +116,7 @@ impl Streams {
 }
 
 impl Changes {
-    /// The next change; `None` when the cache has been closed, or the node has shut down.
+    /// Waits for the next change. Returns `None` once the cache is closed or the node has shut down.
     ///
     /// # Cancel safety
     /// Nothing is lost when the future is dropped.

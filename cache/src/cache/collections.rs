@@ -39,7 +39,7 @@ pub struct CacheSet<T> {
     element: PhantomData<fn(T) -> T>,
 }
 
-/// A map of fields under one name. Made by [`Cache::map`]. Cheap to clone.
+/// A replicated map, stored in a cache under one name. [`Cache::map`] returns this handle, which is cheap to clone.
 pub struct CacheMap<V> {
     cache: Cache,
     prefix: Vec<u8>,
@@ -106,7 +106,7 @@ impl<T: Serialize + DeserializeOwned> CacheSet<T> {
         Ok(is_new??)
     }
 
-    /// Removes an element; `false` if it was not there.
+    /// Removes an element. Returns `false` if it was not present.
     ///
     /// # Errors
     /// `BadValue` if it does not serialize, and `NotOpen`.
@@ -114,7 +114,7 @@ impl<T: Serialize + DeserializeOwned> CacheSet<T> {
         self.cache.try_remove_bytes(&self.key(element)?.0)
     }
 
-    /// Whether an element is there.
+    /// Whether the set contains an element.
     ///
     /// # Errors
     /// `BadValue` if it does not serialize, or if its bytes were inserted as another type or variant.
@@ -127,15 +127,15 @@ impl<T: Serialize + DeserializeOwned> CacheSet<T> {
         Ok(true)
     }
 
-    /// The elements, in the order of their bytes.
+    /// Returns the elements, sorted by their encoded bytes.
     ///
     /// # Errors
-    /// `BadValue` if one is not a `T`.
+    /// `BadValue` if an element is not a `T`.
     pub fn elements(&self) -> Result<Vec<T>, CacheError> {
         self.cache.prefix(&self.prefix).iter().map(|entry| self.element(entry)).collect()
     }
 
-    /// Removes the elements that are seen.
+    /// Removes every element that this node has seen.
     ///
     /// # Errors
     /// The same as [`Cache::try_clear`].
@@ -143,7 +143,7 @@ impl<T: Serialize + DeserializeOwned> CacheSet<T> {
         self.cache.remove_all(&self.prefix)
     }
 
-    /// Removes the elements that are seen; does nothing if the cache is closed.
+    /// Removes every element that this node has seen. Does nothing if the cache is closed.
     #[deprecated = "use `try_clear`, which reports a closed cache"]
     pub fn clear(&self) {
         let _ = self.try_clear();
@@ -164,7 +164,7 @@ impl<V: Serialize + DeserializeOwned> CacheMap<V> {
         self.cache.write(&self.key(field), &value, form, None)
     }
 
-    /// Sets a field, which lives for `ttl`.
+    /// Sets a field that expires after `ttl`.
     ///
     /// # Errors
     /// The same as [`Cache::put`].
@@ -181,12 +181,12 @@ impl<V: Serialize + DeserializeOwned> CacheMap<V> {
         self.cache.entry(&self.key(field)).map(|entry| entry.read()).transpose()
     }
 
-    /// Removes a field; `false` if it had no value, and if the cache is closed.
+    /// Removes a field. Returns `false` if it had no value, or if the cache is closed.
     pub fn remove(&self, field: &str) -> bool {
         self.cache.remove_bytes(&self.key(field))
     }
 
-    /// As [`CacheMap::remove`], but a closed cache is an error.
+    /// Like [`CacheMap::remove`], but fails if the cache is closed.
     ///
     /// # Errors
     /// The same as [`Cache::try_remove`].
@@ -194,10 +194,10 @@ impl<V: Serialize + DeserializeOwned> CacheMap<V> {
         self.cache.try_remove_bytes(&self.key(field))
     }
 
-    /// The fields that are text, with their values, in order.
+    /// Returns the fields with their values, sorted by name. Fields whose names are not UTF-8 are omitted.
     ///
     /// # Errors
-    /// `BadValue` if one is not a `V`.
+    /// `BadValue` if a value is not a `V`.
     pub fn fields(&self) -> Result<Vec<(String, V)>, CacheError> {
         let entries = self.cache.prefix(&self.prefix);
         let field = |entry: &CacheEntry| {
@@ -208,7 +208,7 @@ impl<V: Serialize + DeserializeOwned> CacheMap<V> {
         entries.iter().filter_map(field).collect()
     }
 
-    /// Removes the fields that are seen.
+    /// Removes every field that this node has seen.
     ///
     /// # Errors
     /// The same as [`Cache::try_clear`].
@@ -216,7 +216,7 @@ impl<V: Serialize + DeserializeOwned> CacheMap<V> {
         self.cache.remove_all(&self.prefix)
     }
 
-    /// Removes the fields that are seen; does nothing if the cache is closed.
+    /// Removes every field that this node has seen. Does nothing if the cache is closed.
     #[deprecated = "use `try_clear`, which reports a closed cache"]
     pub fn clear(&self) {
         let _ = self.try_clear();

@@ -9,16 +9,16 @@ use tokio::time::{Instant, timeout};
 use super::{Cache, CacheError};
 use crate::proto::state::State;
 
-/// How many nodes have to have a write. This node counts.
+/// How many nodes must have received a write for `Cache::confirm` to succeed, including this node.
 ///
-/// The nodes of a cache are those that are connected, and those that were lost within 24 hours and were not started again.
-/// One that was shut down or has closed the cache is none of them. A node that was started again counts those that it has met
-/// since: until then, only [`Confirm::Nodes`] waits for others.
+/// The nodes of a cache are its connected replicas, and those that were lost within the last 24 hours and have not
+/// restarted. A node that was shut down or has closed the cache does not count. After a restart, a node counts only the
+/// nodes that it has met since; until it has met them, only [`Confirm::Nodes`] waits for other nodes.
 ///
-/// One with a bound counts when it has a write, and may drop it later.
+/// A replica with a size limit counts once it has received the write, although it may evict the entry later.
 ///
-/// A confirmed write is on these nodes, and is not decided by them: a later write wins everywhere, also one of a node that
-/// was cut off meanwhile and was not confirmed.
+/// Confirmation is not consensus. A later write still wins on every node, even an unconfirmed write from a node that
+/// was partitioned away in the meantime.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Confirm {

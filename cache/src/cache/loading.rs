@@ -29,13 +29,13 @@ pub(super) struct Loads(Mutex<BTreeMap<String, (Load, watch::Receiver<Outcome>)>
 /// What came of a load, once it is over.
 type Outcome = Option<Result<CacheEntry, Arc<dyn Any + Send + Sync>>>;
 
-/// Why a value was not read and not loaded.
+/// The error of `Cache::get_or_load`: the value could be neither read nor loaded.
 #[derive(Debug, Clone)]
 #[non_exhaustive]
 pub enum LoadError<E> {
-    /// The load failed. All who waited for it get the same error; the next caller loads again.
+    /// The `load` function failed. All callers that waited for it get the same error, and the next caller loads again.
     Load(Arc<E>),
-    /// The cache did not take the value, or has one of another type.
+    /// The cache rejected the loaded value, or holds a value of another type.
     Cache(CacheError),
 }
 
@@ -124,7 +124,7 @@ impl Cache {
     /// Any [`LoadError`].
     ///
     /// # Cancel safety
-    /// When the future is dropped, nothing is put, and another caller loads.
+    /// If the future is dropped, nothing is cached, and another caller loads.
     pub async fn get_or_load<T, E>(
         &self,
         key: &str,
@@ -157,7 +157,7 @@ impl Cache {
         self.read_or_load(key, Some(ttl), load).await
     }
 
-    /// The value of a key; if there is none, `load` gives it, and it is put for a time or for ever.
+    /// Returns the value of a key. On a miss, calls `load` and caches its result, with or without a time to live.
     ///
     /// # Errors
     /// Any [`LoadError`].

@@ -12,7 +12,7 @@ use super::open::{Options, named, open};
 use super::{Cache, CacheError};
 use crate::proto::Limit;
 
-/// A cache that is being opened, with options: await it. Made by [`OpenCaches::open_cache`].
+/// A request to open a cache, returned by [`OpenCaches::open_cache`]. Set its options, then await it.
 #[must_use = "the cache is not opened until this is awaited"]
 pub struct CacheOpening {
     node: Node,
@@ -81,24 +81,25 @@ impl fmt::Debug for CacheOpening {
     }
 }
 
-/// The caches of a node.
+/// Adds methods to `Node` that open and look up caches.
 pub trait OpenCaches {
-    /// Opens a cache: this node gets a replica, which fills from those there are.
+    /// Opens a cache: creates a replica on this node, which then copies the entries of the existing replicas.
     ///
-    /// Opening it again gives the same one. Returns when local reads and writes work, and connected nodes know of it, or
-    /// have been silent for 1 s; [`Cache::ready`] waits for the entries of other replicas.
+    /// Opening the same name again returns the same cache. The future completes when local reads and writes work, and
+    /// each connected node knows of the new replica or has been silent for 1 s. To wait for the entries of other
+    /// replicas, use [`Cache::ready`].
     ///
-    /// The future has methods that set options, such as a bound.
+    /// The future has methods that set options, such as a size limit.
     ///
     /// # Cancel safety
-    /// Once polled, the opening continues even if the caller is gone. [`OpenCaches::cache`] finds the cache only when it is
-    /// complete.
+    /// Once polled, the opening continues even if the future is dropped. [`OpenCaches::cache`] finds the cache only
+    /// after the opening has completed.
     ///
     /// # Errors
     /// `BadName` and `NotStarted`; `Storage` if its file cannot be used.
     fn open_cache(&self, name: &str) -> CacheOpening;
 
-    /// A cache that is open here.
+    /// Returns a cache that is already open on this node.
     ///
     /// # Errors
     /// `NotOpen`.

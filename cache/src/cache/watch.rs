@@ -12,39 +12,40 @@ use crate::proto::state::{Keys, State};
 use crate::proto::table::Table;
 use crate::proto::watches::Changes;
 
-/// Watches of one cache on one node. Count; a further one is refused.
+/// The maximum number of watches of one cache on one node. Further watches fail with `TooManyWatches`.
 pub const WATCHES_MAX: usize = starlings_replication::proto::subscriptions::SUBSCRIPTIONS_MAX;
 
-/// Names one watch of a cache on its node; never used twice.
+/// Identifies a watch of a cache on its node. Ids are never reused.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct WatchId(pub(super) u64);
 
-/// Keys and values at one moment, in the order of keys.
+/// Keys and their values at one moment, sorted by key.
 pub type Snapshot = Vec<(Arc<[u8]>, Arc<[u8]>)>;
 
-/// A key has another value, or none: what a watch gets as an event.
+/// The event that a subscriber receives when a watched key is set or loses its value.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct CacheChanged {
-    /// Which watch.
+    /// The watch that produced this event.
     pub watch: WatchId,
     /// The name of the cache.
     pub cache: String,
     /// The key.
     pub key: Arc<[u8]>,
-    /// Its value, or none.
+    /// The new value, or `None` if the key no longer has one.
     pub value: Option<Arc<[u8]>>,
 }
 
-/// A subscriber did not keep up: events of its watch are missing. This is what holds instead, and later events
-/// continue it.
+/// The event that a subscriber receives when it has fallen behind and missed changes.
+///
+/// It carries the current entries, which replace the subscriber's view. Later events apply on top of them.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct CacheLagged {
-    /// Which watch.
+    /// The watch that missed changes.
     pub watch: WatchId,
     /// The name of the cache.
     pub cache: String,
-    /// The keys that it follows, and their values.
+    /// The watched keys and their current values.
     pub entries: Snapshot,
 }
 

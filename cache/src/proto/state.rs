@@ -68,13 +68,15 @@ pub use saving::{Saved, Unsaved};
 use serving::Servings;
 pub use watching::{Keys, key_behind};
 
-/// Longest key. Bytes; a put of a longer one is refused. 4 KiB.
+/// The maximum length of a cache key, in bytes (4 KiB). Writes with a longer key are rejected.
 pub const KEY_BYTES_MAX: usize = 4096;
 
-/// Longest value. Bytes; a put of a longer one is refused. 8 MiB: far below the largest message.
+/// The maximum size of a cache value, in bytes. Writes of larger values are rejected. The limit, 8 MiB, is far below
+/// the maximum size of a message.
 pub const VALUE_BYTES_MAX: usize = 8 << 20;
 
-/// Most keys of a cache; a put of a further one is refused. 16 Mi: a bound against faults, not a quota.
+/// The maximum number of keys in a cache (about 16 million). Writes that would add more are rejected. This is a
+/// safeguard against bugs, not a quota.
 pub const KEYS_MAX: usize = 1 << 24;
 
 /// Operations that are kept for replicas that lack them. Count; more if there are more entries. A replica that lacks
@@ -97,7 +99,7 @@ pub struct Now {
     pub wall_ms: u64,
 }
 
-/// Why a put did nothing.
+/// Why a cache rejected a write. Nothing was changed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum PutError {
@@ -107,12 +109,12 @@ pub enum PutError {
     /// The value is longer than [`VALUE_BYTES_MAX`].
     #[error("the value has {0} bytes, but the limit is {VALUE_BYTES_MAX}")]
     ValueTooLong(usize),
-    /// There are [`KEYS_MAX`] keys.
+    /// The cache already has [`KEYS_MAX`] keys.
     #[error(
         "the cache has reached its limit of {KEYS_MAX} keys: remove some, or set `max_entries`"
     )]
     Full,
-    /// What this node has counted would leave the range of `i64`.
+    /// This node's share of the counter would overflow an `i64`.
     #[error("the total that this node has added to the counter would overflow an `i64`")]
     CountTooLarge,
 }

@@ -28,11 +28,11 @@ pub const NAMES_PURPOSE: &str = "starlings names 1 ";
 /// A node that a port mapper lists.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NamedNode {
-    /// Tells nodes with other cookies apart.
+    /// An identifier derived from the node's cookie, which distinguishes clusters.
     pub cluster: [u8; 16],
-    /// Its name.
+    /// The node's name.
     pub node: String,
-    /// Where it listens.
+    /// The address at which the node listens.
     pub address: String,
 }
 

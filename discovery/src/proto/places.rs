@@ -31,17 +31,17 @@ const RETRY_MAX: Duration = Duration::from_secs(30);
 /// How long a node is let alone that has left in order.
 const LEFT_WAIT: Duration = Duration::from_secs(30);
 
-/// Where a node may be.
+/// An address at which a discovery strategy expects a node.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Place {
-    /// Its address.
+    /// The address to dial.
     pub address: String,
-    /// Its name, if the strategy knows it.
+    /// The node's name, if the strategy knows it.
     pub node: Option<NodeId>,
 }
 
 impl Place {
-    /// The place at a port of a host, whose node is not known.
+    /// Creates a place from an IP address and a port, without a node name.
     #[must_use]
     pub fn at(ip: IpAddr, port: u16) -> Self {
         Self { address: SocketAddr::new(ip, port).to_string(), node: None }

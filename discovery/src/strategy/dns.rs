@@ -12,7 +12,7 @@ mod query;
 #[cfg(feature = "dns")]
 pub use query::DnsQuery;
 
-/// All addresses of a name, as the system resolves it: those behind a headless service, for instance.
+/// Discovers nodes at all the addresses that the system resolves a DNS name to, such as those of a headless service.
 #[derive(Debug, Clone)]
 pub struct Dns {
     name: String,
@@ -20,7 +20,7 @@ pub struct Dns {
 }
 
 impl Dns {
-    /// The nodes listen on this port.
+    /// Creates a strategy that resolves `name`, and expects the nodes to listen on `port`.
     pub fn new(name: impl Into<String>, port: u16) -> Self {
         Self { name: name.into(), port }
     }

@@ -8,7 +8,7 @@ use starlings_runtime::BoxFuture;
 use super::{DiscoveryError, INTERVAL_LOCAL, LocalNode, Strategy, read};
 use crate::proto::places::Place;
 
-/// The nodes of a list, or of a file.
+/// Discovers nodes from a fixed list, or from a file.
 ///
 /// A node is written as its address, `shop.internal:4040`, or with its name, `a@shop=shop.internal:4040`. White space
 /// and commas separate them, and `#` begins a comment. A file is read again every second.
@@ -22,12 +22,12 @@ enum Source {
 }
 
 impl Hosts {
-    /// The nodes in a text.
+    /// Creates a strategy from a list of nodes in a string.
     pub fn list(text: impl Into<String>) -> Self {
         Self(Source::List(text.into()))
     }
 
-    /// The nodes in a file.
+    /// Creates a strategy that reads the list of nodes from a file.
     pub fn file(path: impl Into<PathBuf>) -> Self {
         Self(Source::File(path.into()))
     }

@@ -50,7 +50,8 @@ const WATCH: Duration = Duration::from_secs(60);
 /// A watch that ends sooner has failed.
 const WATCH_MIN: Duration = Duration::from_secs(5);
 
-/// The nodes in pods, found by the API server. The pods need the right to `list` and `watch` what is asked for.
+/// Discovers nodes in pods through the Kubernetes API server. The pods need permission to `list` and `watch` the
+/// queried resources.
 ///
 /// Needs the feature `kubernetes`.
 #[derive(Debug)]
@@ -87,13 +88,13 @@ struct Followed {
 }
 
 impl Kubernetes {
-    /// The pods of a service, ready or not. It may be headless; its port is that of the nodes, unless
-    /// [`Kubernetes::port`] names another one.
+    /// Discovers the pods of a service, whether or not they are ready. The service may be headless. Nodes are expected
+    /// at the service's port, unless [`Kubernetes::port`] sets another.
     pub fn service(name: impl Into<String>) -> Self {
         Self::new(Kind::Service(name.into()))
     }
 
-    /// The pods with certain labels, such as `app=shop`, whose nodes listen on this port.
+    /// Discovers the pods that match a label selector, such as `app=shop`. Their nodes must listen on `port`.
     pub fn pods(selector: impl Into<String>, port: u16) -> Self {
         Self::new(Kind::Pods(selector.into())).port(port)
     }
@@ -104,28 +105,28 @@ impl Kubernetes {
         Self { query, followed: Arc::default(), is_watching: Arc::default() }
     }
 
-    /// Where the nodes listen.
+    /// Sets the port on which the nodes listen.
     #[must_use]
     pub fn port(mut self, port: u16) -> Self {
         self.query.port = Some(port);
         self
     }
 
-    /// Looks in this namespace, and not in that of the pod.
+    /// Searches this namespace instead of the pod's own.
     #[must_use]
     pub fn namespace(mut self, namespace: impl Into<String>) -> Self {
         self.query.namespace = Some(namespace.into());
         self
     }
 
-    /// Takes `token`, `ca.crt` and `namespace` from this folder, and not from where pods have them.
+    /// Reads `token`, `ca.crt` and `namespace` from this directory instead of the pod's service account directory.
     #[must_use]
     pub fn account(mut self, folder: impl Into<PathBuf>) -> Self {
         self.query.account = folder.into();
         self
     }
 
-    /// Asks the API server at this host and port, and not the one that pods are told.
+    /// Uses the API server at this host and port instead of the one in the pod's environment.
     #[must_use]
     pub fn server(mut self, host: impl Into<String>, port: u16) -> Self {
         self.query.server = Some((host.into(), port));
@@ -288,7 +289,7 @@ impl Strategy for Kubernetes {
         Box::pin(async move { query.look(&mut *followed.lock().await, &is_watching).await })
     }
 
-    /// At once while it watches: a look lasts until something changes.
+    /// No delay while a watch is active, because each poll waits until something changes.
     fn interval(&self) -> Duration {
         if self.is_watching.load(Ordering::Relaxed) { Duration::ZERO } else { INTERVAL }
     }

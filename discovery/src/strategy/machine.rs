@@ -7,7 +7,7 @@ use starlings_runtime::{BoxFuture, NodeId};
 use super::{DiscoveryError, INTERVAL_LOCAL, LocalNode, Strategy};
 use crate::proto::places::Place;
 
-/// The nodes of this machine that have the same cookie: see [`Mapper`](crate::Mapper).
+/// Discovers the nodes on this machine that have the same cookie: see [`Mapper`](crate::Mapper).
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Machine;
 

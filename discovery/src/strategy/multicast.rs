@@ -53,7 +53,7 @@ const SILENCE_MAX: Duration = Duration::from_secs(15);
 /// Shortest time between two answers, whoever asks.
 const ANSWER_PAUSE: Duration = Duration::from_millis(50);
 
-/// The nodes of this network that have the same cookie.
+/// Uses UDP multicast to discover the nodes on the local network that have the same cookie.
 #[derive(Debug)]
 pub struct Multicast {
     group: SocketAddrV4,
@@ -67,7 +67,8 @@ impl Default for Multicast {
 }
 
 impl Multicast {
-    /// Uses another multicast group of IPv4; `None` if the address is not such a group. Its port counts for IPv6 too.
+    /// Creates a strategy with a custom IPv4 multicast group, whose port is also used for IPv6. Returns `None` if the
+    /// address is not a multicast address.
     #[must_use]
     pub fn new(group: SocketAddrV4) -> Option<Self> {
         group.ip().is_multicast().then(|| Self { group, ..Self::default() })
@@ -108,7 +109,7 @@ impl Strategy for Multicast {
         })
     }
 
-    /// At once: a look lasts until something is news, and answers those who ask.
+    /// No delay, because each poll waits until it learns something new, and answers other nodes' queries meanwhile.
     fn interval(&self) -> Duration {
         Duration::ZERO
     }

@@ -13,7 +13,7 @@ use crate::proto::places::Place;
 /// Where the metadata service is.
 const SERVER: (&str, u16) = ("rancher-metadata", 80);
 
-/// The nodes in the containers of the service that this container belongs to.
+/// Discovers the nodes in the containers of this container's Rancher service.
 ///
 /// Needs the feature `kubernetes`.
 ///
@@ -36,7 +36,7 @@ struct Container {
 }
 
 impl Rancher {
-    /// The nodes listen on this port.
+    /// Creates a strategy that expects the nodes to listen on `port`.
     #[must_use]
     pub fn new(port: u16) -> Self {
         Self { port, server: (SERVER.0.to_owned(), SERVER.1) }

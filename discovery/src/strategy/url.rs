@@ -5,16 +5,16 @@ use std::sync::Arc;
 
 use super::{Dns, Hosts, Machine, Multicast, Strategy};
 
-/// Why a text is not a strategy.
+/// Why a string could not be parsed as a discovery strategy.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum UrlError {
-    /// It does not begin with a known one.
+    /// The string does not begin with a known scheme, such as `dns:`.
     #[error(
         "unknown discovery strategy {0:?}: it must begin with hosts:, dns:, multicast:, machine:, kubernetes: or rancher:"
     )]
     Unknown(String),
-    /// What follows is not right.
+    /// The part after the scheme is invalid.
     #[error("invalid discovery strategy {url:?}: {why}")]
     Bad {
         /// The text.

@@ -11,7 +11,7 @@ use starlings_runtime::NodeId;
 use super::Kind;
 use super::wire::{Mark, Name, Stage};
 
-/// Which nodes have the slots of a kind, as one node sees it.
+/// How the shards (slots) of a keyed actor type are distributed over the nodes, as one node sees it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct KindInfo {
@@ -21,49 +21,50 @@ pub struct KindInfo {
     pub nodes: BTreeMap<NodeId, usize>,
     /// How many slots have no owner.
     pub free: usize,
-    /// The slots that open or close.
+    /// The slots that are moving to or from a node.
     pub moves: Vec<Move>,
-    /// Whether slots are evened out.
+    /// The state of rebalancing.
     pub evening: Evening,
 }
 
-/// A slot on its way. Calls to its keys wait.
+/// A shard (slot) that is moving between nodes. Calls to its keys wait until the move is complete.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Move {
-    /// Its number.
+    /// The slot's number.
     pub slot: u16,
-    /// The node that has it.
+    /// The node that currently owns the slot.
     pub on: NodeId,
-    /// Why it is not open.
+    /// Why the slot is moving.
     pub cause: MoveCause,
 }
 
-/// Why a slot is not open.
+/// Why a shard (slot) is moving, and so is not accepting messages.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum MoveCause {
-    /// Its node has more than its share, and gives it to this one.
+    /// Rebalancing: the slot's owner has more than its share, and is giving the slot to the given node.
     EvenedOutTo(NodeId),
-    /// The kind stops on its node.
+    /// The kind is stopping on the node that owns the slot.
     HostStops,
-    /// Its node has taken it, and waits for the values of its actors.
+    /// The new owner has taken the slot, and is waiting for the handoff values (`hand_on`) of its actors.
     AwaitsValues,
 }
 
-/// Whether the slots of a kind are evened out.
+/// The state of rebalancing for the shards (slots) of a keyed actor type.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Evening {
-    /// Each node has its share.
+    /// The slots are balanced: each node has its share.
     Even,
-    /// Slots move, or are about to.
+    /// Slots are moving, or are about to move.
     UnderWay,
-    /// A node has come or gone: slots move after this time. Only nodes that have declared the kind know that.
+    /// A node has joined or left, and rebalancing starts after this time. Only nodes that have declared the kind report
+    /// this state.
     After(Duration),
-    /// No slots move, since some nodes of the kind do not see each other.
+    /// Rebalancing is paused, because some nodes that host the kind are not connected to each other.
     Parted,
-    /// No slots move, and no key is reached, since nodes have declared the kind differently. The later one stops
+    /// Nodes have declared the kind differently, so no slots move and no key is reachable. The later declaration stops
     /// within seconds.
     Mismatch(String),
 }

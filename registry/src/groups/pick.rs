@@ -6,18 +6,20 @@ use xxhash_rust::xxh3::{Xxh3, xxh3_64};
 use super::Groups;
 use crate::proto::groups::Members;
 
-/// Which member of a group is picked.
+/// How to choose one member of a process group.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Pick<'a> {
-    /// Any, at random.
+    /// A random member.
     Random,
-    /// Each in turn, as this node counts.
+    /// Round-robin. Each node keeps its own position in the rotation.
     InTurn,
-    /// Any of this node, else any.
+    /// A random member on this node, or on any node if there is no local member.
     Nearest,
-    /// The same one for the same key on all nodes, while the members are the same. When one joins or leaves, only its
-    /// own keys move. Looks at each member.
+    /// Consistent hashing: all nodes choose the same member for a key, as long as they see the same members.
+    ///
+    /// When a member joins or leaves, only the keys that it gains or had move. The cost is linear in the number of
+    /// members.
     ByKey(&'a str),
 }
 

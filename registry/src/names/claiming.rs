@@ -12,7 +12,7 @@ use super::remote::Question;
 use super::{NameConflict, Names, NamesError};
 use crate::key::{Key, Metadata};
 
-/// The registration of a name: awaiting it carries it out. Made by [`Names::claim`].
+/// A request to register a name, returned by [`Names::claim`]. Set its options, then await it.
 #[must_use = "the name is not registered until this is awaited"]
 pub struct Claim {
     names: Names,
@@ -29,28 +29,30 @@ impl Claim {
         Self { names, name: name.to_owned(), pid, metadata, policy, takes_over: false }
     }
 
-    /// Bytes that the name carries for its readers.
+    /// Attaches metadata to the name, which any node can read.
     pub fn metadata(mut self, metadata: Metadata) -> Self {
         self.metadata = metadata;
         self
     }
 
-    /// Takes the name from the actor that has it, which keeps running.
+    /// Takes the name from its current owner, which keeps running.
     pub const fn take_over(mut self) -> Self {
         self.takes_over = true;
         self
     }
 
-    /// An actor that loses the name in a conflict gets a [`NameConflict`] event, and does not end.
+    /// If the actor loses the name in a conflict, it receives a [`NameConflict`] event instead of exiting.
     pub fn notify(mut self) -> Self {
         self.policy = Policy::Notify;
         self
     }
 
-    /// An actor that loses the name in a conflict hands its state to the winner, and then ends. `hand_over` runs on
-    /// the loser's node, with the loser and the winner, for at most [`RESOLVE_MAX`](super::RESOLVE_MAX).
+    /// If the actor loses the name in a conflict, lets it pass its state to the winner before it exits.
     ///
-    /// Only for an actor of this node: functions are not sent.
+    /// `hand_over` is called on the loser's node with the loser and the winner, and may run for at most
+    /// [`RESOLVE_MAX`](super::RESOLVE_MAX).
+    ///
+    /// This works only for a local actor, because functions cannot be sent between nodes.
     pub fn merge<A: Actor, F>(
         self,
         hand_over: impl Fn(Pid<A>, Pid<A>) -> F + Send + Sync + 'static,
@@ -68,11 +70,12 @@ impl Claim {
         })
     }
 
-    /// What happens to an actor that loses the name in a conflict: `resolve` says whether it ends. It runs on the
-    /// loser's node alone, for at most [`RESOLVE_MAX`](super::RESOLVE_MAX); if it takes longer or panics, the actor
-    /// ends.
+    /// Sets a function that decides whether the actor exits if it loses the name in a conflict.
     ///
-    /// Only for an actor of this node: functions are not sent.
+    /// The actor exits if `resolve` returns `true`, panics, or takes longer than [`RESOLVE_MAX`](super::RESOLVE_MAX).
+    /// `resolve` runs only on the loser's node.
+    ///
+    /// This works only for a local actor, because functions cannot be sent between nodes.
     pub fn resolve<F>(
         mut self,
         resolve: impl Fn(AnyPid, NameConflict) -> F + Send + Sync + 'static,

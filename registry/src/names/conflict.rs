@@ -10,15 +10,16 @@ use starlings_runtime::{AnyPid, BoxFuture, ExitReason, Node, OnConflict, Plain, 
 use super::NamesError;
 use crate::key::Key;
 
-/// How long a program may take to decide about a conflict, to hand its state over, or to stop. 5 s, as for a call.
+/// How long the loser of a name conflict may take to resolve it, to hand its state over, or to stop. The limit is 5 s,
+/// like the default timeout of a call.
 pub const RESOLVE_MAX: Duration = Duration::from_secs(5);
 
-/// An actor has lost its name.
+/// The event that tells an actor that it has lost its cluster name to another actor.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct NameConflict {
     /// The name.
     pub name: Key,
-    /// Who has it.
+    /// The actor that now has the name.
     pub winner: AnyPid,
 }
 

@@ -28,15 +28,16 @@ pub fn candidates(node: &Node, name: &str) -> Vec<(AnyPid, u8)> {
     all.filter_map(|(pid, metadata)| Some((pid, *metadata.as_bytes().first()?))).collect()
 }
 
-/// Who runs a child with a cluster name, and who is next.
+/// The current owner of a cluster singleton, and the standbys that can take it over.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Standbys {
     /// The name.
     pub name: String,
-    /// The actor that has it.
+    /// The actor that currently has the name, if any.
     pub owner: Option<AnyPid>,
-    /// The supervisors of other nodes than the owner's that have the child, in the order of their turns.
+    /// The supervisors that declare the child on nodes other than the owner's, in the order in which they would take
+    /// over.
     pub next: Vec<AnyPid>,
 }
 

@@ -21,7 +21,7 @@ const LOOK_MAX: Duration = Duration::from_millis(50);
 /// one in long-lived code that talks to a cluster singleton. [`call`](Self::call) also waits for a successor during a
 /// restart or failover, but [`cast`](Self::cast) does not.
 ///
-/// [`Names::via`] creates one, and it is cheap to clone. Source: OTP's `{via, Module, Name}`.
+/// [`Names::via`] creates one, and it is cheap to clone. It corresponds to OTP's `{via, Module, Name}`.
 ///
 /// # Examples
 ///

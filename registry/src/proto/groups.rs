@@ -49,16 +49,17 @@ pub enum Event {
     Lagging(Vec<MonitorId>),
 }
 
-/// What a pid did. A pid that joins a second time is a member already: only the first join and the last leave show.
+/// Whether an actor joined or left a group. If an actor joins several times, only its first join and its last leave are
+/// reported.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Change {
-    /// It is a member.
+    /// The actor became a member.
     Joined,
-    /// It is not a member any more.
+    /// The actor is no longer a member.
     Left,
 }
 
-/// A monitor of one scope on one node; never used twice.
+/// Identifies a group monitor within one scope on one node. Ids are never reused.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct MonitorId(u64);
 
@@ -73,11 +74,11 @@ pub type Snapshot = Vec<(Key, AnyPid)>;
 /// Where sends and events go.
 pub type Outbox = Vec<Output<Event>>;
 
-/// Why a join or a leave did nothing.
+/// Why joining or leaving a group failed. Nothing was changed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum GroupError {
-    /// Only pids of this life of this node join and leave here.
+    /// The actor belongs to another node, or to an earlier incarnation of this node.
     #[error(
         "the actor does not run on this node: join or leave the group on the node where the actor runs"
     )]

@@ -118,12 +118,12 @@ pub type Outbox = Vec<Output<Event>>;
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum NameError {
-    /// Names are registered on the node of their pid.
+    /// The actor does not run on this node. A name must be registered on its actor's node.
     #[error(
         "the actor does not run on this node: register the name on the node where the actor runs"
     )]
     NotLocal,
-    /// An actor has the name, perhaps the pid itself.
+    /// The name already has an owner, which may be the same actor.
     #[error("the name is taken by {owner}")]
     Taken {
         /// The actor that has the name.
@@ -132,7 +132,7 @@ pub enum NameError {
     /// Nobody has the name.
     #[error("the name is not registered")]
     NotRegistered,
-    /// A pid of another node has the name: ask that node.
+    /// The name belongs to an actor on another node. Make the request on that node.
     #[error(
         "the name belongs to {owner}, which runs on another node: make the request on that node"
     )]

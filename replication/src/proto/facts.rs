@@ -27,12 +27,16 @@ use super::reading::{ACK_WAIT, Reading};
 use super::{Input, Output};
 use weights::Weights;
 
-/// Most facts that one node owns. Further ones are refused at the node, and ignored when a peer sends them. 4 Mi:
-/// a bound against faults, not a quota.
+/// The maximum number of registrations (facts), such as names or group memberships, that one node may own.
+///
+/// Further ones are rejected locally, and ignored if a peer sends them. The limit, about 4 million, is a safeguard
+/// against bugs, not a quota.
 pub const FACTS_MAX: usize = 1 << 22;
 
-/// Most that the facts of one node weigh which have more than 128 bytes each. Bytes, as they are sent. Further ones
-/// are refused at the node. 256 MiB: some 65,000 with the longest metadata, of which each peer holds a copy.
+/// The maximum total size, in encoded bytes, of one node's registrations (facts) that are larger than 128 bytes each.
+///
+/// Further ones are rejected locally. The limit, 256 MiB, allows about 65,000 registrations with the largest metadata.
+/// Every peer holds a copy of them.
 pub const FACTS_BYTES_MAX: usize = 256 << 20;
 
 /// The same for a copy, which leaves further ones out. Twice as much: a copy that catches up holds old values
@@ -83,7 +87,8 @@ impl Home {
     }
 }
 
-/// The node owns [`FACTS_MAX`] facts already, or they would exceed [`FACTS_BYTES_MAX`]; nothing was changed.
+/// This node already has [`FACTS_MAX`] registrations, such as names or group memberships, or they would exceed
+/// [`FACTS_BYTES_MAX`]. Nothing was changed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("this node has reached its limit for registrations such as names or group memberships ({FACTS_MAX} entries or {} MiB): remove unused registrations", FACTS_BYTES_MAX >> 20)]
 pub struct TooManyFacts;

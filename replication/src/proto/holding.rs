@@ -7,24 +7,25 @@ use super::batch::{self, Batch, Message, Need};
 /// The number of the question to the directory of a node, and of each message of the answer: one for each service.
 pub const HOLDINGS: u32 = 1;
 
-/// What one service of a node holds at one moment.
+/// How much data one replicated service holds on a node at one moment.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Holding {
     /// The local name of the service.
     pub service: String,
-    /// The version that the node runs.
+    /// The version of the service that the node runs.
     pub version: u32,
-    /// Facts of the node itself, such as its names or the entries of a cache. Count.
+    /// The number of records that the node owns, such as its names or the entries of a cache.
     pub own: u64,
-    /// Facts that the node has from others. Count.
+    /// The number of records that the node has replicated from other nodes.
     pub copied: u64,
-    /// The nodes that do not have all changes of this one yet, and how many they lack.
+    /// The nodes that have not yet received all of this node's changes, each with the number that it is missing.
     pub behind: Vec<(NodeId, u64)>,
 }
 
 impl Holding {
-    /// Facts of the node itself, facts from others, and how many changes each node lacks.
+    /// Creates a summary from the numbers of owned and replicated records, and the number of changes that each node is
+    /// missing.
     pub fn new<'a>(
         own: usize,
         copied: usize,

@@ -30,7 +30,7 @@ const COST: u32 = 5;
 /// One value of a report.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Cell {
-    /// No value. It is less than all others.
+    /// No value. It sorts below all other values.
     Empty,
     /// Yes or no.
     Flag(bool),
@@ -38,13 +38,14 @@ pub enum Cell {
     Count(u64),
     /// A span of time.
     Time(Duration),
-    /// A text. It may be one of a stranger; `Display` escapes its control characters.
+    /// A string, which may come from an untrusted source. `Display` escapes its control characters.
     Text(String),
     /// An actor.
     Pid(AnyPid),
 }
 
-/// Which report is wanted, and which of its rows. A `&str` is the query for the first 100 rows of that report.
+/// Selects a report and some of its rows. A `&str` converts into a query for the first 100 rows of the report with that
+/// name.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[must_use]
 pub struct Query {
@@ -54,23 +55,23 @@ pub struct Query {
     limit: u64,
 }
 
-/// The rows that a node gave for a [`Query`].
+/// The rows that a node returned for a [`Query`].
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Report {
-    /// The names of the columns. Nodes of other builds may have others.
+    /// The names of the columns, which may differ between builds.
     pub columns: Vec<String>,
     /// The rows, each with one cell for each column.
     pub rows: Vec<Vec<Cell>>,
-    /// How many rows passed the filter, also those beyond the limit.
+    /// The number of rows that matched the filter, including those beyond the limit.
     pub total: u64,
-    /// About how long the node has worked for it, without waits for actors and the network. Who asks again and again
-    /// should pause for many times as long.
+    /// Roughly how long the node worked to produce the report, excluding waits for actors and the network. A caller
+    /// that polls should pause for many times this long between requests.
     #[serde(skip)]
     pub cost: Duration,
 }
 
-/// Why there is no report. Asking changes nothing.
+/// Why a report could not be produced. Requesting a report never changes the node's state.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum ReportError {
@@ -80,7 +81,7 @@ pub enum ReportError {
         /// The reports that it has.
         known: Vec<String>,
     },
-    /// The report has no column of the name that it was to be sorted by.
+    /// The report has no column with the name given to `sort_by`.
     #[error("the report has no such column; its columns are: {}", Plain(&known.join(", ")))]
     NoColumn {
         /// The columns that it has.
@@ -91,7 +92,7 @@ pub enum ReportError {
     Call(#[from] CallError),
 }
 
-/// A report that is being made: it takes all rows, and keeps those that the query wants.
+/// A report under construction. Push every row to it, and it keeps those that the query selects.
 #[derive(Debug)]
 pub struct Rows {
     report: Report,
@@ -101,24 +102,24 @@ pub struct Rows {
 }
 
 impl Query {
-    /// The first 100 rows of a report.
+    /// Creates a query for the first 100 rows of a report.
     pub fn new(name: impl Into<String>) -> Self {
         Self { name: name.into(), sort_by: None, filter: None, limit: ROWS_DEFAULT as u64 }
     }
 
-    /// Wants the rows with the greatest values in a column, the greatest first.
+    /// Selects the rows with the greatest values in a column, in descending order.
     pub fn sort_by(mut self, column: impl Into<String>) -> Self {
         self.sort_by = Some(column.into());
         self
     }
 
-    /// Wants the rows in which a text or a pid contains this.
+    /// Selects the rows in which a text or pid cell contains `text`.
     pub fn filter(mut self, text: impl Into<String>) -> Self {
         self.filter = Some(text.into());
         self
     }
 
-    /// Wants so many rows at most; 100,000 at most.
+    /// Sets the maximum number of rows, which is capped at 100,000.
     pub const fn limit(mut self, rows: usize) -> Self {
         self.limit = rows as u64;
         self
@@ -147,13 +148,13 @@ impl From<&str> for Query {
 }
 
 impl Report {
-    /// The cell of a row in the column of this name, if there are both.
+    /// Returns the cell in the given row and column, or `None` if either does not exist.
     #[must_use]
     pub fn cell(&self, row: usize, column: &str) -> Option<&Cell> {
         self.rows.get(row)?.get(self.columns.iter().position(|name| name == column)?)
     }
 
-    /// The cells of the column of this name; none if there is no such column.
+    /// Iterates over the cells of a column. The iterator is empty if there is no such column.
     pub fn column(&self, name: &str) -> impl Iterator<Item = &Cell> + use<'_> {
         let at = self.columns.iter().position(|column| column == name);
         self.rows.iter().filter_map(move |row| row.get(at?))
@@ -195,7 +196,7 @@ pub(crate) fn decode(answer: &[u8]) -> Result<Report, ReportError> {
 }
 
 impl Rows {
-    /// A report with these columns, and without rows.
+    /// Creates an empty report with these columns.
     ///
     /// # Errors
     /// [`ReportError::NoColumn`]
@@ -211,7 +212,7 @@ impl Rows {
         Ok(Self { report, sort_by, filter: query.filter, limit })
     }
 
-    /// Takes a row. Cells that it lacks at its end are empty, and those beyond the columns are left out.
+    /// Adds a row. Missing cells at the end are left empty, and extra cells are dropped.
     pub fn push(&mut self, row: impl Into<Vec<Cell>>) {
         let mut row = row.into();
         row.resize(self.report.columns.len(), Cell::Empty);
@@ -229,7 +230,7 @@ impl Rows {
         self.report.cost = self.report.cost.saturating_add(time);
     }
 
-    /// The report.
+    /// Returns the finished report.
     #[must_use]
     pub fn finish(mut self) -> Report {
         self.cut();

@@ -59,11 +59,11 @@ impl Tables {
 }
 
 impl Locking {
-    /// Limits the whole attempt, whether it waits for keys that are taken or for a quorum. Within that time the claim is
-    /// repeated, so a long timeout outlasts an outage.
+    /// Limits the total time spent waiting, whether for keys that are held or for a quorum. The request is retried
+    /// within that time, so a long timeout can outlast an outage.
     ///
-    /// With zero, one full try is made, which can take as long as a transaction. It first waits for keys that this node is
-    /// still releasing.
+    /// With zero, one full attempt is made, which can take as long as a transaction. That attempt first waits for keys
+    /// that this node is still releasing.
     pub fn timeout(mut self, wait: Duration) -> Self {
         self.wait = wait.min(FAR);
         self
@@ -200,11 +200,11 @@ impl IntoFuture for Locking {
     type IntoFuture = BoxFuture<'static, Self::Output>;
 
     /// # Errors
-    /// When the time is over, `Busy` if a key was taken and otherwise `NoQuorum`; `BadName` without keys; and those of a
-    /// transaction, but for `Unknown`.
+    /// After the timeout, `Busy` if a key was held, and otherwise `NoQuorum`. `BadName` if there are no keys. Also the
+    /// errors of a transaction, except `Unknown`.
     ///
     /// # Cancel safety
-    /// A lock that is granted after all is released.
+    /// If the lock is granted after the future was dropped, it is released.
     fn into_future(self) -> Self::IntoFuture {
         Box::pin(self.take())
     }

@@ -16,9 +16,10 @@ use std::ops::RangeBounds;
 
 pub use kinds::{key_text, mismatched_prefix};
 
-/// What a row is looked up by: a [`TableKey`], or its borrowed form, such as `str`.
+/// A type that can be used to look up a row: a [`TableKey`], or its borrowed form, such as `str`.
 pub trait ToKey {
-    /// Appends its bytes. Their order is that of the keys, and those of no key begin with those of another.
+    /// Appends the key's encoding to `out`. Encodings must sort in the same order as their keys, and none may be a
+    /// prefix of another.
     fn append(&self, out: &mut Vec<u8>);
 
     /// Appends the kinds of its parts, so that a prefix of the wrong type can be reported. `None` stands for bytes that
@@ -29,13 +30,15 @@ pub trait ToKey {
     }
 }
 
-/// The type of the keys of a table: an integer, `bool`, `String`, `Vec<u8>`, an array of bytes, or a tuple of up to
-/// four of these. A type of one's own hands all three functions on to one of them.
+/// A key type for tables: an integer, `bool`, `String`, `Vec<u8>`, a byte array, or a tuple of up to four of these.
+///
+/// To use your own type, delegate `append`, `kind` and `take` to one of these types.
 pub trait TableKey: ToKey + Sized + Send + 'static {
-    /// Names the kind of key. A table keeps the name that it was first written with, and refuses others.
+    /// Returns the name of the key type. A table records this name on its first write, and then rejects other key
+    /// types.
     fn kind() -> String;
 
-    /// Takes a key off the front of its bytes.
+    /// Decodes a key from the start of `bytes`, and advances `bytes` past it.
     fn take(bytes: &mut &[u8]) -> Option<Self>;
 }
 

@@ -47,8 +47,9 @@ pub(crate) fn named(binding: Binding, certificate: &[u8]) -> Option<super::PeerI
 use crate::text;
 use crate::wire::ChannelBinding;
 
-/// The certificate and key of a node, and the authorities whose certificates it accepts. Clones share the
-/// same credentials: [`Credentials::reload`] changes all of them.
+/// A node's TLS certificate and private key, and the certificate authorities (CAs) that it trusts.
+///
+/// Clones share the same credentials, so [`Credentials::reload`] updates all of them.
 ///
 /// Needs the feature `tls`.
 #[derive(Debug, Clone)]
@@ -76,13 +77,13 @@ struct Loaded {
     by_name: Arc<ClientConfig>,
 }
 
-/// Why credentials cannot be used. Those that were loaded before stay in force.
+/// Why credentials cannot be used. Any credentials that were loaded earlier remain in use.
 ///
 /// Needs the feature `tls`.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum CredentialsError {
-    /// A file cannot be read, or does not have what it should have as PEM.
+    /// A file cannot be read, or does not contain the expected PEM data.
     #[error("cannot use {path:?}: {why}")]
     File {
         /// The file.
@@ -90,15 +91,17 @@ pub enum CredentialsError {
         /// What is wrong with it.
         why: String,
     },
-    /// The certificate is invalid, or does not fit the key.
+    /// The certificate is invalid, or does not match the private key.
     #[error("cannot use the certificate and its key: {0}")]
     Unusable(String),
 }
 
 impl Credentials {
-    /// Loads three PEM files: the certificate, with any intermediate ones behind it; its private key; and the
-    /// authorities. Certificate and key may be in one file. The hosts of dialled nodes are checked, the names
-    /// of nodes are not: see [`Credentials::bind`].
+    /// Loads three PEM files: the certificate followed by any intermediate certificates, its private key, and the
+    /// trusted certificate authorities (CAs).
+    ///
+    /// The certificate and the key may be in the same file. By default, a certificate is checked against the dialled
+    /// host, but not against the node's name: see [`Credentials::bind`].
     ///
     /// Blocks while it reads the files.
     ///
@@ -115,20 +118,20 @@ impl Credentials {
         Ok(Self { shared, binding: Binding::default() })
     }
 
-    /// Sets what the certificate of the other end has to prove.
+    /// Sets what a peer's certificate must prove about that peer.
     #[must_use]
     pub fn bind(mut self, binding: Binding) -> Self {
         self.binding = binding;
         self
     }
 
-    /// Reads the files again, for all later connections, also those of existing listeners. Open connections
-    /// stay open.
+    /// Reloads the files. All new connections use the new credentials, including those that existing listeners accept.
+    /// Open connections stay open.
     ///
     /// Blocks while it reads the files.
     ///
     /// # Errors
-    /// Any [`CredentialsError`]; what was loaded before stays in force.
+    /// Any [`CredentialsError`]; the previous credentials remain in use.
     pub fn reload(&self) -> Result<(), CredentialsError> {
         let Shared { certificate, key, authorities, loaded } = &*self.shared;
         let read = Loaded::read(certificate, key, authorities)?;

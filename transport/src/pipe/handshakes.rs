@@ -14,9 +14,11 @@ use crate::refusals::{Refusals, SILENT, has_left};
 #[cfg(test)]
 mod tests;
 
-/// Handshakes that run at once on one listener of a pipe with certificates or HTTP, each for at most
-/// [`HANDSHAKE_TIMEOUT`]. Count. A further connection takes the place of one that takes long: see
-/// [`crate::proto::places`]. As many as sessions admit at once; each costs a socket and its buffers.
+/// The maximum number of concurrent handshakes on one listener of a transport that uses certificates or HTTP.
+///
+/// Each may take up to [`HANDSHAKE_TIMEOUT`]. At the limit, a new connection replaces a slow one: see
+/// [`crate::proto::places`]. The limit equals that for session handshakes, and each handshake costs a socket and its
+/// buffers.
 pub const PIPE_HANDSHAKES_MAX: usize = 256;
 
 /// The handshakes of one listener. Dropping it aborts them.

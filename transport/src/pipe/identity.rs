@@ -4,18 +4,18 @@ use std::fmt;
 
 use starlings_runtime::NodeId;
 
-/// The nodes that the other end of a connection may be, by the names that it has proved to have.
+/// The names that a peer has proved to have, which determine the nodes that it may claim to be.
 ///
-/// Once the other end has said which node it is, the session checks that here, and refuses a node that is not
-/// allowed.
+/// When the peer states its node name, the session checks that name against this identity, and rejects the peer if it
+/// is not allowed.
 pub struct PeerIdentity {
     names: Vec<String>,
     allows: Box<dyn Fn(&NodeId) -> bool + Send + Sync>,
 }
 
 impl PeerIdentity {
-    /// An identity with these names, for logs. `allows` decides which nodes they stand for. It must not
-    /// block.
+    /// Creates an identity. `names` is used in logs, and `allows` decides which nodes the peer may claim to be.
+    /// `allows` must not block.
     #[must_use]
     pub fn new(
         names: Vec<String>,
@@ -30,7 +30,7 @@ impl PeerIdentity {
         &self.names
     }
 
-    /// Whether the other end may be this node.
+    /// Whether the peer may claim to be `node`.
     #[must_use]
     pub fn allows(&self, node: &NodeId) -> bool {
         (self.allows)(node)

@@ -21,7 +21,7 @@ const BUFFER_BYTES: usize = 256 << 10;
 /// Connections that wait to be accepted. Count. A dial beyond that is refused.
 const BACKLOG_MAX: usize = 128;
 
-/// A network. Clones are the same network; each node has its own [`MemoryPipe`].
+/// An in-memory network for tests. Clones share the same network, and each node has its own [`MemoryPipe`].
 #[derive(Debug, Clone, Default)]
 pub struct MemoryNetwork(Arc<Mutex<Network>>);
 
@@ -43,20 +43,20 @@ pub struct MemoryPipe {
 }
 
 impl MemoryNetwork {
-    /// The pipe for the node at `memory:NAME`.
+    /// Returns the transport for the node at the address `memory:NAME`.
     #[must_use]
     pub fn pipe(&self, name: &str) -> Arc<MemoryPipe> {
         Arc::new(MemoryPipe { network: self.clone(), name: name.to_owned() })
     }
 
-    /// Ends all connections between two names, and refuses new ones until [`MemoryNetwork::heal`].
+    /// Partitions two nodes: closes all connections between them, and refuses new ones until [`MemoryNetwork::heal`].
     pub fn part(&self, one: &str, other: &str) {
         self.0.lock().parted.insert(pair(one, other));
         self.cut(one, other);
     }
 
-    /// Ends what [`MemoryNetwork::part`], [`MemoryNetwork::silence`] and [`MemoryNetwork::swallow`] did to
-    /// two names.
+    /// Undoes [`MemoryNetwork::part`] and [`MemoryNetwork::silence`] between two nodes, and [`MemoryNetwork::swallow`]
+    /// for each of them.
     pub fn heal(&self, one: &str, other: &str) {
         {
             let mut network = self.0.lock();
@@ -66,22 +66,22 @@ impl MemoryNetwork {
         self.set(one, other, Condition::Open);
     }
 
-    /// Ends all connections between two names. They may dial again at once.
+    /// Closes all connections between two nodes. They can reconnect immediately.
     pub fn cut(&self, one: &str, other: &str) {
         self.set(one, other, Condition::Cut);
     }
 
-    /// Holds back everything on the connections between two names, without ending them.
+    /// Stalls all traffic on the connections between two nodes, without closing them.
     pub fn silence(&self, one: &str, other: &str) {
         self.set(one, other, Condition::Silent);
     }
 
-    /// Leaves every dial to a name without an answer until [`MemoryNetwork::heal`]: it is not refused either.
+    /// Makes every attempt to connect to a node hang, neither accepted nor refused, until [`MemoryNetwork::heal`].
     pub fn swallow(&self, name: &str) {
         self.0.lock().black_holes.insert(name.to_owned());
     }
 
-    /// How many connections are open between two names.
+    /// Returns the number of open connections between two nodes.
     #[must_use]
     pub fn connection_count(&self, one: &str, other: &str) -> usize {
         let mut network = self.0.lock();

@@ -46,9 +46,10 @@ const ALPN: &[u8] = b"starlings/1";
 /// The first byte of a stream. The other end does not see the stream before it arrives.
 const GREETING: u8 = b'*';
 
-/// After this long without a packet, a connection is lost. By default this only matters for connections that
-/// no session watches any more, as heartbeats find silent peers earlier. If a session is meant to survive a
-/// longer silence, this limit still counts.
+/// How long a QUIC connection may go without a packet before it is considered lost.
+///
+/// By default, heartbeats detect a silent peer sooner, so this matters only for connections that no session monitors.
+/// It still applies if a session is configured to tolerate a longer silence.
 pub const QUIC_IDLE_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// How often a quiet connection sends a ping, so that only a lost one becomes idle. A third of the idle
@@ -70,7 +71,7 @@ const ARRIVAL_BYTES_MAX: u64 = 64 << 10;
 /// Far above a round trip in one network; a probe costs one datagram.
 const PROBE_INTERVAL: Duration = Duration::from_millis(200);
 
-/// The network, over QUIC. Both ends show a certificate.
+/// The QUIC transport. Both ends present a certificate.
 ///
 /// Needs the feature `quic`.
 ///
@@ -87,7 +88,7 @@ pub struct QuicPipe {
 }
 
 impl QuicPipe {
-    /// A pipe with these credentials.
+    /// Creates a QUIC transport with these credentials.
     #[must_use]
     pub fn new(credentials: Credentials) -> Self {
         Self { credentials }

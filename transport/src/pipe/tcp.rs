@@ -24,7 +24,7 @@ const PROBE_INTERVAL: Duration = Duration::from_secs(5);
 /// ends the connection. A program that reads nothing for a minute is not busy, but stuck.
 const UNACKNOWLEDGED_MAX: Duration = Duration::from_secs(60);
 
-/// The network, over TCP.
+/// The TCP transport, which is the default.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct TcpPipe;
 

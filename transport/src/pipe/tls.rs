@@ -26,7 +26,7 @@ mod tests;
 /// learns of the refusal.
 const LINGER_BYTES_MAX: u64 = 64 << 10;
 
-/// The network, over TLS 1.3. Both ends show a certificate.
+/// The TLS 1.3 transport. Both ends present a certificate (mutual TLS).
 ///
 /// Needs the feature `tls`.
 ///
@@ -46,7 +46,7 @@ pub struct TlsPipe {
 }
 
 impl TlsPipe {
-    /// A pipe with these credentials.
+    /// Creates a TLS transport with these credentials.
     #[must_use]
     pub fn new(credentials: Credentials) -> Self {
         Self { credentials }

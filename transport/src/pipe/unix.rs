@@ -23,8 +23,10 @@ const SCHEME: &str = "unix:";
 /// Longest path of a socket. Bytes. Every Unix accepts it (Linux accepts 107, macOS 103).
 const PATH_BYTES_MAX: usize = 103;
 
-/// Sockets in the file system. The mode of the file decides which users may connect: its owner only, unless
-/// the listening process has a wide umask.
+/// The transport over Unix domain sockets.
+///
+/// The permissions of the socket file decide who may connect: only its owner, unless the listening process has a
+/// permissive umask.
 ///
 /// ```
 /// # use starlings_transport::pipe::{Pipe, UnixPipe};

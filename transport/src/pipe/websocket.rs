@@ -46,7 +46,7 @@ pub use bytes::{MESSAGE_BYTES_MAX, MESSAGE_BYTES_READ_MAX};
 /// The protocol within WebSocket. A listener for another protocol refuses it at once.
 const SUBPROTOCOL: &str = "starlings";
 
-/// The network, over WebSocket.
+/// The WebSocket transport.
 ///
 /// Needs the feature `websocket`.
 ///
@@ -67,15 +67,16 @@ pub struct WebSocketPipe {
 }
 
 impl WebSocketPipe {
-    /// A pipe for `ws://` addresses.
+    /// Creates a transport for `ws://` addresses.
     #[must_use]
     pub fn new() -> Self {
         Self::default()
     }
 
-    /// A pipe with these credentials, which dials `wss://` only. It listens at `wss://`, and also at `ws://`,
-    /// behind a reverse proxy that terminates TLS. If the certificates are bound to names of nodes, it does
-    /// not listen at `ws://`, since it would not see the certificates of its peers.
+    /// Creates a transport with these credentials, which dials only `wss://` addresses.
+    ///
+    /// It can listen at `wss://`, or at `ws://` behind a reverse proxy that terminates TLS. If certificates are bound
+    /// to node names, it cannot listen at `ws://`, because it would not see its peers' certificates.
     ///
     /// Needs the feature `tls`.
     #[cfg(feature = "tls")]
@@ -91,8 +92,9 @@ impl WebSocketPipe {
         self
     }
 
-    /// Logs in at the proxy with this name and password, by HTTP basic authentication. The proxy can read
-    /// them, and so can anybody who reads the network before it. Without a proxy, this does nothing.
+    /// Authenticates to the proxy with HTTP basic authentication. Without a proxy, this does nothing.
+    ///
+    /// The proxy can read the name and the password, and so can anyone who can read the traffic on the way to it.
     #[must_use]
     pub fn proxy_login(mut self, user: &str, password: &str) -> Self {
         self.proxy = self.proxy.map(|proxy| proxy.login(user, password));

@@ -47,16 +47,16 @@ impl AllowPeers {
     }
 }
 
-/// Whether a message to a node with a known address connects to it.
+/// Whether sending a message to a disconnected node connects to it automatically, if its address is known.
 ///
-/// Source: the `dist_auto_connect` of Erlang's kernel.
+/// This corresponds to the Erlang kernel's `dist_auto_connect`.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub enum AutoConnect {
-    /// No: the program has to connect by name.
+    /// Never connects automatically. The program must connect explicitly, by name.
     Never,
-    /// Yes, until a session with the node was lost; then the program has to connect.
+    /// Connects automatically until a session with that node is lost. After that, the program must connect explicitly.
     Once,
-    /// Yes.
+    /// Always connects automatically.
     #[default]
     Always,
 }

@@ -25,8 +25,8 @@ const ANSWER_MAX: Duration = Duration::from_secs(2);
 const AGAIN_MIN: Duration = Duration::from_secs(1);
 const AGAIN_MAX: Duration = Duration::from_secs(30);
 
-/// The SRV records or the addresses of a name, from the DNS servers of the system or from another one. What is
-/// truncated is asked for again over TCP.
+/// Discovers nodes from the SRV or address records of a DNS name, using the system's DNS servers or one that you
+/// choose. Truncated responses are retried over TCP.
 ///
 /// Needs the feature `dns`.
 #[derive(Debug)]
@@ -47,20 +47,20 @@ struct Question {
 type Found = (Vec<Place>, Instant);
 
 impl DnsQuery {
-    /// The nodes in the SRV records of a name, such as `_shop._tcp.internal`.
+    /// Discovers the nodes in the SRV records of a name, such as `_shop._tcp.internal`.
     pub fn srv(name: impl Into<String>) -> Self {
         let question = Question { name: name.into(), port: None, server: None };
         Self { question, again_after: Arc::new(Mutex::new(INTERVAL)) }
     }
 
-    /// The nodes at this port of all addresses of a name.
+    /// Discovers nodes at `port` on every address of a name.
     pub fn addresses(name: impl Into<String>, port: u16) -> Self {
         let mut query = Self::srv(name);
         query.question.port = Some(port);
         query
     }
 
-    /// Asks this server, over TCP, and not those of the system.
+    /// Queries this server, over TCP, instead of the system's DNS servers.
     #[must_use]
     pub fn server(mut self, server: SocketAddr) -> Self {
         self.question.server = Some(server);
@@ -194,7 +194,7 @@ impl Strategy for DnsQuery {
         })
     }
 
-    /// As long as the records are valid.
+    /// The time for which the records remain valid (their TTL).
     fn interval(&self) -> Duration {
         *self.again_after.lock()
     }

@@ -10,8 +10,8 @@ use starlings_runtime::{AnyPid, NodeInstance};
 use super::serials::Serials;
 use crate::key::Metadata;
 
-/// The members of a group at one moment, in the order of pids. Cheap to get and to clone, whatever the size of the
-/// group: later joins do not change it.
+/// A snapshot of a group's members, sorted by pid. Later joins do not change it. It is cheap to obtain and to clone,
+/// whatever the size of the group.
 #[derive(Clone, Default)]
 pub struct Members {
     /// By node; a node that was lost may still be there.
@@ -40,7 +40,7 @@ impl Members {
         self.len() == 0
     }
 
-    /// The members, each once.
+    /// Iterates over the members, without duplicates.
     pub fn iter(&self) -> impl Iterator<Item = AnyPid> {
         self.parts().flat_map(|part| part.serials.iter().map(|serial| part.home.pid(serial)))
     }
@@ -61,7 +61,7 @@ impl Members {
         })
     }
 
-    /// The metadata that a member joined with; `None` if it is no member.
+    /// Returns the metadata that an actor joined with, or `None` if it is not a member.
     #[must_use]
     pub fn metadata(&self, pid: &AnyPid) -> Option<Metadata> {
         let mut parts = self.parts().filter(|part| part.home.instance() == pid.instance());
@@ -87,7 +87,7 @@ impl Members {
         Self { parts: Arc::new(parts.cloned().collect()) }
     }
 
-    /// The member at a place in the order.
+    /// Returns the member at this index, in pid order.
     #[must_use]
     pub fn get(&self, mut place: usize) -> Option<AnyPid> {
         for part in self.parts() {

@@ -18,8 +18,10 @@ use crate::pipe::{PeerIdentity, tcp};
 /// The part of a URI before the name of the node to which it binds a certificate.
 const URI: &str = "starlings://";
 
-/// What the certificate of the other end has to prove, beside that it is valid now and was made by one of the
-/// authorities. Its alternative names count; its common name does not.
+/// What a peer's certificate must prove, in addition to being currently valid and issued by a trusted certificate
+/// authority.
+///
+/// Only its subject alternative names are checked; its common name is ignored.
 ///
 /// Needs the feature `tls`.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -28,16 +30,16 @@ pub enum Binding {
     /// Checks only that the certificate is valid and was issued by a trusted certificate authority (CA). Any node with
     /// such a certificate can pose as any other node.
     Authority,
-    /// For a node that is dialled: the host in the address, as a DNS name or an IP address. For a node that
-    /// dials: nothing more. This is the usual check of TLS, and the default.
+    /// The certificate of a dialled node must match the host in its address, as a DNS name or an IP address. A node
+    /// that dials needs to prove nothing further. This is the usual TLS check, and the default.
     #[default]
     Address,
-    /// The host in the name of the node: `shop@h1.example.org` needs the DNS name `h1.example.org` or
-    /// `*.example.org`. Nodes of one host can pose as each other. The address does not count, so nodes may
-    /// move.
+    /// The certificate must match the host in the node's name: `shop@h1.example.org` needs the DNS name
+    /// `h1.example.org` or `*.example.org`. Nodes on one host can pose as each other. The address is not checked, so
+    /// nodes may move.
     Host,
-    /// The name of the node: `shop@h1` needs the URI `starlings://shop@h1`. No node can pose as another one.
-    /// The address does not count, so nodes may move.
+    /// The certificate must match the node's full name: `shop@h1` needs the URI `starlings://shop@h1`. No node can pose
+    /// as another. The address is not checked, so nodes may move.
     Node,
 }
 

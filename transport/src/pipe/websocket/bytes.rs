@@ -18,8 +18,8 @@ use tokio_tungstenite::tungstenite::{self, Error, Message};
 
 use super::Stream;
 
-/// Largest message that is sent. Bytes. Larger ones would save headers of 14 bytes, and take more memory at
-/// both ends.
+/// The size in bytes of the largest WebSocket message that a node sends. Larger messages would save only 14-byte
+/// headers, and would use more memory at both ends.
 pub const MESSAGE_BYTES_MAX: usize = 64 << 10;
 
 /// The size in bytes of the largest WebSocket message that a node accepts. A larger one closes the connection before it

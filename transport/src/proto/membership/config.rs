@@ -2,57 +2,65 @@
 
 use std::time::Duration;
 
-/// The settings of one member. They should be the same on all nodes of a cluster, or close to it.
+/// The gossip timings of one node. They should be the same, or nearly so, on all nodes of a cluster.
 #[derive(Debug, Clone)]
 #[non_exhaustive]
 pub struct Config {
-    /// How often a member probes another one. 1 ms and more. A larger value finds crashes later, a smaller
-    /// one costs a ping and an ack for each probe. 1 s, as in SWIM and memberlist.
+    /// How often a member probes another member: at least 1 ms, and 1 s by default, as in SWIM and memberlist. A longer
+    /// interval detects crashes later. A shorter one sends more packets: a ping and an ack for each probe.
     pub probe_interval: Duration,
-    /// How long a direct ping may take before other members are asked to ping too. It should be above the
-    /// round trip of most pings, and at most half of `probe_interval`, as the rest is for the other members.
-    /// 500 ms.
+    /// How long to wait for a direct ping before asking other members to ping too. The default is 500 ms.
+    ///
+    /// It should exceed the round-trip time of most pings, and be at most half of `probe_interval`, because the
+    /// indirect pings need the rest.
     pub probe_timeout: Duration,
     /// How often pending membership updates are gossiped. A shorter interval spreads them faster, but sends more
     /// packets. The default is 200 ms.
     pub gossip_interval: Duration,
-    /// The shortest time of a suspicion is this, times the decimal logarithm of the number of members (at
-    /// least 1), times `probe_interval`. A larger value gives the suspected member more time to refute. 4.
+    /// Scales the minimum suspicion timeout. A larger value gives a suspected member more time to refute. The default
+    /// is 4.
+    ///
+    /// The minimum timeout is the product of this factor, `probe_interval`, and the base-10 logarithm of the number of
+    /// members (at least 1).
     pub suspicion_factor: u32,
-    /// The longest time of a suspicion, that with one accuser, as a multiple of the shortest. 6.
+    /// The maximum suspicion timeout, as a multiple of the minimum. It applies while only one member reports the
+    /// suspicion. The default is 6.
     pub suspicion_max_factor: u32,
-    /// How often a member compares its table with that of another one, in a cluster of up to 32 members.
-    /// Larger clusters do it less often. For this long after its start, a member does it once per
-    /// `rejoin_interval`, since its news may have been lost while few members had it. A smaller value repairs
-    /// sooner what gossip missed. 30 s.
+    /// How often a member compares its membership table with another member's (anti-entropy). A shorter interval
+    /// repairs updates that gossip missed sooner. The default is 30 s.
+    ///
+    /// Clusters of more than 32 members compare less often. During the first such interval after its start, a member
+    /// compares once per `rejoin_interval`, because its updates may have been lost while few members had them.
     pub sync_interval: Duration,
-    /// How often, on average, the whole cluster asks a member that is down whether it is back, and each node
-    /// asks an absent seed. A smaller value heals partitions sooner. 5 s.
+    /// How often, on average, the cluster as a whole checks whether a down member is back, and each node retries an
+    /// absent seed. A shorter interval heals partitions sooner. The default is 5 s.
     pub rejoin_interval: Duration,
-    /// How long members that are down are remembered. A larger value heals longer partitions without a seed,
-    /// and takes memory, for up to [`super::DOWN_MAX`] members. 24 h.
+    /// How long members that are down are remembered. The default is 24 h.
+    ///
+    /// A larger value lets longer partitions heal without a seed, but uses memory for up to [`super::DOWN_MAX`]
+    /// members.
     pub down_memory: Duration,
-    /// Which parts are on. All; simulations turn one off to measure its effect.
+    /// Which extensions to SWIM are enabled. All are by default; simulations disable one to measure its effect.
     pub parts: Parts,
 }
 
-/// The parts beyond plain SWIM.
+/// Switches for the extensions to the basic SWIM gossip protocol.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Parts {
-    /// A member that finds itself slow gives its probes more time.
+    /// A member that detects that it is slow itself allows its probes more time.
     pub local_health: bool,
-    /// A suspicion is long with one accuser, and each further accuser shortens it. Without this part, every
-    /// suspicion is as short as with all accusers.
+    /// The suspicion timeout starts long, and shortens with each additional member that reports the suspicion. If this
+    /// is disabled, every suspicion has the minimum timeout.
     pub dynamic_suspicion: bool,
     /// A datagram to a suspected member tells it of the suspicion.
     pub buddy: bool,
     /// Some of the members that hear of a suspicion ping the suspected member at once.
     pub vouching: bool,
-    /// A member pings the suspected one itself before it comes to a verdict.
+    /// A member pings a suspected member itself before declaring it down.
     pub last_call: bool,
-    /// In a cluster of three members and more, a verdict takes two accusers, unless the member that judges
-    /// hears no other at all.
+    /// In a cluster of three or more, two members must suspect a member before it is declared down, unless the deciding
+    /// member hears from no other member at all.
     pub two_accusers: bool,
 }
 
@@ -86,7 +94,7 @@ impl Default for Parts {
 }
 
 impl Config {
-    /// Whether all intervals and factors are above zero.
+    /// Whether all intervals are at least 1 ms, and both suspicion factors are above zero.
     #[must_use]
     pub fn is_possible(&self) -> bool {
         let Self { probe_interval, gossip_interval, sync_interval, rejoin_interval, .. } = self;
