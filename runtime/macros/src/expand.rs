@@ -46,7 +46,7 @@ fn variant(function: &Function) -> Ident {
 /// `enum CounterMessage { Add { k: i64 }, Get { reply: Reply<i64> } }`
 fn message(actor: &Actor) -> TokenStream {
     let (ident, rt) = (message_ident(actor), &actor.options.runtime);
-    let doc = format!("What a [`{}`] can be sent: a variant for each method.", actor.ident);
+    let doc = format!("The messages of [`{}`], with one variant for each method.", actor.ident);
     let variants = actor.methods.iter().map(|method| {
         let (docs, name) = (&method.function.docs, variant(&method.function));
         let fields = method.function.arguments().map(|(arg, ty)| quote!(#arg: #ty));
@@ -77,7 +77,7 @@ fn message(actor: &Actor) -> TokenStream {
 fn methods(actor: &Actor) -> TokenStream {
     let (ty, rt) = (&actor.ty, &actor.options.runtime);
     let name = format_ident!("{}Methods", actor.ident);
-    let doc = format!("What can be asked of a [`{}`] through its pid.", actor.ident);
+    let doc = format!("The calls and casts that can be sent to [`{}`] through its pid.", actor.ident);
     let signatures: Vec<_> = actor.methods.iter().map(|m| signature(actor, m)).collect();
     let docs: Vec<_> = actor.methods.iter().map(|m| &m.function.docs).collect();
     let bodies = actor.methods.iter().map(|method| {
