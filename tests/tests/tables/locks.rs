@@ -9,7 +9,9 @@ use starlings::prelude::*;
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::common::{agreed, assert_fails, numbers};
-use crate::simulated::{cut_off, heal, silence, simulate, simulate_once, spawn_all, three_voters};
+use crate::simulated::{
+    cut_off, fix_delay, heal, silence, simulate, simulate_once, spawn_all, three_voters,
+};
 
 const SECOND: Duration = Duration::from_secs(1);
 
@@ -63,6 +65,8 @@ fn a_holder_that_is_cut_off_loses_its_lock_before_another_gets_it() {
             let (holder, table) = (&nodes[role], numbers(&nodes[role]).await);
             let lock = holder.lock(["x"]).await.unwrap();
             sleep(30 * SECOND).await;
+            // With any delay, a new leader ends the old session one heartbeat later, just after 12 s.
+            fix_delay(world, Duration::ZERO);
             cut_off(world, holder).await;
             let began = Instant::now();
             let (lost, (next, granted)) = tokio::join!(

@@ -189,28 +189,42 @@ fn reform_waits_until_a_group_counts_as_lost_and_can_be_asked_for_by_another_nod
     });
 }
 
+/// Method: after 20 s, both survivors claim the reform at once. Without that delay, the learner still follows the leader and
+/// must wait for it to step down, and the loser may already find itself in the new group, which is not lost.
 #[test]
 fn of_two_survivors_that_wait_to_reform_only_one_succeeds() {
-    simulate(async |world| {
-        let [leader, one, other] = three_voters(world).await;
-        let learner = start(world, "d", LIST).await;
-        put(&learner, 1, 1).await;
-        sleep(Duration::from_secs(2)).await;
-        for node in [one, other] {
-            cut_off(world, &node).await;
-            world.kill(&node);
-        }
-        // The learner still follows the leader, and must wait for it to step down.
-        let (first, second) = (learner.tables(), leader.tables());
-        let (first, second) = tokio::join!(first.reform(), second.reform());
-        let loser = match (first, second) {
-            (Ok(()), Err(error)) | (Err(error), Ok(())) => error,
-            outcomes => panic!("{outcomes:?}"),
-        };
-        assert!(["Preempted", "Behind"].contains(&loser.kind()), "{loser:?}");
-        put(&learner, 2, 2).await;
-        assert_eq!(agreed(&leader).await, [(1, 1), (2, 2)]);
-    });
+    for delay in [Duration::from_secs(20), Duration::ZERO] {
+        simulate(async |world| {
+            let [leader, one, other] = three_voters(world).await;
+            let learner = start(world, "d", LIST).await;
+            put(&learner, 1, 1).await;
+            sleep(Duration::from_secs(2)).await;
+            for node in [one, other] {
+                cut_off(world, &node).await;
+                world.kill(&node);
+            }
+            sleep(delay).await;
+            let reform = async |node: &Node| {
+                node.tables().reform().await.map_err(|error| (error, node.tables().voters().leader))
+            };
+            let (winner, (error, followed)) = match tokio::join!(reform(&learner), reform(&leader))
+            {
+                (Ok(()), Err(loser)) => (&learner, loser),
+                (Err(loser), Ok(())) => (&leader, loser),
+                outcomes => panic!("{outcomes:?}"),
+            };
+            if delay.is_zero() && error.kind() == "NotLost" {
+                assert_eq!(
+                    (winner.name(), followed.as_ref()),
+                    (learner.name(), Some(learner.name()))
+                );
+            } else {
+                assert!(["Preempted", "Behind"].contains(&error.kind()), "{error:?}");
+            }
+            put(&learner, 2, 2).await;
+            assert_eq!(agreed(&leader).await, [(1, 1), (2, 2)]);
+        });
+    }
 }
 
 #[test]

@@ -5,7 +5,6 @@ use std::time::Duration;
 use starlings::prelude::*;
 use starlings::until;
 use starlings_testing::World;
-use tokio::task::JoinHandle;
 
 use crate::common::{DEADLINE, LIST, connect, leader_first, until_whole};
 
@@ -41,6 +40,7 @@ pub(crate) async fn three_voters(world: &World) -> [Node; 3] {
     three_voters_with(world, LIST.into()).await
 }
 
+/// Like [`three_voters`], with the same configuration on each node.
 pub(crate) async fn three_voters_with(world: &World, config: TablesConfig) -> [Node; 3] {
     world.start(LIST, async move |it| it.tables(config.clone()).start().await).await.unwrap();
     by_role(world).await
@@ -84,7 +84,7 @@ pub(crate) fn spawn_all<F: Future + 'static, I: IntoIterator<Item = F>>(
     world: &World,
     futures: I,
 ) -> impl Future<Output = Vec<F::Output>> + use<F, I> {
-    let tasks: Vec<JoinHandle<_>> = futures.into_iter().map(|it| world.spawn(it)).collect();
+    let tasks: Vec<_> = futures.into_iter().map(|it| world.spawn(it)).collect();
     async move {
         let mut outputs = Vec::new();
         for task in tasks {

@@ -165,7 +165,7 @@ fn a_write_whose_answer_is_lost_is_applied_once_or_never() {
             nodes = by_role(world).await;
             assert_eq!(table.get(&0).unwrap().unwrap_or(0), sum, "after {wait_ms} ms");
         }
-        assert_ne!(settled, [0; 2]);
+        assert!(!settled.contains(&0), "{settled:?}");
     });
 }
 
