@@ -77,7 +77,8 @@ fn message(actor: &Actor) -> TokenStream {
 fn methods(actor: &Actor) -> TokenStream {
     let (ty, rt) = (&actor.ty, &actor.options.runtime);
     let name = format_ident!("{}Methods", actor.ident);
-    let doc = format!("The calls and casts that can be sent to [`{}`] through its pid.", actor.ident);
+    let doc =
+        format!("The calls and casts that can be sent to [`{}`] through its pid.", actor.ident);
     let signatures: Vec<_> = actor.methods.iter().map(|m| signature(actor, m)).collect();
     let docs: Vec<_> = actor.methods.iter().map(|m| &m.function.docs).collect();
     let bodies = actor.methods.iter().map(|method| {

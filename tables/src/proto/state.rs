@@ -649,24 +649,19 @@ impl State {
         };
         let standing = Standing { has_halted: self.halt.is_some(), ..standing };
         let is_leaving = self.client.is_leaving();
-        // The standing is out of date during a save, and may hide a reform. So the claim stays, and nothing new is acknowledged.
-        let last = &self.last_hello.tail;
-        let is_saving = self.is_saving();
+        // The standing is out of date during a save, and may hide a reform. So the claim stays until the save is done.
+        let claims_reform = if self.is_saving() {
+            self.last_hello.tail.claims_reform
+        } else {
+            self.reform_claimed_at.is_some()
+        };
         let tail = HelloTail {
             is_leader: self.leader() == Some(self.id),
             is_leaving,
             must_stay: is_leaving && self.would_lose(),
-            claims_reform: if is_saving {
-                last.claims_reform
-            } else {
-                self.reform_claimed_at.is_some()
-            },
+            claims_reform,
             round: self.round,
-            acknowledged: if is_saving {
-                last.acknowledged.clone()
-            } else {
-                self.membership.open_rounds()
-            },
+            acknowledged: self.membership.open_rounds(),
         };
         if standing == self.last_hello.standing
             && tail == self.last_hello.tail

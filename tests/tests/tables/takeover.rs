@@ -212,6 +212,45 @@ fn an_instance_with_a_slow_disk_waits_for_its_check_when_a_partition_heals() {
     });
 }
 
+/// Sequence: the node returns over a slow link, and must copy many rows before it learns of the successor.
+// promise: state.owner
+#[test]
+fn an_instance_waits_while_its_replica_catches_up_unless_it_is_cut_off_again() {
+    for is_cut_off_again in [false, true] {
+        simulate(async |world| {
+            let [main, _, old] = three_voters(world).await;
+            let senior = old.spawn::<Ledger>(None).cluster_name("ledger").await.unwrap();
+            sleep(6 * SECOND).await;
+            cut_off(world, &old).await;
+            write_bulk(&main).await;
+            let junior = main.spawn::<Ledger>(None).cluster_name("ledger").await.unwrap();
+            junior.add(1).await.unwrap().unwrap();
+            sleep(3 * SECOND).await;
+            world.heal();
+            world.delay(&old, &main, SECOND / 5..=SECOND / 5);
+            connect(&old, &main).await;
+            sleep(2 * SECOND).await;
+            let mut waiting = senior.entries().timeout(DEADLINE).send();
+            assert!(timeout(2 * SECOND, &mut waiting).await.is_err());
+            if is_cut_off_again {
+                cut_off(world, &old).await;
+                assert!(timeout(10 * SECOND, waiting).await.unwrap().unwrap().is_empty());
+            } else {
+                assert_fails!(waiting.await, CallError::NoProc);
+            }
+        });
+    }
+}
+
+/// Commits 6 MB, which take long to reach a distant node.
+async fn write_bulk(leader: &Node) {
+    let table = leader.open_table::<u64, String>("bulk").await.unwrap();
+    let text = "x".repeat(30_000);
+    for key in 0..200 {
+        table.put(&key, &text).await.unwrap();
+    }
+}
+
 /// Sequence: the leader commits more than it can send to a distant follower, on which the instance runs.
 #[test]
 fn an_instance_on_a_lagging_replica_keeps_answering() {
@@ -220,11 +259,7 @@ fn an_instance_on_a_lagging_replica_keeps_answering() {
         let ledger = distant.spawn::<Ledger>(None).cluster_name("ledger").await.unwrap();
         distant.tables().ready().await.unwrap();
         world.delay(&leader, &distant, SECOND / 5..=SECOND / 5);
-        let table = leader.open_table::<u64, String>("bulk").await.unwrap();
-        let text = "x".repeat(30_000);
-        for _ in 0..200 {
-            table.put(&0, &text).await.unwrap();
-        }
+        write_bulk(&leader).await;
         sleep(2 * SECOND).await;
         let began = Instant::now();
         ledger.entries().await.unwrap();

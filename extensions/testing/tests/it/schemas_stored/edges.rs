@@ -254,7 +254,7 @@ fn a_state_with_a_field_that_is_never_read_is_refused_as_save_refuses_it() {
     let lock = Schemas::of(&Named.builder()).saved::<Totalled>("a");
     let lock = lock.sample(Totalled { cents: 1, total: 0 });
     let error = lock.accept(folder.path().join("schemas.lock")).unwrap_err().to_string();
-    assert!(error.contains("total"), "{error}");
+    assert!(error.contains("a field that this type would drop"), "{error}");
 }
 
 #[tokio::test]

@@ -392,7 +392,8 @@ fn have_several_moved(stored: Stored, found: &[Found]) -> bool {
     let width = (2..=64).take_while(fits).last().unwrap_or(1);
     let nearby = found.iter().map(|variant| {
         let Place { variants, index, .. } = variant.place;
-        let first = (index as usize).saturating_sub((width - 1) / 2);
+        let centred = (index as usize).saturating_sub((width - 1) / 2);
+        let first = centred.min(variants.len().saturating_sub(width));
         (variant, variants.get(first..variants.len().min(first + width)).unwrap_or_default())
     });
     is_any_written(stored, nearby)
