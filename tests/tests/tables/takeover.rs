@@ -227,9 +227,9 @@ fn an_instance_waits_while_its_replica_catches_up_unless_it_is_cut_off_again() {
             junior.add(1).await.unwrap().unwrap();
             sleep(3 * SECOND).await;
             world.heal();
-            world.delay(&old, &main, SECOND / 5..=SECOND / 5);
             connect(&old, &main).await;
-            sleep(2 * SECOND).await;
+            world.delay(&old, &main, SECOND / 2..=SECOND / 2);
+            sleep(5 * SECOND).await;
             let mut waiting = senior.entries().timeout(DEADLINE).send();
             assert!(timeout(2 * SECOND, &mut waiting).await.is_err());
             if is_cut_off_again {
