@@ -103,8 +103,9 @@ impl ReadBack {
 
     /// Whether this type is the written one, or owns it as `Vec<Item>` does for `&[Item]`.
     fn is_of(&self, written_type: &str) -> bool {
-        let written = written_type.trim_start_matches('&');
-        self.type_name == written || (written.starts_with('[') && self.covers(written))
+        let written = without_pointers(written_type);
+        without_pointers(self.type_name) == written
+            || (written.starts_with('[') && self.covers(written))
     }
 
     /// Whether this type is the written one or contains it, as `Option<Item>` does for `Item`.
@@ -113,6 +114,15 @@ impl ReadBack {
         let mut rests = self.type_name.split(written).skip(1);
         rests.any(|rest| !rest.starts_with(|next: char| next.is_alphanumeric() || next == '_'))
     }
+}
+
+/// The name of the type behind the references and smart pointers that serde looks through.
+fn without_pointers(type_name: &str) -> &str {
+    const POINTERS: [&str; 4] =
+        ["alloc::boxed::Box<", "alloc::sync::Arc<", "alloc::rc::Rc<", "alloc::borrow::Cow<"];
+    let name = type_name.trim_start_matches('&').trim_start_matches("'_, ");
+    let inner = POINTERS.iter().find_map(|pointer| name.strip_prefix(pointer)?.strip_suffix('>'));
+    inner.map_or(name, without_pointers)
 }
 
 impl Node {

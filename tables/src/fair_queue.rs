@@ -63,7 +63,7 @@ impl FairQueue {
     }
 
     /// Each write counts as at least its share of the bytes, so that one semaphore enforces both limits.
-    fn permits_for(&self, bytes: usize) -> u32 {
+    pub(crate) fn permits_for(&self, bytes: usize) -> u32 {
         let Limits { writes, bytes: bytes_max, .. } = self.limits;
         u32::try_from(bytes.clamp(bytes_max / writes, bytes_max)).unwrap_or(u32::MAX)
     }

@@ -24,6 +24,7 @@ pub mod store;
 pub mod tree;
 pub mod wire;
 
+mod catch_up;
 mod client;
 
 mod departure;

@@ -9,9 +9,9 @@ use crate::error::TableError;
 use crate::fair_queue::{FairQueue, Limits};
 use crate::proto::{REQUESTS_BYTES_MAX, REQUESTS_MAX, WAIT_MAX};
 
-/// The ordinary writers that a write of saved state may find before it in the queue. Count. A quarter of the window, which
-/// is enough to refill the room that one commit frees.
-const PLACES: usize = REQUESTS_MAX / 4;
+/// The ordinary writes that a write of saved state may find before it in the queue, weighed as in the window. Bytes. A
+/// quarter of the window, which is enough to refill the room that one commit frees.
+const PLACES_BYTES: usize = REQUESTS_BYTES_MAX / 4;
 
 /// Who waits for room.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -29,7 +29,7 @@ pub(crate) struct WriteWindow {
 impl Default for WriteWindow {
     fn default() -> Self {
         let limits = Limits { writes: REQUESTS_MAX, bytes: REQUESTS_BYTES_MAX, stall: WAIT_MAX };
-        Self { room: FairQueue::new(limits), places: Semaphore::new(PLACES) }
+        Self { room: FairQueue::new(limits), places: Semaphore::new(PLACES_BYTES) }
     }
 }
 
@@ -40,14 +40,17 @@ impl WriteWindow {
         bytes: usize,
         kind: WriteKind,
     ) -> Result<OwnedSemaphorePermit, TableError> {
-        if self.places.available_permits() == PLACES
+        if self.places.available_permits() == PLACES_BYTES
             && let Some(permit) = self.room.try_reserve(bytes)
         {
             return Ok(permit);
         }
         let waiting = self.room.unless_stalled(async {
             let _place = match kind {
-                WriteKind::Ordinary => Some(self.places.acquire().await.ok()?),
+                WriteKind::Ordinary => {
+                    let weight = self.room.permits_for(bytes.min(PLACES_BYTES));
+                    Some(self.places.acquire_many(weight).await.ok()?)
+                }
                 WriteKind::SavedState => None,
             };
             self.room.reserve(bytes).await

@@ -208,6 +208,14 @@ async fn without_the_setting_a_state_may_lose_the_wrapper_that_it_was_loaded_in(
 }
 
 #[test]
+fn pointers_do_not_make_another_type() {
+    assert!(ReadBack::of::<Box<Point>>().is_of(type_name::<&Point>()));
+    assert!(ReadBack::of::<Point>().is_of(type_name::<std::sync::Arc<Box<Point>>>()));
+    assert!(ReadBack::of::<std::borrow::Cow<'_, String>>().is_of(type_name::<String>()));
+    assert!(!ReadBack::of::<Vec<Point>>().is_of(type_name::<Point>()));
+}
+
+#[test]
 fn a_reader_covers_its_own_type_and_the_slices_of_its_elements() {
     let reader = |type_name| ReadBack { type_name, ..ReadBack::of::<()>() };
     assert!(reader("shop::Cart").covers("&shop::Cart"));

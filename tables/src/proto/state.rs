@@ -10,6 +10,7 @@ use starlings_replication::proto::batch::{Batch, Message, Need};
 use starlings_replication::proto::{Input, Machine, Output};
 use starlings_runtime::{NodeId, NodeInstance};
 
+use super::catch_up::CatchUp;
 use super::client::Client;
 use super::departure::Departure;
 use super::leader_changes::LeaderChanges;
@@ -58,10 +59,7 @@ pub struct State {
     peer_met_at: Duration,
     /// When a member of its group last disconnected.
     member_lost_at: Option<Duration>,
-    /// When a node last connected. The replica is *catching up* until it has served a read that was sent since then.
-    connected_at: Duration,
-    /// The last sign of progress while it was catching up.
-    contact_at: Duration,
+    catch_up: CatchUp,
     may_bootstrap: bool,
     /// Whether it has created a group since that was last asked.
     has_bootstrapped: bool,
@@ -123,8 +121,7 @@ impl State {
             fallback: None,
             peer_met_at: now,
             member_lost_at: None,
-            connected_at: now,
-            contact_at: now,
+            catch_up: CatchUp::new(now),
             may_bootstrap: true,
             has_bootstrapped: false,
             client: Client::new(list.is_empty(), random.fork()),
@@ -207,16 +204,12 @@ impl State {
     /// For how long this node has had no sign that it is catching up after an outage. A replica that merely lags behind a
     /// busy leader has no such signs.
     pub(crate) fn silence(&self, now: Duration) -> Duration {
-        if self.is_making_progress() { Duration::ZERO } else { now.saturating_sub(self.contact_at) }
-    }
-
-    fn is_catching_up(&self) -> bool {
-        self.client.fresh_as_of().is_none_or(|at| at < self.connected_at)
+        if self.is_making_progress() { Duration::ZERO } else { self.catch_up.silence(now) }
     }
 
     /// Whether it is catching up, and waits only for its own disk or for entries that the leader has confirmed.
     fn is_making_progress(&self) -> bool {
-        self.is_catching_up()
+        self.catch_up.is_running(self.client.fresh_as_of())
             && self.leader().is_some()
             && (self.is_saving() || self.client.has_answered_read())
     }
@@ -398,7 +391,9 @@ impl State {
                 let tail = postcard::take_from_bytes(rest).ok().map(|(tail, _)| tail);
                 self.on_hello(now, from, &hello, tail, outbox);
             }),
-            MEMBER => message.read().map(|((route, body), _)| {
+            MEMBER => message.read::<(Route, Body)>().map(|((route, body), _)| {
+                // A message that is held during a save counts too.
+                self.note_sender(now, route.from);
                 match self.file.as_mut().filter(|it| it.is_busy()) {
                     Some(file) => file.hold(Incoming { from: from.clone(), route, body }),
                     None => self.on_member(now, from, route, body, outgoing),
@@ -471,9 +466,13 @@ impl State {
         }
         if self.group() == Some(route.group) {
             self.deliver(now, route.from, body, outgoing);
-            if self.leader() == Some(route.from) && self.is_catching_up() {
-                self.contact_at = now;
-            }
+            self.note_sender(now, route.from);
+        }
+    }
+
+    fn note_sender(&mut self, now: Duration, from: MemberId) {
+        if self.leader() == Some(from) {
+            self.catch_up.on_leader_heard(now, self.client.fresh_as_of());
         }
     }
 
@@ -584,7 +583,7 @@ impl State {
     /// Applies what is committed, answers callers, and hands their requests to the leader. `true`: that has led to more.
     fn advance(&mut self, now: Duration, outgoing: &mut Outgoing, outbox: &mut Outbox) -> bool {
         if self.is_making_progress() {
-            self.contact_at = now;
+            self.catch_up.on_progress(now);
         }
         let Some(raft) = &mut self.raft else { return false };
         if self.file.is_none() {
@@ -718,12 +717,14 @@ impl Machine for State {
             Input::Up { home, .. } => {
                 self.membership.on_up(home.instance().clone());
                 self.last_hello.next_at = now;
-                self.connected_at = now;
-                self.contact_at = now;
+                self.catch_up.on_connected(now);
             }
             Input::Down(peer) => {
                 if self.membership.present().any(|(_, node)| *node == peer.node) {
                     self.member_lost_at = Some(now);
+                }
+                if self.leader().is_some_and(|leader| is_of(leader, &peer.node)) {
+                    self.catch_up.on_leader_lost();
                 }
                 if let Some((raft, hello)) = self.raft.as_mut().zip(self.membership.on_down(peer)) {
                     raft.on_member(now, hello.standing.id, None);
