@@ -415,8 +415,10 @@ impl NodeBuilder {
         self
     }
 
-    /// Runs sessions and services on the program's threads, so that a paused clock is theirs too. For tests.
-    #[doc(hidden)]
+    /// Runs connections and heartbeats on the program's threads, so that they follow tokio's paused clock.
+    ///
+    /// Use it on all nodes of a test that pauses the clock and connects several nodes. Do not use it in production, where
+    /// a handler that blocks its thread could then make the node look dead to its peers.
     pub fn without_own_threads(mut self) -> Self {
         self.has_own_threads = false;
         self
@@ -566,11 +568,9 @@ impl NodeBuilder {
         if self.cookie.is_none() && is_reached {
             return Err(StartNodeError::NoCookie);
         }
-        // Locks and leases expire by the clock of the service thread, which must therefore be the paused one.
-        let follows_paused_clock = platform.has_paused_clock() && self.tables.is_some();
         let connections = self.cookie.map(|cookie| {
             let mut config = TransportConfig::new(cookie);
-            if !self.has_own_threads || follows_paused_clock {
+            if !self.has_own_threads {
                 config.threads = 0;
             }
             config.listen = self.listen;

@@ -18,6 +18,7 @@ use tokio::task::JoinHandle;
 use crate::life::hosting::spawn_boxed;
 use crate::reason::ExitReason;
 use crate::remote::carrier::BoxFuture;
+use crate::remote::sender::NumberedSenders;
 
 /// A tokio runtime on which a node runs tasks, and the simulator that controls the node in a test.
 #[derive(Debug, Clone)]
@@ -139,6 +140,8 @@ impl Platform {
         self.spawn_blocking(move || {
             let thread = std::thread::spawn(move || {
                 let _entered = runtime.enter();
+                // The id of the thread differs between runs, so it must not choose the lane of a message.
+                let _numbered = NumberedSenders::begin();
                 work()
             });
             thread.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))

@@ -175,7 +175,9 @@ impl<A: Actor> Drop for Resident<A> {
     /// If the actor was killed, the values of its handler are dropped before this. If that panicked, another
     /// panic from here would end the process.
     fn drop(&mut self) {
-        let _ = self.drop_state();
+        if let Err(reason) = self.drop_state() {
+            self.ending.node.platform().note_exit(std::any::type_name::<A>(), &reason);
+        }
     }
 }
 

@@ -96,6 +96,31 @@ fn a_panic_in_an_actor_or_its_task_fails_the_run_unless_it_is_allowed() {
     }
 }
 
+struct FaultyDrop;
+
+#[actor]
+impl FaultyDrop {
+    fn init() -> Self {
+        Self
+    }
+}
+
+impl Drop for FaultyDrop {
+    fn drop(&mut self) {
+        panic!("in a destructor");
+    }
+}
+
+#[test]
+fn a_panic_in_the_destructor_of_a_killed_actor_fails_the_run() {
+    assert_says(World::seeds(1), &["FaultyDrop", "in a destructor"], async |world| {
+        let [a] = world.start(["a"], plain).await?;
+        a.kill(&a.spawn::<FaultyDrop>(()).await?);
+        sleep(secs(1)).await;
+        Ok(())
+    });
+}
+
 #[test]
 fn a_loop_that_lets_no_time_pass_is_named() {
     let parts = ["10000 times while no virtual time passed", "a@test: the actor"];

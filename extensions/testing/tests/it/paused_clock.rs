@@ -28,10 +28,10 @@ async fn a_listening_node_keeps_its_lock_and_loses_its_lease_on_time() {
 
 /// The clock of the first node stands still, and its only thread is blocked, while the second node connects.
 #[tokio::test(start_paused = true)]
-async fn a_node_without_tables_keeps_the_threads_that_answer_nodes_in_real_time() {
+async fn a_node_keeps_the_threads_that_answer_nodes_in_real_time() {
     let start = async |name| {
         let builder = Node::builder(name).cookie("the cookie of this test").port_mapper(None);
-        builder.listen("127.0.0.1:0").start().await.unwrap()
+        builder.listen("127.0.0.1:0").tables([name]).start().await.unwrap()
     };
     let paused = start("paused@test").await;
     let in_real_time = std::thread::spawn(move || {

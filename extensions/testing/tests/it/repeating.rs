@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use std::process::Command;
 use std::rc::Rc;
 
+use starlings::NodeBuilder;
 use starlings::prelude::*;
 use starlings_testing::World;
 use tokio::sync::watch;
@@ -103,6 +104,35 @@ fn the_seed_decides_the_order_of_tasks_that_wake_together() {
     };
     assert_eq!(BTreeSet::from_iter((0..12).map(|_| order_of(1))).len(), 1);
     assert_eq!(BTreeSet::from_iter((0..12).map(order_of)).len(), 12);
+}
+
+struct Relay;
+
+#[actor(name = "test.relay")]
+impl Relay {
+    fn init() -> Self {
+        Self
+    }
+
+    #[cast]
+    fn pass_on(&mut self, to: Option<Pid<Self>>, cx: &mut Cx<Self>) {
+        cx.task_blocking(move || to.into_iter().for_each(|to| to.pass_on(None).unwrap()));
+    }
+}
+
+#[test]
+fn a_seed_repeats_if_blocking_tasks_send_over_several_lanes() {
+    World::seeds(1).run(async |world| {
+        let start =
+            async |builder: NodeBuilder| builder.user_lanes(4).spawnable::<Relay>().start().await;
+        let [a, b] = world.start(["a", "b"], start).await?;
+        let (near, far) = (a.spawn::<Relay>(()).await?, a.on(b.name()).spawn::<Relay>(()).await?);
+        for _ in 0..20 {
+            near.pass_on(Some(far.clone()))?;
+        }
+        sleep(secs(1)).await;
+        Ok(())
+    });
 }
 
 #[test]
