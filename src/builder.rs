@@ -417,7 +417,7 @@ impl NodeBuilder {
 
     /// Runs connections and heartbeats on the program's threads, so that they follow tokio's paused clock.
     ///
-    /// Use it on all nodes of a test that pauses the clock and connects several nodes. Do not use it in production, where
+    /// Use it on all nodes of a test that pauses the clock and connects them over sockets. Do not use it in production, where
     /// a handler that blocks its thread could then make the node look dead to its peers.
     pub fn without_own_threads(mut self) -> Self {
         self.has_own_threads = false;
@@ -568,9 +568,14 @@ impl NodeBuilder {
         if self.cookie.is_none() && is_reached {
             return Err(StartNodeError::NoCookie);
         }
+        // Under a paused clock, the timers of tables would let it race ahead of connections that run in real time. Only a
+        // node with sockets is likely to have a peer in real time.
+        let is_in_memory = || self.pipe.check("memory:any").is_ok();
+        let has_one_clock =
+            platform.has_paused_clock() && (self.tables.is_some() || is_in_memory());
         let connections = self.cookie.map(|cookie| {
             let mut config = TransportConfig::new(cookie);
-            if !self.has_own_threads {
+            if !self.has_own_threads || has_one_clock {
                 config.threads = 0;
             }
             config.listen = self.listen;
