@@ -30,8 +30,8 @@ use tokio::time::sleep;
 
 type Fallible<T> = Result<T, Box<dyn Error>>;
 
-/// The seeds that run by default. In a debug build, they take about a minute.
-const SEEDS: u64 = 2;
+/// The number of seeds that run by default. The first runs twice, which takes about a minute in a debug build.
+const SEEDS: u64 = 1;
 
 /// How long the cluster may take to recover once the faults have stopped.
 const RECOVERY: Duration = Duration::from_secs(60);
