@@ -32,6 +32,14 @@ impl Departure<'_> {
         lacks_voters || self.has_follower_behind()
     }
 
+    /// Whether this is a voter without a file, and a connected voter does not know yet that it is leaving. The end of its
+    /// session can overtake its hello, and a voter that missed the hello would wait for this member to return.
+    pub(super) fn awaits_acknowledgement(&self) -> bool {
+        let Some(round) = self.round.filter(|_| self.is_volatile_voter()) else { return false };
+        let mut active = self.other_voters().filter(|id| self.membership.is_active(*id));
+        active.any(|id| !self.membership.has_acknowledged(id, self.raft.me(), round))
+    }
+
     /// Whether another voter could lead, and none does yet. This member's vote may be needed for that.
     pub(super) fn needs_successor(&self) -> bool {
         self.config().is_voter(self.raft.me())

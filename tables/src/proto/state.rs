@@ -779,7 +779,10 @@ impl Machine for State {
         let Some(departure) = self.departure() else { return true };
         let has_quorum =
             self.config().is_some_and(|config| self.membership.have_quorum(self.id, config));
-        let is_done = self.client.has_left() && !self.is_saving() && !departure.needs_successor();
+        let is_done = self.client.has_left()
+            && !self.is_saving()
+            && !departure.needs_successor()
+            && !departure.awaits_acknowledgement();
         !departure.must_stay() && (is_done || !has_quorum)
     }
 

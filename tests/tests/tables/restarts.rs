@@ -7,6 +7,7 @@ use std::time::Duration;
 use starlings::prelude::*;
 use starlings::tables::Cause;
 use starlings::until;
+use starlings_testing::World;
 use tokio::time::{Instant, sleep, timeout};
 use tracing::subscriber::DefaultGuard;
 
@@ -100,9 +101,11 @@ fn the_only_voter_logs_an_error_if_it_leaves_a_replica_behind() {
     });
 }
 
+/// Method: many seeds, since only in some does the end of a session overtake the hello that announces the departure.
 #[test]
 fn a_cluster_that_shuts_down_together_neither_waits_nor_logs_an_error() {
-    simulate(async |world| {
+    World::seeds(50).allow_nondeterminism().run(async |world| {
+        let world = &world;
         let log = Log::default();
         let _capturing = log.capture();
         let [a, b, c] = three_voters(world).await;
@@ -111,6 +114,7 @@ fn a_cluster_that_shuts_down_together_neither_waits_nor_logs_an_error() {
         tokio::join!(a.shutdown(), b.shutdown(), c.shutdown());
         assert!(began.elapsed() < Duration::from_secs(2));
         assert!(!log.has("ERROR", ""));
+        Ok(())
     });
 }
 
