@@ -545,8 +545,16 @@ impl NodeBuilder {
         Ok(Platform::simulated(simulator))
     }
 
+    /// Whether connections must follow a paused clock. The timers of tables would let that clock race ahead of connections in
+    /// real time, and only a node with sockets is likely to have a peer in real time.
+    fn needs_one_clock(&self, platform: &Platform) -> bool {
+        let is_in_memory = || self.pipe.check("memory:any").is_ok();
+        platform.has_paused_clock() && (self.tables.is_some() || is_in_memory())
+    }
+
     async fn run(mut self) -> Result<Node, StartNodeError> {
         let platform = self.take_platform()?;
+        let has_own_threads = self.has_own_threads && !self.needs_one_clock(&platform);
         let instance =
             NodeInstance { node: self.name.parse()?, incarnation: new_incarnation(&platform) };
         if self.hidden && self.tables.as_ref().is_some_and(TablesConfig::has_voters) {
@@ -568,14 +576,9 @@ impl NodeBuilder {
         if self.cookie.is_none() && is_reached {
             return Err(StartNodeError::NoCookie);
         }
-        // Under a paused clock, the timers of tables would let it race ahead of connections that run in real time. Only a
-        // node with sockets is likely to have a peer in real time.
-        let is_in_memory = || self.pipe.check("memory:any").is_ok();
-        let has_one_clock =
-            platform.has_paused_clock() && (self.tables.is_some() || is_in_memory());
         let connections = self.cookie.map(|cookie| {
             let mut config = TransportConfig::new(cookie);
-            if !self.has_own_threads || has_one_clock {
+            if !has_own_threads {
                 config.threads = 0;
             }
             config.listen = self.listen;

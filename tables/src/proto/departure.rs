@@ -34,7 +34,7 @@ impl Departure<'_> {
 
     /// Whether this is a voter without a file, and a connected voter does not know yet that it is leaving. The end of its
     /// session can overtake its hello, and a voter that missed the hello would wait for this member to return.
-    pub(super) fn awaits_acknowledgement(&self) -> bool {
+    pub(super) fn lacks_acknowledgement(&self) -> bool {
         let Some(round) = self.round.filter(|_| self.is_volatile_voter()) else { return false };
         let mut active = self.other_voters().filter(|id| self.membership.is_active(*id));
         active.any(|id| !self.membership.has_acknowledged(id, self.raft.me(), round))

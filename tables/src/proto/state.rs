@@ -782,7 +782,7 @@ impl Machine for State {
         let is_done = self.client.has_left()
             && !self.is_saving()
             && !departure.needs_successor()
-            && !departure.awaits_acknowledgement();
+            && !departure.lacks_acknowledgement();
         !departure.must_stay() && (is_done || !has_quorum)
     }
 
