@@ -32,12 +32,13 @@ impl Departure<'_> {
         lacks_voters || self.has_follower_behind()
     }
 
-    /// Whether this is a voter without a file, and a connected voter does not know yet that it is leaving. The end of its
-    /// session can overtake its hello, and a voter that missed the hello would wait for this member to return.
+    /// Whether this voter has no file, leaves no quorum behind, and has a connected voter that does not know so. The end of
+    /// its session can overtake its hello, and a voter that missed the hello would wait for this member to return.
     pub(super) fn lacks_acknowledgement(&self) -> bool {
         let Some(round) = self.round.filter(|_| self.is_volatile_voter()) else { return false };
         let mut active = self.other_voters().filter(|id| self.membership.is_active(*id));
-        active.any(|id| !self.membership.has_acknowledged(id, self.raft.me(), round))
+        !self.quorum_remains()
+            && active.any(|id| !self.membership.has_acknowledged(id, self.raft.me(), round))
     }
 
     /// Whether another voter could lead, and none does yet. This member's vote may be needed for that.
@@ -100,7 +101,8 @@ impl Departure<'_> {
     /// quorum of the present configuration.
     fn may_quorum_return(&self) -> bool {
         let is_gone = |id| {
-            let has_left = self.membership.is_leaving(id);
+            // A voter that was waiting for others may only have lost its connection.
+            let has_left = self.membership.is_leaving(id) && !self.membership.must_stay(id);
             !self.membership.is_present(id)
                 && (has_left || self.membership.replacement_of(id).is_some())
         };

@@ -118,6 +118,34 @@ fn a_cluster_that_shuts_down_together_neither_waits_nor_logs_an_error() {
     });
 }
 
+/// Sequence: two of five voters are down, and two more wait to shut down when the connection between these two breaks.
+#[test]
+fn voters_that_wait_to_leave_do_not_take_a_broken_connection_for_a_departure() {
+    simulate(async |world| {
+        let list = ["a@h", "b@h", "c@h", "d@h", "e@h"];
+        let nodes = world.start(list, async move |it| it.tables(list).start().await).await.unwrap();
+        let [staying, one, other, first, second] = &nodes;
+        staying.tables().whole().await.unwrap();
+        put(staying, 1, 1).await;
+        sleep(Duration::from_secs(2)).await;
+        first.shutdown().await;
+        second.shutdown().await;
+        let waiting = [one, other]
+            .map(Node::clone)
+            .map(|node| world.spawn(async move { node.shutdown().await }));
+        sleep(Duration::from_secs(2)).await;
+        world.reset(one, other);
+        sleep(Duration::from_secs(2)).await;
+        for node in [first, second] {
+            world.restart(node).await.unwrap();
+        }
+        for shutdown in waiting {
+            shutdown.await.unwrap();
+        }
+        assert_eq!(agreed(staying).await, [(1, 1)]);
+    });
+}
+
 #[test]
 fn readiness_waits_until_a_restarted_voter_votes_again() {
     simulate(async |world| {
