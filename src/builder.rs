@@ -417,8 +417,9 @@ impl NodeBuilder {
 
     /// Runs connections and heartbeats on the program's threads, so that they follow tokio's paused clock.
     ///
-    /// Use it on all nodes of a test that pauses the clock and connects them over sockets. Do not use it in production, where
-    /// a handler that blocks its thread could then make the node look dead to its peers.
+    /// Use it on all nodes of a test that pauses the clock and connects several nodes. Otherwise, handshakes and heartbeats
+    /// run in real time, and the clock jumps ahead while the test waits for them. Do not use it in production, where a
+    /// handler that blocks its thread could then make the node look dead to its peers.
     pub fn without_own_threads(mut self) -> Self {
         self.has_own_threads = false;
         self
@@ -545,16 +546,8 @@ impl NodeBuilder {
         Ok(Platform::simulated(simulator))
     }
 
-    /// Whether connections must follow a paused clock. The timers of tables would let that clock race ahead of connections in
-    /// real time, and only a node with sockets is likely to have a peer in real time.
-    fn needs_one_clock(&self, platform: &Platform) -> bool {
-        let is_in_memory = || self.pipe.check("memory:any").is_ok();
-        platform.has_paused_clock() && (self.tables.is_some() || is_in_memory())
-    }
-
     async fn run(mut self) -> Result<Node, StartNodeError> {
         let platform = self.take_platform()?;
-        let has_own_threads = self.has_own_threads && !self.needs_one_clock(&platform);
         let instance =
             NodeInstance { node: self.name.parse()?, incarnation: new_incarnation(&platform) };
         if self.hidden && self.tables.as_ref().is_some_and(TablesConfig::has_voters) {
@@ -578,7 +571,7 @@ impl NodeBuilder {
         }
         let connections = self.cookie.map(|cookie| {
             let mut config = TransportConfig::new(cookie);
-            if !has_own_threads {
+            if !self.has_own_threads {
                 config.threads = 0;
             }
             config.listen = self.listen;

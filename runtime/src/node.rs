@@ -274,15 +274,14 @@ impl Node {
         self.task(task)
     }
 
-    /// Where the services run that continue while the program blocks its threads. In a node without a transport, these
-    /// are the program's threads. So they are under a paused clock, by which locks and leases must then expire.
+    /// Where the services run that continue while the program blocks its threads. In a node without a transport, and
+    /// under [a paused clock](Platform::has_paused_clock), these are the program's threads.
     #[doc(hidden)]
     #[must_use]
     pub fn service_platform(&self) -> Platform {
-        let platform = self.platform();
         match self.carrier().and_then(|carrier| carrier.service_thread()) {
-            Some(runtime) if !platform.has_paused_clock() => platform.on(runtime),
-            _ => platform.clone(),
+            Some(runtime) => self.platform().on(runtime),
+            None => self.platform().clone(),
         }
     }
 

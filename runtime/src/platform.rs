@@ -74,8 +74,10 @@ impl Platform {
         self.simulator.as_deref()
     }
 
-    /// Whether tokio's clock was paused when the node started. Tables then use no threads of their own,
-    /// because the clock would jump ahead while those threads work.
+    /// Whether tokio's clock was paused when the node started.
+    ///
+    /// The node's services then run on the program's threads, and follow that clock: it would jump ahead while another
+    /// thread works. Handshakes and heartbeats keep their own threads and the real time, which any peer can follow.
     #[must_use]
     pub const fn has_paused_clock(&self) -> bool {
         self.has_paused_clock

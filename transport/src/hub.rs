@@ -68,7 +68,7 @@ impl<R: Receiver> Hub<R> {
         let join_timeout = settings.connect_timeout;
         let refusals = listener.as_ref().map(|listener| listener.refusals()).unwrap_or_default();
         Arc::new(Self {
-            clock: Clock::aligned(settings.threads.own().wall_clock()),
+            clock: settings.threads.clock(),
             receiver,
             board: Mutex::new(Board {
                 peers: peers::State::new(me, join_timeout),

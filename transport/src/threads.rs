@@ -12,6 +12,8 @@ use starlings_runtime::{BoxFuture, Platform};
 use tokio::runtime::{Builder, Runtime};
 use tokio::task::JoinHandle;
 
+use crate::clock::Clock;
+
 /// The runtimes of the transport of one node. Dropping it ends the tasks on its own threads.
 #[derive(Debug)]
 pub(crate) struct Threads {
@@ -24,13 +26,15 @@ pub(crate) struct Threads {
 
 impl Threads {
     /// Starts this many threads, and the service thread. With 0, or in a simulator, the transport and the
-    /// services share the threads of the program.
+    /// services share the threads of the program. Under [a paused clock](Platform::has_paused_clock), the services do.
     pub(crate) fn start(count: usize, program: Platform) -> io::Result<Self> {
         let (own, services) = (program.clone(), program.clone());
         let mut threads = Self { program, own, services, runtimes: Vec::new() };
         if count > 0 && threads.program.simulator().is_none() {
             threads.own = threads.add("starlings-net", count)?;
-            threads.services = threads.add("starlings-serve", 1)?;
+            if !threads.program.has_paused_clock() {
+                threads.services = threads.add("starlings-serve", 1)?;
+            }
         }
         Ok(threads)
     }
@@ -41,6 +45,12 @@ impl Threads {
         let platform = self.program.on(runtime.handle().clone());
         self.runtimes.push(runtime);
         Ok(platform)
+    }
+
+    /// The clock of the threads that run handshakes and heartbeats.
+    pub(crate) fn clock(&self) -> Clock {
+        let clock = if self.runtimes.is_empty() { Clock::start() } else { Clock::start_real() };
+        clock.aligned(self.own.wall_clock())
     }
 
     pub(crate) fn services(&self) -> &Platform {

@@ -32,6 +32,7 @@ programs! {
     named_values
     names
     observer
+    paused_clock
     remote_spawn
     saved_state
     scopes

@@ -2,6 +2,7 @@
 
 use starlings::pipe::MemoryNetwork;
 use starlings::prelude::*;
+use starlings::{NodeBuilder, until};
 use tokio::time::{sleep, timeout};
 
 use crate::shop::secs;
@@ -27,37 +28,77 @@ async fn a_listening_node_keeps_its_lock_and_loses_its_lease_on_time() {
     node.shutdown().await;
 }
 
+fn in_memory(network: &MemoryNetwork, name: &str) -> NodeBuilder {
+    let builder = Node::builder(&format!("{name}@test")).cookie("the cookie of this test");
+    builder.pipe(network.pipe(name)).listen(format!("memory:{name}")).spawnable::<Echo>()
+}
+
+struct Echo;
+
+#[actor(name = "test.echo")]
+impl Echo {
+    fn init() -> Self {
+        Self
+    }
+}
+
 /// The clock of the first node stands still, and its only thread is blocked, while the second node connects.
 #[tokio::test(start_paused = true)]
-async fn a_node_without_tables_keeps_the_threads_that_answer_nodes_in_real_time() {
-    let start = async |name| {
-        let builder = Node::builder(name).cookie("the cookie of this test").port_mapper(None);
-        builder.listen("127.0.0.1:0").start().await.unwrap()
-    };
-    let paused = start("paused@test").await;
+async fn a_node_keeps_the_threads_that_answer_nodes_in_real_time() {
+    let network = MemoryNetwork::default();
+    let paused = in_memory(&network, "paused").tables(["paused@test"]).start().await.unwrap();
     let in_real_time = std::thread::spawn(move || {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
         runtime.block_on(async {
-            start("real@test").await.connect(paused.name(), paused.address().as_deref()).await
+            let real = in_memory(&network, "real").keep_connected("paused@test", "memory:paused");
+            let real = real.start().await.unwrap();
+            until(secs(30), async || real.connected_instance(paused.name()).is_some()).await
         })
     });
     in_real_time.join().unwrap().unwrap();
 }
 
 #[tokio::test(start_paused = true)]
-async fn nodes_in_memory_stay_connected_whether_or_not_they_have_tables() {
-    let network = MemoryNetwork::default();
-    let builder = |name: &str| {
-        let builder = Node::builder(&format!("{name}@test")).cookie("the cookie of this test");
-        builder.pipe(network.pipe(name)).listen(format!("memory:{name}"))
+async fn a_node_with_tables_stays_connected_to_one_without_over_tcp() {
+    let builder = |name| {
+        let builder = Node::builder(name).cookie("the cookie of this test").port_mapper(None);
+        builder.listen("127.0.0.1:0")
     };
-    let voter = builder("a").tables(["a@test"]).start().await.unwrap();
-    let replica = builder("b").tables(["a@test"]).start().await.unwrap();
-    let client = builder("c").start().await.unwrap();
-    for node in [&replica, &client] {
-        node.connect(voter.name(), Some("memory:a")).await.unwrap();
+    let voter = builder("a@test").tables(["a@test"]).start().await.unwrap();
+    let client = builder("b@test").start().await.unwrap();
+    tokio::time::resume();
+    voter.connect(client.name(), client.address().as_deref()).await.unwrap();
+    tokio::time::pause();
+    for _ in 0..60 {
+        sleep(secs(1)).await;
+        assert!(voter.connected_instance(client.name()).is_some());
     }
-    sleep(secs(60)).await;
+}
+
+/// The session hears its peer in real time, so it must not measure the peer's silence by the paused clock.
+#[tokio::test(start_paused = true)]
+async fn messages_are_delivered_when_the_clock_is_far_ahead_of_the_heartbeats() {
+    let network = MemoryNetwork::default();
+    let a = in_memory(&network, "a").start().await.unwrap();
+    tokio::time::resume();
+    let b = in_memory(&network, "b").start().await.unwrap();
+    a.connect(b.name(), Some("memory:b")).await.unwrap();
+    a.on(b.name()).spawn::<Echo>(()).await.unwrap();
+    tokio::time::pause();
+    sleep(secs(600)).await;
+    a.on(b.name()).spawn::<Echo>(()).await.unwrap();
+}
+
+#[tokio::test(start_paused = true)]
+async fn nodes_without_own_threads_share_tables_and_notice_silence_by_the_paused_clock() {
+    let network = MemoryNetwork::default();
+    let builder = |name| in_memory(&network, name).without_own_threads().tables(["a@test"]);
+    let voter = builder("a").start().await.unwrap();
+    let replica = builder("b").keep_connected("a@test", "memory:a").start().await.unwrap();
     replica.open_table::<u8, u8>("numbers").await.unwrap().put(&1, &1).await.unwrap();
-    assert!(client.connected_instance(voter.name()).is_some());
+    network.silence("a", "b");
+    network.swallow("a");
+    network.swallow("b");
+    sleep(secs(10)).await;
+    assert!(voter.connected_instance(replica.name()).is_none());
 }
