@@ -37,8 +37,12 @@ impl FairQueue {
 
     /// Waits for room for a write of this size. Returns `None` if the queue has stalled.
     pub(crate) async fn reserve(&self, bytes: usize) -> Option<OwnedSemaphorePermit> {
-        let room = Arc::clone(&self.bytes).acquire_many_owned(self.permits_for(bytes));
-        self.unless_stalled(room).await?.ok()
+        self.unless_stalled(self.acquire(bytes)).await?
+    }
+
+    /// Like [`FairQueue::reserve`], but waits even if the queue has stalled.
+    pub(crate) async fn acquire(&self, bytes: usize) -> Option<OwnedSemaphorePermit> {
+        Arc::clone(&self.bytes).acquire_many_owned(self.permits_for(bytes)).await.ok()
     }
 
     /// Awaits a future for as long as this queue makes progress.

@@ -53,7 +53,7 @@ impl WriteWindow {
                 }
                 WriteKind::SavedState => None,
             };
-            self.room.reserve(bytes).await
+            self.room.acquire(bytes).await
         });
         // Boxed, to keep the future of every write small.
         Box::pin(waiting).await.flatten().ok_or(TableError::Overloaded)

@@ -392,10 +392,12 @@ impl State {
                 self.on_hello(now, from, &hello, tail, outbox);
             }),
             MEMBER => message.read::<(Route, Body)>().map(|((route, body), _)| {
-                // A message that is held during a save counts too.
-                self.note_sender(now, route.from);
                 match self.file.as_mut().filter(|it| it.is_busy()) {
-                    Some(file) => file.hold(Incoming { from: from.clone(), route, body }),
+                    Some(file) => {
+                        file.hold(Incoming { from: from.clone(), route, body });
+                        // A slow save must not look like a silent leader.
+                        self.note_sender(now, route.from);
+                    }
                     None => self.on_member(now, from, route, body, outgoing),
                 }
             }),
