@@ -1,5 +1,17 @@
-//! Tests over real processes under real faults: what [`faults`] has is shared by them and the nodes that they start.
+//! What the tests and the nodes that they start have in common.
 
 pub mod faults;
 pub mod shop;
 pub mod teller;
+
+use starlings_testing::World;
+
+/// Runs a test in a simulated world with one seed, or with those that `STARLINGS_SEEDS` selects. It skips the second run
+/// of the first seed, since the tests of `starlings-testing` check that nodes repeat.
+#[track_caller]
+pub fn simulate(test: impl AsyncFn(World)) {
+    World::seeds(1).allow_nondeterminism().run(async |world| {
+        test(world).await;
+        Ok(())
+    });
+}

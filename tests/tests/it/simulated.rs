@@ -3,18 +3,9 @@
 use starlings::prelude::*;
 use starlings::{NodeBuilder, StartNodeError};
 use starlings_testing::World;
+pub(crate) use starlings_tests::simulate;
 
 use crate::network::connect;
-
-/// Runs a test with one seed, unless `STARLINGS_SEEDS` asks for more. It saves the second run of the first seed, since the
-/// tests of `starlings-testing` check that nodes repeat.
-#[track_caller]
-pub(crate) fn simulate(test: impl AsyncFn(World)) {
-    World::seeds(1).allow_nondeterminism().run(async |world| {
-        test(world).await;
-        Ok(())
-    });
-}
 
 /// Starts the node `NAME@h`, which does not connect to any running node by itself.
 pub(crate) async fn start(world: &World, name: &str) -> Node {

@@ -14,7 +14,7 @@ use crate::simulated::{simulate, start, three_voters};
 #[test]
 fn keys_values_and_transactions_are_taken_up_to_their_bounds() {
     simulate(async |world| {
-        let [_, node, other] = three_voters(world).await;
+        let [_, node, other] = three_voters(&world).await;
         let table = node.open_table::<String, String>("texts").await.unwrap();
         // A key takes two bytes more than its text, and this value three.
         let (key, value) = ("k".repeat(KEY_BYTES_MAX - 2), "v".repeat(VALUE_BYTES_MAX - 3));
@@ -139,13 +139,13 @@ async fn a_bad_list_is_refused_at_the_start() {
 #[test]
 fn lists_that_differ_found_no_group() {
     simulate(async |world| {
-        let a = start(world, "a", LIST).await;
-        start(world, "b", LIST).await;
-        let c = start(world, "c", ["a@h", "c@h"]).await;
+        let a = start(&world, "a", LIST).await;
+        start(&world, "b", LIST).await;
+        let c = start(&world, "c", ["a@h", "c@h"]).await;
         let refused = numbers(&a).await.put(&1, &1).await;
         assert_fails!(refused, TableError::NoQuorum(Cause::ListsDiffer(node)) if node.as_str() == "c@h");
         c.shutdown().await;
-        put(&start(world, "c", LIST).await, 1, 1).await;
+        put(&start(&world, "c", LIST).await, 1, 1).await;
     });
 }
 

@@ -28,13 +28,13 @@ fn put_all(
 #[test]
 fn a_burst_of_ten_times_the_window_waits_and_is_committed() {
     simulate(async |world| {
-        let [_, node, _] = three_voters(world).await;
+        let [_, node, _] = three_voters(&world).await;
         let table = numbers(&node).await;
         put(&node, 0, 0).await;
-        silence(world, &node);
-        let writes = put_all(world, &table, 10_240);
+        silence(&world, &node);
+        let writes = put_all(&world, &table, 10_240);
         sleep(Duration::from_secs(2)).await;
-        heal(world).await;
+        heal(&world).await;
         writes.await.into_iter().for_each(Result::unwrap);
         assert_eq!(agreed(&node).await.len(), 10_240);
     });
@@ -44,11 +44,11 @@ fn a_burst_of_ten_times_the_window_waits_and_is_committed() {
 #[test]
 fn an_actor_starts_and_saves_before_a_burst_of_other_writes_is_over() {
     simulate(async |world| {
-        let [_, node, _] = three_voters(world).await;
+        let [_, node, _] = three_voters(&world).await;
         let table = numbers(&node).await;
         put(&node, 0, 0).await;
-        fix_delay(world, Duration::from_millis(40));
-        let writes = put_all(world, &table, 10_240);
+        fix_delay(&world, Duration::from_millis(40));
+        let writes = put_all(&world, &table, 10_240);
         sleep(Duration::from_millis(1)).await;
         let ledger = node.spawn::<Ledger>(None).cluster_name("ledger").await.unwrap();
         ledger.add(1).await.unwrap().unwrap();
@@ -60,20 +60,20 @@ fn an_actor_starts_and_saves_before_a_burst_of_other_writes_is_over() {
 #[test]
 fn small_writes_do_not_overtake_a_large_one_that_waits_for_room() {
     simulate(async |world| {
-        let [_, node, _] = three_voters(world).await;
+        let [_, node, _] = three_voters(&world).await;
         let table = numbers(&node).await;
         let texts = node.open_table::<u64, String>("texts").await.unwrap();
         texts.put(&0, &String::new()).await.unwrap();
-        silence(world, &node);
+        silence(&world, &node);
         // Leaves room for some small writes, and not for the large one.
-        let earlier = put_all(world, &table, 1000);
+        let earlier = put_all(&world, &table, 1000);
         let write = async |wait_ms, text: String| {
             sleep(Duration::from_millis(wait_ms)).await;
             texts.put(&0, &text).await.unwrap();
         };
         let healing = async {
             sleep(Duration::from_millis(300)).await;
-            heal(world).await;
+            heal(&world).await;
         };
         // Two tasks that get room at the same moment may run in either order, so one task makes both writes.
         let large = "x".repeat(VALUE_BYTES_MAX - 100);
@@ -86,20 +86,20 @@ fn small_writes_do_not_overtake_a_large_one_that_waits_for_room() {
 #[test]
 fn without_a_quorum_a_long_queue_fails_as_a_whole_and_frees_its_room() {
     simulate(async |world| {
-        let [_, node, _] = three_voters(world).await;
+        let [_, node, _] = three_voters(&world).await;
         let table = numbers(&node).await;
         put(&node, 0, 0).await;
-        cut_off(world, &node).await;
+        cut_off(&world, &node).await;
         let began = Instant::now();
-        for outcome in put_all(world, &table, 10_240).await {
+        for outcome in put_all(&world, &table, 10_240).await {
             assert!(
                 matches!(outcome, Err(TableError::NoQuorum(_) | TableError::Overloaded)),
                 "{outcome:?}"
             );
         }
         assert!(began.elapsed() < Duration::from_secs(12));
-        heal(world).await;
+        heal(&world).await;
         assert_eq!(agreed(&node).await, [(0, 0)]);
-        put_all(world, &table, 2048).await.into_iter().for_each(Result::unwrap);
+        put_all(&world, &table, 2048).await.into_iter().for_each(Result::unwrap);
     });
 }

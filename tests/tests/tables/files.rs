@@ -41,7 +41,7 @@ async fn a_node_on_its_own_finds_its_rows_and_none_of_its_locks() {
 #[test]
 fn two_of_three_files_have_all_that_was_acknowledged() {
     simulate(async |world| {
-        let [a, b, c] = three_voters_with(world, voter_in("tables")).await;
+        let [a, b, c] = three_voters_with(&world, voter_in("tables")).await;
         world.crash(&c);
         put(&a, 1, 1).await;
         world.crash(&a);
@@ -56,16 +56,16 @@ fn two_of_three_files_have_all_that_was_acknowledged() {
 #[test]
 fn one_node_grows_to_three_which_save_its_snapshot() {
     simulate(async |world| {
-        let b = start(world, "b", TablesConfig::alone().stored_in("tables")).await;
+        let b = start(&world, "b", TablesConfig::alone().stored_in("tables")).await;
         let big = b.open_table::<u8, String>("big").await.unwrap();
         for key in 0..3 {
             big.put(&key, &"x".repeat(VALUE_BYTES_MAX - 3)).await.unwrap();
         }
         b.shutdown().await;
-        let b = start(world, "b", voter_in("tables")).await;
+        let b = start(&world, "b", voter_in("tables")).await;
         put(&b, 1, 1).await;
-        let a = start(world, "a", voter_in("tables")).await;
-        let c = start(world, "c", voter_in("tables")).await;
+        let a = start(&world, "a", voter_in("tables")).await;
+        let c = start(&world, "c", voter_in("tables")).await;
         until_whole(&world.nodes()).await;
         for node in [&b, &a, &c] {
             node.shutdown().await;
@@ -128,7 +128,7 @@ async fn a_backup_halts() {
 #[test]
 fn a_reformed_group_is_saved() {
     simulate(async |world| {
-        let [a, b, c] = three_voters_with(world, voter_in("tables")).await;
+        let [a, b, c] = three_voters_with(&world, voter_in("tables")).await;
         put(&c, 1, 1).await;
         for node in [&a, &b] {
             world.crash(node);
@@ -147,20 +147,20 @@ fn a_reformed_group_is_saved() {
 #[test]
 fn a_file_of_another_group_is_named() {
     simulate(async |world| {
-        let theirs = three_voters_with(world, voter_in("theirs")).await;
+        let theirs = three_voters_with(&world, voter_in("theirs")).await;
         put(&world.nodes()[2], 7, 7).await;
         world.nodes()[2].shutdown().await;
         theirs.iter().for_each(|node| world.kill(node));
-        let ours = three_voters_with(world, voter_in("ours")).await;
+        let ours = three_voters_with(&world, voter_in("ours")).await;
         put(&world.nodes()[0], 1, 1).await;
         world.nodes()[2].shutdown().await;
-        let c = start(world, "c", voter_in("theirs")).await;
+        let c = start(&world, "c", voter_in("theirs")).await;
         let table = numbers(&c).await;
         assert_fails!(table.get(&7), TableError::NoQuorum(Cause::OtherGroup(_)));
         assert_eq!(agreed(&world.nodes()[0]).await, [(1, 1)]);
         c.shutdown().await;
         ours.iter().for_each(|node| world.kill(node));
-        three_voters_with(world, voter_in("theirs")).await;
+        three_voters_with(&world, voter_in("theirs")).await;
         assert_eq!(agreed(&world.nodes()[2]).await, [(7, 7)]);
     });
 }
@@ -235,10 +235,10 @@ async fn fill(file: &Path) {
 #[test]
 fn a_voter_that_is_started_without_its_list_is_told_so_and_cannot_reform() {
     simulate(async |world| {
-        three_voters_with(world, voter_in("tables")).await;
+        three_voters_with(&world, voter_in("tables")).await;
         put(&world.nodes()[2], 1, 1).await;
         world.nodes()[2].shutdown().await;
-        let c = start(world, "c", TablesConfig::alone().stored_in("tables")).await;
+        let c = start(&world, "c", TablesConfig::alone().stored_in("tables")).await;
         assert_fails!(
             numbers(&c).await.put(&2, &2).await,
             TableError::NoQuorum(Cause::ListsDiffer(_))

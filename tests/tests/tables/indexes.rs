@@ -19,7 +19,7 @@ async fn by_last_digit(node: &Node) -> Index<i64, u64, i64> {
 #[test]
 fn an_index_that_is_built_under_writes_has_each_row_once() {
     simulate(async |world| {
-        let [a, b, c] = three_voters(world).await;
+        let [a, b, c] = three_voters(&world).await;
         let (table, there) = (numbers(&a).await, numbers(&c).await);
         a.transaction(|tx| (0..2000).try_for_each(|key| tx.put(&table, &key, &0))).await.unwrap();
         let [first, second, third] =
@@ -49,7 +49,7 @@ fn an_index_that_is_built_under_writes_has_each_row_once() {
 #[test]
 fn a_node_that_has_not_declared_an_index_writes_only_once_that_is_removed() {
     simulate(async |world| {
-        let [a, b, _] = three_voters(world).await;
+        let [a, b, _] = three_voters(&world).await;
         let (index, table) = (by_last_digit(&a).await, numbers(&b).await);
         table.put(&1, &11).await.unwrap();
         index.build().await.unwrap();
@@ -67,7 +67,7 @@ fn a_node_that_has_not_declared_an_index_writes_only_once_that_is_removed() {
 #[test]
 fn a_transaction_keeps_the_keys_of_an_index_unique() {
     simulate(async |world| {
-        let nodes = three_voters(world).await;
+        let nodes = three_voters(&world).await;
         by_last_digit(&nodes[0]).await.build().await.unwrap();
         let claim = async |key: u8| {
             let node = &nodes[usize::from(key)];
@@ -87,11 +87,11 @@ fn a_transaction_keeps_the_keys_of_an_index_unique() {
 #[test]
 fn an_index_that_is_built_again_has_no_rows_of_a_removal_that_broke_off() {
     simulate(async |world| {
-        let [a, ..] = three_voters(world).await;
+        let [a, ..] = three_voters(&world).await;
         let (table, index) = (numbers(&a).await, by_last_digit(&a).await);
         a.transaction(|tx| (0..2000).try_for_each(|key| tx.put(&table, &key, &0))).await.unwrap();
         index.build().await.unwrap();
-        fix_delay(world, 2 * MILLISECOND);
+        fix_delay(&world, 2 * MILLISECOND);
         let is_begun = async {
             while index.get(&1).is_ok() {
                 sleep(MILLISECOND).await;
@@ -118,7 +118,7 @@ fn a_build_begins_again_if_its_index_was_removed_and_begun_meanwhile() {
                 sleep(MILLISECOND).await;
             }
         }
-        let [leader, follower, _] = three_voters(world).await;
+        let [leader, follower, _] = three_voters(&world).await;
         let tables = [numbers(&leader).await, numbers(&follower).await];
         leader
             .transaction(|tx| (0..1000).try_for_each(|key| tx.put(&tables[0], &key, &1)))
@@ -126,7 +126,7 @@ fn a_build_begins_again_if_its_index_was_removed_and_begun_meanwhile() {
             .unwrap();
         tables[1].fresh().await.unwrap();
         let [other, index] = tables.map(|table| table.index("all", |value: &i64| *value).unwrap());
-        fix_delay(world, 2 * MILLISECOND);
+        fix_delay(&world, 2 * MILLISECOND);
         let mut build = Box::pin(index.build());
         tokio::select! { biased; _ = &mut build => panic!("too fast"), () = entries(&follower, 4) => {} }
         other.remove().await.unwrap();
@@ -153,7 +153,7 @@ async fn a_row_whose_key_is_too_long_for_an_index_can_be_mended() {
 #[test]
 fn a_build_ends_whatever_is_written_meanwhile() {
     simulate(async |world| {
-        let [leader, builder, _] = three_voters(world).await;
+        let [leader, builder, _] = three_voters(&world).await;
         let (table, index) = (numbers(&leader).await, by_last_digit(&builder).await);
         by_last_digit(&leader).await;
         leader
@@ -183,7 +183,7 @@ fn a_build_ends_whatever_is_written_meanwhile() {
 fn a_build_outlasts_a_writer_that_is_ahead_of_it() {
     simulate(async |world| {
         const ROWS: u64 = 5000;
-        let [leader, builder, _] = three_voters(world).await;
+        let [leader, builder, _] = three_voters(&world).await;
         let (table, index) = (numbers(&leader).await, by_last_digit(&builder).await);
         by_last_digit(&leader).await;
         leader

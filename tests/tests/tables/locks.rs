@@ -17,7 +17,7 @@ const SECOND: Duration = Duration::from_secs(1);
 #[test]
 fn holders_take_turns_and_their_tokens_rise() {
     simulate(async |world| {
-        let nodes = three_voters(world).await;
+        let nodes = three_voters(&world).await;
         let tokens = Arc::new(Mutex::new(Vec::new()));
         let keys = [["x", "y"], ["y", "z"], ["z", "x"]];
         let holders = nodes.into_iter().zip(keys).cycle().take(6).map(|(node, keys)| {
@@ -31,7 +31,7 @@ fn holders_take_turns_and_their_tokens_rise() {
                 }
             }
         });
-        spawn_all(world, holders).await;
+        spawn_all(&world, holders).await;
         assert!(tokens.lock().unwrap().is_sorted_by(|one, next| one < next));
     });
 }
@@ -39,7 +39,7 @@ fn holders_take_turns_and_their_tokens_rise() {
 #[test]
 fn a_lock_is_free_after_unlock_drop_and_shutdown() {
     simulate(async |world| {
-        let [a, b, c] = three_voters(world).await;
+        let [a, b, c] = three_voters(&world).await;
         let lock = a.lock(["x", "y"]).await.unwrap();
         let busy = b.lock(["z", "y"]).timeout(Duration::ZERO).await;
         assert_fails!(busy, TableError::Busy { key, node } if key == "y" && node == *a.name());
@@ -59,13 +59,13 @@ fn a_lock_is_free_after_unlock_drop_and_shutdown() {
 fn a_holder_that_is_cut_off_loses_its_lock_before_another_gets_it() {
     for role in 0..2 {
         simulate(async |world| {
-            let nodes = three_voters(world).await;
+            let nodes = three_voters(&world).await;
             let (holder, table) = (&nodes[role], numbers(&nodes[role]).await);
             let lock = holder.lock(["x"]).await.unwrap();
             sleep(30 * SECOND).await;
             // With any delay, a new leader ends the old session one heartbeat later, just after 12 s.
-            fix_delay(world, Duration::ZERO);
-            cut_off(world, holder).await;
+            fix_delay(&world, Duration::ZERO);
+            cut_off(&world, holder).await;
             let began = Instant::now();
             let (lost, (next, granted)) = tokio::join!(
                 async {
@@ -77,7 +77,7 @@ fn a_holder_that_is_cut_off_loses_its_lock_before_another_gets_it() {
             assert!(lost <= 8 * SECOND && lost + 2 * SECOND < granted, "{lost:?}, {granted:?}");
             assert!(granted < 12 * SECOND, "{granted:?}");
             assert!(!lock.is_held() && next.token() > lock.token());
-            heal(world).await;
+            heal(&world).await;
             let late =
                 holder.transaction(|tx| tx.holds(&lock).and_then(|()| tx.put(&table, &1, &1)));
             assert_fails!(late.await, TableError::LockLost);
@@ -91,9 +91,9 @@ fn a_holder_that_is_cut_off_loses_its_lock_before_another_gets_it() {
 #[test]
 fn a_lock_outlasts_a_leader_that_falls_silent() {
     simulate(async |world| {
-        let [leader, holder, _] = three_voters(world).await;
+        let [leader, holder, _] = three_voters(&world).await;
         let lock = holder.lock(["x"]).await.unwrap();
-        silence(world, &leader);
+        silence(&world, &leader);
         assert!(timeout(60 * SECOND, lock.lost()).await.is_err() && lock.is_held());
     });
 }
@@ -103,14 +103,14 @@ fn a_lock_outlasts_a_leader_that_falls_silent() {
 #[test]
 fn a_write_that_outlasts_its_lock_is_not_applied() {
     simulate(async |world| {
-        let [leader, holder, _] = three_voters(world).await;
+        let [leader, holder, _] = three_voters(&world).await;
         let (lock, table) = (holder.lock(["x"]).await.unwrap(), numbers(&holder).await);
-        silence(world, &holder);
+        silence(&world, &holder);
         let late = holder.transaction(|tx| tx.holds(&lock).and_then(|()| tx.put(&table, &1, &1)));
         let Err(TableError::Unknown(late)) = late.await else { panic!("it is known") };
-        cut_off(world, &holder).await;
+        cut_off(&world, &holder).await;
         let next = leader.lock(["x"]).await.unwrap();
-        heal(world).await;
+        heal(&world).await;
         assert!(!late.settle().await.unwrap() && next.token() > lock.token());
         assert_eq!(agreed(&holder).await, []);
     });
@@ -120,7 +120,7 @@ fn a_write_that_outlasts_its_lock_is_not_applied() {
 #[test]
 fn a_lease_runs_out_unless_it_is_extended() {
     simulate(async |world| {
-        let [a, b, _] = three_voters(world).await;
+        let [a, b, _] = three_voters(&world).await;
         let (lease, began) = (b.tables().lease(["x"], 2 * SECOND).await.unwrap(), Instant::now());
         sleep(SECOND).await;
         lease.extend(3 * SECOND).unwrap();
@@ -136,7 +136,7 @@ fn a_lease_runs_out_unless_it_is_extended() {
 fn many_waiters_for_one_key_ask_one_after_the_other() {
     simulate(async |world| {
         const WAITERS: u64 = 1500;
-        let [leader, node, _] = three_voters(world).await;
+        let [leader, node, _] = three_voters(&world).await;
         let first = leader.lock(["hot"]).await.unwrap();
         numbers(&node).await.fresh().await.unwrap();
         // Tasks start in any order, so each takes its number when it asks.
@@ -149,7 +149,7 @@ fn many_waiters_for_one_key_ask_one_after_the_other() {
                 (number, lock.timeout(600 * SECOND).await.unwrap().token())
             }
         });
-        let waiters = spawn_all(world, waiters);
+        let waiters = spawn_all(&world, waiters);
         sleep(SECOND).await;
         // Who waits for one key keeps nobody from its others.
         node.lock(["own/0"]).timeout(Duration::ZERO).await.unwrap().unlock().await.unwrap();
@@ -164,7 +164,7 @@ fn many_waiters_for_one_key_ask_one_after_the_other() {
 #[test]
 fn a_waiter_keeps_its_place_until_it_has_the_lock() {
     simulate(async |world| {
-        let [leader, node, _] = three_voters(world).await;
+        let [leader, node, _] = three_voters(&world).await;
         let (first, mut waiters) = (leader.lock(["x"]).await.unwrap(), Vec::new());
         for node in [&node, &node, &leader] {
             let lock = node.lock(["x"]);
@@ -183,7 +183,7 @@ fn a_waiter_keeps_its_place_until_it_has_the_lock() {
 #[test]
 fn waiters_end_with_their_node() {
     simulate(async |world| {
-        let [leader, node, _] = three_voters(world).await;
+        let [leader, node, _] = three_voters(&world).await;
         let _lock = leader.lock(["x"]).await.unwrap();
         let waiters =
             [(); 2].map(|()| world.spawn(node.lock(["x"]).timeout(Duration::MAX).into_future()));
@@ -200,12 +200,12 @@ fn waiters_end_with_their_node() {
 fn the_timeout_of_a_lock_covers_an_outage() {
     for is_silent in [false, true] {
         simulate(async |world| {
-            let [_, node, _] = three_voters(world).await;
+            let [_, node, _] = three_voters(&world).await;
             drop(node.lock(["first"]).await.unwrap());
             if is_silent {
-                silence(world, &node);
+                silence(&world, &node);
             } else {
-                cut_off(world, &node).await;
+                cut_off(&world, &node).await;
             }
             let patient = world.spawn(node.lock(["patient"]).timeout(60 * SECOND).into_future());
             for (limit, expected) in [(SECOND / 5, 0), (7 * SECOND, 7), (Duration::ZERO, 5)] {
@@ -213,7 +213,7 @@ fn the_timeout_of_a_lock_covers_an_outage() {
                 assert_fails!(node.lock(["x"]).timeout(limit).await, TableError::NoQuorum(_));
                 assert_eq!(began.elapsed().as_secs(), expected);
             }
-            heal(world).await;
+            heal(&world).await;
             assert!(patient.await.unwrap().unwrap().is_held());
             drop(node.lock(["x"]).timeout(Duration::ZERO).await.unwrap());
         });
@@ -225,7 +225,7 @@ fn the_timeout_of_a_lock_covers_an_outage() {
 #[test]
 fn a_single_try_waits_for_the_release_of_its_own_node() {
     simulate(async |world| {
-        let [_, node, _] = three_voters(world).await;
+        let [_, node, _] = three_voters(&world).await;
         for node in &world.nodes() {
             let table = numbers(node).await;
             world.spawn(async move { while table.put(&1, &1).await.is_ok() {} });

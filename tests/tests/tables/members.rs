@@ -13,7 +13,7 @@ use crate::simulated::{cut_off, heal, silence, simulate, start, three_voters};
 #[test]
 fn a_table_opens_before_the_other_voters_have_started() {
     simulate(async |world| {
-        let b = start(world, "b", LIST).await;
+        let b = start(&world, "b", LIST).await;
         let table = numbers(&b).await;
         assert_fails!(table.get(&1), TableError::NoQuorum(Cause::Missing(_)));
         let tables = b.tables();
@@ -22,8 +22,8 @@ fn a_table_opens_before_the_other_voters_have_started() {
         );
         let ready = world.spawn(async move { tables.ready().await });
         sleep(DEADLINE).await;
-        start(world, "a", LIST).await;
-        start(world, "c", LIST).await;
+        start(&world, "a", LIST).await;
+        start(&world, "c", LIST).await;
         ready.await.unwrap().unwrap();
         assert_eq!(table.get(&1).unwrap(), None);
     });
@@ -32,11 +32,11 @@ fn a_table_opens_before_the_other_voters_have_started() {
 #[test]
 fn a_rolling_restart_of_three_memories_loses_nothing() {
     simulate(async |world| {
-        let [leader, ..] = three_voters(world).await;
+        let [leader, ..] = three_voters(&world).await;
         put(&leader, 1, 1).await;
         for (at, name) in [(0, "a"), (1, "b"), (2, "c"), (2, "c"), (1, "b"), (0, "a")] {
             world.nodes()[at].shutdown().await;
-            start(world, name, LIST).await;
+            start(&world, name, LIST).await;
         }
         until_whole(&world.nodes()).await;
         assert_eq!(agreed(&world.nodes()[0]).await, [(1, 1)]);
@@ -46,13 +46,13 @@ fn a_rolling_restart_of_three_memories_loses_nothing() {
 #[test]
 fn a_node_off_the_list_has_a_copy_and_no_vote() {
     simulate(async |world| {
-        let [leader, ..] = three_voters(world).await;
+        let [leader, ..] = three_voters(&world).await;
         let big = leader.open_table::<u8, String>("big").await.unwrap();
         // More than the log keeps, so that the copy begins with a snapshot.
         for key in 0..20 {
             big.put(&key, &"x".repeat(VALUE_BYTES_MAX - 3)).await.unwrap();
         }
-        let copy = start(world, "d", LIST).await;
+        let copy = start(&world, "d", LIST).await;
         put(&copy, 1, 1).await;
         let there = copy.open_table::<u8, String>("big").await.unwrap();
         assert_eq!(there.snapshot().unwrap().stats(), big.snapshot().unwrap().stats());
@@ -65,13 +65,13 @@ fn a_node_off_the_list_has_a_copy_and_no_vote() {
 fn a_new_list_replaces_a_voter_by_a_rolling_restart() {
     simulate(async |world| {
         let list = ["b@h", "c@h", "d@h"];
-        three_voters(world).await;
+        three_voters(&world).await;
         let [a, b, c] = world.nodes().try_into().unwrap();
         put(&a, 1, 1).await;
-        let d = start(world, "d", list).await;
+        let d = start(&world, "d", list).await;
         for (node, name) in [(b, "b"), (c, "c")] {
             node.shutdown().await;
-            agreed(&start(world, name, list).await).await;
+            agreed(&start(&world, name, list).await).await;
         }
         let votes = || d.tables().voters().members.into_iter().map(|member| member.votes);
         until(DEADLINE, async || votes().eq([false, true, true, true])).await.unwrap();
@@ -84,11 +84,11 @@ fn a_new_list_replaces_a_voter_by_a_rolling_restart() {
 #[test]
 fn a_survivor_reforms_a_group_whose_majority_has_lost_its_rows() {
     simulate(async |world| {
-        let [a, b, c] = three_voters(world).await;
+        let [a, b, c] = three_voters(&world).await;
         put(&c, 1, 1).await;
         let lock = c.lock(["x"]).await.unwrap();
         assert_fails!(c.tables().reform().await, TableError::Reform(ReformError::NotLost));
-        cut_off(world, &c).await;
+        cut_off(&world, &c).await;
         world.kill(&a);
         world.kill(&b);
         world.heal();
@@ -111,19 +111,19 @@ fn a_survivor_reforms_a_group_whose_majority_has_lost_its_rows() {
 #[test]
 fn a_majority_keeps_its_rows_beside_a_group_that_was_reformed_by_mistake() {
     simulate(async |world| {
-        let [leader, follower, apart] = three_voters(world).await;
+        let [leader, follower, apart] = three_voters(&world).await;
         put(&apart, 1, 1).await;
-        cut_off(world, &apart).await;
+        cut_off(&world, &apart).await;
         until(DEADLINE, async || apart.tables().reform().await.is_ok()).await.unwrap();
-        heal(world).await;
+        heal(&world).await;
         put(&leader, 2, 2).await;
 
-        silence(world, &leader);
+        silence(&world, &leader);
         until(DEADLINE, async || follower.connected_instance(leader.name()).is_none())
             .await
             .unwrap();
         assert!(numbers(&follower).await.fresh().await.is_err());
-        heal(world).await;
+        heal(&world).await;
         assert_eq!(agreed(&leader).await, [(1, 1), (2, 2)]);
         assert_eq!(agreed(&follower).await, [(1, 1), (2, 2)]);
         assert_eq!(agreed(&apart).await, [(1, 1)]);
@@ -133,22 +133,22 @@ fn a_majority_keeps_its_rows_beside_a_group_that_was_reformed_by_mistake() {
 #[test]
 fn a_new_copy_takes_the_place_of_one_that_has_left_a_full_group() {
     simulate(async |world| {
-        let [leader, ..] = three_voters(world).await;
+        let [leader, ..] = three_voters(&world).await;
         put(&leader, 1, 1).await;
-        let oldest = start(world, "old0", LIST).await;
+        let oldest = start(&world, "old0", LIST).await;
         agreed(&oldest).await;
         for number in 1..13 {
-            agreed(&start(world, &format!("old{number}"), LIST).await).await;
+            agreed(&start(&world, &format!("old{number}"), LIST).await).await;
         }
         oldest.shutdown().await;
-        assert_eq!(numbers(&start(world, "new", LIST).await).await.get(&1).unwrap(), Some(1));
+        assert_eq!(numbers(&start(&world, "new", LIST).await).await.get(&1).unwrap(), Some(1));
     });
 }
 
 #[test]
 fn a_voter_that_does_not_reach_the_leader_names_it() {
     simulate(async |world| {
-        let [leader, node, _] = three_voters(world).await;
+        let [leader, node, _] = three_voters(&world).await;
         world.partition(&[&leader], &[&node]);
         world.reset(&leader, &node);
         sleep(Duration::from_secs(10)).await;

@@ -48,7 +48,7 @@ fn a_voter_waits_for_a_restarted_one_that_has_not_connected_yet() {
     simulate(async |world| {
         // A node dials only those that were started before it. So in the first two rounds, the node that waits has to accept.
         for name in ["c", "b", "a"] {
-            start(world, name, LIST).await;
+            start(&world, name, LIST).await;
         }
         until_whole(&world.nodes()).await;
         let mut late = world.nodes().remove(0);
@@ -56,14 +56,14 @@ fn a_voter_waits_for_a_restarted_one_that_has_not_connected_yet() {
         late.shutdown().await;
         for next in ["b@h", "c@h", "a@h"] {
             let leaving = world.nodes().into_iter().find(|it| it.name().as_str() == next).unwrap();
-            silence(world, &late);
+            silence(&world, &late);
             let restarted = world.restart(&late).await.unwrap();
             restarted.ready().await;
             assert!(timeout(Duration::from_secs(10), leaving.shutdown()).await.is_err());
             // The node that waits must still accept the connection.
             world.heal();
             connect(&restarted, &leaving).await;
-            heal(world).await;
+            heal(&world).await;
             timeout(Duration::from_secs(5), leaving.shutdown()).await.unwrap();
             late = leaving;
         }
@@ -77,7 +77,7 @@ fn a_voter_that_runs_out_of_time_logs_that_the_quorum_is_lost() {
         simulate(async |world| {
             let log = Log::default();
             let _capturing = log.capture();
-            let [a, b, _] = three_voters(world).await;
+            let [a, b, _] = three_voters(&world).await;
             assert!(log.has("INFO", "created a new Raft group"));
             put(&a, 1, 1).await;
             a.shutdown().await;
@@ -93,9 +93,9 @@ fn the_only_voter_logs_an_error_if_it_leaves_a_replica_behind() {
     simulate(async |world| {
         let log = Log::default();
         let _capturing = log.capture();
-        let a = start(world, "a", ["a@h"]).await;
+        let a = start(&world, "a", ["a@h"]).await;
         put(&a, 1, 1).await;
-        agreed(&start(world, "b", ["a@h"]).await).await;
+        agreed(&start(&world, "b", ["a@h"]).await).await;
         a.shutdown().await;
         assert!(log.has("ERROR", "leaves the tables without a quorum"));
     });
@@ -149,7 +149,7 @@ fn voters_that_wait_to_leave_do_not_take_a_broken_connection_for_a_departure() {
 #[test]
 fn readiness_waits_until_a_restarted_voter_votes_again() {
     simulate(async |world| {
-        let [leader, node, other] = three_voters(world).await;
+        let [leader, node, other] = three_voters(&world).await;
         put(&node, 1, 1).await;
         node.shutdown().await;
         // The leader needs the answer of this voter to admit a new member.
@@ -159,7 +159,7 @@ fn readiness_waits_until_a_restarted_voter_votes_again() {
         assert_fails!(restarted.tables().check_ready(), TableError::NoQuorum(Cause::CatchingUp));
         assert!(timeout(Duration::from_secs(2), restarted.ready()).await.is_err());
         assert!(timeout(Duration::ZERO, leader.tables().whole()).await.is_err());
-        heal(world).await;
+        heal(&world).await;
         restarted.ready().await;
         restarted.tables().check_ready().unwrap();
         restarted.tables().whole().await.unwrap();
@@ -172,9 +172,9 @@ fn readiness_waits_until_a_restarted_voter_votes_again() {
 #[test]
 fn a_listed_node_that_has_not_joined_is_shown_and_awaited() {
     simulate(async |world| {
-        let a = start(world, "a", ["a@h"]).await;
+        let a = start(&world, "a", ["a@h"]).await;
         put(&a, 1, 1).await;
-        let b = start(world, "b", LIST).await;
+        let b = start(&world, "b", LIST).await;
         agreed(&b).await;
         let members = b.tables().voters().members;
         let shown =
@@ -189,7 +189,7 @@ fn a_listed_node_that_has_not_joined_is_shown_and_awaited() {
 fn voters_that_may_not_bootstrap_do_not_start_empty() {
     simulate(async |world| {
         for name in ["a", "b", "c"] {
-            start(world, name, TablesConfig::voters(LIST).bootstrap(false)).await;
+            start(&world, name, TablesConfig::voters(LIST).bootstrap(false)).await;
         }
         sleep(DEADLINE).await;
         for node in &world.nodes() {
@@ -199,20 +199,20 @@ fn voters_that_may_not_bootstrap_do_not_start_empty() {
             );
         }
         world.nodes()[0].shutdown().await;
-        put(&start(world, "a", LIST).await, 1, 1).await;
+        put(&start(&world, "a", LIST).await, 1, 1).await;
     });
 }
 
 #[test]
 fn reform_waits_until_a_group_counts_as_lost_and_can_be_asked_for_by_another_node() {
     simulate(async |world| {
-        let [leader, one, other] = three_voters(world).await;
+        let [leader, one, other] = three_voters(&world).await;
         put(&leader, 1, 1).await;
         let [outside] = world.start(["ops"], async |it| it.start().await).await.unwrap();
         connect(&outside, &leader).await;
         assert_eq!(outside.tables().reform_on(leader.name()).await.unwrap_err().kind, "NotLost");
         for node in [one, other] {
-            cut_off(world, &node).await;
+            cut_off(&world, &node).await;
             world.kill(&node);
         }
         outside.tables().reform_on(leader.name()).await.unwrap();
@@ -227,12 +227,12 @@ fn reform_waits_until_a_group_counts_as_lost_and_can_be_asked_for_by_another_nod
 fn of_two_survivors_that_wait_to_reform_only_one_succeeds() {
     for delay in [Duration::from_secs(20), Duration::ZERO] {
         simulate(async |world| {
-            let [leader, one, other] = three_voters(world).await;
-            let learner = start(world, "d", LIST).await;
+            let [leader, one, other] = three_voters(&world).await;
+            let learner = start(&world, "d", LIST).await;
             put(&learner, 1, 1).await;
             sleep(Duration::from_secs(2)).await;
             for node in [one, other] {
-                cut_off(world, &node).await;
+                cut_off(&world, &node).await;
                 world.kill(&node);
             }
             sleep(delay).await;
@@ -260,9 +260,9 @@ fn of_two_survivors_that_wait_to_reform_only_one_succeeds() {
 fn the_only_voter_needs_no_bootstrap_when_it_has_its_file() {
     simulate(async |world| {
         let config = TablesConfig::voters(["a@h"]).stored_in("a.tables");
-        let a = start(world, "a", config.clone()).await;
+        let a = start(&world, "a", config.clone()).await;
         a.tables().ready().await.unwrap();
         a.shutdown().await;
-        put(&start(world, "a", config.bootstrap(false)).await, 1, 1).await;
+        put(&start(&world, "a", config.bootstrap(false)).await, 1, 1).await;
     });
 }

@@ -45,7 +45,7 @@ fn the_state_of_a_name_outlasts_its_node() {
     let child = || spec::<Counter>(());
     for child in [child().cluster_name("counter"), child().strong_name("counter")] {
         simulate(async |world| {
-            let nodes = three_voters(world).await;
+            let nodes = three_voters(&world).await;
             for node in &nodes {
                 supervise(node, child.clone()).await;
             }
@@ -63,20 +63,20 @@ fn the_state_of_a_name_outlasts_its_node() {
 #[test]
 fn an_instance_that_was_replaced_cannot_save() {
     simulate(async |world| {
-        let [a, b, _] = three_voters(world).await;
+        let [a, b, _] = three_voters(&world).await;
         let child =
             spec::<Counter>(()).cluster_name("counter").on_conflict(starlings::OnConflict::Notify);
         supervise(&a, child.clone()).await;
         let old = named(&a).await;
         assert_eq!(old.next().await.unwrap(), Ok(1));
         supervise(&b, child).await;
-        cut_off(world, &a).await;
+        cut_off(&world, &a).await;
         let has_moved =
             async || b.names().whereis("counter").is_some_and(|it| it.node() == b.name());
         until(DEADLINE, has_moved).await.unwrap();
         let new = named(&b).await;
         assert_eq!(new.next().await.unwrap(), Ok(2));
-        heal(world).await;
+        heal(&world).await;
         let refused = old.next().await;
         assert!(refused == Err(CallError::NoProc) || refused == Ok(Err("Replaced".to_owned())));
         assert_eq!(new.next().await.unwrap(), Ok(3));
@@ -87,7 +87,7 @@ fn an_instance_that_was_replaced_cannot_save() {
 #[test]
 fn each_key_finds_its_state_after_a_crash() {
     simulate(async |world| {
-        let nodes = three_voters(world).await;
+        let nodes = three_voters(&world).await;
         for node in &nodes {
             supervise(node, Keyed::<Counter>::by(|_| ()).into_child("counters")).await;
         }

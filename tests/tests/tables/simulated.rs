@@ -5,18 +5,9 @@ use std::time::Duration;
 use starlings::prelude::*;
 use starlings::until;
 use starlings_testing::World;
+pub(crate) use starlings_tests::simulate;
 
 use crate::common::{DEADLINE, LIST, connect, leader_first, until_whole};
-
-/// Runs a test with one seed, or with those that `STARLINGS_SEEDS` selects. It saves the second run of the first seed,
-/// since the tests of `starlings-testing` check that nodes repeat.
-#[track_caller]
-pub(crate) fn simulate(test: impl AsyncFn(&World)) {
-    World::seeds(1).allow_nondeterminism().run(async |world| {
-        test(&world).await;
-        Ok(())
-    });
-}
 
 /// Starts the node `NAME@h`, and waits until it is connected to the running nodes.
 pub(crate) async fn start(world: &World, name: &str, config: impl Into<TablesConfig>) -> Node {

@@ -16,7 +16,7 @@ use crate::simulated::{cut_off, heal, simulate, start, three_voters};
 #[test]
 fn a_strong_name_has_one_owner_until_that_ends() {
     simulate(async |world| {
-        let [a, b, _] = three_voters(world).await;
+        let [a, b, _] = three_voters(&world).await;
         let (first, second) =
             (a.spawn::<Idle>(()).await.unwrap(), b.spawn::<Idle>(()).await.unwrap());
         drop(a.register_strong("billing", &first).await.unwrap());
@@ -29,7 +29,7 @@ fn a_strong_name_has_one_owner_until_that_ends() {
         until(Duration::from_secs(1), is_free).await.unwrap();
 
         let end = b.monitor(&second);
-        cut_off(world, &b).await;
+        cut_off(&world, &b).await;
         let third = a.spawn::<Idle>(()).await.unwrap();
         until(DEADLINE, async || a.register_strong("billing", &third).await.is_ok()).await.unwrap();
         assert!(!b.is_alive(second.any()));
@@ -91,7 +91,7 @@ async fn next(node: &Node, census: &Census, before: Option<&AnyPid>) -> AnyPid {
 #[test]
 fn a_child_with_a_strong_name_runs_once_and_only_with_a_majority() {
     simulate(async |world| {
-        let (nodes, census) = (three_voters(world).await, Arc::default());
+        let (nodes, census) = (three_voters(&world).await, Arc::default());
         let mut supervisors = Vec::new();
         for node in &nodes {
             supervisors.push(supervise(node, &census).await);
@@ -100,19 +100,19 @@ fn a_child_with_a_strong_name_runs_once_and_only_with_a_majority() {
         for _ in 0..3 {
             let (apart, others): (Vec<_>, Vec<_>) =
                 nodes.iter().partition(|node| node.name() == owner.node());
-            cut_off(world, apart[0]).await;
+            cut_off(&world, apart[0]).await;
             sleep(Duration::from_secs(20)).await;
             owner = next(others[0], &census, Some(&owner)).await;
-            heal(world).await;
+            heal(&world).await;
             sleep(Duration::from_secs(20)).await;
             assert_eq!(next(apart[0], &census, None).await, owner, "the majority keeps its child");
         }
         for node in &nodes {
-            cut_off(world, node).await;
+            cut_off(&world, node).await;
         }
         sleep(Duration::from_secs(60)).await;
         assert_eq!(census.0.load(Ordering::SeqCst), 0);
-        heal(world).await;
+        heal(&world).await;
         next(&nodes[0], &census, Some(&owner)).await;
         assert_eq!(census.1.load(Ordering::SeqCst), 1);
         assert!(nodes.iter().zip(&supervisors).all(|(node, it)| node.is_alive(it.any())));
@@ -134,12 +134,12 @@ async fn a_child_with_a_strong_name_is_restarted_on_a_node_of_its_own() {
 fn a_supervisor_starts_without_a_quorum_and_its_child_with_one() {
     simulate(async |world| {
         let census = Arc::<Census>::default();
-        let a = start(world, "a", LIST).await;
+        let a = start(&world, "a", LIST).await;
         supervise(&a, &census).await;
         sleep(Duration::from_secs(60)).await;
         assert_eq!(census.1.load(Ordering::SeqCst), 0);
         for name in ["b", "c"] {
-            start(world, name, LIST).await;
+            start(&world, name, LIST).await;
         }
         next(&a, &census, None).await;
     });
@@ -163,7 +163,7 @@ impl Claimant {
 fn an_actor_that_is_restarted_after_a_crash_gets_its_strong_name_again() {
     simulate(async |world| {
         const CRASHES: usize = 50;
-        let [_, node, _] = three_voters(world).await;
+        let [_, node, _] = three_voters(&world).await;
         for node in &world.nodes() {
             let table = numbers(node).await;
             world.spawn(async move { while table.put(&1, &1).await.is_ok() {} });

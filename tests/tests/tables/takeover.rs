@@ -41,7 +41,7 @@ enum Outage {
 fn all_nodes_read_the_latest_state_after_a_partition_or_a_pause() {
     for outage in [Outage::Partition, Outage::Pause] {
         simulate(async |world| {
-            let [main, other, old] = three_voters(world).await;
+            let [main, other, old] = three_voters(&world).await;
             let mut supervisors = Vec::new();
             for node in [&old, &main, &other] {
                 supervisors.push((node, supervise(node, singleton()).await));
@@ -61,12 +61,12 @@ fn all_nodes_read_the_latest_state_after_a_partition_or_a_pause() {
             add_to_all(1).await;
             sleep(6 * SECOND).await;
             match outage {
-                Outage::Partition => cut_off(world, &old).await,
-                Outage::Pause => silence(world, &old),
+                Outage::Partition => cut_off(&world, &old).await,
+                Outage::Pause => silence(&world, &old),
             }
             sleep(10 * SECOND).await;
             add_to_all(2).await;
-            heal(world).await;
+            heal(&world).await;
             sleep(2 * SECOND).await;
             for node in &world.nodes() {
                 assert_eq!(entries(node).await, [1, 2], "{outage:?}");
@@ -127,11 +127,11 @@ async fn the_successor_gets_the_messages_that_a_replaced_instance_has_not_begun(
 fn casts_follow_the_name_to_another_node() {
     for on_conflict in [OnConflict::Exit, OnConflict::Notify] {
         simulate(async |world| {
-            let [main, _, apart] = three_voters(world).await;
+            let [main, _, apart] = three_voters(&world).await;
             let child = spec::<Ledger>(Some(Duration::ZERO)).cluster_name("ledger");
             supervise(&apart, child.on_conflict(on_conflict)).await;
             let old = singleton_on(&apart, &apart).await;
-            cut_off(world, &apart).await;
+            cut_off(&world, &apart).await;
             for entry in 2..=4 {
                 old.push(entry).unwrap();
             }
@@ -139,7 +139,7 @@ fn casts_follow_the_name_to_another_node() {
             let new = main.spawn::<Ledger>(None).cluster_name("ledger").await.unwrap();
             new.add(1).await.unwrap().unwrap();
             main.names().re_register("ledger", &new).unwrap();
-            heal(world).await;
+            heal(&world).await;
             until(DEADLINE, async || !apart.is_alive(old.any())).await.unwrap();
             sleep(5 * SECOND).await;
             assert_eq!(entries(&main).await, [1, 2, 3, 4], "{on_conflict:?}");
@@ -165,13 +165,13 @@ async fn with_a_stale_senior(world: &World, old: &Node, main: &Node) -> [Pid<Led
 #[test]
 fn a_backlog_of_casts_is_not_lost_at_a_stale_instance_that_wins_the_name() {
     simulate(async |world| {
-        let [main, _, old] = three_voters(world).await;
-        let [_, junior] = with_a_stale_senior(world, &old, &main).await;
+        let [main, _, old] = three_voters(&world).await;
+        let [_, junior] = with_a_stale_senior(&world, &old, &main).await;
         junior.nap().unwrap();
         for entry in 2..=500 {
             junior.push(entry).unwrap();
         }
-        heal(world).await;
+        heal(&world).await;
         sleep(10 * SECOND).await;
         assert_eq!(entries(&main).await, Vec::from_iter(1..=500));
     });
@@ -182,15 +182,15 @@ fn a_backlog_of_casts_is_not_lost_at_a_stale_instance_that_wins_the_name() {
 #[test]
 fn an_instance_waits_for_its_check_again_when_a_partition_heals() {
     simulate(async |world| {
-        let [main, other, old] = three_voters(world).await;
-        let [senior, _] = with_a_stale_senior(world, &old, &main).await;
+        let [main, other, old] = three_voters(&world).await;
+        let [senior, _] = with_a_stale_senior(&world, &old, &main).await;
         assert!(old.pid::<Ledger>(senior.any()).entries().await.unwrap().is_empty());
         world.heal();
         world.partition(&[&old], &[&main]);
         connect(&old, &other).await;
         let answer = other.pid::<Ledger>(senior.any()).entries().send();
         sleep(SECOND / 10).await;
-        heal(world).await;
+        heal(&world).await;
         assert_fails!(answer.await, CallError::NoProc);
     });
 }
@@ -200,8 +200,8 @@ fn an_instance_waits_for_its_check_again_when_a_partition_heals() {
 fn an_instance_with_a_slow_disk_waits_for_its_check_when_a_partition_heals() {
     simulate(async |world| {
         let config = TablesConfig::voters(LIST).stored_in("tables");
-        let [main, _, old] = three_voters_with(world, config).await;
-        let [senior, _] = with_a_stale_senior(world, &old, &main).await;
+        let [main, _, old] = three_voters_with(&world, config).await;
+        let [senior, _] = with_a_stale_senior(&world, &old, &main).await;
         let senior = old.pid::<Ledger>(senior.any());
         assert!(senior.entries().await.unwrap().is_empty());
         world.heal();
@@ -218,10 +218,10 @@ fn an_instance_with_a_slow_disk_waits_for_its_check_when_a_partition_heals() {
 fn an_instance_waits_while_its_replica_catches_up_unless_it_is_cut_off_again() {
     for is_cut_off_again in [false, true] {
         simulate(async |world| {
-            let [main, _, old] = three_voters(world).await;
+            let [main, _, old] = three_voters(&world).await;
             let senior = old.spawn::<Ledger>(None).cluster_name("ledger").await.unwrap();
             sleep(6 * SECOND).await;
-            cut_off(world, &old).await;
+            cut_off(&world, &old).await;
             write_bulk(&main).await;
             let junior = main.spawn::<Ledger>(None).cluster_name("ledger").await.unwrap();
             junior.add(1).await.unwrap().unwrap();
@@ -233,7 +233,7 @@ fn an_instance_waits_while_its_replica_catches_up_unless_it_is_cut_off_again() {
             let mut waiting = senior.entries().timeout(DEADLINE).send();
             assert!(timeout(2 * SECOND, &mut waiting).await.is_err());
             if is_cut_off_again {
-                cut_off(world, &old).await;
+                cut_off(&world, &old).await;
                 assert!(timeout(10 * SECOND, waiting).await.unwrap().unwrap().is_empty());
             } else {
                 assert_fails!(waiting.await, CallError::NoProc);
@@ -255,7 +255,7 @@ async fn write_bulk(leader: &Node) {
 #[test]
 fn an_instance_on_a_lagging_replica_keeps_answering() {
     simulate(async |world| {
-        let [leader, _, distant] = three_voters(world).await;
+        let [leader, _, distant] = three_voters(&world).await;
         let ledger = distant.spawn::<Ledger>(None).cluster_name("ledger").await.unwrap();
         distant.tables().ready().await.unwrap();
         world.delay(&leader, &distant, SECOND / 5..=SECOND / 5);
@@ -273,18 +273,18 @@ fn an_instance_on_a_lagging_replica_keeps_answering() {
 #[test]
 fn casts_to_a_replaced_keyed_actor_start_its_successor() {
     simulate(async |world| {
-        let [main, _, apart] = three_voters(world).await;
+        let [main, _, apart] = three_voters(&world).await;
         let strict = || Keyed::<Ledger>::by(|_| Some(Duration::ZERO)).into_child("ledgers");
         let key = |node: &Node| node.keyed::<Ledger>("ledgers").via("key");
         supervise(&apart, strict()).await;
         let old = key(&apart).pid().await.unwrap();
-        cut_off(world, &apart).await;
+        cut_off(&world, &apart).await;
         for entry in 2..=4 {
             old.push(entry).unwrap();
         }
         supervise(&main, strict()).await;
         key(&main).call(|it| it.add(1)).await.unwrap().unwrap();
-        heal(world).await;
+        heal(&world).await;
         sleep(DEADLINE).await;
         assert_eq!(key(&main).call(|it| it.entries()).await.unwrap(), [1, 2, 3, 4]);
     });
@@ -306,10 +306,10 @@ async fn casts_without_a_successor_are_counted() {
 #[test]
 fn without_a_quorum_an_instance_answers_after_one_short_wait() {
     simulate(async |world| {
-        let [_, _, apart] = three_voters(world).await;
+        let [_, _, apart] = three_voters(&world).await;
         supervise(&apart, singleton()).await;
         let ledger = singleton_on(&apart, &apart).await;
-        cut_off(world, &apart).await;
+        cut_off(&world, &apart).await;
         sleep(3 * SECOND).await;
         let began = Instant::now();
         for _ in 0..100 {
@@ -324,18 +324,18 @@ fn without_a_quorum_an_instance_answers_after_one_short_wait() {
 fn with_max_staleness_an_instance_answers_only_while_it_is_confirmed() {
     for bound in [Duration::ZERO, 3 * SECOND] {
         simulate(async |world| {
-            let [_, _, apart] = three_voters(world).await;
+            let [_, _, apart] = three_voters(&world).await;
             supervise(&apart, spec::<Ledger>(Some(bound)).cluster_name("ledger")).await;
             let ledger = singleton_on(&apart, &apart).await;
             ledger.add(1).await.unwrap().unwrap();
-            silence(world, &apart);
+            silence(&world, &apart);
             assert_eq!(ledger.entries().timeout(SECOND).await.is_ok(), !bound.is_zero());
             sleep(bound).await;
             assert_fails!(ledger.entries().timeout(DEADLINE).await, CallError::Timeout);
-            heal(world).await;
+            heal(&world).await;
             assert_eq!(ledger.entries().await.unwrap(), [1]);
 
-            cut_off(world, &apart).await;
+            cut_off(&world, &apart).await;
             sleep(bound).await;
             ledger.nap().unwrap();
             sleep(SECOND).await;
@@ -351,7 +351,7 @@ fn with_max_staleness_an_instance_answers_only_while_it_is_confirmed() {
 #[test]
 fn state_follows_actors_wherever_they_are_placed() {
     simulate(async |world| {
-        let [main, other, _] = three_voters(world).await;
+        let [main, other, _] = three_voters(&world).await;
         let started =
             world.start(["d@h"], async |it| it.tables(LIST).spawnable::<Ledger>().start().await);
         let [worker] = started.await.unwrap();
@@ -370,8 +370,8 @@ fn state_follows_actors_wherever_they_are_placed() {
             }
             match round {
                 0 => drop(supervise(&worker, keyed()).await),
-                1 => cut_off(world, &worker).await,
-                _ => heal(world).await,
+                1 => cut_off(&world, &worker).await,
+                _ => heal(&world).await,
             }
             sleep(DEADLINE).await;
         }

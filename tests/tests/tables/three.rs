@@ -43,7 +43,7 @@ async fn all_nodes_add_to_one_row_and_each_sum_is_given_once() {
 #[test]
 fn a_row_that_comes_into_a_range_is_a_conflict() {
     simulate(async |world| {
-        let nodes = three_voters(world).await;
+        let nodes = three_voters(&world).await;
         for from in (0..200).step_by(10) {
             let mut claims = Vec::new();
             for (key, node) in (from..).zip(nodes.clone()) {
@@ -57,7 +57,7 @@ fn a_row_that_comes_into_a_range_is_a_conflict() {
                     claim.await.unwrap()
                 });
             }
-            assert_eq!(spawn_all(world, claims).await.iter().sum::<u32>(), 1);
+            assert_eq!(spawn_all(&world, claims).await.iter().sum::<u32>(), 1);
         }
         assert_eq!(agreed(&nodes[0]).await.len(), 20);
     });
@@ -67,14 +67,14 @@ fn a_row_that_comes_into_a_range_is_a_conflict() {
 #[test]
 fn a_copy_that_lags_answers_fresh_reads_only_when_it_has_caught_up() {
     simulate(async |world| {
-        let [leader, lagging, _] = three_voters(world).await;
+        let [leader, lagging, _] = three_voters(&world).await;
         let table = numbers(&lagging).await;
-        silence(world, &lagging);
+        silence(&world, &lagging);
         put(&leader, 1, 1).await;
         assert_eq!(table.get(&1).unwrap(), None);
         let healing = async {
             sleep(Duration::from_secs(1)).await;
-            heal(world).await;
+            heal(&world).await;
         };
         let (fresh, read, ()) =
             tokio::join!(table.fresh(), lagging.transaction(|tx| tx.get(&table, &1)), healing);
@@ -87,10 +87,10 @@ fn a_copy_that_lags_answers_fresh_reads_only_when_it_has_caught_up() {
 fn a_minority_reads_its_copy_and_refuses_all_else() {
     for role in 0..2 {
         simulate(async |world| {
-            let nodes = three_voters(world).await;
+            let nodes = three_voters(&world).await;
             let (apart, table) = (&nodes[role], numbers(&nodes[role]).await);
             table.put(&1, &1).await.unwrap();
-            cut_off(world, apart).await;
+            cut_off(&world, apart).await;
             let began = Instant::now();
             put(&nodes[2], 1, 2).await;
             assert!(began.elapsed() < Duration::from_secs(1), "{:?}", began.elapsed());
@@ -103,7 +103,7 @@ fn a_minority_reads_its_copy_and_refuses_all_else() {
             );
             assert_fails!(apart.lock(["door"]).await, TableError::NoQuorum(_));
             assert_eq!(table.get(&1).unwrap(), Some(1));
-            heal(world).await;
+            heal(&world).await;
             assert_eq!(agreed(apart).await, [(1, 2)]);
         });
     }
@@ -121,14 +121,14 @@ async fn unknown(node: &Node) -> Unsettled {
 #[test]
 fn a_write_of_a_deposed_leader_is_settled_as_what_became_of_it() {
     simulate(async |world| {
-        let [leader, other, _] = three_voters(world).await;
+        let [leader, other, _] = three_voters(&world).await;
         put(&leader, 1, 0).await;
-        silence(world, &leader);
+        silence(&world, &leader);
         let write = unknown(&leader).await;
-        cut_off(world, &leader).await;
+        cut_off(&world, &leader).await;
         let Err(TableError::Unknown(write)) = write.settle().await else { panic!("it is known") };
         put(&other, 1, 1).await;
-        heal(world).await;
+        heal(&world).await;
         assert!(!write.settle().await.unwrap());
         assert_eq!(agreed(&leader).await, [(1, 1)]);
     });
@@ -139,20 +139,20 @@ fn a_write_of_a_deposed_leader_is_settled_as_what_became_of_it() {
 #[test]
 fn a_write_whose_answer_is_lost_is_applied_once_or_never() {
     simulate(async |world| {
-        let (mut nodes, mut sum, mut settled) = (three_voters(world).await, 0, [0; 2]);
+        let (mut nodes, mut sum, mut settled) = (three_voters(&world).await, 0, [0; 2]);
         for wait_ms in 0..16 {
             let [_, writer, _] = nodes;
             let table = numbers(&writer).await;
             // The first write of a node waits for its session, and is not sent without one.
             put(&writer, 1, 0).await;
-            fix_delay(world, Duration::from_millis(2));
+            fix_delay(&world, Duration::from_millis(2));
             let silencing = async {
                 sleep(Duration::from_millis(wait_ms)).await;
-                silence(world, &writer);
+                silence(&world, &writer);
             };
             let (added, ()) = tokio::join!(add(&writer, &table, 0), silencing);
-            cut_off(world, &writer).await;
-            heal(world).await;
+            cut_off(&world, &writer).await;
+            heal(&world).await;
             let is_committed = match added {
                 Err(TableError::Unknown(write)) => {
                     let is_committed = write.settle().await.unwrap();
@@ -162,7 +162,7 @@ fn a_write_whose_answer_is_lost_is_applied_once_or_never() {
                 added => added.map(|_| true).unwrap(),
             };
             sum += i64::from(is_committed);
-            nodes = by_role(world).await;
+            nodes = by_role(&world).await;
             assert_eq!(table.get(&0).unwrap().unwrap_or(0), sum, "after {wait_ms} ms");
         }
         assert!(!settled.contains(&0), "{settled:?}");
@@ -173,19 +173,19 @@ fn a_write_whose_answer_is_lost_is_applied_once_or_never() {
 #[test]
 fn writes_are_applied_once_while_leaders_are_lost() {
     simulate(async |world| {
-        let mut nodes = three_voters(world).await;
+        let mut nodes = three_voters(&world).await;
         let adders = (0..).zip(nodes.clone()).map(|(key, node)| async move {
             let table = numbers(&node).await;
             for sum in 1..=300 {
                 assert_eq!(add(&node, &table, key).await.unwrap(), sum);
             }
         });
-        let adders = spawn_all(world, adders);
+        let adders = spawn_all(&world, adders);
         for _ in 0..5 {
             sleep(Duration::from_millis(world.random(0..20))).await;
-            cut_off(world, &nodes[0]).await;
-            heal(world).await;
-            nodes = by_role(world).await;
+            cut_off(&world, &nodes[0]).await;
+            heal(&world).await;
+            nodes = by_role(&world).await;
         }
         adders.await;
         assert_eq!(agreed(&nodes[0]).await, [(0, 300), (1, 300), (2, 300)]);
@@ -195,9 +195,9 @@ fn writes_are_applied_once_while_leaders_are_lost() {
 #[test]
 fn reports_show_voters_and_tables() {
     simulate(async |world| {
-        let [leader, asker, gone] = three_voters(world).await;
+        let [leader, asker, gone] = three_voters(&world).await;
         put(&leader, 1, 1).await;
-        cut_off(world, &gone).await;
+        cut_off(&world, &gone).await;
         put(&leader, 2, 2).await;
         let voters = asker.report(leader.name(), "voters").await.unwrap();
         assert_eq!(voters.columns, ["node", "votes", "is_up", "leads", "is_listed"]);

@@ -146,7 +146,7 @@ async fn a_pid_in_a_row_with_names_can_be_sent_to() {
 #[test]
 fn a_rewrite_lets_the_type_of_old_rows_change() {
     simulate(async |world| {
-        let [plain, _, named] = &mixed(world).await;
+        let [plain, _, named] = &mixed(&world).await;
         let (old, new) = (table::<Order>(plain).await, table::<Order>(named).await);
         let by_cents = old.index("cents", |order| order.cents).unwrap();
         new.index("cents", |order| order.cents).unwrap();
@@ -175,7 +175,7 @@ fn a_rewrite_lets_the_type_of_old_rows_change() {
 #[test]
 fn a_rewrite_does_not_undo_a_write_that_comes_between() {
     simulate(async |world| {
-        let [plain, _, named] = &mixed(world).await;
+        let [plain, _, named] = &mixed(&world).await;
         let (old, new) = (table::<Order>(plain).await, table::<Order>(named).await);
         for cents in 0..20 {
             old.put(&1, &paid(0)).await.unwrap();
@@ -195,7 +195,7 @@ fn a_rewrite_does_not_undo_a_write_that_comes_between() {
 fn a_rewrite_converts_all_that_it_can_and_names_a_row_that_it_cannot_read() {
     simulate(async |world| {
         type Blob = Option<Option<Vec<u8>>>;
-        let [plain, _, named] = &mixed(world).await;
+        let [plain, _, named] = &mixed(&world).await;
         let old = table::<Blob>(plain).await;
         let large = Some(Some(vec![200; VALUE_BYTES_MAX / 2]));
         table(plain).await.put(&1, &"a text".to_owned()).await.unwrap();
@@ -308,7 +308,7 @@ async fn a_state_of_a_type_that_was_not_loaded_is_refused_only_with_named_values
 #[test]
 fn a_rewrite_lets_the_type_of_saved_states_change_while_their_actors_run() {
     simulate(async |world| {
-        let [plain, _, named] = &mixed(world).await;
+        let [plain, _, named] = &mixed(&world).await;
         let tables = named.tables();
         let singleton = desk(plain).await;
         singleton.pay(5).await.unwrap().unwrap();

@@ -73,17 +73,17 @@ async fn sees(mirror: &Pid<Mirror>, rows: &[(u64, i64)], lags: u32) {
 #[test]
 fn a_watch_has_the_changes_of_its_range_also_over_a_partition() {
     simulate(async |world| {
-        let [writer, watcher, _] = three_voters(world).await;
+        let [writer, watcher, _] = three_voters(&world).await;
         put(&writer, 10, 1).await;
         let mirror = watcher.spawn::<Mirror>(numbers(&watcher).await).await.unwrap();
         put(&writer, 9, 1).await;
         put(&writer, 11, 1).await;
         sees(&mirror, &[(10, 1), (11, 1)], 0).await;
-        cut_off(world, &watcher).await;
+        cut_off(&world, &watcher).await;
         numbers(&writer).await.remove(&10).await.unwrap();
         put(&writer, 11, 2).await;
         put(&writer, 12, 1).await;
-        heal(world).await;
+        heal(&world).await;
         sees(&mirror, &[(11, 2), (12, 1)], 0).await;
         assert_fails!(numbers(&writer).await.watch(.., &mirror), TableError::NoProc);
     });

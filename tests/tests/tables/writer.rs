@@ -27,7 +27,7 @@ async fn entries_after_kill(node: &Node, ledger: &Pid<Ledger>) -> Vec<u64> {
 #[test]
 fn saves_take_effect_in_the_order_of_their_calls_and_share_writes() {
     simulate(async |world| {
-        let [_, node, _] = three_voters(world).await;
+        let [_, node, _] = three_voters(&world).await;
         let ledger = start(&node).await;
         let before = node.tables().voters().version;
         ledger.add_all((0..50).collect()).await.unwrap().unwrap();
@@ -44,9 +44,9 @@ fn saves_take_effect_in_the_order_of_their_calls_and_share_writes() {
 #[test]
 fn the_exit_of_an_instance_waits_for_its_saves() {
     simulate(async |world| {
-        let [_, node, _] = three_voters(world).await;
+        let [_, node, _] = three_voters(&world).await;
         let ledger = start(&node).await;
-        silence(world, &node);
+        silence(&world, &node);
         for entry in [1, 2] {
             ledger.add_unawaited(entry).await.unwrap();
             sleep(SECOND / 10).await;
@@ -55,7 +55,7 @@ fn the_exit_of_an_instance_waits_for_its_saves() {
         node.stop(&ledger, ExitReason::Normal);
         sleep(3 * SECOND).await;
         assert!(node.is_alive(ledger.any()));
-        heal(world).await;
+        heal(&world).await;
         exit.await;
         assert_eq!(start(&node).await.entries().await.unwrap(), [1, 2]);
     });
@@ -66,12 +66,12 @@ fn the_exit_of_an_instance_waits_for_its_saves() {
 fn a_save_outlasts_a_short_outage_and_fails_in_a_long_one() {
     for (outage, expected) in [(8 * SECOND, Ok(())), (20 * SECOND, Err("Unknown".to_owned()))] {
         simulate(async |world| {
-            let [_, node, _] = three_voters(world).await;
+            let [_, node, _] = three_voters(&world).await;
             let ledger = start(&node).await;
-            silence(world, &node);
+            silence(&world, &node);
             let adding = ledger.add(1).timeout(DEADLINE).send();
             sleep(outage).await;
-            heal(world).await;
+            heal(&world).await;
             assert_eq!(adding.await.unwrap(), expected);
             ledger.add(2).await.unwrap().unwrap();
             assert_eq!(entries_after_kill(&node, &ledger).await, [1, 2]);
@@ -98,15 +98,15 @@ async fn a_key_that_was_only_read_leaves_no_row() {
 fn a_burst_of_loads_and_saves_waits_for_room() {
     simulate(async |world| {
         const KEYS: usize = 8000;
-        let [_, node, _] = three_voters(world).await;
+        let [_, node, _] = three_voters(&world).await;
         supervise(&node, keyed()).await;
         let keys = (0..KEYS).map(|key| node.keyed::<Ledger>("ledgers").via(key.to_string()));
         let loads = keys.map(|key| async move { key.pid().await.unwrap() });
-        let ledgers = spawn_all(world, loads).await;
+        let ledgers = spawn_all(&world, loads).await;
 
         let table = numbers(&node).await;
         let saved = Arc::new(AtomicUsize::new(0));
-        silence(world, &node);
+        silence(&world, &node);
         let saves = ledgers.iter().map(|ledger| {
             let adding = ledger.add_all((0..13).collect()).timeout(DEADLINE).send();
             let saved = Arc::clone(&saved);
@@ -115,9 +115,9 @@ fn a_burst_of_loads_and_saves_waits_for_room() {
                 saved.fetch_add(1, Ordering::Relaxed);
             }
         });
-        let saves = spawn_all(world, saves);
+        let saves = spawn_all(&world, saves);
         sleep(SECOND).await;
-        heal(world).await;
+        heal(&world).await;
         table.put(&1, &1).await.unwrap();
         assert!(saved.load(Ordering::Relaxed) < KEYS / 2);
         saves.await;
@@ -127,12 +127,12 @@ fn a_burst_of_loads_and_saves_waits_for_room() {
 #[test]
 fn saves_that_wait_for_room_fail_in_a_long_outage() {
     simulate(async |world| {
-        let [_, node, _] = three_voters(world).await;
+        let [_, node, _] = three_voters(&world).await;
         supervise(&node, keyed()).await;
         let keys = (0..3000).map(|key| node.keyed::<Ledger>("ledgers").via(key.to_string()));
         let loads = keys.map(|key| async move { key.pid().await.unwrap() });
-        let ledgers = spawn_all(world, loads).await;
-        cut_off(world, &node).await;
+        let ledgers = spawn_all(&world, loads).await;
+        cut_off(&world, &node).await;
         let calls: Vec<_> =
             ledgers.iter().map(|it| it.add(1).timeout(25 * SECOND).send()).collect();
         for call in calls {
@@ -146,13 +146,13 @@ fn saves_that_wait_for_room_fail_in_a_long_outage() {
 #[test]
 fn the_wait_for_room_does_not_count_towards_the_start_timeout() {
     simulate(async |world| {
-        let [_, node, _] = three_voters(world).await;
+        let [_, node, _] = three_voters(&world).await;
         let child = Keyed::<Ledger>::by(|_| None).start_timeout(SECOND).into_child("ledgers");
         supervise(&node, child).await;
         let key = |key: u32| node.keyed::<Ledger>("ledgers").via(key.to_string());
         let loads = (1..600).map(key).map(|key| async move { key.pid().await });
-        let ledgers = spawn_all(world, loads).await;
-        silence(world, &node);
+        let ledgers = spawn_all(&world, loads).await;
+        silence(&world, &node);
         for ledger in ledgers {
             ledger.unwrap().push(1).unwrap();
         }
@@ -160,7 +160,7 @@ fn the_wait_for_room_does_not_count_towards_the_start_timeout() {
         let late = key(0);
         let starting = world.spawn(async move { late.pid().await });
         sleep(3 * SECOND).await;
-        heal(world).await;
+        heal(&world).await;
         starting.await.unwrap().unwrap();
     });
 }
@@ -188,11 +188,11 @@ impl Visits {
 #[test]
 fn all_actors_of_a_node_can_save_when_it_shuts_down() {
     simulate(async |world| {
-        let [stays, leaves, _] = three_voters(world).await;
+        let [stays, leaves, _] = three_voters(&world).await;
         let visit_all = async || {
             let keys = (0..3000).map(|key| stays.keyed::<Visits>("visits").via(key.to_string()));
             let calls = keys.map(|key| async move { key.call(|it| it.visit()).await.unwrap() });
-            spawn_all(world, calls).await
+            spawn_all(&world, calls).await
         };
         supervise(&leaves, Keyed::<Visits>::by(|_| ()).into_child("visits")).await;
         visit_all().await;
