@@ -203,10 +203,10 @@ pub use {
 /// The types and extension traits that most programs need: `use starlings::prelude::*;`
 pub mod prelude {
     pub use crate::actors::{
-        AnyPid, CallError, CastError, Cx, Down, Exit, ExitReason, Pid, Reply, Result,
+        AnyPid, CallError, CastError, Cx, Down, Exit, ExitReason, Pid, Ref, RefError, Reply, Result,
     };
     pub use crate::caches::{Cache, OpenCaches};
-    pub use crate::keyed::{Keyed, KeyedActors};
+    pub use crate::keyed::{Evacuate, Keyed, KeyedActors};
     pub use crate::names::Registry;
     pub use crate::nodes::{NodeEvent, NodeExt, NodeId, StartNode};
     pub use crate::spawning::SpawnError;

@@ -43,11 +43,12 @@ use crate::*;
 #[doc(alias("mailbox", "backpressure", "link", "monitor"))]
 pub mod actors {
     pub use starlings_runtime::{
-        Actor, AnyPid, CALL_TIMEOUT_DEFAULT, CALL_TIMEOUT_MAX, CAPACITY_DEFAULT, Call, CallError,
-        CastError, Cx, Down, Event, Exit, ExitReason, HAND_ON_BYTES_MAX, HandOnError, HandedOn,
-        Info, Monitor, MonitorRef, Overflow, PendingCall, Pid, PidParseError, PidText,
-        PidTextError, REASON_BYTES_MAX, REMOTE_BYTES_MAX, RegisterError, Remote, Reply, Result,
-        Spawnable, TRACE_TARGET, Trace, TraceContext, TraceContextError,
+        Actor, Addressable, AnyPid, CALL_TIMEOUT_DEFAULT, CALL_TIMEOUT_MAX, CAPACITY_DEFAULT, Call,
+        CallError, CastError, Cx, DeadLetter, DeadLetterReason, Down, Event, Exit, ExitReason,
+        HAND_ON_BYTES_MAX, HandOnError, HandedOn, Info, Monitor, MonitorRef, Overflow, PendingCall,
+        Pid, PidParseError, PidText, PidTextError, REASON_BYTES_MAX, REF_TIMEOUT_DEFAULT,
+        REMOTE_BYTES_MAX, Ref, RefCall, RefError, RegisterError, Remote, Reply, Result, Spawnable,
+        TRACE_TARGET, Trace, TraceContext, TraceContextError,
     };
 }
 
@@ -343,7 +344,8 @@ pub mod names {
 #[doc(alias("sharding", "virtual actor"))]
 pub mod keyed {
     pub use starlings_keyed::{
-        Evening, HostStats, Keyed, KeyedActors, KeyedError, Kind, KindInfo, Move, MoveCause, ViaKey,
+        Evacuate, Evening, HostStats, Keyed, KeyedActors, KeyedError, Kind, KindInfo, Move,
+        MoveCause, ViaKey,
     };
 }
 

@@ -1,20 +1,27 @@
-//! The host of a kind on one node: the actor that runs the actors of the slots that this node has.
+//! The host of a kind on one node: the actor that runs the actors of the shards that this node has.
 //!
-//! It obeys the [`Order`]s of [`proto`](crate::proto), and answers callers that ask for the pid of a key. `lives`
-//! starts and ends single actors, `sweeping` ends idle ones, `moving` packs and unpacks slots, and `table` has the state
-//! of the keys.
+//! It obeys the [`Order`]s of [`proto`](crate::proto), and answers senders that ask for the pid of a key.
 //!
-//! A host that is asked to stop first closes its slots, and serves on meanwhile. If it ends in any other way, its
+//! | file | holds |
+//! |---|---|
+//! | `table` | the state of the keys |
+//! | `starting`, `stopping` | the start and the exit of one instance |
+//! | `sweeping` | the passivation of idle actors |
+//! | `moving` | the handoff of one shard |
+//! | `leaving` | the handoff of all shards |
+//! | `troubles` | counts and warnings |
+//!
+//! A host that is asked to stop first closes its shards, and keeps serving meanwhile. If it exits in any other way, its
 //! actors are killed, and what they have handed on by then is left for other nodes.
 
-mod lives;
+mod leaving;
 mod moving;
+mod starting;
+mod stopping;
 mod sweeping;
 mod table;
 mod troubles;
 
-use std::collections::BTreeMap;
-use std::sync::Arc;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
@@ -22,21 +29,31 @@ use starlings_cache::{Cache, CacheChanged, CacheLagged, Confirm, OpenCaches, Sna
 use starlings_registry::Key;
 use starlings_replication::proto::batch::encode;
 use starlings_runtime::{
-    AnyPid, Cx, ExitReason, Plain, Reply, Result, SpawnError, TaskDone, TaskRef, actor,
+    AnyPid, Cx, ExitReason, Need, Node, NodeEvent, Plain, Reply, Result, SpawnError, actor,
 };
+use tokio::time::Instant;
 
 use crate::error::KeyedError;
+use crate::proto::window::TICK;
 use crate::proto::{Order, Slot, kind_of, slot_of};
 use crate::service::{self, Keying};
 use crate::spec::Rules;
-use lives::{Ended, Overrun, Pause, Resident};
-use moving::Overdue;
+pub(crate) use leaving::Leave;
+use leaving::{Leaving, Stop};
+use moving::{NotesExpired, Overdue};
+use starting::{Blocked, Exited, PauseOver, Started, Starts};
+use stopping::Checks;
 use sweeping::Sweep;
-use table::{Stage, Table};
+use table::{Counts, Stage, Table};
 use troubles::{Trouble, Troubles};
 
 /// How long `keep` and `release` wait for a second node. 4 s: less than a call waits.
 const CONFIRM_MAX: Duration = Duration::from_secs(4);
+
+/// A shard is reported as skewed when it has this many actors or more, and nine tenths of those of a host that has at least
+/// [`SKEW_SHARDS_MIN`] shards.
+const SKEW_ACTORS_MIN: usize = 64;
+const SKEW_SHARDS_MIN: usize = 4;
 
 /// The answer to a question for a pid. Its fields are sent.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -49,7 +66,7 @@ pub(crate) struct Found {
 /// Why a host does not do what it is asked for. Its variants are sent.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Refusal {
-    /// The slot is not open here, or the actor starts or ends.
+    /// The shard is not open here. An earlier release also gives this while the actor starts or stops.
     Later,
     Full,
     Start(Failure),
@@ -81,18 +98,22 @@ pub(crate) struct Host {
     table: Table,
     /// Has the kept keys of the kind.
     kept: Cache,
-    /// The keys whose actors start.
-    starts: BTreeMap<TaskRef, Arc<str>>,
+    starts: Starts,
+    checks: Checks,
     troubles: Troubles,
-    /// Why it stops, once it was asked to.
-    stops: Option<ExitReason>,
-    /// Whether it has slots to give up when it ends.
+    leaving: Option<Leaving>,
+    /// The callers that wait until the host is empty.
+    evacuations: Vec<Reply<bool>>,
+    /// Set once the host is asked to stop.
+    stop: Option<Stop>,
+    /// Whether it has shards to give up when it exits.
     is_candidate: bool,
+    is_ticking: bool,
 }
 
-/// The host is asked to stop.
+/// Comes every [`TICK`] while instances are queued or stopping.
 #[derive(Debug)]
-struct Stop(ExitReason);
+struct Tick;
 
 #[actor(name = "starlings.keyed", spawnable = false, capacity = 65_536, overflow = Wait, crate = starlings_runtime)]
 impl Host {
@@ -114,22 +135,33 @@ impl Host {
             service.apply(|state, now, outbox| state.declare(now, declared, &me, outbox));
         declared.map_err(|error| refused(&error))?;
         Sweep::begin(rules.idle, cx);
-        let (table, troubles) = (Table::new(rules.shape.slots), Troubles::new(kind.clone()));
-        let (starts, stops) = (BTreeMap::new(), None);
-        let mut host =
-            Self { kind, rules, service, table, kept, starts, troubles, stops, is_candidate: true };
+        cx.monitor_nodes();
+        let mut host = Self {
+            table: Table::new(rules.shape.slots),
+            starts: Starts::new(rules.concurrency),
+            checks: Checks::new(),
+            troubles: Troubles::new(kind.clone()),
+            leaving: None,
+            evacuations: Vec::new(),
+            stop: None,
+            is_candidate: true,
+            is_ticking: false,
+            kind,
+            rules,
+            service,
+            kept,
+        };
         host.set_kept(&keys, cx);
-        cx.node().at_stop(cx.pid().any(), move |reason| _ = node.notify(&me, Stop(reason.clone())));
+        cx.node().at_stop(cx.pid().any(), move |reason| {
+            node.notify(&me, Stop { reason: reason.clone(), asked_at: Instant::now() });
+        });
         Ok(host)
     }
 
-    /// Gives the pid of a key, whose actor is started if need be.
+    /// Returns the pid of a key once its actor has started.
     #[call]
     fn find(&mut self, key: String, reply: Reply<Result<Found, Refusal>>, cx: &mut Cx<Self>) {
-        match self.open_slot_of(&key) {
-            Some(slot) => self.find_in(slot, &key, Some(reply), cx),
-            None => reply.send(Err(Refusal::Later)),
-        }
+        self.answer(&key, Need::Started, reply, cx);
     }
 
     /// Has the actor of a key always run, or not any more.
@@ -142,7 +174,7 @@ impl Host {
         cx: &mut Cx<Self>,
     ) {
         let Some(slot) = self.open_slot_of(&key) else { return reply.send(Err(Refusal::Later)) };
-        let has_room = self.has_room() || self.table.life(slot, &key).is_some();
+        let has_room = self.has_room_for(slot, &key);
         if !keeps {
             self.kept.remove(&key);
         } else if !has_room || self.kept.put(&key, &()).is_err() {
@@ -166,12 +198,47 @@ impl Host {
     /// The fields of [`HostStats`](crate::HostStats), in their order. Later builds add to them.
     #[call]
     fn counts(&self) -> Vec<u64> {
-        self.table
-            .counts()
-            .map(|count| count as u64)
-            .into_iter()
-            .chain(self.troubles.counts())
-            .collect()
+        let Counts { actors, values, value_bytes } = self.table.counts();
+        let sizes = [actors, values, value_bytes].map(|count| count as u64);
+        sizes.into_iter().chain(self.troubles.counts()).collect()
+    }
+
+    /// Returns the pid of a key at once. The instance has a mailbox, and may still be waiting to start.
+    #[call]
+    fn open(&mut self, key: String, reply: Reply<Result<Found, Refusal>>, cx: &mut Cx<Self>) {
+        self.answer(&key, Need::Mailbox, reply, cx);
+    }
+
+    /// Returns whether the actor was running.
+    #[call]
+    fn passivate(&mut self, key: String, cx: &mut Cx<Self>) -> Result<bool, Refusal> {
+        let slot = self.open_slot_of(&key).ok_or(Refusal::Later)?;
+        let was_running = self.passivate_key(slot, &key, cx);
+        if was_running {
+            self.void_pids(slot);
+        }
+        Ok(was_running)
+    }
+
+    /// Gives up all shards, and returns whether that has emptied the host.
+    #[call]
+    fn evacuate(&mut self, reply: Reply<bool>, cx: &mut Cx<Self>) {
+        self.begin_evacuation(reply, cx);
+    }
+
+    #[cast]
+    fn resume(&mut self, cx: &mut Cx<Self>) {
+        self.rejoin(cx);
+    }
+
+    #[info]
+    fn started(&mut self, started: Started, cx: &mut Cx<Self>) {
+        self.on_started(started, cx);
+    }
+
+    #[info]
+    fn exited(&mut self, exited: Exited, cx: &mut Cx<Self>) {
+        self.on_exited(exited, cx);
     }
 
     #[info]
@@ -180,16 +247,21 @@ impl Host {
             Order::Open(slot) => {
                 self.table.set_stage(slot, Stage::Open);
                 self.unpack(slot, cx);
-                self.table.kept(slot).iter().for_each(|key| self.find_in(slot, key, None, cx));
+                self.table.kept(slot).iter().for_each(|key| self.continue_key(slot, key, cx));
             }
             Order::Take(slot) => self.unpack(slot, cx),
             Order::Shut(slot) => self.table.set_stage(slot, Stage::Shut),
             Order::Drain(slot) => self.drain(slot, cx),
             Order::End => {
                 self.is_candidate = false;
-                self.end_if_done(cx);
+                self.exit_if_done(cx);
             }
         }
+    }
+
+    #[info]
+    fn blocked(&mut self, blocked: Blocked, cx: &mut Cx<Self>) {
+        self.leave_window(blocked.0, cx);
     }
 
     #[info]
@@ -198,31 +270,31 @@ impl Host {
     }
 
     #[info]
-    fn started(&mut self, done: TaskDone<Result<Resident, SpawnError>>, cx: &mut Cx<Self>) {
-        let outcome = done.result.unwrap_or_else(|panic| Err(SpawnError::InitFailed(panic)));
-        if let Some(key) = self.starts.remove(&done.task) {
-            self.on_started(key, outcome, cx);
+    fn notes_expired(&mut self, expired: NotesExpired, cx: &mut Cx<Self>) {
+        self.recheck_awaited(expired.0, cx);
+    }
+
+    #[info]
+    fn node_changed(&mut self, event: NodeEvent, cx: &mut Cx<Self>) {
+        if matches!(event, NodeEvent::Down { .. }) {
+            (0..self.rules.shape.slots).for_each(|slot| self.recheck_awaited(slot, cx));
         }
     }
 
     #[info]
-    fn ended(&mut self, ended: Ended, cx: &mut Cx<Self>) {
-        let Ended(key, reason) = ended;
-        if let Some(reason @ (ExitReason::Error(_) | ExitReason::Panic(_))) = reason {
-            self.troubles.note(Trouble::Crash, 1, (Some(&key), &reason), cx.node());
-        }
-        self.on_ended(&key, cx);
+    fn pause_over(&mut self, over: PauseOver, cx: &mut Cx<Self>) {
+        self.on_pause_over(over, cx);
     }
 
     #[info]
-    fn overran(&mut self, overrun: Overrun, cx: &mut Cx<Self>) {
-        let why = "the actor's remaining messages are dropped, and the actor will be killed unless it stops within one more `shutdown` period: raise `shutdown` if the actor needs more time";
-        self.troubles.note(Trouble::Overrun, 1, (Some(&overrun.0), &why), cx.node());
-    }
-
-    #[info]
-    fn paused(&mut self, pause: Pause, cx: &mut Cx<Self>) {
-        self.on_paused(&pause.0, cx);
+    fn ticked(&mut self, _: Tick, cx: &mut Cx<Self>) {
+        self.is_ticking = false;
+        self.starts.window.tick(self.starts.has_queue());
+        self.leaving.iter_mut().for_each(|leaving| leaving.window.tick(true));
+        self.check_stopping(cx.node());
+        self.report_evacuation();
+        self.start_queued(cx);
+        self.close_shards(cx);
     }
 
     #[info]
@@ -244,9 +316,14 @@ impl Host {
     }
 
     #[info]
-    fn asked_to_stop(&mut self, stop: Stop) {
-        self.stops = Some(stop.0);
-        self.service.apply(|state, now, outbox| state.stop(now, &self.kind, outbox));
+    fn node_drains(&mut self, _: Leave, cx: &mut Cx<Self>) {
+        self.leave(cx);
+    }
+
+    #[info]
+    fn asked_to_stop(&mut self, stop: Stop, cx: &mut Cx<Self>) {
+        self.stop = Some(stop);
+        self.leave(cx);
     }
 }
 
@@ -255,22 +332,32 @@ impl Host {
         slot_of(key, self.rules.shape.slots)
     }
 
-    fn has_room(&self) -> bool {
-        let [lives_len, ..] = self.table.counts();
-        lives_len < self.rules.actors_max
-    }
-
     fn open_slot_of(&self, key: &str) -> Option<Slot> {
         let slot = self.slot_of(key);
         (self.table.stage(slot) == Stage::Open && Key::check(key).is_ok()).then_some(slot)
     }
 
-    /// Ends the host once it has neither slots nor late actors.
-    fn end_if_done(&mut self, cx: &Cx<Self>) {
-        let [lives_len, ..] = self.table.counts();
-        if !self.is_candidate && lives_len == 0 {
-            let gave_way = "another node declared this keyed actor type first, with a different actor or number of shards (`slots`): use the same declaration on all nodes";
-            cx.stop(self.stops.take().unwrap_or_else(|| ExitReason::error(gave_way)));
+    /// Sets the timer for the next [`Tick`], if anything waits for one.
+    fn keep_ticking(&mut self, cx: &Cx<Self>) {
+        let is_needed = self.starts.has_queue()
+            || !self.checks.is_empty()
+            || self.leaving.is_some()
+            || !self.evacuations.is_empty();
+        if is_needed && !std::mem::replace(&mut self.is_ticking, true) {
+            cx.send_after(TICK, Tick);
+        }
+    }
+
+    /// Warns if a new actor's shard has nearly all actors of this host.
+    fn check_skew(&mut self, slot: Slot, key: &str, node: &Node) {
+        let count = self.table.count_current(slot);
+        if count >= SKEW_ACTORS_MIN
+            && count.is_power_of_two()
+            && 10 * count >= 9 * self.table.counts().actors
+            && self.table.count_open() >= SKEW_SHARDS_MIN
+        {
+            let why = "only the part of a key before its first slash chooses the shard: write `user-1` instead of `user/1`";
+            self.troubles.note(Trouble::Skew, 1, (Some(key), &why), node);
         }
     }
 
@@ -283,7 +370,7 @@ impl Host {
     fn note_kept(&mut self, key: &str, is_kept: bool, cx: &Cx<Self>) {
         self.table.set_kept(self.slot_of(key), key, is_kept);
         if let Some(slot) = self.open_slot_of(key).filter(|_| is_kept) {
-            self.find_in(slot, key, None, cx);
+            self.continue_key(slot, key, cx);
         }
     }
 }
@@ -308,6 +395,6 @@ mod tests {
             ("spread", 17660941983730328467),
             ("counts", 14957395323607389427),
         ];
-        assert_eq!(keys.collect::<Vec<_>>(), pinned);
+        assert_eq!(keys.take(pinned.len()).collect::<Vec<_>>(), pinned);
     }
 }

@@ -4,12 +4,14 @@ use std::fmt;
 use std::marker::PhantomData;
 use std::sync::Arc;
 
-use starlings_runtime::{CallError, Node, NodeId, PendingCall, Pid, Remote};
+use starlings_runtime::{
+    AddressSpace, Addressable, CallError, Namespace, Node, NodeId, PendingCall, Pid, Ref, Remote,
+};
 
 use crate::error::KeyedError;
 use crate::host::{Host, HostMethods as _};
+use crate::locator::KeyLocator;
 use crate::proto::{KindInfo, kind_of};
-use crate::routes::Routes;
 use crate::service;
 use crate::via::ViaKey;
 
@@ -63,24 +65,64 @@ pub struct HostStats {
 /// A handle that addresses the actors of one keyed actor type (kind) by key. [`KeyedActors::keyed`] returns it, and it
 /// is cheap to clone.
 pub struct Kind<A> {
-    pub(crate) shared: Arc<Shared>,
+    shared: Arc<Shared>,
     actor: PhantomData<fn() -> A>,
 }
 
-pub(crate) struct Shared {
-    pub(crate) node: Node,
-    pub(crate) name: String,
-    /// `None` if the name is not valid.
-    pub(crate) routes: Option<Arc<Routes>>,
+struct Shared {
+    name: String,
+    locator: KeyLocator,
+    addresses: AddressSpace,
+}
+
+impl<A> Kind<A> {
+    /// The name of the keyed actor type.
+    #[must_use]
+    pub fn name(&self) -> &str {
+        &self.shared.name
+    }
+
+    /// The node from which this handle sends.
+    #[must_use]
+    pub fn node(&self) -> &Node {
+        self.shared.locator.node()
+    }
+
+    pub(crate) fn locator(&self) -> &KeyLocator {
+        &self.shared.locator
+    }
 }
 
 impl<A: Remote> Kind<A> {
-    /// Returns the address of a key's actor. A key must have 1 to 512 bytes.
+    /// Returns the address of a key's actor, with the actor's methods on it. A key must have 1 to 512 bytes.
     ///
-    /// Keys that are equal up to their first slash are placed on the same node.
+    /// Keys that are equal up to their first slash are in the same shard, and so on the same node. Use that for keys that
+    /// belong together, such as `game7/alice` and `game7/bob`, but write `user-1` instead of `user/1`.
+    #[must_use]
+    pub fn get(&self, key: impl AsRef<str>) -> Ref<A>
+    where
+        A: Addressable,
+    {
+        Ref::from_address(self.shared.addresses.address(key.as_ref()))
+    }
+
+    /// Like [`Kind::get`], but returns an address whose methods take closures. It also works for an actor that is written by
+    /// hand.
     #[must_use]
     pub fn via(&self, key: impl Into<String>) -> ViaKey<A> {
-        ViaKey::new(self.clone(), key.into())
+        ViaKey::new(self.clone(), self.shared.addresses.address(&key.into()))
+    }
+
+    /// Passivates the actor of a key, to free its memory. Returns `false` if it was not running.
+    ///
+    /// The actor handles the messages in its mailbox, and exits with the reason `Idle`; this method does not wait for that.
+    /// The next message starts a new instance, and a [kept](Kind::keep) key gets one at once. An actor can passivate itself
+    /// with [`Cx::passivate`](starlings_runtime::Cx::passivate).
+    ///
+    /// # Errors
+    /// `BadKind`, `BadKey`, `Unavailable` or `Mismatch`.
+    pub async fn passivate(&self, key: &str) -> Result<bool, KeyedError> {
+        self.via(key).passivate().await
     }
 
     /// Keeps the actor of a key running permanently.
@@ -109,8 +151,10 @@ impl<A: Remote> Kind<A> {
 
 impl KeyedActors for Node {
     fn keyed<A: Remote>(&self, kind: &str) -> Kind<A> {
-        let routes = kind_of(kind).map(|kind| service::of(self).effects().routes(&kind));
-        let shared = Shared { node: self.clone(), name: kind.to_owned(), routes };
+        let locator = KeyLocator::new(self, kind, A::NAME);
+        let namespace = Namespace::Kind(kind.to_owned());
+        let addresses = self.address_space::<A>(namespace, || Arc::new(locator.clone()));
+        let shared = Shared { name: kind.to_owned(), locator, addresses };
         Kind { shared: Arc::new(shared), actor: PhantomData }
     }
 

@@ -2,10 +2,10 @@
 //! cluster sharding.
 //!
 //! ```text
-//!   Kind, ViaKey ──▶ routes ◀── events ── proto (which node has which slot) ◀──▶ the same service of other nodes
-//!        │ first message to a key             │ events     ▲ values
-//!        ▼                                    ▼            │
-//!   the host of the slot's node ──▶ starts, drains and ends the actors of its slots
+//!   a router ──▶ locator ──▶ routes ◀── events ── proto (which node has which shard) ◀──▶ other nodes
+//!                   │ asks for a pid                 │ events     ▲ values and backlogs
+//!                   ▼                                ▼            │
+//!              the host of the shard's node ──▶ starts, drains and stops the actors of its shards
 //! ```
 //!
 //! | file | holds |
@@ -14,12 +14,15 @@
 //! | `service` | their driver, which each node runs |
 //! | `spec` | [`Keyed`]: the declaration of a kind |
 //! | `host` | the actor that a declaration starts |
-//! | `routes` | the table of slots and pids that callers read |
-//! | `kind`, `via` | the handles |
+//! | `routes` | the table of shards that senders read |
+//! | `locator` | finds the instance of a key for the runtime's routers, which deliver the messages |
+//! | `kind`, `via`, `evacuate` | the handles |
 
 mod error;
+mod evacuate;
 mod host;
 mod kind;
+mod locator;
 pub mod proto;
 mod routes;
 mod service;
@@ -27,11 +30,12 @@ mod spec;
 mod via;
 
 pub use error::KeyedError;
+pub use evacuate::Evacuate;
 pub use kind::{HostStats, KeyedActors, Kind};
+#[doc(hidden)]
+pub use locator::locator;
 pub use proto::{Evening, KindInfo, Move, MoveCause};
 #[doc(hidden)]
-pub use service::{child, count_values, is_handing_on, withdraw};
+pub use service::{child, count_values, is_handing_on, is_leaving_shards, withdraw};
 pub use spec::Keyed;
 pub use via::ViaKey;
-#[doc(hidden)]
-pub use via::find_once;

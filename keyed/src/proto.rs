@@ -10,16 +10,18 @@
 //! | `wire` | the names, and their metadata |
 //! | `candidates` | which nodes run a kind, and whether they agree on it |
 //! | `slots` | when this node takes, opens, closes and gives up a slot |
-//! | `evening` | which slots move, so that all nodes have the same number |
+//! | `balance` | which slots move, so that all nodes have the same number |
+//! | `window` | how many actors a host starts or stops at a time |
 //! | `report` | the state of a kind, for people |
 //!
 //! Invariant: a slot is open on a node only while that node has its name, and the values of a slot are left before its
 //! name is free.
 
+mod balance;
 mod candidates;
-mod evening;
 mod report;
 mod slots;
+pub(crate) mod window;
 mod wire;
 
 use std::collections::BTreeMap;
@@ -29,7 +31,7 @@ use starlings_registry::Key;
 use starlings_registry::proto::names::{self, News, Value};
 use starlings_replication::Holding;
 use starlings_replication::proto::{Input, Machine, Output};
-use starlings_runtime::{AnyPid, NodeInstance};
+use starlings_runtime::{AnyPid, DeadLetterReason, NodeInstance};
 
 use candidates::Candidates;
 pub use candidates::{Mismatch, Shape};
@@ -50,6 +52,15 @@ pub enum Event {
     Host(AnyPid, Order),
     /// Values are lost: for which name, how many, and why.
     Dropped(Key, usize, &'static str),
+    /// Casts that were handed off cannot be delivered.
+    DeadLetters {
+        /// The keyed actor type.
+        kind: String,
+        /// The chunks that hold the casts.
+        backlog: Vec<Value>,
+        /// Why they were dropped.
+        reason: DeadLetterReason,
+    },
 }
 
 /// The way to a slot.
@@ -155,6 +166,52 @@ impl State {
         for kind in self.kinds.keys().cloned().collect::<Vec<_>>() {
             self.with_slots(now, &kind, outbox, Slots::withdraw);
         }
+    }
+
+    /// Stops taking slots of a kind. Those that this node has stay open until [`State::close_next`] closes them.
+    pub fn retire(&mut self, now: Duration, kind: &Key, outbox: &mut Outbox) {
+        self.with_slots(now, kind, outbox, Slots::retire);
+    }
+
+    /// Closes one slot after [`State::retire`], and returns it.
+    ///
+    /// Returns `None` if no slot is left, or if no other node would take it and the host is not stopping. In the latter
+    /// case, all slots close when such a node appears.
+    pub fn close_next(
+        &mut self,
+        now: Duration,
+        kind: &Key,
+        is_stopping: bool,
+        outbox: &mut Outbox,
+    ) -> Option<Slot> {
+        let mut closed = None;
+        self.with_slots(now, kind, outbox, |slots, around| {
+            closed = slots.close_next(around, is_stopping);
+        });
+        closed
+    }
+
+    /// Takes slots of a kind again after [`State::retire`].
+    pub fn rejoin(&mut self, now: Duration, kind: &Key, outbox: &mut Outbox) {
+        self.with_slots(now, kind, outbox, Slots::rejoin);
+    }
+
+    /// The kinds that this node has declared, with their hosts.
+    pub fn own_hosts(&self) -> impl Iterator<Item = (&Key, &AnyPid)> {
+        self.kinds.iter().filter_map(|(name, kind)| Some((name, kind.slots.as_ref()?.host())))
+    }
+
+    /// Whether another node takes slots of a kind.
+    #[must_use]
+    pub fn has_takers(&self, kind: &Key) -> bool {
+        let mut staying = self.kinds.get(kind).into_iter().flat_map(|it| it.candidates.staying());
+        staying.any(|host| host.instance() != self.names.facts().me().instance())
+    }
+
+    /// Whether this node has stopped taking slots of a kind, and still has some.
+    #[must_use]
+    pub fn is_leaving(&self, kind: &Key) -> bool {
+        self.kinds.get(kind).and_then(|kind| kind.slots.as_ref()).is_some_and(Slots::is_leaving)
     }
 
     /// Closes all slots of a kind on this node. [`Order::End`] follows.
@@ -297,6 +354,9 @@ impl State {
                     self.on_name(now, name, false, (&mut changes, outbox));
                 } else if let News::Dropped { name, count, why } = news {
                     outbox.push(Output::Event(Event::Dropped(name, count, why)));
+                } else if let News::DeadLetters { name, backlog, reason } = news {
+                    let kind = Name::parse(&name).map_or("", |(kind, _)| kind).to_owned();
+                    outbox.push(Output::Event(Event::DeadLetters { kind, backlog, reason }));
                 }
             }
         }
@@ -392,6 +452,11 @@ impl Machine for State {
         self.names.handle(now, input, &mut changes);
         self.peers = self.names.facts().own().lacking().count();
         self.settle(now, changes, outbox);
+        let offering =
+            self.kinds.iter().filter(|(_, it)| it.slots.as_ref().is_some_and(Slots::has_offers));
+        for kind in offering.map(|(name, _)| name.clone()).collect::<Vec<_>>() {
+            self.with_slots(now, &kind, outbox, Slots::close_accepted);
+        }
     }
 
     fn deadline(&self) -> Option<Duration> {

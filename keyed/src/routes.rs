@@ -1,119 +1,114 @@
-//! What callers know of a kind: the hosts of its slots, and the pids of keys that they have used.
-//!
-//! Invariant: a pid is used only within its lease, and only while its slot has not changed since it was asked for. So
-//! no message is on its way when the host ends an idle actor, or drains a slot.
+//! What senders know of a kind: its declaration, and the host of each shard.
 
-use std::collections::HashMap;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use dashmap::DashMap;
 use foldhash::fast::RandomState;
 use parking_lot::RwLock;
-use starlings_runtime::AnyPid;
-use tokio::time::Instant;
+use starlings_runtime::{AnyPid, RefError, RouteChanges};
 
-use crate::error::KeyedError;
 use crate::proto::{Mismatch, Route, Shape, Slot, slot_of};
-
-/// Pids of one kind that a node remembers. Count; beyond it, those of a slot are forgotten for each new one, and are
-/// asked for again. 65,536: some megabytes.
-const PIDS_MAX: usize = 65_536;
 
 #[derive(Debug, Default)]
 pub(crate) struct Routes {
     shape: RwLock<Option<Result<Shape, Mismatch>>>,
-    slots: DashMap<Slot, Known, RandomState>,
-    pids_len: AtomicUsize,
-    /// How often a slot has changed.
-    changes: AtomicUsize,
+    /// The shards that have an owner.
+    shards: DashMap<Slot, Known, RandomState>,
+    changes_len: AtomicU64,
+    changes: RouteChanges,
 }
 
-#[derive(Debug, Default)]
+#[derive(Debug)]
 struct Known {
     route: Route,
-    /// The number of its last change.
-    change: usize,
-    /// With the ends of their leases.
-    pids: HashMap<Box<str>, (AnyPid, Instant), RandomState>,
+    version: Version,
 }
 
-/// The way to a key.
+/// Identifies one state of one shard. It changes when the shard moves, and when one of its actors exits unexpectedly.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct Version(pub(crate) u64);
+
+impl Version {
+    fn new(slot: Slot, change: u64) -> Self {
+        Self(change << Slot::BITS | u64::from(slot))
+    }
+
+    fn slot(self) -> Slot {
+        let [low, high, ..] = self.0.to_le_bytes();
+        Slot::from_le_bytes([low, high])
+    }
+}
+
+/// Who has the shard of a key.
 #[derive(Debug)]
-pub(crate) enum Way {
-    /// Its slot has no owner.
+pub(crate) enum Owner {
     None,
-    /// Its slot moves.
-    Later,
-    /// The host knows its pid.
-    Ask(Question),
-    Known(AnyPid),
+    Moving,
+    Open(OpenShard),
 }
 
-/// Whom to ask for a pid, and what was known of its slot then.
 #[derive(Debug)]
-pub(crate) struct Question {
+pub(crate) struct OpenShard {
     pub(crate) host: AnyPid,
-    slot: Slot,
-    change: usize,
+    pub(crate) version: Version,
 }
 
 impl Routes {
     pub(crate) fn set_shape(&self, shape: Option<Result<Shape, Mismatch>>) {
         *self.shape.write() = shape;
+        self.changes.notify_all();
     }
 
     pub(crate) fn set_route(&self, slot: Slot, route: Route) {
-        let before = if route == Route::Free {
-            self.slots.remove(&slot).map(|(_, before)| before)
+        if route == Route::Free {
+            self.shards.remove(&slot);
         } else {
-            let change = self.changes.fetch_add(1, Ordering::Relaxed);
-            self.slots.insert(slot, Known { route, change, pids: HashMap::default() })
-        };
-        self.pids_len.fetch_sub(before.map_or(0, |known| known.pids.len()), Ordering::Relaxed);
+            let version = Version::new(slot, self.changes_len.fetch_add(1, Ordering::Relaxed));
+            self.shards.insert(slot, Known { route, version });
+        }
+        self.changes.notify(slot.into());
     }
 
     pub(crate) fn is_empty(&self) -> bool {
-        self.shape.read().is_none() && self.slots.is_empty()
+        !self.is_declared() && self.shards.is_empty()
     }
 
-    /// The way to the key of an actor with this wire name; to its host, unless a pid will do.
-    pub(crate) fn way(&self, actor: &str, key: &str, pid_does: bool) -> Result<Way, KeyedError> {
+    /// Whether a connected node has declared the kind.
+    pub(crate) fn is_declared(&self) -> bool {
+        self.shape.read().is_some()
+    }
+
+    pub(crate) fn is_current(&self, version: Version) -> bool {
+        self.shards.get(&version.slot()).is_some_and(|known| known.version == version)
+    }
+
+    /// Completes at the first change of a key's route after this call.
+    pub(crate) fn next_change(&self, key: &str) -> impl Future<Output = ()> + Send + use<'_> {
+        // Under the lock: a new declaration wakes all waiters, so none is left waiting for the wrong shard.
+        let shape = self.shape.read();
+        let slots = shape.as_ref().and_then(|it| it.as_ref().ok()).map_or(1, |it| it.slots);
+        self.changes.next(slot_of(key, slots).into())
+    }
+
+    /// Looks up a key of the actor type with this wire name.
+    pub(crate) fn owner(&self, actor: &str, key: &str) -> Result<Owner, RefError> {
         let slot = match &*self.shape.read() {
-            None => return Ok(Way::None),
+            None => return Ok(Owner::None),
             Some(Ok(shape)) if shape.actor == actor => slot_of(key, shape.slots),
             Some(Ok(shape)) => {
-                let why = format!(
+                return Err(RefError::Mismatch(format!(
                     "the hosting nodes run the actor {}, but the caller expects {actor}",
                     shape.actor
-                );
-                return Err(KeyedError::Mismatch(why));
+                )));
             }
-            Some(Err(mismatch)) => return Err(KeyedError::Mismatch(mismatch.to_string())),
+            Some(Err(mismatch)) => return Err(RefError::Mismatch(mismatch.to_string())),
         };
-        let Some(known) = self.slots.get(&slot) else { return Ok(Way::None) };
-        let leased = known.pids.get(key).filter(|(_, until)| pid_does && Instant::now() < *until);
-        Ok(match (leased, &known.route) {
-            (Some((pid, _)), _) => Way::Known(pid.clone()),
-            (None, Route::Open(host)) => {
-                Way::Ask(Question { host: host.clone(), slot, change: known.change })
+        let Some(known) = self.shards.get(&slot) else { return Ok(Owner::None) };
+        Ok(match &known.route {
+            Route::Open(host) => {
+                Owner::Open(OpenShard { host: host.clone(), version: known.version })
             }
-            (None, Route::Free | Route::Moving) => Way::Later,
+            Route::Free | Route::Moving => Owner::Moving,
         })
-    }
-
-    /// Takes the answer to a question. Gives whether the pid may be used.
-    pub(crate) fn learn(&self, asked: &Question, key: &str, pid: &AnyPid, until: Instant) -> bool {
-        let Some(mut known) = self.slots.get_mut(&asked.slot) else { return false };
-        if known.change == asked.change {
-            if self.pids_len.load(Ordering::Relaxed) >= PIDS_MAX {
-                let forgotten = std::mem::take(&mut known.pids).len();
-                self.pids_len.fetch_sub(forgotten, Ordering::Relaxed);
-            }
-            if known.pids.insert(key.into(), (pid.clone(), until)).is_none() {
-                self.pids_len.fetch_add(1, Ordering::Relaxed);
-            }
-        }
-        // Where actors end all the time, a slot changes between each question and its answer.
-        matches!(&known.route, Route::Open(host) if *host == asked.host)
     }
 }

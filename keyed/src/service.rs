@@ -4,11 +4,12 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
-use starlings_registry::proto::names::HANDING_ON_SINCE;
+use starlings_registry::proto::names::BACKLOGS_SINCE;
 use starlings_registry::{Key, log_dropped};
 use starlings_replication::{Driver, Effects, Service};
-use starlings_runtime::{AnyPid, ChildSpec, Node, Plain};
+use starlings_runtime::{AnyPid, ChildSpec, Node, Plain, Recipient};
 
+use crate::host::Leave;
 use crate::proto::{Event, State};
 use crate::routes::Routes;
 
@@ -42,6 +43,12 @@ impl Effects<State> for Kinds {
             Event::Routed(kind, slot, route) => self.routes(&kind).set_route(slot, route),
             Event::Host(host, order) => _ = node.notify(&host, order),
             Event::Dropped(name, count, why) => log_dropped(node, &name, count, why),
+            Event::DeadLetters { kind, backlog, reason } => {
+                for chunk in backlog {
+                    let to = Recipient { kind: Some(&kind), name: &chunk.key };
+                    node.drop_backlog(to, &chunk.encoded, &reason);
+                }
+            }
         }
     }
 }
@@ -49,7 +56,7 @@ impl Effects<State> for Kinds {
 pub(crate) fn of(node: &Node) -> Keying {
     let make = || {
         let state = State::new(node.bind(&AnyPid::unbound(node.instance().clone(), 0)));
-        Driver::new(node, "starlings.keyed".to_owned(), HANDING_ON_SINCE, state, Kinds::default())
+        Driver::new(node, "starlings.keyed".to_owned(), BACKLOGS_SINCE, state, Kinds::default())
     };
     Arc::clone(&*node.extension::<Keying>(make))
 }
@@ -60,9 +67,23 @@ pub fn child() -> ChildSpec {
     starlings_replication::child("keyed", |node| of(node) as Arc<dyn Service>)
 }
 
-/// Has a node that is about to shut down take no more slots.
+/// Makes a node that is about to shut down take no more shards, and hand over those that it has.
 pub fn withdraw(node: &Node) {
-    of(node).apply(State::withdraw);
+    of(node).apply(|state, now, outbox| {
+        let hosts = state.own_hosts().map(|(kind, host)| (kind.clone(), host.clone()));
+        for (kind, host) in hosts.collect::<Vec<_>>() {
+            state.retire(now, &kind, outbox);
+            node.notify(&host, Leave);
+        }
+    });
+}
+
+/// Whether a node has withdrawn, and still has shards that another node would take.
+#[must_use]
+pub fn is_leaving_shards(node: &Node) -> bool {
+    of(node).read(|state| {
+        state.own_hosts().any(|(kind, _)| state.is_leaving(kind) && state.has_takers(kind))
+    })
 }
 
 /// How many values of slots that it has given up are on a node.

@@ -6,8 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use starlings_runtime::{
-    AnyPid, BoxFuture, ChildSpec, Handoff, Node, Remote, SPAWN_TIMEOUT_DEFAULT, Shutdown,
-    SpawnError, spec,
+    AnyPid, ChildSpec, Hosted, Node, Remote, SPAWN_TIMEOUT_DEFAULT, Shutdown, spec,
 };
 
 use crate::host::Host;
@@ -28,6 +27,9 @@ const ACTORS_DEFAULT: usize = 1 << 20;
 
 /// Most that the values of a kind's idle keys weigh on one node by default. Bytes.
 const IDLE_BYTES_DEFAULT: usize = 256 << 20;
+
+/// How many actors of a kind start at a time on one node by default, and how many stop.
+const CONCURRENCY_DEFAULT: usize = 256;
 
 /// How long an actor may take to finish its messages and stop by default, as a child may.
 const SHUTDOWN_DEFAULT: Duration = Duration::from_secs(5);
@@ -61,22 +63,21 @@ pub(crate) struct Rules {
     pub(crate) idle: Duration,
     pub(crate) actors_max: usize,
     pub(crate) idle_bytes_max: usize,
+    pub(crate) concurrency: usize,
     pub(crate) start_timeout: Duration,
     pub(crate) shutdown: Duration,
     pub(crate) start: Arc<Start>,
 }
 
-type Start = dyn Fn(Node, String, Arc<Handoff>, Duration) -> BoxFuture<'static, Result<AnyPid, SpawnError>>
-    + Send
-    + Sync;
+type Start = dyn Fn(&Node, &str, Hosted) -> Option<AnyPid> + Send + Sync;
 
 impl<A: Remote> Keyed<A> {
-    /// Declares keyed actors of type `A`. `args` turns a key into the arguments for that actor's `init`.
+    /// Declares keyed actors of type `A`. `args` turns a key into the arguments for that actor's `init`, and must not
+    /// block.
     #[must_use]
     pub fn by(args: impl Fn(String) -> A::Args + Send + Sync + 'static) -> Self {
-        let start = move |node: Node, key, handoff, timeout| -> BoxFuture<'static, _> {
-            let spawn = node.spawn::<A>(args(key)).hosted(handoff, timeout);
-            Box::pin(async move { Ok(spawn.await?.into()) })
+        let start = move |node: &Node, key: &str, hosted| {
+            node.start_hosted::<A>(|| args(key.to_owned()), hosted)
         };
         let rules = Rules {
             kind: Arc::default(),
@@ -84,6 +85,7 @@ impl<A: Remote> Keyed<A> {
             idle: IDLE_DEFAULT,
             actors_max: ACTORS_DEFAULT,
             idle_bytes_max: IDLE_BYTES_DEFAULT,
+            concurrency: CONCURRENCY_DEFAULT,
             start_timeout: SPAWN_TIMEOUT_DEFAULT,
             shutdown: SHUTDOWN_DEFAULT,
             start: Arc::new(start),
@@ -93,9 +95,9 @@ impl<A: Remote> Keyed<A> {
 
     /// Sets how long an actor may go without a message before it is passivated: 2 min by default, and at least 1 s.
     ///
-    /// The actor then exits with the reason `Idle`, up to half of that time late. Events, such as those of its timers,
-    /// do not count as messages. An actor is not idle while it is running a handler, owes a reply, or has messages that
-    /// wait for a guard.
+    /// The actor then exits with the reason `Idle`, up to half of that time late. An actor is not idle while it runs a
+    /// handler or a task, has a one-shot timer, owes a reply, or has messages that wait for a guard. Periodic timers do not
+    /// keep it alive.
     #[must_use]
     pub fn idle(mut self, time: Duration) -> Self {
         self.rules.idle = time.min(TIME_MAX);
@@ -130,22 +132,33 @@ impl<A: Remote> Keyed<A> {
         self
     }
 
-    /// Limits the time that `init` may take: 5 s by default. The time for which `saved` queues behind the loads and saves
-    /// of other actors does not count.
+    /// Limits how many actors of this keyed actor type start at a time on this node, and how many stop at a time when the
+    /// node leaves. The default is 256.
+    ///
+    /// The limit keeps a burst of new keys from overloading what `init` uses, such as a database. Messages wait in the
+    /// mailboxes of the queued actors. An `init` that calls another keyed actor no longer counts. If no `init` finishes for
+    /// a second, the limit is raised until one does, so that actors which depend on each other cannot deadlock.
+    #[must_use]
+    pub const fn concurrency(mut self, count: usize) -> Self {
+        self.rules.concurrency = count;
+        self
+    }
+
+    /// Limits the time that `init` may take: 5 s by default. The time for which the actor is queued, or for which `saved`
+    /// queues behind the loads and saves of other actors, does not count.
     #[must_use]
     pub fn start_timeout(mut self, time: Duration) -> Self {
         self.rules.start_timeout = time.min(TIME_MAX);
         self
     }
 
-    /// Limits how long an actor may take to finish its messages when its shard moves. The default is 5 s.
+    /// Limits how long an actor goes on with its queued messages when it moves or is passivated. The default is 5 s.
     ///
-    /// After that, its remaining messages are dropped with a warning. It then has the same time again for `terminate`,
-    /// before it is killed.
+    /// After that time, the actor stops after its current message, and the remaining messages go to its next instance. It is
+    /// killed if its `terminate` takes longer than this time too.
     ///
-    /// When a node shuts down, all its keyed actors stop at once, so allow enough time for all of them if they share a
-    /// database. Under `shutdown_within`, the time for finishing messages is at most half of the time that the node has
-    /// left.
+    /// A move never interrupts a handler. A handler is killed only when the `Keyed` child is stopped, after twice this time;
+    /// under `shutdown_within`, it may run until this much time is left.
     #[must_use]
     pub fn shutdown(mut self, time: Duration) -> Self {
         self.rules.shutdown = time.min(TIME_MAX);
@@ -162,21 +175,20 @@ impl<A: Remote> Keyed<A> {
     #[must_use]
     pub fn into_child(mut self, kind: impl Into<String>) -> ChildSpec {
         self.rules.kind = kind.into().into();
-        let (id, time) = (self.rules.kind.to_string(), self.rules.end_time());
-        spec::<Host>(self.rules).id(id).shutdown(Shutdown::After(time))
+        let id = self.rules.kind.to_string();
+        // The host limits the time of each actor, and its own grows with their number.
+        spec::<Host>(self.rules).id(id).shutdown(Shutdown::Infinity)
     }
 }
 
 impl Rules {
-    /// By when all actors of a slot that closes have ended. One that has just begun to start is drained after that.
-    pub(crate) fn end_time(&self) -> Duration {
-        self.start_timeout + 2 * self.shutdown + Duration::from_secs(2)
-    }
-
     /// What is wrong with the settings.
     pub(crate) fn fault(&self) -> Option<String> {
         if !(1..=SLOTS_MAX).contains(&self.shape.slots) {
             return Some(format!("`slots` must be 1 to {SLOTS_MAX}, not {}", self.shape.slots));
+        }
+        if self.concurrency == 0 {
+            return Some("`concurrency` must be at least 1".to_owned());
         }
         let is_short = self.idle < IDLE_MIN;
         is_short.then(|| format!("`idle` must be at least {IDLE_MIN:?}, not {:?}", self.idle))

@@ -1,56 +1,49 @@
-//! A key as an address.
+//! A key as an address whose methods take closures.
 
 use std::fmt;
+use std::future::poll_fn;
+use std::pin::pin;
+use std::task::Poll;
 use std::time::Duration;
 
-use starlings_registry::Key;
-use starlings_runtime::{AnyPid, BoxFuture, Call, CallError, CastError, Node, Pid, Remote};
+use starlings_runtime::{Address, Call, CallError, CastError, Need, Pid, RefError, Remote, Retry};
 use tokio::task::coop::consume_budget;
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, timeout_at};
 
 use crate::error::KeyedError;
 use crate::host::{Host, HostMethods as _, Refusal};
 use crate::kind::Kind;
-use crate::proto::kind_of;
-use crate::routes::{Question, Routes, Way};
-use crate::service;
 
 /// How long a message waits while no node has its key. 5 s, as a call waits for its answer.
 const OWNER_WAIT_MAX: Duration = Duration::from_secs(5);
 
-/// How long a message waits all in all, while its key moves or its actor starts. 30 s: its node may have to drain first,
-/// and then its actor.
+/// How long a message waits in total while its key moves or its actor starts.
 const MOVE_WAIT_MAX: Duration = Duration::from_secs(30);
-
-/// Shortest and longest time between two looks for the actor.
-const LOOK_MIN: Duration = Duration::from_millis(1);
-const LOOK_MAX: Duration = Duration::from_millis(50);
 
 /// The address of a key's actor on any node, returned by [`Kind::via`]. A message starts the actor if it is not
 /// running.
 ///
-/// A node's first message to a key takes two round trips, because the node must look up the pid. Later messages take
-/// one. A message waits for up to 30 s while the key moves or its actor starts, and for up to 5 s while no node hosts
-/// the key.
+/// Its methods take closures, which receive the pid of the current instance. [`Kind::get`] is more convenient, unless the
+/// actor is written by hand. A message waits for up to 30 s while the key moves or its actor starts, and for up to 5 s
+/// while no node hosts the key.
 pub struct ViaKey<A> {
     kind: Kind<A>,
-    key: String,
+    address: Address,
 }
 
-/// The wait of one message. It reads no clock unless there is something to wait for.
+/// The end of one message's wait. It reads no clock unless there is something to wait for.
 #[derive(Default)]
-struct Wait(Option<Waiting>);
+struct Deadline(Option<Instant>);
 
-struct Waiting {
-    began: Instant,
-    /// When a node was last known to have the key.
-    owned_at: Instant,
-    pause: Duration,
+impl Deadline {
+    fn get(&mut self) -> Instant {
+        *self.0.get_or_insert_with(|| Instant::now() + MOVE_WAIT_MAX)
+    }
 }
 
 impl<A: Remote> ViaKey<A> {
-    pub(crate) const fn new(kind: Kind<A>, key: String) -> Self {
-        Self { kind, key }
+    pub(crate) const fn new(kind: Kind<A>, address: Address) -> Self {
+        Self { kind, address }
     }
 
     /// Calls the actor. If the actor moves or exits before it begins to handle the call, the call goes to the key's
@@ -66,20 +59,22 @@ impl<A: Remote> ViaKey<A> {
         &self,
         call: impl Fn(&Pid<A>) -> Call<A, R> + Send,
     ) -> Result<R, KeyedError> {
-        let mut wait = Wait::default();
+        let (mut deadline, mut retry) = (Deadline::default(), Retry::default());
         loop {
-            let pid = self.find(&mut wait).await?;
+            let pid = self.started(&mut deadline).await?;
             match call(&pid).await {
-                Err(CallError::NoProc) => self.pause(&mut wait, true).await?,
+                Err(CallError::NoProc) => self.on_refused(&pid, &mut retry, &mut deadline).await?,
                 answer => return Ok(answer?),
             }
         }
     }
 
-    /// Sends a cast to the actor. Casts that are awaited one after another arrive in that order, even if the actor
-    /// moves.
+    /// Sends a cast to the actor. Casts that are awaited one after another are handled in that order, even if the actor
+    /// restarts or moves.
     ///
-    /// A cast in flight is lost if the actor crashes or stops itself, or if its node is lost.
+    /// Outside of an actor, this waits until the key's actor has started. Inside an actor it does not, because two actors
+    /// that cast to each other would wait for each other. A cast to an actor that then fails to start becomes a
+    /// [dead letter](starlings_runtime::Node::dead_letters).
     ///
     /// # Errors
     /// Any [`KeyedError`] except `Call` and `Unconfirmed`; nothing was sent.
@@ -90,11 +85,16 @@ impl<A: Remote> ViaKey<A> {
         &self,
         cast: impl Fn(&Pid<A>) -> Result<(), CastError> + Send,
     ) -> Result<(), KeyedError> {
-        let mut wait = Wait::default();
+        let (mut deadline, mut retry) = (Deadline::default(), Retry::default());
         loop {
-            let pid = self.find(&mut wait).await?;
+            consume_budget().await;
+            let pid = match self.address.pid_for_casts_now() {
+                Some(pid) => pid,
+                None => Box::pin(self.wait(self.address.pid_for_casts(), &mut deadline)).await?,
+            };
+            let pid = self.address.redirect(pid);
             match cast(&pid) {
-                Err(CastError::NoProc) => self.pause(&mut wait, true).await?,
+                Err(CastError::NoProc) => self.on_refused(&pid, &mut retry, &mut deadline).await?,
                 sent => return Ok(sent?),
             }
         }
@@ -109,137 +109,88 @@ impl<A: Remote> ViaKey<A> {
     /// # Cancel safety
     /// When the future is dropped, the actor may be started.
     pub async fn pid(&self) -> Result<Pid<A>, KeyedError> {
-        self.find(&mut Wait::default()).await
+        self.started(&mut Deadline::default()).await
     }
 
     pub(crate) async fn set_kept(&self, keeps: bool) -> Result<(), KeyedError> {
-        consume_budget().await;
-        let mut wait = Wait::default();
-        loop {
-            match self.routes()?.way(A::NAME, &self.key, false)? {
-                Way::Ask(question) => {
-                    let answer = self.host(&question).keep(self.key.clone(), keeps).await;
-                    if self.take(answer, &question, &mut wait).await?.is_some() {
-                        return Ok(());
-                    }
-                }
-                Way::None => self.pause(&mut wait, false).await?,
-                Way::Later | Way::Known(_) => self.pause(&mut wait, true).await?,
+        let request = |host: &Pid<Host>| {
+            let answer = host.keep(self.address.key().to_owned(), keeps);
+            // `Unconfirmed` is final, whereas the locator repeats a request after other refusals.
+            async move {
+                Ok(match answer.await? {
+                    Err(Refusal::Unconfirmed) => Ok(Err(KeyedError::Unconfirmed)),
+                    other => other.map(Ok),
+                })
             }
-        }
-    }
-
-    async fn find(&self, wait: &mut Wait) -> Result<Pid<A>, KeyedError> {
-        consume_budget().await;
-        let routes = self.routes()?;
-        loop {
-            // After a pause, the pid that is known has failed.
-            match routes.way(A::NAME, &self.key, wait.0.is_none())? {
-                Way::Known(pid) => return Ok(self.node().pid(&pid)),
-                Way::Ask(question) => {
-                    // Boxed: the future of a call to a known pid stays small.
-                    if let Some(pid) = Box::pin(self.ask(routes, question, wait)).await? {
-                        return Ok(pid);
-                    }
-                }
-                Way::None => self.pause(wait, false).await?,
-                Way::Later => self.pause(wait, true).await?,
-            }
-        }
-    }
-
-    /// Asks a host for the pid; `None` if the way has to be looked up again.
-    async fn ask(
-        &self,
-        routes: &Routes,
-        question: Question,
-        wait: &mut Wait,
-    ) -> Result<Option<Pid<A>>, KeyedError> {
-        let asked_at = Instant::now();
-        let answer = self.host(&question).find(self.key.clone()).await;
-        let Some(found) = self.take(answer, &question, wait).await? else { return Ok(None) };
-        let pid = question.host.sibling(found.serial);
-        let until = asked_at + Duration::from_millis(found.lease_ms.into());
-        // The lease of an actor that took long to start is over: asked again, the host answers at once.
-        if Instant::now() < until && routes.learn(&question, &self.key, &pid, until) {
-            return Ok(Some(self.node().pid(&pid)));
-        }
-        self.pause(wait, true).await.map(|()| None)
-    }
-
-    /// Takes the answer of a host; `None`, after a pause, if it is to be asked again.
-    async fn take<T>(
-        &self,
-        answer: Result<Result<T, Refusal>, CallError>,
-        question: &Question,
-        wait: &mut Wait,
-    ) -> Result<Option<T>, KeyedError> {
-        let is_owned = match answer {
-            Ok(Ok(answer)) => return Ok(Some(answer)),
-            Ok(Err(Refusal::Full)) => return Err(KeyedError::Full(question.host.node().clone())),
-            Ok(Err(Refusal::Start(why))) => return Err(KeyedError::Start(why.into_error())),
-            Ok(Err(Refusal::Unconfirmed)) => return Err(KeyedError::Unconfirmed),
-            Err(CallError::BadMessage(why)) => return Err(KeyedError::Mismatch(why)),
-            Err(CallError::NoConnection(_)) => false,
-            Ok(Err(Refusal::Later)) | Err(_) => true,
         };
-        self.pause(wait, is_owned).await.map(|()| None)
+        let answered = self.kind.locator().ask(self.address.key(), request);
+        self.wait(answered, &mut Deadline::default()).await?.value
     }
 
-    /// Waits a little, unless the message has waited long enough.
-    async fn pause(&self, wait: &mut Wait, is_owned: bool) -> Result<(), KeyedError> {
-        let now = Instant::now();
-        let waiting = wait.0.get_or_insert(Waiting { began: now, owned_at: now, pause: LOOK_MIN });
-        if is_owned {
-            waiting.owned_at = now;
+    pub(crate) async fn passivate(&self) -> Result<bool, KeyedError> {
+        let request = |host: &Pid<Host>| host.passivate(self.address.key().to_owned());
+        let answered = self.kind.locator().ask(self.address.key(), request);
+        Ok(self.wait(answered, &mut Deadline::default()).await?.value)
+    }
+
+    async fn started(&self, deadline: &mut Deadline) -> Result<Pid<A>, KeyedError> {
+        consume_budget().await;
+        match self.address.pid_now(Need::Started) {
+            Some(pid) => Ok(pid),
+            // Boxed, so that the future of a call to a known pid stays small.
+            None => Box::pin(self.wait(self.address.pid(Need::Started), deadline)).await,
         }
-        if now >= (waiting.owned_at + OWNER_WAIT_MAX).min(waiting.began + MOVE_WAIT_MAX) {
-            return Err(KeyedError::Unavailable(self.kind.shared.name.clone()));
+    }
+
+    async fn on_refused(
+        &self,
+        by: &Pid<A>,
+        retry: &mut Retry,
+        deadline: &mut Deadline,
+    ) -> Result<(), KeyedError> {
+        if deadline.get() <= Instant::now() {
+            return Err(self.unavailable());
         }
-        let pause = waiting.pause;
-        waiting.pause = LOOK_MAX.min(2 * pause);
-        Box::pin(sleep(pause)).await;
+        Box::pin(self.address.on_refused::<A>(by.any(), retry)).await;
         Ok(())
     }
 
-    fn routes(&self) -> Result<&Routes, KeyedError> {
-        Key::check(&self.key)?;
-        self.kind.shared.routes.as_deref().ok_or(KeyedError::BadKind)
+    /// Applies the two time limits.
+    async fn wait<T>(
+        &self,
+        work: impl Future<Output = Result<T, RefError>>,
+        deadline: &mut Deadline,
+    ) -> Result<T, KeyedError> {
+        let (locator, key) = (self.kind.locator(), self.address.key());
+        locator.check_key(key)?;
+        let (mut work, mut unowned) =
+            (pin!(work), pin!(locator.is_unowned_for(key, OWNER_WAIT_MAX)));
+        let first = poll_fn(|task| match work.as_mut().poll(task) {
+            Poll::Ready(outcome) => Poll::Ready(Some(outcome)),
+            Poll::Pending => unowned.as_mut().poll(task).map(|()| None),
+        });
+        match timeout_at(deadline.get(), first).await {
+            Ok(Some(Ok(value))) => Ok(value),
+            Ok(Some(Err(RefError::Mismatch(why)))) => Err(KeyedError::Mismatch(why)),
+            Ok(Some(Err(RefError::Full(node)))) => Err(KeyedError::Full(node)),
+            Ok(Some(Err(RefError::Start(error)))) => Err(KeyedError::Start(error)),
+            Ok(Some(Err(_)) | None) | Err(_) => Err(self.unavailable()),
+        }
     }
 
-    fn host(&self, question: &Question) -> Pid<Host> {
-        self.node().pid(&question.host)
+    fn unavailable(&self) -> KeyedError {
+        KeyedError::Unavailable(self.kind.name().to_owned())
     }
-
-    fn node(&self) -> &Node {
-        &self.kind.shared.node
-    }
-}
-
-/// Asks the host of a key once for its actor, which is started if necessary. `actor` is the wire name of the actor's type.
-#[must_use]
-pub fn find_once(
-    node: &Node,
-    kind: &str,
-    actor: &str,
-    key: &str,
-) -> BoxFuture<'static, Option<AnyPid>> {
-    let routes = kind_of(kind).map(|kind| service::of(node).effects().routes(&kind));
-    let Some(Ok(Way::Ask(question))) = routes.map(|routes| routes.way(actor, key, false)) else {
-        return Box::pin(std::future::ready(None));
-    };
-    let answer = node.pid::<Host>(&question.host).find(key.to_owned());
-    Box::pin(async move { Some(question.host.sibling(answer.await.ok()?.ok()?.serial)) })
 }
 
 impl<A> Clone for ViaKey<A> {
     fn clone(&self) -> Self {
-        Self { kind: self.kind.clone(), key: self.key.clone() }
+        Self { kind: self.kind.clone(), address: self.address.clone() }
     }
 }
 
 impl<A> fmt::Debug for ViaKey<A> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_tuple("ViaKey").field(&self.kind.shared.name).field(&self.key).finish()
+        f.debug_tuple("ViaKey").field(&self.kind.name()).field(&self.address.key()).finish()
     }
 }

@@ -11,6 +11,7 @@
 mod claiming;
 mod conflict;
 mod handoff;
+mod locator;
 mod remote;
 mod standby;
 mod via;
@@ -24,13 +25,13 @@ use parking_lot::Mutex;
 use starlings_replication::proto::facts::Home;
 use starlings_replication::{Closed, Driver, Effects, Scoped};
 use starlings_runtime::{
-    Actor, AnyPid, CallError, ChildSpec, ExitReason, Node, NodeInstance, OnConflict, Pid, Plain,
-    Spawn, SpawnError, Topic,
+    Actor, Addressable, AnyPid, CallError, ChildSpec, ExitReason, Node, NodeInstance, OnConflict,
+    Pid, Plain, Ref, RouteChanges, Spawn, SpawnError, Topic,
 };
 use tokio::task::coop::consume_budget;
 
 use crate::key::{Key, KeyError, Metadata};
-use crate::proto::names::{Event, HANDING_ON_SINCE, NameError, Outbox, State};
+use crate::proto::names::{BACKLOGS_SINCE, Event, NameError, Outbox, State};
 pub use claiming::Claim;
 use conflict::Policy;
 pub use conflict::{NameConflict, RESOLVE_MAX};
@@ -45,7 +46,7 @@ pub use via::Via;
 /// clone.
 ///
 /// [`register`](Self::register) names an actor until it exits, and [`find`](Self::find) looks it up from any node.
-/// [`via`](Self::via) returns an address that follows the name from one owner to the next. For a name that fails over to
+/// [`get`](Self::get) returns an address that follows the name from one owner to the next. For a name that fails over to
 /// another node, use a cluster singleton ([`ChildSpec::cluster_name`]).
 ///
 /// Registering does not wait for other nodes, so both sides of a network partition can register the same name (split
@@ -101,15 +102,17 @@ struct NamesEffects {
     policies: Mutex<BTreeMap<Key, Policy>>,
     watchers: Watchers,
     successors: Successors,
+    changes: RouteChanges,
 }
 
 impl Scoped<State> for NamesEffects {
     const NAME: &'static str = "names";
-    const VERSION: u32 = HANDING_ON_SINCE;
+    const VERSION: u32 = BACKLOGS_SINCE;
 
     fn create(scope: &str, me: AnyPid) -> (State, Self) {
-        let (owners, policies, watchers, successors) = Default::default();
-        (State::new(me), Self { scope: scope.to_owned(), owners, policies, watchers, successors })
+        let (owners, policies, watchers, successors, changes) = Default::default();
+        let scope = scope.to_owned();
+        (State::new(me), Self { scope, owners, policies, watchers, successors, changes })
     }
 }
 
@@ -119,10 +122,12 @@ impl Effects<State> for NamesEffects {
             Event::Changed { name, owner: Some((pid, home)) } => {
                 self.owners.insert(name.clone(), (node.bind(&pid), home));
                 self.watchers.tell(&name);
+                self.changes.notify(locator::route_of(name.as_str()));
             }
             Event::Changed { name, owner: None } => {
                 self.owners.remove(&name);
                 self.watchers.tell(&name);
+                self.changes.notify(locator::route_of(name.as_str()));
                 self.policies.lock().remove(&name);
             }
             Event::Conflict { name, loser, winner } => {
@@ -274,7 +279,17 @@ impl Names {
         Err(error)
     }
 
-    /// Returns an address that sends each message to the name's current owner.
+    /// Returns the address of a name, with the actor's methods on it.
+    ///
+    /// Each message goes to the name's current owner. While there is none, for example during a restart or a failover, calls
+    /// wait and casts are queued.
+    #[must_use]
+    pub fn get<A: Addressable>(&self, name: &str) -> Ref<A> {
+        Ref::from_address(self.address::<A>(name))
+    }
+
+    /// Like [`Names::get`], but returns an address whose methods take closures. It works with any actor type, including one
+    /// without a `name` or written by hand.
     #[must_use]
     pub fn via<A: Actor>(&self, name: &str) -> Via<A> {
         Via::new(self.clone(), name)

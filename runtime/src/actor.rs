@@ -16,15 +16,15 @@ use serde::de::DeserializeOwned;
 
 use crate::actor::context::Cx;
 use crate::actor::info::Info;
-use crate::error::CallError;
+use crate::error::{CallError, CastError};
 use crate::message::mailbox::{self, Overflow};
-use crate::message::reply::ReplyTo;
+use crate::message::reply::{AnyReply, ReplyTo};
 use crate::reason::ExitReason;
 use crate::remote::envelope::Envelope;
 use crate::remote::fingerprint::Checks;
 use crate::remote::invoking::Invoker;
 use crate::remote::round_trip::RoundTrip;
-use crate::remote::wire::{MethodId, MethodKey};
+use crate::remote::wire::{self, MethodId, MethodKey};
 
 /// The result of `init` and of handlers. An error makes the actor exit, and becomes its exit reason.
 pub type Result<T, E = ExitReason> = std::result::Result<T, E>;
@@ -73,6 +73,12 @@ pub trait Actor: Sized + Send + 'static {
     /// message: for an actor that does one thing in its life.
     #[doc(hidden)]
     const STOP_KILLS: bool = false;
+
+    /// Whether the casts that a keyed or named actor has not begun when it exits go to its next instance. Otherwise they
+    /// become [dead letters](crate::Node::dead_letters).
+    ///
+    /// The macro sets this. In an actor that is written by hand, set it only if [`Actor::is_call`] is implemented.
+    const HANDS_OFF_CASTS: bool = false;
 
     /// Creates the state. The spawn completes when `init` returns; if `init` fails, the spawn fails and no actor remains.
     ///
@@ -131,13 +137,20 @@ pub trait Actor: Sized + Send + 'static {
         false
     }
 
-    /// Whether the message is a call. When another instance takes over the actor's saved state, calls whose handler has
-    /// not started are [refused](Actor::refuse) with `NoProc`, and all other messages go to the successor. The macro
-    /// generates this function.
+    /// Whether the message is a call. When a keyed or named actor exits, calls whose handler has not started are
+    /// [refused](Actor::refuse) with `NoProc`, and casts are [handed off](Actor::HANDS_OFF_CASTS). The macro generates this
+    /// function.
     #[must_use]
     fn is_call(message: &Self::Message) -> bool {
         let _ = message;
         false
+    }
+
+    /// Returns the reply handle of a call. The macro generates this function.
+    #[doc(hidden)]
+    fn reply_of(message: &mut Self::Message) -> Option<&mut dyn AnyReply> {
+        let _ = message;
+        None
     }
 
     /// Rejects a message that the mailbox has dropped. If the message is a call, the macro's implementation replies with
@@ -277,6 +290,15 @@ impl<A: Actor> Wire<A> {
         let index = (self.method)(message);
         let key = (self.methods)().get(index)?.key;
         Some(MethodId { type_name: self.name, key, check: Checks::method((self.checks)(), index) })
+    }
+
+    /// Encodes the arguments of a message into an envelope of their own.
+    pub(crate) fn encode_alone(&self, message: &A::Message) -> Result<Envelope, CastError> {
+        let mut out = Envelope::default();
+        match wire::encoded(|| (self.encode)(message, &mut out)) {
+            Ok(()) => Ok(out),
+            Err(error) => Err(CastError::BadMessage(out.take_refusal(&error))),
+        }
     }
 }
 

@@ -92,6 +92,7 @@ pub fn envelopes(
         group: Some((None, "group".to_owned())),
     };
     let run = RunRequest { call, name: name.clone(), key: args };
+    let back = crate::routing::returns::ReturnAddress { router: 1, lane: 2 };
     let headers = [
         Header::Cast { to, method },
         Header::Cast { to, method: MethodRef::Keyed(args) },
@@ -120,6 +121,10 @@ pub fn envelopes(
         Header::Resume { key },
         Header::Drained { from: 1, to: 2 },
         Header::Leaving,
+        Header::RoutedCast { to, method: MethodRef::Listed(0), back },
+        Header::Returned { back, method: MethodKey([1; 8]) },
+        Header::Flush { call },
+        Header::Farewell { call },
         Header::TracedWide(Trace { trace: 1, span: 2, parent: 3 }.into()),
     ];
     let mut envelopes = Vec::new();

@@ -6,7 +6,8 @@
 //! | identities and errors | `identity`, `pid`, `reason`, `error` |
 //! | writing an actor | `actor`: its traits, context and events |
 //! | sending messages | `message`: casts, calls, replies, the mailbox |
-//! | the life of an actor | `life`: spawn, message loop (`resident`), task or thread (`hosting`), record (`cell`, `core`), messages from other nodes (`arrival`), values for the next life (`handoff`), the input gate of saved state (`gate`, `forwarding`) |
+//! | the life of an actor | `life`: spawn, message loop (`resident`), task or thread (`hosting`), record (`cell`, `core`), messages from other nodes (`arrival`), values for the next life (`handoff`), casts for the next life (`backlog`), the gates of saved state (`gate`) |
+//! | messages to a key or a cluster name | `proto::routing` (decides), `routing` |
 //! | running functions on other nodes | `function`: `run` (the caller), `running` (one run), `registered` |
 //! | links and monitors | `proto::bonds` (decides), `bond` |
 //! | supervision | `proto::supervision` (decides), `supervisor` |
@@ -35,6 +36,7 @@ mod platform;
 mod proto;
 mod reason;
 mod remote;
+mod routing;
 mod stored;
 mod supervisor;
 #[cfg(test)]
@@ -61,10 +63,12 @@ pub use identity::{Incarnation, NODE_NAME_BYTES_MAX, NodeId, NodeIdError, NodeIn
 #[doc(hidden)]
 pub use life::ending::QueuedStart;
 #[doc(hidden)]
-pub use life::gate::{Admission, AskGate, Gate};
+pub use life::gate::{Admission, AskGate, Gate, HeldReply};
 #[doc(hidden)]
 pub use life::handoff::{Encoded, Handoff};
 pub use life::handoff::{HAND_ON_BYTES_MAX, HandOnError, HandedOn};
+#[doc(hidden)]
+pub use life::hosted::{Hosted, OnStart};
 #[doc(hidden)]
 pub use life::hosting::spawn_boxed;
 pub use life::requeue::Requeue;
@@ -74,6 +78,8 @@ pub use message::call::{
     CALL_TIMEOUT_DEFAULT, CALL_TIMEOUT_MAX, Call, DecodeReply, PendingCall, decode_reply,
 };
 pub use message::mailbox::{CAPACITY_DEFAULT, Overflow, REMOTE_BYTES_MAX};
+#[doc(hidden)]
+pub use message::reply::AnyReply;
 pub use message::reply::{Reply, ReplyTo};
 pub use message::trace::{TRACE_TARGET, Trace, TraceContext, TraceContextError};
 pub use node::actors::DelayedCast;
@@ -138,6 +144,20 @@ pub use remote::wire::{CallRef, MethodKey, append, append_bytes, decode};
 pub use remote::wire::{
     Form, NAMED_FORM, decode_kept, encode_kept, nothing_left, skip_tails, take_tail,
 };
+#[doc(hidden)]
+pub use routing::address::{Address, AddressSpace};
+#[doc(hidden)]
+pub use routing::dead_letters::Recipient;
+pub use routing::dead_letters::{DeadLetter, DeadLetterReason};
+pub use routing::error::RefError;
+#[doc(hidden)]
+pub use routing::locator::{
+    CAST_WAIT_MAX, Location, Locator, Namespace, Need, Retry, RouteChanges,
+};
+pub use routing::ref_call::{REF_TIMEOUT_DEFAULT, RefCall};
+#[doc(hidden)]
+pub use routing::reference::Target;
+pub use routing::reference::{Addressable, Ref};
 pub use starlings_macros::{actor, remote};
 #[doc(hidden)]
 pub use stored::{ReadBack, StoreError, encode_named};

@@ -1,13 +1,14 @@
 //! The life of an actor: its spawn, its birth, the task in which it runs, its end, and its record.
 
 pub(crate) mod arrival;
+pub(crate) mod backlog;
 pub(crate) mod cell;
 pub(crate) mod core;
 pub(crate) mod draining;
 pub(crate) mod ending;
-pub(crate) mod forwarding;
 pub(crate) mod gate;
 pub(crate) mod handoff;
+pub(crate) mod hosted;
 pub(crate) mod hosting;
 pub(crate) mod postponed;
 pub(crate) mod requeue;

@@ -20,7 +20,7 @@ pub(crate) mod types;
 use std::any::{Any, TypeId};
 use std::borrow::Cow;
 use std::fmt;
-use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
@@ -101,6 +101,8 @@ pub(crate) struct NodeInner {
     /// Whether the program's values are stored with the names of their fields and variants.
     has_named_values: bool,
     stage: Progress,
+    /// Whether the routers of other nodes may be sending casts to this one.
+    has_routed_actors: AtomicBool,
     /// When a shutdown kills the actors that are left.
     kills_at: Mutex<Option<tokio::time::Instant>>,
     is_shut_down: watch::Sender<bool>,
@@ -310,6 +312,13 @@ impl Node {
 
     pub(crate) fn membership(&self) -> &Mutex<Membership> {
         &self.0.membership
+    }
+
+    /// Records that an actor of this node is addressed by a key or a cluster name.
+    pub(crate) fn note_routed_actor(&self) {
+        if !self.0.has_routed_actors.load(Ordering::Relaxed) {
+            self.0.has_routed_actors.store(true, Ordering::Relaxed);
+        }
     }
 
     pub(crate) fn needs(&self) -> &Needs {

@@ -15,6 +15,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use crate::actor::Actor;
 use crate::identity::{Incarnation, NodeId, NodeInstance};
 use crate::life::cell::ActorCell;
+use crate::message::sending::Redirect;
 use crate::remote::decoding::decoding_node;
 use crate::remote::peer::Peer;
 
@@ -218,6 +219,8 @@ impl<'de> Deserialize<'de> for AnyPid {
 #[doc(alias("ActorRef", "Addr", "address"))]
 pub struct Pid<A: Actor> {
     place: Place<A>,
+    /// Set only in the pid that a closure of `via` receives. Boxed, so that every other pid grows by just one word.
+    redirect: Option<Box<Arc<dyn Redirect<A::Message>>>>,
 }
 
 pub(crate) enum Place<A: Actor> {
@@ -227,7 +230,7 @@ pub(crate) enum Place<A: Actor> {
 
 impl<A: Actor> Pid<A> {
     pub(crate) fn here(cell: Arc<ActorCell<A>>) -> Self {
-        Self { place: Place::Local(cell) }
+        Self { place: Place::Local(cell), redirect: None }
     }
 
     /// Gives an untyped pid the type `A`.
@@ -237,7 +240,16 @@ impl<A: Actor> Pid<A> {
     /// `BadMessage`.
     pub(crate) fn typed(any: AnyPid) -> Self {
         let cell = any.home().local_cell(any.serial()).and_then(ActorCell::downcast);
-        Self { place: cell.map_or(Place::Remote(any), Place::Local) }
+        Self { place: cell.map_or(Place::Remote(any), Place::Local), redirect: None }
+    }
+
+    pub(crate) fn redirected(self, to: Arc<dyn Redirect<A::Message>>) -> Self {
+        Self { place: self.place, redirect: Some(Box::new(to)) }
+    }
+
+    #[inline]
+    pub(crate) fn redirect(&self) -> Option<&Arc<dyn Redirect<A::Message>>> {
+        self.redirect.as_deref()
     }
 
     pub(crate) fn place(&self) -> &Place<A> {
@@ -282,7 +294,7 @@ impl<A: Actor> Clone for Pid<A> {
             Place::Local(cell) => Place::Local(Arc::clone(cell)),
             Place::Remote(any) => Place::Remote(any.clone()),
         };
-        Self { place }
+        Self { place, redirect: None }
     }
 }
 

@@ -3,4 +3,5 @@
 pub(crate) mod bonds;
 #[cfg(test)]
 mod random;
+pub(crate) mod routing;
 pub(crate) mod supervision;

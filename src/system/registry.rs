@@ -2,11 +2,13 @@
 
 use std::sync::Arc;
 
-use starlings_registry::{DEFAULT_SCOPE, Groups, NameError, NamesError, Registry, candidates};
+use starlings_registry::{
+    DEFAULT_SCOPE, Groups, NameError, Names, NamesError, Registry, candidates,
+};
 use starlings_replication::Services;
 use starlings_runtime::{
-    AnyPid, BoxFuture, Candidacy, Handoff, Node, NodeInstance, OnConflict, RegistryPort,
-    STRONG_NAME_WAIT, SpawnError,
+    AnyPid, BoxFuture, Candidacy, Handoff, Locator, Namespace, Node, NodeInstance, OnConflict,
+    RegistryPort, STRONG_NAME_WAIT, SpawnError,
 };
 use starlings_tables::Tables;
 
@@ -73,14 +75,20 @@ impl RegistryPort for NodeRegistry {
         node.names().whereis(name)
     }
 
-    fn find_keyed(
+    fn locator(
         &self,
         node: &Node,
-        kind: &str,
-        actor: &str,
-        key: &str,
-    ) -> BoxFuture<'static, Option<AnyPid>> {
-        starlings_keyed::find_once(node, kind, actor, key)
+        namespace: &Namespace,
+        actor: &'static str,
+    ) -> Option<Arc<dyn Locator>> {
+        Some(match namespace {
+            Namespace::Kind(kind) => starlings_keyed::locator(node, kind, actor),
+            Namespace::Scope(scope) => Names::in_scope(node, scope).locator(),
+        })
+    }
+
+    fn is_handing_over_keys(&self, node: &Node) -> bool {
+        starlings_keyed::is_leaving_shards(node)
     }
 
     fn stand(
@@ -102,15 +110,11 @@ impl RegistryPort for NodeRegistry {
     }
 
     fn count_values(&self, node: &Node) -> usize {
-        node.names().count_values()
-            + starlings_keyed::count_values(node)
-            + node.count_parked_casts()
+        node.names().count_values() + starlings_keyed::count_values(node)
     }
 
     fn is_handing_on(&self, node: &Node) -> bool {
-        node.names().is_handing_on()
-            || starlings_keyed::is_handing_on(node)
-            || node.count_parked_casts() > 0
+        node.names().is_handing_on() || starlings_keyed::is_handing_on(node)
     }
 
     fn withdraw(&self, node: &Node, ends: &dyn Fn(&AnyPid) -> bool) {

@@ -1,9 +1,11 @@
-//! Slots that leave a host, or come to it, with the values of their keys.
+//! Shards that leave a host, or come to it, with the values and backlogs of their keys.
 //!
-//! A slot does not wait long for its actors: one of them may wait for another key of it, which answers only when the
-//! slot has moved. An actor that still runs then is *late*. A note goes with the slot, and keeps the next host from
-//! starting that key; a second note follows the values of the actor.
+//! A shard does not wait long for its actors, because one of them may be waiting for another key of the same shard, which
+//! answers only when the shard has moved. An actor that is still running then is *late*. A note goes with the shard, and
+//! keeps the next host from starting that key. The note is renewed while the actor runs, and a last note follows what the
+//! actor has left.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -14,7 +16,7 @@ use starlings_runtime::{Cx, Encoded, Node, NodeInstance};
 use tokio::time::Instant;
 
 use super::Host;
-use super::table::{Awaited, Phase, Stage};
+use super::table::{Awaited, Stage, Stopping, with_key};
 use crate::proto::Slot;
 
 /// How long a slot waits for the ends of its actors. 250 ms: most end within it, and all its keys wait meanwhile.
@@ -24,12 +26,16 @@ const DRAIN_WAIT_MAX: Duration = Duration::from_millis(250);
 #[derive(Debug)]
 pub(super) struct Overdue(pub(super) Slot);
 
+/// The notes that came with a shard have expired, unless they were renewed.
+#[derive(Debug)]
+pub(super) struct NotesExpired(pub(super) Slot);
+
 /// What is said of a late actor. It travels as a value without a key. Its fields are sent.
 #[derive(Debug, Serialize, Deserialize)]
 struct Note {
     key: String,
     on: NodeInstance,
-    /// By when it will have ended, from now on; `None` if it has.
+    /// For how long the next host waits unless the note is renewed; `None` if the actor has exited.
     ends_within_ms: Option<u32>,
 }
 
@@ -46,21 +52,27 @@ impl Note {
     }
 }
 
-/// Slots that leave.
+/// Shards that leave.
 impl Host {
-    /// Has the actors of a slot finish their messages and end.
+    /// Makes the actors of a shard finish their messages and exit.
     pub(super) fn drain(&mut self, slot: Slot, cx: &Cx<Self>) {
         self.table.set_stage(slot, Stage::Draining);
-        self.table.end_pauses(slot);
-        self.table.lives(slot).for_each(|(key, life, _)| life.drain(key, self.rules.shutdown, cx));
-        if self.table.has_lives(slot) {
-            cx.send_after(DRAIN_WAIT_MAX, Overdue(slot));
-        } else {
+        self.table.clear_pauses(slot);
+        for (key, current) in self.table.take_all_current(slot) {
+            self.stop(slot, key, current, cx);
+        }
+        if self.table.all_stopping(slot).all(|(_, stopping)| stopping.is_late) {
             self.release(slot);
+        } else {
+            cx.send_after(DRAIN_WAIT_MAX, Overdue(slot));
+        }
+        if let Some(leaving) = &mut self.leaving {
+            leaving.on_drained(slot);
+            self.close_shards(cx);
         }
     }
 
-    /// Gives up a slot that is drained.
+    /// Gives up a shard that is drained.
     pub(super) fn release(&mut self, slot: Slot) {
         if self.table.stage(slot) == Stage::Draining {
             let (values, slot) = (self.pack(slot), (&self.kind, slot));
@@ -68,24 +80,32 @@ impl Host {
         }
     }
 
-    /// Removes the life of a key. What it has left rests here, or follows its slot.
-    pub(super) fn end_life(&mut self, slot: Slot, key: &str) -> Option<Phase> {
-        let (phase, is_late) = self.table.end(slot, key)?;
-        if is_late {
-            let mut values: Vec<_> = self.table.take_values(slot, key).collect();
-            values.push(Note::of(key, self.service.node().instance(), None));
-            let slot = (&self.kind, slot);
-            self.service.apply(|state, now, outbox| state.hand_on(now, slot, values, outbox));
-        }
-        Some(phase)
+    /// Sends what a late instance has left to the next host of its shard.
+    pub(super) fn send_after_shard(&self, slot: Slot, key: &str, left: Vec<Encoded>) {
+        let last_note = Note::of(key, self.service.node().instance(), None);
+        self.hand_on(slot, with_key(key, left).chain([last_note]).collect());
     }
 
-    /// Kills all actors, and gives up all slots at once.
+    pub(super) fn renew_note(&self, slot: Slot, key: &str) {
+        let note = Note::of(key, self.service.node().instance(), Some(self.note_time()));
+        self.hand_on(slot, vec![note]);
+    }
+
+    /// Kills all actors, and gives up all shards at once.
     pub(super) fn abandon(&mut self) {
         let mut left = Vec::new();
         for slot in 0..self.rules.shape.slots {
-            let keys: Vec<_> = self.table.lives(slot).map(|(key, ..)| Arc::clone(key)).collect();
-            keys.iter().for_each(|key| drop(self.end_life(slot, key)));
+            let node = self.service.node().clone();
+            let kill = |(key, stopping): (&Arc<str>, &mut Stopping)| {
+                stopping.instance.pid.iter().for_each(|pid| node.kill_hosted(pid));
+                Arc::clone(key)
+            };
+            for key in self.table.all_stopping(slot).map(kill).collect::<Vec<_>>() {
+                self.remove_stopping(slot, &key);
+            }
+            for (key, current) in self.table.take_all_current(slot) {
+                self.kill(slot, &key, &current.instance);
+            }
             left.push((slot, self.pack(slot)));
         }
         if self.is_candidate {
@@ -93,14 +113,13 @@ impl Host {
         }
     }
 
-    /// Shuts a slot, and takes all that goes with it: the notes first.
+    /// Shuts a shard, and takes all that goes with it: the notes first.
     fn pack(&mut self, slot: Slot) -> Vec<Value> {
         self.table.set_stage(slot, Stage::Shut);
-        let (me, within, now) =
-            (self.service.node().instance(), self.rules.end_time(), Instant::now());
+        let (me, within, now) = (self.service.node().instance(), self.note_time(), Instant::now());
         let mut values = Vec::new();
-        for (key, life, _) in self.table.lives(slot) {
-            if !std::mem::replace(&mut life.is_late, true) {
+        for (key, stopping) in self.table.all_stopping(slot) {
+            if !std::mem::replace(&mut stopping.is_late, true) {
                 values.push(Note::of(key, me, Some(within)));
             }
         }
@@ -110,46 +129,69 @@ impl Host {
         values.extend(self.table.take_all_values(slot));
         values
     }
+
+    /// How long a note is valid. It is renewed after each `shutdown` time, so a busy host has much time to spare.
+    fn note_time(&self) -> Duration {
+        2 * self.rules.shutdown + Duration::from_secs(10)
+    }
+
+    fn hand_on(&self, slot: Slot, values: Vec<Value>) {
+        let slot = (&self.kind, slot);
+        self.service.apply(|state, now, outbox| state.hand_on(now, slot, values, outbox));
+    }
 }
 
-/// Slots that come.
+/// Shards that come.
 impl Host {
-    /// Takes the values and notes that have come for a slot.
+    /// Takes the values and notes that have come for a shard.
     pub(super) fn unpack(&mut self, slot: Slot, cx: &Cx<Self>) {
-        // An order that is older than the last drain of its slot finds nothing.
+        // An order that is older than the last drain of its shard finds nothing.
         if self.table.stage(slot) != Stage::Open {
             return;
         }
         let all = self.service.apply(|state, _, _| state.take_values(&self.kind, slot));
-        let (notes, values): (Vec<_>, Vec<_>) =
-            all.into_iter().partition(|value| value.key.is_empty());
-        for value in values {
+        let (mut notes, mut affected) = (Vec::new(), BTreeSet::new());
+        for value in all {
             match self.slot_of(&value.key) {
-                own if own == slot => self.table.give(slot, value),
-                // The kind had another number of slots when it was handed on.
-                other => self.service.apply(|state, now, outbox| {
-                    state.hand_on(now, (&self.kind, other), vec![value], outbox);
-                }),
+                _ if value.key.is_empty() => notes.extend(Note::read(&value)),
+                own if own == slot => {
+                    affected.extend(value.encoded.is_backlog().then(|| value.key.clone()));
+                    self.table.give(slot, &value.key, value.encoded);
+                }
+                // The kind had another number of shards when the value was handed on.
+                other => self.hand_on(other, vec![value]),
             }
         }
-        let mut notes: Vec<_> = notes.iter().filter_map(Note::read).collect();
-        // The two notes of an actor may have come by different ways.
+        // The notes about an actor may have come by different ways.
         notes.sort_by_key(|note| note.ends_within_ms.is_none());
+        let longest = notes.iter().filter_map(|note| note.ends_within_ms).max();
         for Note { key, on, ends_within_ms } in notes {
             if let Some(ms) = ends_within_ms {
                 let until = Instant::now() + Duration::from_millis(ms.into());
-                self.table.await_end(slot, &key, Awaited { on, until });
-            } else {
-                self.table.keep_awaited(slot, |other, it| *other != key || it.on != on);
-                self.go_on(slot, &key, cx);
+                self.table.await_exit(slot, &key, Awaited { on, until });
+            } else if self.table.awaited(slot, &key).is_some_and(|awaited| awaited.on == on) {
+                self.table.stop_awaiting(slot, &key);
+                affected.insert(key);
             }
+        }
+        longest.map(|ms| cx.send_after(Duration::from_millis(ms.into()), NotesExpired(slot)));
+        affected.iter().for_each(|key| self.continue_key(slot, key, cx));
+    }
+
+    /// Starts the keys of a shard whose late instances can no longer be waited for.
+    pub(super) fn recheck_awaited(&mut self, slot: Slot, cx: &Cx<Self>) {
+        for key in self.table.awaited_keys(slot) {
+            if self.table.awaited(slot, &key).is_some_and(|it| it.until <= Instant::now()) {
+                self.table.stop_awaiting(slot, &key);
+            }
+            self.continue_key(slot, &key, cx);
         }
     }
 }
 
 impl Awaited {
-    /// Whether the late actor may still run, on a node that is connected.
-    pub(super) fn stands(&self, node: &Node) -> bool {
+    /// Whether the late actor may still be running, on a node that is connected.
+    pub(super) fn may_be_running(&self, node: &Node) -> bool {
         let is_connected = || node.connected_instance(&self.on.node).as_ref() == Some(&self.on);
         Instant::now() < self.until && (self.on == *node.instance() || is_connected())
     }

@@ -1,5 +1,6 @@
-//! The rounds of a host through its slots: idle actors end, and old values go if there are too many.
+//! The rounds of a host through its shards: idle actors are passivated, and old values are dropped if there are too many.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use starlings_runtime::Cx;
@@ -45,21 +46,21 @@ impl Host {
 
     fn sweep_slot(&mut self, slot: Slot, cx: &Cx<Self>) {
         let (now, idle) = (Instant::now(), self.rules.idle);
-        self.table.keep_awaited(slot, |_, awaited| now < awaited.until);
-        let mut kept_len = 0;
-        for (key, life, is_kept) in self.table.lives(slot) {
+        let (mut kept_len, mut idle_keys) = (0, Vec::new());
+        for (key, current, is_kept) in self.table.all_current(slot) {
             kept_len += usize::from(is_kept);
-            let Phase::Running(running) = &mut life.phase else { continue };
-            let handled = life.handoff.handled_at_rest();
-            if is_kept || handled != Some(running.handled) {
-                (running.used_at, running.handled) = (now, handled.unwrap_or(u64::MAX));
-            } else if running.used_at + idle <= now {
-                life.handoff.note_idle();
-                life.drain(key, self.rules.shutdown, cx);
+            let Phase::Running(usage) = &mut current.phase else { continue };
+            let handled = current.instance.handoff.handled_at_rest();
+            if is_kept || handled != Some(usage.handled) {
+                (usage.used_at, usage.handled) = (now, handled.unwrap_or(u64::MAX));
+            } else if usage.used_at + idle <= now {
+                idle_keys.push(Arc::clone(key));
             }
         }
+        // Their leases have expired, so no sender needs to be told.
+        idle_keys.iter().for_each(|key| _ = self.passivate_key(slot, key, cx));
         if kept_len < self.table.kept_len(slot) {
-            self.table.kept(slot).iter().for_each(|key| self.find_in(slot, key, None, cx));
+            self.table.kept(slot).iter().for_each(|key| self.continue_key(slot, key, cx));
         }
     }
 }

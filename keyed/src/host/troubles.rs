@@ -11,7 +11,7 @@ use tracing::field::display;
 /// Shortest time between two warnings of one trouble.
 const WARNING_PAUSE: Duration = Duration::from_secs(10);
 
-/// In the order of the counts in [`HostStats`](crate::HostStats).
+/// The first five are in the order of the counts in [`HostStats`](crate::HostStats).
 #[derive(Debug, Clone, Copy)]
 pub(super) enum Trouble {
     FailedStart,
@@ -19,13 +19,15 @@ pub(super) enum Trouble {
     NoRoom,
     Overrun,
     Crash,
+    Kill,
+    Skew,
 }
 
 #[derive(Debug)]
 pub(super) struct Troubles {
     kind: Key,
     /// For each trouble: how often it has happened, and when that was logged last.
-    all: [(u64, Option<Instant>); 5],
+    all: [(u64, Option<Instant>); 7],
 }
 
 impl Troubles {
@@ -33,7 +35,7 @@ impl Troubles {
         Self { kind, all: Default::default() }
     }
 
-    pub(super) fn counts(&self) -> [u64; 5] {
+    pub(super) fn counts(&self) -> [u64; 7] {
         self.all.map(|(count, _)| count)
     }
 
@@ -58,6 +60,10 @@ impl Troubles {
             Trouble::NoRoom => "cannot start a keyed actor: this node is full",
             Trouble::Overrun => "a keyed actor did not stop in time",
             Trouble::Crash => "a keyed actor crashed",
+            Trouble::Kill => "killed a keyed actor that did not stop",
+            Trouble::Skew => {
+                "nearly all keys of a keyed actor type are in one shard, and so on one node"
+            }
         };
         let key = key.map(|key| display(Plain(key)));
         tracing::warn!(node = %node.name(), kind = %Plain(&self.kind), key, %why, total = *total, "{what}");

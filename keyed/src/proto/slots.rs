@@ -10,6 +10,8 @@
 //!
 //! The standbys of a slot take [turns](Turns) as those of a child do. The node that its last owner has named comes first.
 
+mod rebalancing;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
@@ -20,10 +22,11 @@ use starlings_runtime::{AnyPid, NodeId, NodeInstance, Sight, Standing, Turns};
 
 use super::candidates::{Candidates, Shape};
 use super::wire::{Mark, Name, Offer, Slot, Stage, metadata};
-use super::{Event, Order, Outbox, evening};
+use super::{Event, Order, Outbox};
+use rebalancing::SlotOffer;
 
-/// How long the actors of a slot run on after it has closed. 500 ms: longer than callers take to hear of that, and than
-/// their last messages take.
+/// How long the actors of a slot run on after it has closed, while a node of an earlier release is connected. Such a node
+/// does not take back casts that arrive too late. 500 ms: longer than it takes to hear of the close.
 const CLOSING: Duration = Duration::from_millis(500);
 
 /// How long a slot waits for a node that has values for it, and sends nothing. 8 s: a node that is silent for so long
@@ -33,13 +36,6 @@ const OPENING_MAX: Duration = Duration::from_secs(8);
 /// How long no candidate has come or gone before slots are evened out. 10 s: in a rolling restart, the next node has gone
 /// by then.
 const QUIET: Duration = Duration::from_secs(10);
-
-/// Slots that a node closes at a time to even them out. Count. 32: the calls to 3 % of the keys wait, and a third of all
-/// slots has moved within 6 s.
-const MOVES_MAX: usize = 32;
-
-/// Time from a change to the next count of all slots. 50 ms: the changes of one round of moves come together.
-const COUNT_AFTER: Duration = Duration::from_millis(50);
 
 /// How long a host looks at another declaration of its kind before it gives way to it, or looks again. 1 s: until it
 /// knows how long that one has stood.
@@ -74,6 +70,10 @@ pub(super) struct Slots {
     count_at: Option<Duration>,
     /// Set while a candidate has declared the kind differently.
     judge_at: Option<Duration>,
+    /// The open slots that move as soon as their takers know of it.
+    offers: BTreeMap<Slot, SlotOffer>,
+    /// Whether the host closes its slots one by one, with [`Slots::close_next`].
+    is_paced: bool,
 }
 
 /// How long the host will be there.
@@ -132,6 +132,8 @@ impl Slots {
             quiet_at,
             count_at: None,
             judge_at: None,
+            offers: BTreeMap::new(),
+            is_paced: false,
         }
     }
 
@@ -163,6 +165,45 @@ impl Slots {
         }
     }
 
+    /// Like [`Slots::withdraw`], but the slots stay open until [`Slots::close_next`] closes them.
+    pub(super) fn retire(&mut self, around: &mut Surroundings<'_>) {
+        self.is_paced = true;
+        self.withdraw(around);
+    }
+
+    /// Closes one slot. Returns `None` if none is left, or if no other node would take it and the host is not stopping.
+    pub(super) fn close_next(
+        &mut self,
+        around: &mut Surroundings<'_>,
+        is_stopping: bool,
+    ) -> Option<Slot> {
+        let may_close = is_stopping || around.candidates.staying().next().is_some();
+        let is_held = |entry: &Entry| matches!(entry.phase, Phase::Open | Phase::Opening { .. });
+        let next = (0..).zip(&self.all).find(|(_, entry)| is_held(entry)).map(|(slot, _)| slot);
+        let next = next.filter(|_| may_close && self.course != Course::Stays);
+        self.is_paced = next.is_some();
+        next.inspect(|slot| self.close(around, *slot, None))
+    }
+
+    /// Undoes [`Slots::withdraw`].
+    pub(super) fn rejoin(&mut self, around: &mut Surroundings<'_>) {
+        if self.course == Course::Withdrawn {
+            (self.course, self.is_paced) = (Course::Stays, false);
+            (0..self.shape.slots).for_each(|slot| self.turns.enter(around.now, slot));
+            self.offer(around);
+            (0..self.shape.slots).for_each(|slot| self.look(around, slot));
+        }
+    }
+
+    /// Whether this node has withdrawn, and still has slots.
+    pub(super) fn is_leaving(&self) -> bool {
+        self.course != Course::Stays && self.held > 0
+    }
+
+    pub(super) fn host(&self) -> &AnyPid {
+        &self.host
+    }
+
     pub(super) fn stop(&mut self, around: &mut Surroundings<'_>) {
         self.withdraw(around);
         self.course = Course::Stops;
@@ -190,6 +231,7 @@ impl Slots {
     pub(super) fn on_candidates(&mut self, around: &mut Surroundings<'_>, have_changed: bool) {
         if have_changed {
             self.quiet_at = around.now + QUIET;
+            self.retract_offers(around);
             self.offer(around);
         }
         if around.candidates.admit(self.host.node(), &self.shape).is_err() {
@@ -198,6 +240,7 @@ impl Slots {
         // Its own withdrawal is such a change too.
         if have_changed
             && self.course == Course::Withdrawn
+            && !self.is_paced
             && around.candidates.staying().next().is_some()
         {
             (0..self.shape.slots).for_each(|slot| self.close(around, slot, None));
@@ -211,7 +254,7 @@ impl Slots {
         let due = rung.into_iter().map(|(_, slot)| slot).chain(self.turns.due(now));
         due.for_each(|slot| self.look(around, slot));
         if self.count_at.take_if(|at| *at <= now).is_some() {
-            self.even_out(around);
+            self.rebalance(around);
         }
         if self.judge_at.take_if(|at| *at <= now).is_some() {
             match around.candidates.senior(around.names) {
@@ -271,6 +314,7 @@ impl Slots {
             return;
         }
         self.held -= 1;
+        self.offers.remove(&slot);
         around.names.hand_on_unbounded(&entry.name, values);
         let _ = around.names.unregister(around.now, &entry.name, around.changes);
         self.on_changed(around, slot, true);
@@ -370,63 +414,18 @@ impl Slots {
     /// Begins to give up a slot, if this node has it.
     fn close(&mut self, around: &mut Surroundings<'_>, slot: Slot, next: Option<NodeId>) {
         let Some(entry) = self.all.get_mut(usize::from(slot)) else { return };
+        self.offers.remove(&slot);
         match entry.phase {
             Phase::Opening { .. } => self.release(around, slot, Vec::new()),
             Phase::Open => {
-                let until = around.now + if around.is_alone { Duration::ZERO } else { CLOSING };
+                let wait = if around.names.has_earlier_peers() { CLOSING } else { Duration::ZERO };
+                let until = around.now + wait;
                 (entry.phase, entry.next) = (Phase::Closing { until }, next);
                 self.alarms.insert((until, slot));
                 self.publish(around, slot);
                 self.order(around, Order::Shut(slot));
             }
             Phase::Standby | Phase::Closing { .. } | Phase::Draining => {}
-        }
-    }
-}
-
-/// Evening out.
-impl Slots {
-    pub(super) const fn quiet_at(&self) -> Duration {
-        self.quiet_at
-    }
-
-    pub(super) fn spread(&mut self, around: &mut Surroundings<'_>) {
-        self.quiet_at = around.now;
-        self.count_soon(around.now);
-    }
-
-    fn count_soon(&mut self, now: Duration) {
-        if self.course == Course::Stays {
-            let soon = self.count_at.unwrap_or(Duration::MAX).min(now + COUNT_AFTER);
-            self.count_at = Some(soon.max(self.quiet_at));
-        }
-    }
-
-    /// Closes slots that this node has above its share. Where nodes see different candidates, they would count
-    /// differently, and give each other the same slots for ever.
-    fn even_out(&mut self, around: &mut Surroundings<'_>) {
-        let (candidates, me) = (around.candidates, self.host.node().clone());
-        if !candidates.see_each_other() || candidates.admit(&me, &self.shape).is_err() {
-            return;
-        }
-        let mut counts: BTreeMap<_, _> = candidates.staying().map(|it| (it.node(), 0)).collect();
-        for Entry { name, next, .. } in &self.all {
-            let owner = around.names.whereis(name).map(|owner| owner.pid.node());
-            let holder = next.as_ref().filter(|next| counts.contains_key(next)).or(owner);
-            // Where a slot ends up is not known yet. Its next change brings another count.
-            let Some(count) = holder.and_then(|holder| counts.get_mut(holder)) else { return };
-            *count += 1;
-        }
-        let is_going = |it: &&Entry| matches!(it.phase, Phase::Closing { .. } | Phase::Draining);
-        let room = MOVES_MAX.saturating_sub(self.all.iter().filter(is_going).count());
-        let own = evening::moves(&counts).into_iter().filter(|(from, _)| **from == me);
-        for (_, to) in own.take(room) {
-            let Some(taker) = candidates.staying().find(|host| host.node() == to) else { return };
-            // Those that the taker would get by their hash: so the same keys do not move each time.
-            let open = (0..).zip(&self.all).filter(|(_, entry)| entry.phase == Phase::Open);
-            let best = open.max_by_key(|(_, entry)| Turns::weights(entry.name.as_str())(taker, 0));
-            let Some((slot, _)) = best else { return };
-            self.close(around, slot, Some(to.clone()));
         }
     }
 }

@@ -6,8 +6,12 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use starlings_replication::until_ready;
-use starlings_runtime::{AnyPid, Handoff, Node, OnConflict, Plain};
+use starlings_runtime::{
+    AnyPid, CAST_WAIT_MAX, DeadLetterReason, Handoff, Node, OnConflict, Plain, Recipient,
+};
+use tokio::time::timeout;
 
+use super::locator::route_of;
 use super::{Names, NamesError, candidates};
 use crate::key::{Key, Metadata};
 use crate::proto::names::{News, State, Value};
@@ -23,20 +27,35 @@ pub(super) struct Successors(Mutex<BTreeMap<(Key, u64), Arc<Handoff>>>);
 impl Successors {
     /// Acts on what has happened to values.
     pub(super) fn take_news(&self, node: &Node, state: &mut State) {
-        for news in state.take_news() {
-            match news {
-                News::Values(name) => self.serve(state, name),
-                News::Metadata(_) => {}
-                News::Dropped { name, count, why } => log_dropped(node, &name, count, why),
+        let mut all = state.take_news();
+        while !all.is_empty() {
+            for news in all {
+                match news {
+                    News::Values(name) => self.serve(node, state, name),
+                    News::Metadata(_) => {}
+                    News::Dropped { name, count, why } => log_dropped(node, &name, count, why),
+                    News::DeadLetters { name, backlog, reason } => {
+                        let to = Recipient { kind: None, name: name.as_str() };
+                        backlog.iter().for_each(|it| node.drop_backlog(to, &it.encoded, &reason));
+                    }
+                }
             }
+            all = state.take_news();
         }
     }
 
     /// Gives the values for a name to its owner, if that is one of these actors.
-    fn serve(&self, state: &mut State, name: Key) {
+    fn serve(&self, node: &Node, state: &mut State, name: Key) {
         let Some(owner) = state.whereis(&name).filter(|owner| owner.pid.is_local()) else { return };
         let actor = (name, owner.pid.serial());
-        let Some(handoff) = self.0.lock().get(&actor).cloned() else { return };
+        let Some(handoff) = self.0.lock().get(&actor).cloned() else {
+            // An owner that has just exited has no handoff either, but its backlog waits for the next one.
+            if node.is_alive(&owner.pid) {
+                let why = "that actor has registered the name after it started";
+                state.drop_backlog(&actor.0, DeadLetterReason::CannotHandOff(why.to_owned()));
+            }
+            return;
+        };
         state.take_values(&actor.0).into_iter().for_each(|value| handoff.give(value.encoded));
     }
 }
@@ -91,12 +110,28 @@ impl Names {
     }
 
     fn on_ended(&self, actor: &(Key, u64)) {
-        self.0.apply(|state, _, _| {
+        let has_backlog = self.0.apply(|state, _, _| {
             let handoff = self.0.effects().successors.0.lock().remove(actor);
             let left = handoff.into_iter().flat_map(|handoff| handoff.take_left());
-            let values = left.map(|encoded| Value { key: String::new(), encoded });
-            state.hand_on(&actor.0, values.collect());
+            let values: Vec<_> =
+                left.map(|encoded| Value { key: String::new(), encoded }).collect();
+            let has_backlog = values.iter().any(|value| value.encoded.is_backlog());
+            state.hand_on(&actor.0, values);
+            has_backlog
         });
+        if has_backlog {
+            self.0.node().run(self.clone().expire_backlog(actor.clone()));
+        }
+    }
+
+    /// Drops the casts that an actor has left, unless its name gets another owner in time.
+    async fn expire_backlog(self, (name, serial): (Key, u64)) {
+        let is_successor = |owner: &AnyPid| !owner.is_local() || owner.serial() != serial;
+        let successor = || self.whereis(name.as_str()).filter(is_successor);
+        let taken = self.0.effects().changes.until(route_of(name.as_str()), successor);
+        if timeout(CAST_WAIT_MAX, taken).await.is_err() {
+            self.0.apply(|state, _, _| state.drop_backlog(&name, DeadLetterReason::NoOwner));
+        }
     }
 
     async fn arrived(self, name: Key) {

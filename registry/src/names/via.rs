@@ -4,22 +4,18 @@ use std::fmt;
 use std::marker::PhantomData;
 use std::time::Duration;
 
-use starlings_runtime::{Actor, Call, CallError, CastError, Pid};
-use tokio::time::{Instant, sleep_until, timeout_at};
+use starlings_runtime::{Actor, Address, AnyPid, Call, CallError, CastError, Need, Pid, Retry};
+use tokio::time::{Instant, timeout_at};
 
 use super::Names;
 
 /// How long a call waits for an actor that has the name, all in all. 5 s, as a call waits for its answer.
 pub(super) const OWNER_WAIT_MAX: Duration = Duration::from_secs(5);
 
-/// Longest time between two looks for an owner.
-const LOOK_MAX: Duration = Duration::from_millis(50);
-
 /// An address that sends each message to the current owner of a cluster name.
 ///
-/// A pid is useless once its actor has exited, whereas a `Via` follows the name to the next instance, on any node. Keep
-/// one in long-lived code that talks to a cluster singleton. [`call`](Self::call) also waits for a successor during a
-/// restart or failover, but [`cast`](Self::cast) does not.
+/// A pid is useless once its actor has exited, whereas a `Via` follows the name to the next instance, on any node. Its
+/// methods take closures, so it works with any actor type. For an actor with a `name`, [`Names::get`] is more convenient.
 ///
 /// [`Names::via`] creates one, and it is cheap to clone. It corresponds to OTP's `{via, Module, Name}`.
 ///
@@ -29,30 +25,38 @@ const LOOK_MAX: Duration = Duration::from_millis(50);
 #[doc(alias("singleton proxy", "named actor"))]
 pub struct Via<A> {
     names: Names,
-    name: String,
+    address: Address,
     actor: PhantomData<fn() -> A>,
 }
 
 impl<A: Actor> Via<A> {
     pub(super) fn new(names: Names, name: &str) -> Self {
-        Self { names, name: name.to_owned(), actor: PhantomData }
+        Self { address: names.address::<A>(name), names, actor: PhantomData }
     }
 
     /// Returns the name's current owner.
     #[must_use]
     pub fn pid(&self) -> Option<Pid<A>> {
-        self.names.find(&self.name)
+        self.names.find(self.address.key())
     }
 
-    /// Sends a cast to the name's current owner.
+    /// Sends a cast to the name's current owner, without waiting.
+    ///
+    /// While a singleton restarts or moves, the cast is queued on this node for up to 30 s, and `cast` receives the pid of
+    /// no actor. Casts that an instance has not begun when it exits go to the next instance.
     ///
     /// # Errors
-    /// `NoProc` if the name has no owner, and any error that `cast` returns.
+    /// `NoProc` if the name has neither an owner nor a standby, and any error that `cast` returns.
     pub fn cast(
         &self,
         cast: impl FnOnce(&Pid<A>) -> Result<(), CastError>,
     ) -> Result<(), CastError> {
-        cast(&self.pid().ok_or(CastError::NoProc)?)
+        let nobody = || {
+            let node = self.names.0.node();
+            let has_standby = self.names.has_standby(self.address.key());
+            has_standby.then(|| node.pid(&AnyPid::unbound(node.instance().clone(), 0)))
+        };
+        cast(&self.address.redirect(self.pid().or_else(nobody).ok_or(CastError::NoProc)?))
     }
 
     /// Calls the name's current owner.
@@ -69,37 +73,40 @@ impl<A: Actor> Via<A> {
         &self,
         call: impl Fn(&Pid<A>) -> Call<A, R> + Send,
     ) -> Result<R, CallError> {
-        let (began, mut pause) = (Instant::now(), Duration::from_millis(1));
+        let (began, mut retry) = (Instant::now(), Retry::default());
         let mut end = began + OWNER_WAIT_MAX;
-        loop {
-            if let Some(pid) = self.pid() {
-                let call = call(&pid);
-                if pid.any().is_on_leaving_node() {
-                    end = Instant::now().min(began + call.time_limit()) + OWNER_WAIT_MAX;
-                }
-                match call.await {
-                    // The call was not carried out.
-                    Err(CallError::NoProc) => {}
-                    answer => return answer,
-                }
+        while Instant::now() < end {
+            let pid = match self.address.pid_now::<A>(Need::Mailbox) {
+                Some(pid) => pid,
+                None => match Box::pin(timeout_at(end, self.address.pid(Need::Mailbox))).await {
+                    Ok(Ok(pid)) => pid,
+                    Ok(Err(_)) | Err(_) => break,
+                },
+            };
+            let call = call(&pid);
+            if pid.any().is_on_leaving_node() {
+                end = Instant::now().min(began + call.time_limit()) + OWNER_WAIT_MAX;
             }
-            let next = Instant::now() + pause;
-            if timeout_at(end, sleep_until(next)).await.is_err() {
-                return Err(CallError::NoProc);
+            match call.await {
+                // The call was not carried out.
+                Err(CallError::NoProc) => {}
+                answer => return answer,
             }
-            pause = LOOK_MAX.min(2 * pause);
+            let _ = Box::pin(timeout_at(end, self.address.on_refused::<A>(pid.any(), &mut retry)))
+                .await;
         }
+        Err(CallError::NoProc)
     }
 }
 
 impl<A> Clone for Via<A> {
     fn clone(&self) -> Self {
-        Self { names: self.names.clone(), name: self.name.clone(), actor: PhantomData }
+        Self { names: self.names.clone(), address: self.address.clone(), actor: PhantomData }
     }
 }
 
 impl<A> fmt::Debug for Via<A> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_tuple("Via").field(&self.name).finish()
+        f.debug_tuple("Via").field(&self.address.key()).finish()
     }
 }

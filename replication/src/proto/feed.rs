@@ -135,6 +135,12 @@ impl<K: Ord + Clone + Serialize, V: PartialEq + Serialize> Feed<K, V> {
         self.readers.acked().map(|(node, acked)| (node, self.last.saturating_sub(acked)))
     }
 
+    /// The position of the latest change.
+    #[must_use]
+    pub const fn position(&self) -> u64 {
+        self.last
+    }
+
     /// A node begins to read.
     pub fn add_reader(&mut self, reader: NodeInstance) {
         self.readers.add(reader, None);

@@ -1,6 +1,7 @@
 //! Writes the code that makes the block an actor.
 
 mod calling;
+mod reference;
 mod remote;
 
 use calling::{context, invoke, outcome};
@@ -17,12 +18,14 @@ pub(crate) fn actor(actor: &Actor) -> TokenStream {
     let methods = methods(actor);
     let behaviour = behaviour(actor);
     let remote = remote::remote(actor);
+    let reference = reference::methods(actor);
     quote! {
         #block
         #message
         #methods
         #behaviour
         #remote
+        #reference
     }
 }
 
@@ -173,6 +176,7 @@ fn behaviour(actor: &Actor) -> TokenStream {
         impl #rt::Actor for #ty {
             type Args = #args_ty;
             type Message = #message;
+            const HANDS_OFF_CASTS: bool = true;
             #capacity
             #overflow
             #on_thread
@@ -248,6 +252,15 @@ fn refuse(actor: &Actor) -> TokenStream {
             match message {
                 #(#message::#calls { .. } => true,)*
                 _ => false,
+            }
+        }
+
+        #[inline]
+        fn reply_of(message: &mut #message) -> ::core::option::Option<&mut dyn #rt::AnyReply> {
+            #[allow(unreachable_patterns, reason = "an actor may have calls only")]
+            match message {
+                #(#message::#calls { reply, .. } => ::core::option::Option::Some(reply),)*
+                _ => ::core::option::Option::None,
             }
         }
 

@@ -18,9 +18,8 @@ use crate::actor::timing::{self, ActorTimers, Timeout, TimerRef};
 use crate::bond::signal::Signal;
 use crate::life::cell::{ActorCell, AnyCell};
 use crate::life::draining::{Mark, MayEnd, Owed};
-use crate::life::forwarding;
-use crate::life::gate::{AskGate, Gate, Gated};
-use crate::life::handoff::{Given, HandOnError, Handoff};
+use crate::life::gate::{AskGate, Gate};
+use crate::life::handoff::{self, Given, HandOnError, Handoff};
 use crate::life::spawn::{Spawn, Spawning};
 use crate::message::reply::Reply;
 use crate::node::Node;
@@ -58,31 +57,26 @@ pub struct Cx<A: Actor> {
     lost: Option<Box<LostMonitors>>,
     timers: OnceLock<Arc<ActorTimers>>,
     tasks: Tasks,
-    rare: Option<Box<Rare<A::Message>>>,
+    rare: Option<Box<Rare>>,
 }
 
 /// What most actors do without. Boxed, since the context is a part of each actor's task.
-struct Rare<M> {
+#[derive(Default)]
+struct Rare {
     owed: Owed,
     /// Set for an actor with a cluster name or a key.
     handoff: Option<Arc<Handoff>>,
     /// Set for such an actor if it uses saved state.
-    gated: OnceLock<Box<Gated<M>>>,
-}
-
-impl<M> Default for Rare<M> {
-    fn default() -> Self {
-        Self { owed: Owed::default(), handoff: None, gated: OnceLock::new() }
-    }
+    gate: OnceLock<Arc<dyn Gate>>,
 }
 
 impl<A: Actor> Cx<A> {
     pub(crate) fn new(node: Node, cell: Arc<ActorCell<A>>, handoff: Option<Arc<Handoff>>) -> Self {
         let (next, timers, tasks) = (Mutex::default(), OnceLock::new(), Tasks::default());
         let rare = handoff.map(|handoff| {
-            let inherited = forwarding::inherit(&node, &handoff).map(Gated::inheriting);
-            let gated = inherited.map_or_else(OnceLock::new, |gated| Box::new(gated).into());
-            Box::new(Rare { owed: Owed::default(), handoff: Some(handoff), gated })
+            cell.core().set_handoff(Arc::clone(&handoff));
+            node.note_routed_actor();
+            Box::new(Rare { handoff: Some(handoff), ..Rare::default() })
         });
         Self { node, cell, next, lost: None, timers, tasks, rare }
     }
@@ -112,6 +106,14 @@ impl<A: Actor> Cx<A> {
     /// Stops this actor after the current message. Its `terminate` runs.
     pub fn stop(&self, reason: ExitReason) {
         self.cell.mailbox.stop(reason);
+    }
+
+    /// Passivates this keyed actor after the current message, to free its memory. It exits with the reason `Idle`, and its
+    /// `terminate` runs.
+    ///
+    /// Messages that it has not begun go to the key's next instance, which starts at once if there are any.
+    pub fn passivate(&self) {
+        self.stop(handoff::passivated());
     }
 
     /// Links this actor to another: when one of them exits abnormally, the other exits too.
@@ -272,8 +274,7 @@ impl<A: Actor> Cx<A> {
     /// waits for the reply.
     pub fn defer<R>(&mut self, reply: &mut Reply<R>) {
         let debt = self.owed().add();
-        self.handoff().inspect(|handoff| handoff.note_debt(&debt));
-        reply.set_debt(debt);
+        reply.set_debt(debt, self.handoff().map(Handoff::owe_reply));
     }
 
     /// A method has returned the answer to its call, which is sent next.
@@ -387,7 +388,7 @@ impl<A: Actor> Cx<A> {
     #[doc(hidden)]
     pub fn set_gate(&self, gate: Arc<dyn Gate>) {
         if let Some(rare) = self.rare.as_ref().filter(|rare| rare.handoff.is_some()) {
-            let _ = rare.gated.get_or_init(Box::default).gate.set(gate);
+            let _ = rare.gate.set(gate);
         }
     }
 
@@ -399,12 +400,12 @@ impl<A: Actor> Cx<A> {
     }
 
     pub(crate) fn any_gate(&self) -> Option<Arc<dyn Gate>> {
-        self.rare.as_ref()?.gated.get()?.gate.get().cloned()
+        self.rare.as_ref()?.gate.get().cloned()
     }
 
     #[inline]
-    pub(crate) fn gated(&mut self) -> Option<&mut Gated<A::Message>> {
-        self.rare.as_mut()?.gated.get_mut().map(|gated| &mut **gated)
+    pub(crate) fn has_gate(&self) -> bool {
+        self.rare.as_ref().is_some_and(|rare| rare.gate.get().is_some())
     }
 
     pub(crate) fn handoff(&self) -> Option<&Handoff> {
@@ -511,8 +512,8 @@ impl<A: Actor> Drop for Cx<A> {
             timers.cancel_all();
         }
         self.next.get_mut().drain(..).for_each(discard);
-        if let Some(gated) = self.rare.as_mut().and_then(|rare| rare.gated.take()) {
-            gated.finish(&self.node, &self.cell, self.handoff());
+        if let Some(gate) = self.any_gate() {
+            drop(gate.close());
         }
     }
 }

@@ -21,6 +21,7 @@ use tokio::task::AbortHandle;
 use crate::actor::Actor;
 use crate::actor::info::Info;
 use crate::life::cell::AnyCell;
+use crate::life::handoff::Busy;
 use crate::life::spawn::Spawning;
 use crate::life::spawn_reply::PendingChild;
 use crate::message::trace::Chain;
@@ -59,6 +60,7 @@ struct Running {
     task: AbortHandle,
     /// Set if the task is a spawn.
     request: Option<Request>,
+    _busy: Option<Busy>,
 }
 
 impl Running {
@@ -85,7 +87,7 @@ impl Tasks {
         cell: Arc<dyn AnyCell>,
         work: impl Future<Output = T> + Send + 'static,
     ) -> TaskRef {
-        let (task, set) = (TaskRef(node.next_ref()), self.set());
+        let (task, set, _busy) = (TaskRef(node.next_ref()), self.set(), cell.core().busy());
         // The work is dropped before the clone of `alive`, also if the task never begins.
         let work = (work, set.alive.clone());
         let mut running = set.running.lock();
@@ -93,7 +95,7 @@ impl Tasks {
             let (work, _alive) = work;
             tell(&*cell, task, caught(work).await);
         }));
-        running.insert(task, Running { task: work.abort_handle(), request: None });
+        running.insert(task, Running { task: work.abort_handle(), request: None, _busy });
         task
     }
 
@@ -104,7 +106,7 @@ impl Tasks {
         cell: Arc<dyn AnyCell>,
         spawn: impl FnOnce(Request) -> Spawning<A>,
     ) -> TaskRef {
-        let (task, set) = (TaskRef(node.next_ref()), self.set());
+        let (task, set, _busy) = (TaskRef(node.next_ref()), self.set(), cell.core().busy());
         let request = Request::of::<A>(task);
         let work = (spawn(request.clone()), request.clone(), set.alive.clone());
         let mut running = set.running.lock();
@@ -116,7 +118,7 @@ impl Tasks {
                 tell(&*cell, task, outcome);
             }
         }));
-        running.insert(task, Running { task: work.abort_handle(), request: Some(request) });
+        running.insert(task, Running { task: work.abort_handle(), request: Some(request), _busy });
         task
     }
 
@@ -126,14 +128,14 @@ impl Tasks {
         cell: Arc<dyn AnyCell>,
         work: impl FnOnce() -> T + Send + 'static,
     ) -> TaskRef {
-        let task = TaskRef(node.next_ref());
+        let (task, _busy) = (TaskRef(node.next_ref()), cell.core().busy());
         let mut running = self.set().running.lock();
         let chain = Chain::current();
         let work = node.platform().spawn_program_blocking(move || {
             let _entered = chain.enter();
             tell(&*cell, task, catch_panic(work));
         });
-        running.insert(task, Running { task: work.abort_handle(), request: None });
+        running.insert(task, Running { task: work.abort_handle(), request: None, _busy });
         task
     }
 

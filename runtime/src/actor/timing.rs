@@ -15,6 +15,7 @@ use tokio::time::Instant;
 
 use crate::actor::info::{Event, Info};
 use crate::life::cell::AnyCell;
+use crate::life::handoff::Busy;
 use crate::node::Node;
 use crate::node::timers::{Ring, TimerKey, moment};
 use crate::panics::discard;
@@ -64,7 +65,7 @@ struct Timer {
 }
 
 enum What {
-    Once(Info),
+    Once { event: Info, _busy: Option<Busy> },
     Every(Duration, Box<dyn FnMut() -> Info + Send>),
 }
 
@@ -78,7 +79,7 @@ impl ActorTimers {
     }
 
     pub(crate) fn once(&self, after: Duration, event: impl Event) -> TimerRef {
-        self.set(after, What::Once(Info::new(event)))
+        self.set(after, What::Once { event: Info::new(event), _busy: self.cell.core().busy() })
     }
 
     pub(crate) fn every<E: Event>(
@@ -129,7 +130,7 @@ impl ActorTimers {
             (entry.due, entry.what)
         };
         let (period, mut make) = match what {
-            What::Once(info) => return Some(info),
+            What::Once { event, .. } => return Some(event),
             What::Every(period, make) => (period, make),
         };
         let info = make();

@@ -8,10 +8,12 @@ use crate::life::cell::ActorCell;
 use crate::message::mailbox::{Arrival, Item, Overflow, Verdict};
 use crate::message::queue::Queue;
 use crate::message::reply::{CallBack, RemoteReply, ReplyTo};
+use crate::node::Node;
 use crate::pid::AnyPid;
 use crate::remote::decoding::{self, Source};
 use crate::remote::fingerprint::Checks;
 use crate::remote::pause::ReceiverKey;
+use crate::remote::peer::Peer;
 use crate::remote::wire::{Check, MethodKey};
 
 /// An encoded message: its method and its arguments.
@@ -39,7 +41,7 @@ impl<A: Actor> ActorCell<A> {
         decoding::decode_from(source, || {
             for cast in casts {
                 let take = |message| messages.push(Item::new(message, self.trace()));
-                match self.decode(*cast, None, take) {
+                match decode::<A, _>(*cast, None, take) {
                     Ok(()) => bytes += cast.payload.len(),
                     Err(error) => self.note_refused(source, &error),
                 }
@@ -66,20 +68,9 @@ impl<A: Actor> ActorCell<A> {
     ) -> Verdict {
         // Counted for a call without arguments too, since its answer needs memory.
         let bytes = call.payload.len() + size_of::<CallBack>();
-        let take = |message| {
-            if drops::<A>() {
-                self.push_sized(message, bytes)?;
-                return Ok(Verdict::Go);
-            }
-            let arrival = Arrival { peer: source.from, key: to, bytes, methods: methods::<A> };
-            let message = std::iter::once(Item::new(message, self.trace()));
-            self.mailbox.push_arrived(message, &arrival).map_err(|closed| {
-                drop(Queue::from_iter(closed));
-                CallError::NoProc
-            })
-        };
+        let take = |message| self.push_from(source, to, message, bytes);
         let reply = Some(RemoteReply(Arc::clone(back)));
-        match decoding::decode_from(source, || self.decode(call, reply, take)?) {
+        match decoding::decode_from(source, || decode::<A, _>(call, reply, take)?) {
             Ok(verdict) => {
                 back.enqueued();
                 verdict
@@ -91,11 +82,49 @@ impl<A: Actor> ActorCell<A> {
         }
     }
 
+    /// Decodes and enqueues a cast whose sender wants it back if the mailbox is closed. Returns `None` in that case.
+    pub(super) fn take_returnable(
+        &self,
+        source: Source<'_>,
+        to: ReceiverKey,
+        cast: Cast<'_>,
+    ) -> Option<Verdict> {
+        let take = |message| self.push_from(source, to, message, cast.payload.len());
+        match decoding::decode_from(source, || decode::<A, _>(cast, None, take)) {
+            Ok(Ok(verdict)) => Some(verdict),
+            Ok(Err(CallError::NoProc)) => None,
+            Ok(Err(error)) | Err(error) => {
+                self.note_refused(source, &error);
+                Some(Verdict::Go)
+            }
+        }
+    }
+
+    #[inline]
+    fn push_from(
+        &self,
+        source: Source<'_>,
+        to: ReceiverKey,
+        message: A::Message,
+        bytes: usize,
+    ) -> Result<Verdict, CallError> {
+        if drops::<A>() {
+            self.push_sized(message, bytes)?;
+            return Ok(Verdict::Go);
+        }
+        let arrival = Arrival { peer: source.from, key: to, bytes, methods: methods::<A> };
+        let message = std::iter::once(Item::new(message, self.trace()));
+        self.mailbox.push_arrived(message, &arrival).map_err(|closed| {
+            drop(Queue::from_iter(closed));
+            CallError::NoProc
+        })
+    }
+
     /// Decodes and enqueues a cast. A cast that does not decode, or that meets a full mailbox, is counted and
     /// dropped.
     pub(super) fn take_here(&self, source: Source<'_>, cast: Cast<'_>) {
         let take = |message| self.push_sized(message, cast.payload.len());
-        let outcome = decoding::decode_from(source, || Ok(self.decode(cast, None, take)??));
+        let outcome = decoding::decode_from(source, || Ok(decode::<A, _>(cast, None, take)??));
         if let Err(error) = outcome {
             self.note_refused(source, &error);
         }
@@ -104,29 +133,37 @@ impl<A: Actor> ActorCell<A> {
     fn note_refused(&self, source: Source<'_>, error: &CallError) {
         note_refused(source, self.core().pid(), error);
     }
+}
 
-    /// Decodes a message, and passes it on from where it lies: each further move of it costs measurable time.
-    #[inline]
-    fn decode<T>(
-        &self,
-        Cast { key, check, payload }: Cast<'_>,
-        back: Option<RemoteReply>,
-        take: impl FnOnce(A::Message) -> T,
-    ) -> Result<T, CallError> {
-        let wire: Wire<A> = A::wire().ok_or(CallError::NoProc)?;
-        let method = (wire.methods)().iter().position(|method| method.key == key);
-        let agrees = |method: &usize| {
-            check.0.is_empty() || check.agrees_with(Checks::method((wire.checks)(), *method))
-        };
-        let Some(method) = method.filter(agrees) else {
-            return Err(CallError::BadMessage(format!(
-                "{} has no method with this name and signature on the receiving node",
-                wire.name
-            )));
-        };
-        decoding::decode_value(|| Ok(take((wire.decode)(method, payload, ReplyTo(back))?)))
-            .map_err(|error| CallError::BadMessage(format!("cannot decode the arguments: {error}")))
-    }
+/// Decodes a cast that did not arrive for a mailbox: one that was returned, or inherited.
+pub(crate) fn decode_cast<A: Actor>(
+    node: &Node,
+    from: &Arc<Peer>,
+    cast: Cast<'_>,
+) -> Result<A::Message, CallError> {
+    decoding::decode_from(Source { node, from }, || decode::<A, _>(cast, None, |message| message))
+}
+
+/// Decodes a message, and passes it on from where it lies: each further move of it costs measurable time.
+#[inline]
+fn decode<A: Actor, T>(
+    Cast { key, check, payload }: Cast<'_>,
+    back: Option<RemoteReply>,
+    take: impl FnOnce(A::Message) -> T,
+) -> Result<T, CallError> {
+    let wire: Wire<A> = A::wire().ok_or(CallError::NoProc)?;
+    let method = (wire.methods)().iter().position(|method| method.key == key);
+    let agrees = |method: &usize| {
+        check.0.is_empty() || check.agrees_with(Checks::method((wire.checks)(), *method))
+    };
+    let Some(method) = method.filter(agrees) else {
+        return Err(CallError::BadMessage(format!(
+            "{} has no method with this name and signature on the receiving node",
+            wire.name
+        )));
+    };
+    decoding::decode_value(|| Ok(take((wire.decode)(method, payload, ReplyTo(back))?)))
+        .map_err(|error| CallError::BadMessage(format!("cannot decode the arguments: {error}")))
 }
 
 #[cold]

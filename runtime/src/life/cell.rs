@@ -12,6 +12,7 @@ use crate::actor::info::Info;
 use crate::bond::signal::Signal;
 use crate::error::{CallError, CastError};
 use crate::life::arrival::Cast;
+use crate::life::backlog::{self, Part};
 use crate::life::core::Core;
 use crate::life::draining::{self, HURRY, MayEnd};
 use crate::life::spawn::Options;
@@ -47,6 +48,14 @@ pub(crate) trait AnyCell: Send + Sync + fmt::Debug {
     /// dropped.
     fn deliver_casts(&self, source: Source<'_>, to: ReceiverKey, casts: &[Cast<'_>]) -> Verdict;
 
+    /// Like [`AnyCell::deliver_casts`] for one cast, but returns `None` if the mailbox is closed.
+    fn deliver_returnable(&self, _: Source<'_>, _: ReceiverKey, _: Cast<'_>) -> Option<Verdict> {
+        None
+    }
+
+    /// Counts inherited casts towards the capacity of the mailbox.
+    fn note_inherited(&self, _: u64) {}
+
     /// Tells a peer to pause what it sends to this receiver, as the mailbox has asked.
     fn tell_pause(&self, _: &Arc<Peer>, _: ReceiverKey) {}
 
@@ -77,6 +86,7 @@ pub(crate) trait AnyCell: Send + Sync + fmt::Debug {
         true
     }
 
+    /// Closes the mailbox. The casts of a keyed or named actor go to its backlog, and other messages are dropped.
     fn close_mailbox(&self);
 
     /// Closes the mailbox, and answers the calls in it, so that their callers can turn to a successor.
@@ -205,6 +215,11 @@ impl<A: Actor> ActorCell<A> {
         self.push_sized(message, 0)
     }
 
+    /// Like [`ActorCell::push`], but gives a refused message back.
+    pub(crate) fn offer(&self, message: A::Message) -> Result<(), Refused<A::Message>> {
+        self.settle(self.mailbox.push(message, self.trace()))
+    }
+
     /// Appends a message from another node with this many encoded bytes.
     pub(super) fn push_sized(&self, message: A::Message, bytes: usize) -> Result<(), CastError> {
         self.settle(self.mailbox.push_sized(message, self.trace(), bytes))
@@ -241,7 +256,11 @@ impl<A: Actor> ActorCell<A> {
         }
     }
 
-    pub(super) fn refuse(&self, message: A::Message, error: CallError) {
+    pub(super) fn refuse(&self, mut message: A::Message, error: CallError) {
+        let reply = A::reply_of(&mut message).filter(|_| error == CallError::NoProc);
+        if let Some(give_back) = reply.and_then(|it| it.take_return(self.core.pid().serial())) {
+            return give_back(Box::new(message));
+        }
         if let Err(reason) = catch_panic(|| A::refuse(message, error)) {
             warn_of_panic(&self.core, reason);
         }
@@ -272,9 +291,14 @@ impl<A: Actor> ActorCell<A> {
             Ok(()) => Ok(None),
             Err(Refused::Full(message)) if A::OVERFLOW == Overflow::Wait => {
                 let cell = Arc::clone(self);
-                Ok(Some(Box::pin(
-                    async move { cell.mailbox.push_wait(message, trace).await.is_ok() },
-                )))
+                Ok(Some(Box::pin(async move {
+                    let pushed = cell.mailbox.push_wait(message, trace).await;
+                    pushed.map_err(|message| cell.refuse(message, CallError::NoProc)).is_ok()
+                })))
+            }
+            Err(Refused::Closed(message)) => {
+                self.refuse(message, CallError::NoProc);
+                Err(CastError::NoProc)
             }
             Err(refused) => Err(self.refused(refused)),
         }
@@ -319,6 +343,19 @@ impl<A: Actor> AnyCell for ActorCell<A> {
         self.take_casts(source, to, casts)
     }
 
+    fn deliver_returnable(
+        &self,
+        source: Source<'_>,
+        to: ReceiverKey,
+        cast: Cast<'_>,
+    ) -> Option<Verdict> {
+        self.take_returnable(source, to, cast)
+    }
+
+    fn note_inherited(&self, count: u64) {
+        self.mailbox.note_inherited(count);
+    }
+
     fn tell_pause(&self, peer: &Arc<Peer>, key: ReceiverKey) {
         self.mailbox.tell_pause(peer, key, true);
     }
@@ -352,10 +389,17 @@ impl<A: Actor> AnyCell for ActorCell<A> {
     }
 
     fn close_mailbox(&self) {
-        self.mailbox.close();
+        self.mailbox.close_with(|mut queue| {
+            if let Some(handoff) = (!queue.is_empty()).then(|| self.core.handoff()).flatten() {
+                backlog::leave(self, &handoff, Part::Queued, &mut || queue.pop_front());
+            }
+        });
     }
 
     fn turn_away_queued(&self) {
+        if self.core.handoff().is_some() {
+            return self.close_mailbox();
+        }
         self.mailbox.close_with(|mut queue| self.turn_away(&mut || queue.pop_front()));
     }
 

@@ -10,6 +10,7 @@ use telling::Outgoing;
 use tokio::sync::oneshot;
 
 use crate::actor::tasks::Gone;
+use crate::life::handoff::{Busy, Handoff};
 use crate::life::hosting::KillSwitch;
 use crate::life::spawn::Options;
 use crate::node::counters::Counters;
@@ -53,6 +54,8 @@ struct Life {
     /// See [`End::is_listed`].
     is_listed: bool,
     start_wait: StartWait,
+    /// Set for an actor with a key or a cluster name.
+    handoff: Option<Arc<Handoff>>,
 }
 
 /// Whether `init` waits in a queue of the node, which does not count towards its timeout.
@@ -103,6 +106,7 @@ impl Core {
             is_torn_down: false,
             is_listed: false,
             start_wait: StartWait::None,
+            handoff: None,
         };
         Self {
             pid,
@@ -141,6 +145,19 @@ impl Core {
     /// Where the actor leaves state for its next life, if its supervisor keeps some.
     pub(crate) fn slot(&self) -> Option<&LentSlot> {
         self.slot.as_ref()
+    }
+
+    pub(crate) fn set_handoff(&self, handoff: Arc<Handoff>) {
+        self.life.lock().handoff = Some(handoff);
+    }
+
+    pub(crate) fn handoff(&self) -> Option<Arc<Handoff>> {
+        self.life.lock().handoff.clone()
+    }
+
+    /// Keeps a keyed actor from being passivated until the result is dropped.
+    pub(crate) fn busy(&self) -> Option<Busy> {
+        self.handoff().map(|handoff| handoff.busy())
     }
 
     /// Changes a count of the actor's node.
@@ -218,14 +235,6 @@ impl Core {
             *wait = StartWait::None;
         }
         has_waited
-    }
-
-    /// The reason for which the actor was killed, while it has not ended yet.
-    pub(crate) fn decided(&self) -> Option<ExitReason> {
-        match &self.life.lock().fate {
-            Fate::Decided(reason) => Some(reason.clone()),
-            Fate::Open | Fate::Ended(_) => None,
-        }
     }
 
     /// Calls `tell` when the actor has ended and is torn down; at once, if it is already. `gave_up` says whether

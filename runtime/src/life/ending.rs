@@ -34,7 +34,7 @@ pub(crate) struct Ending {
 impl Ending {
     pub(crate) fn new(node: Node, cell: Arc<dyn AnyCell>, mut spawn_reply: SpawnReply) -> Self {
         let permit = match &mut spawn_reply.answer {
-            Answer::Returned | Answer::Local(_) => Permit::default(),
+            Answer::Returned | Answer::Local(_) | Answer::Host(_) => Permit::default(),
             Answer::Remote(asker) => std::mem::take(&mut asker.permit),
         };
         Self { node, cell, spawn_reply: Some(spawn_reply), permit, is_told: false }

@@ -1,7 +1,8 @@
 //! Values that one life of an actor hands on to the next, which may run on another node.
 //!
 //! A [`Handoff`] stands between one life and the service that carries its values: the cluster names, or the host of
-//! keyed actors. The service gives it what earlier lives have left, and takes from it what is left at the end.
+//! keyed actors. The service gives it what earlier lives have left, and takes from it what is left at the end. The
+//! chunks of the [backlog](super::backlog) take the same way.
 //!
 //! Invariant: a value leaves a handoff once: with the birth of an actor whose `init` has read it, as an event that the
 //! actor sees, or back to the service.
@@ -17,13 +18,14 @@ use serde::{Deserialize, Serialize};
 
 use crate::actor::info::Info;
 use crate::error::SpawnError;
+use crate::life::backlog::{FROM_STARTED, Inherit, Part};
 use crate::life::cell::AnyCell;
-use crate::life::draining::Debt;
 use crate::node::Node;
 use crate::plain::Plain;
 use crate::reason::ExitReason;
 use crate::remote::carrier::BoxFuture;
 use crate::remote::wire::Form;
+use crate::routing::dead_letters::{DeadLetterReason, Recipient};
 use crate::stored::StoreError;
 
 /// The largest value that an actor can hand off to its successor, in encoded bytes. A larger value is refused.
@@ -31,6 +33,9 @@ use crate::stored::StoreError;
 /// The limit is 8 MiB because the successor waits for the value, and a 100 Mbit/s network transfers that much within a
 /// second.
 pub const HAND_ON_BYTES_MAX: usize = 8 << 20;
+
+/// The largest backlog, in encoded bytes. An actor that keeps crashing could otherwise accept casts without limit.
+const BACKLOG_BYTES_MAX: usize = 256 << 20;
 
 /// Why a state handoff failed, either in sending the value or in taking it. Nothing has changed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -127,8 +132,47 @@ struct Values {
     /// From its birth on.
     actor: Option<Weak<dyn AnyCell>>,
     is_idle: bool,
-    /// The actor holds one share of it, and each reply that it owes another.
-    debt: Weak<Debt>,
+    /// The replies that the actor owes.
+    owed: BusyCount,
+    /// Its tasks and one-shot timers.
+    work: BusyCount,
+    /// Called if `init` waits for another instance to start.
+    on_wait: Option<Box<dyn FnOnce() + Send>>,
+    /// Chunks of casts, in the order in which they are to be handled.
+    backlog: VecDeque<Encoded>,
+    progress: Progress,
+}
+
+/// How far the instance has come.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+enum Progress {
+    /// `init` is not allowed to run yet.
+    #[default]
+    Waiting,
+    Started,
+    /// It handles no more messages.
+    Terminating,
+    /// The service has taken what the instance has left.
+    Collected,
+}
+
+/// Keeps a keyed actor from being passivated while it exists.
+pub(crate) struct Busy(#[expect(dead_code, reason = "its drop counts")] Arc<()>);
+
+/// Counts values of [`Busy`].
+#[derive(Default)]
+struct BusyCount(Weak<()>);
+
+impl BusyCount {
+    fn add(&mut self) -> Busy {
+        let shared = self.0.upgrade().unwrap_or_default();
+        self.0 = Arc::downgrade(&shared);
+        Busy(shared)
+    }
+
+    fn is_zero(&self) -> bool {
+        self.0.strong_count() == 0
+    }
 }
 
 /// Stands in the mailbox for a value. So a value is not lost with the mailbox.
@@ -156,26 +200,59 @@ impl Handoff {
         }));
     }
 
+    /// Sets a function that is called once if `init` waits for a keyed or named actor that may not have started.
+    pub fn on_wait(&self, act: Box<dyn FnOnce() + Send>) {
+        self.0.lock().on_wait = Some(act);
+    }
+
     /// Sets what all lives of the actor are known by: see [`Cx::lasting_name`](crate::Cx::lasting_name).
     pub fn set_name(&self, kind: Arc<str>, name: Arc<str>) {
         self.0.lock().name = Some((kind, name));
     }
 
-    /// Gives the actor a value of another life.
+    /// Gives the actor a value, or a chunk of casts, of another instance.
     pub fn give(&self, value: Encoded) {
         let mut values = self.0.lock();
-        values.given.push_back(value);
-        let actor = values.actor.as_ref().and_then(Weak::upgrade);
+        let casts = value.is_backlog().then(|| value.count_casts());
+        if casts.is_some() {
+            let place = values.backlog.iter().rposition(|chunk| chunk.form <= value.form);
+            values.backlog.insert(place.map_or(0, |before| before + 1), value);
+        } else {
+            values.given.push_back(value);
+        }
+        let Some(actor) = values.actor.as_ref().and_then(Weak::upgrade) else { return };
+        // Under the lock, so that the casts are counted before the actor can take them.
+        casts.inspect(|count| actor.note_inherited(*count));
         drop(values);
-        actor.inspect(|actor| actor.push_info(Info::new(Given)));
+        actor.push_info(if casts.is_some() { Info::new(Inherit) } else { Info::new(Given) });
     }
 
-    /// How many messages the actor has taken; `None` while it is at work, while messages or callers wait for it, and
-    /// before its birth.
+    /// Whether the actor handles no more messages, and is running `terminate`.
+    #[must_use]
+    pub fn is_terminating(&self) -> bool {
+        self.0.lock().progress == Progress::Terminating
+    }
+
+    /// Whether the actor has calls that it has begun and not answered.
+    #[must_use]
+    pub fn owes_replies(&self) -> bool {
+        !self.0.lock().owed.is_zero()
+    }
+
+    /// Whether the actor has taken any message, while it is running or being torn down.
+    #[must_use]
+    pub fn has_taken_messages(&self) -> bool {
+        let actor = self.0.lock().actor.as_ref().and_then(Weak::upgrade);
+        actor.is_some_and(|actor| actor.fill().handled > 0)
+    }
+
+    /// How many messages the actor has taken; `None` while it is at work, while messages or callers wait for it,
+    /// while it has tasks or one-shot timers, and before its birth.
     #[must_use]
     pub fn handled_at_rest(&self) -> Option<u64> {
         let values = self.0.lock();
-        let actor = values.actor.as_ref().filter(|_| values.debt.strong_count() <= 1)?.upgrade();
+        let is_free = values.owed.is_zero() && values.work.is_zero();
+        let actor = values.actor.as_ref().filter(|_| is_free)?.upgrade();
         drop(values);
         let fill = actor?.fill();
         (fill.is_waiting && fill.postponed == 0).then_some(fill.handled)
@@ -196,9 +273,16 @@ impl Handoff {
     /// What is left for the next life, once this one has ended: its own value first.
     #[must_use]
     pub fn take_left(&self) -> Vec<Encoded> {
-        let Values { given, read, left, actor, .. } = std::mem::take(&mut *self.0.lock());
+        let mut values = self.0.lock();
+        let (name, progress) = (values.name.clone(), Progress::Collected);
+        let Values { given, read, left, actor, mut backlog, progress, .. } =
+            std::mem::replace(&mut *values, Values { name, progress, ..Values::default() });
+        drop(values);
+        if progress != Progress::Waiting {
+            backlog.iter_mut().for_each(|chunk| chunk.form = FROM_STARTED);
+        }
         let left = left.filter(|_| actor.is_some());
-        left.into_iter().chain(read).chain(given).collect()
+        left.into_iter().chain(read).chain(given).chain(backlog).collect()
     }
 }
 
@@ -206,6 +290,31 @@ impl Handoff {
 impl Handoff {
     pub(crate) fn take_arrival(&self) -> Option<BoxFuture<'static, ()>> {
         self.0.lock().arrival.take()
+    }
+
+    /// `init` is about to run.
+    pub(crate) fn note_started(&self) {
+        self.advance(Progress::Waiting, Progress::Started);
+    }
+
+    pub(crate) fn note_wait(&self) {
+        let act = self.0.lock().on_wait.take();
+        act.into_iter().for_each(|act| act());
+    }
+
+    pub(crate) fn note_terminating(&self) {
+        self.advance(Progress::Started, Progress::Terminating);
+    }
+
+    fn advance(&self, from: Progress, to: Progress) {
+        let progress = &mut self.0.lock().progress;
+        if *progress == from {
+            *progress = to;
+        }
+    }
+
+    pub(crate) fn busy(&self) -> Busy {
+        self.0.lock().work.add()
     }
 
     pub(crate) fn refusal(&self) -> Option<SpawnError> {
@@ -216,8 +325,8 @@ impl Handoff {
         self.0.lock().name.clone()
     }
 
-    pub(crate) fn note_debt(&self, debt: &Arc<Debt>) {
-        self.0.lock().debt = Arc::downgrade(debt);
+    pub(crate) fn owe_reply(&self) -> Busy {
+        self.0.lock().owed.add()
     }
 
     pub(crate) fn leave<T: Serialize + ?Sized>(
@@ -244,7 +353,11 @@ impl Handoff {
     pub(crate) fn note_born(&self, actor: &Arc<dyn AnyCell>) {
         let mut values = self.0.lock();
         (values.actor, values.read) = (Some(Arc::downgrade(actor)), Vec::new());
+        values.on_wait = None;
         let count = values.given.len();
+        if !values.backlog.is_empty() {
+            actor.note_inherited(values.backlog.iter().map(Encoded::count_casts).sum());
+        }
         drop(values);
         (0..count).for_each(|_| actor.push_info(Info::new(Given)));
     }
@@ -257,13 +370,60 @@ impl Handoff {
 
     /// The exit reason of the actor if it is drained, unless that is the usual one.
     pub(crate) fn drain_reason(&self) -> Option<ExitReason> {
-        self.0.lock().is_idle.then(|| {
-            ExitReason::custom(
-                "Idle",
-                "the actor was passivated, because it received no message within its `idle` time",
-            )
-        })
+        self.0.lock().is_idle.then(passivated)
     }
+}
+
+/// For the backlog.
+impl Handoff {
+    pub(super) fn has_backlog(&self) -> bool {
+        !self.0.lock().backlog.is_empty()
+    }
+
+    pub(super) fn take_chunk(&self) -> Option<Encoded> {
+        self.0.lock().backlog.pop_front()
+    }
+
+    pub(super) fn leave_backlog(&self, node: &Node, part: Part, mut chunks: Vec<Encoded>) {
+        if chunks.is_empty() {
+            return;
+        }
+        let mut values = self.0.lock();
+        let why = if values.progress == Progress::Collected {
+            "the actor was killed together with its host"
+        } else {
+            let backlog = &mut values.backlog;
+            match part {
+                Part::Taken => chunks.drain(..).rev().for_each(|chunk| backlog.push_front(chunk)),
+                Part::Queued => backlog.extend(chunks.drain(..)),
+            }
+            let mut bytes = 0;
+            let fitting = backlog.iter().take_while(|chunk| {
+                bytes += chunk.bytes.len();
+                bytes <= BACKLOG_BYTES_MAX
+            });
+            let fitting = fitting.count();
+            chunks.extend(backlog.drain(fitting..));
+            "the casts that wait for the actor exceed 256 MiB"
+        };
+        drop(values);
+        let reason = DeadLetterReason::CannotHandOff(why.to_owned());
+        self.with_recipient(|to| chunks.iter().for_each(|it| node.drop_backlog(to, it, &reason)));
+    }
+
+    pub(super) fn report_dead_letter(&self, node: &Node, method: &str, reason: &DeadLetterReason) {
+        self.with_recipient(|to| node.report_dead_letter(to, method, reason));
+    }
+
+    fn with_recipient(&self, act: impl FnOnce(Recipient<'_>)) {
+        let (kind, name) = self.name().unwrap_or_default();
+        act(Recipient { kind: Some(&*kind).filter(|kind| !kind.is_empty()), name: &name });
+    }
+}
+
+/// The exit reason of a keyed actor that is passivated.
+pub(crate) fn passivated() -> ExitReason {
+    ExitReason::custom("Idle", "the actor was passivated, and the next message will start it again")
 }
 
 impl fmt::Debug for HandedOn {

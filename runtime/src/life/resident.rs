@@ -10,6 +10,7 @@ use crate::actor::context::Cx;
 use crate::actor::info::{Exit, Info};
 use crate::actor::{Actor, Result};
 use crate::error::{CallError, SpawnError};
+use crate::life::backlog::{self, Inherit, Part};
 use crate::life::cell::{ActorCell, AnyCell};
 use crate::life::draining::{Mark, MayEnd};
 use crate::life::ending::{Ending, FailedStart};
@@ -62,6 +63,7 @@ impl<A: Actor> Resident<A> {
                     return Initialised(Err(ExitReason::Normal), cx);
                 }
             }
+            cx.handoff().inspect(|handoff| handoff.note_started());
             // Called within the future: an `init` written by hand may panic before it returns one.
             let outcome = caught(async { A::init(args, &mut cx).await }).await;
             Initialised(outcome, cx)
@@ -119,7 +121,7 @@ impl<A: Actor> Resident<A> {
             // One await point: a value that lives across two shares no memory with the loop, and the task would grow.
             let finishing = async {
                 let terminated = caught(async { actor.terminate(&reason, cx).await }).await;
-                if cx.gated().is_some() {
+                if cx.has_gate() {
                     on_gate(cx, Gate::close).await;
                 }
                 terminated
@@ -135,7 +137,7 @@ impl<A: Actor> Resident<A> {
     }
 
     /// `init` has finished: the actor is born if `init` succeeded, and if the actor could join its group.
-    fn settle(&mut self, Initialised(outcome, mut cx): Initialised<A>) -> Result<(), FailedStart> {
+    fn settle(&mut self, Initialised(outcome, cx): Initialised<A>) -> Result<(), FailedStart> {
         let actor = match outcome {
             Ok(Ok(actor)) => actor,
             Ok(Err(reason)) | Err(reason) => {
@@ -148,9 +150,6 @@ impl<A: Actor> Resident<A> {
         };
         if let Some(handoff) = cx.handoff() {
             handoff.note_born(&self.ending.cell);
-        }
-        if let Some(gated) = cx.gated() {
-            gated.note_born();
         }
         self.stage = Stage::Alive(actor, cx);
         self.ending
@@ -195,6 +194,9 @@ fn serve<'a, A: Actor>(
     // No further references to its parts: each would be stored in every actor's task.
     let mut own = Counted { cell: cx.cell(), node, told: 0 };
     let mut hand = InHand { cx, batch: Queue::default(), postponed: None };
+    if hand.cx.handoff().is_some_and(Handoff::has_backlog) {
+        hand.batch.push_back(Item::Info(Info::new(Inherit)));
+    }
     async move {
         let mut unpaid = 0;
         let mut waited = false;
@@ -224,10 +226,7 @@ fn serve<'a, A: Actor>(
                     let gives_up =
                         || std::mem::replace(&mut waited, true) || own.cell.mailbox.handled() == 0;
                     let taken = Last::new(own.cell.mailbox.take(&mut hand.batch), gives_up).await;
-                    if let Err(reason) = &taken
-                        && own.node.is_draining()
-                        && !hand.cx.gated().is_some_and(|gated| gated.gives_way(reason))
-                    {
+                    if taken.is_err() && own.node.is_draining() && hand.cx.handoff().is_none() {
                         own.cell.turn_away(&mut || hand.take_oldest());
                         own.cell.turn_away_queued();
                     }
@@ -256,27 +255,26 @@ struct InHand<'a, A: Actor> {
 impl<A: Actor> InHand<'_, A> {
     fn take_oldest(&mut self) -> Option<Item<A::Message>> {
         let postponed = self.postponed.as_mut().and_then(|it| it.take_oldest());
-        postponed.or_else(|| take_inherited(self.cx)).or_else(|| self.batch.pop_front())
+        postponed.or_else(|| self.batch.pop_front())
     }
 }
 
 impl<A: Actor> Drop for InHand<'_, A> {
-    /// However the loop ends, an actor with a gate keeps the messages, since they may go to its successor.
+    /// However the loop ends, a keyed or named actor leaves these messages to its next instance.
     fn drop(&mut self) {
-        if self.cx.gated().is_some() {
-            let all = std::iter::from_fn(|| self.take_oldest()).collect();
-            if let Some(gated) = self.cx.gated() {
-                *gated.unbegun() = all;
+        if self.cx.handoff().is_some() {
+            let cell = self.cx.cell();
+            if let Some(handoff) = cell.core().handoff() {
+                handoff.note_terminating();
+                backlog::leave(&cell, &handoff, Part::Taken, &mut || self.take_oldest());
             }
         }
     }
 }
 
-/// Tells the gate why the actor exits. A handler that passes on the error of a refused save has not crashed.
-fn note_exit<A: Actor>(cx: &mut Cx<A>, reason: &mut ExitReason) {
-    let Some(gated) = cx.gated() else { return };
-    gated.note_exit(reason);
-    if gated.is_replaced() && matches!(reason, ExitReason::Error(_)) {
+/// A handler that passes on the error of a refused save has not crashed.
+fn note_exit<A: Actor>(cx: &Cx<A>, reason: &mut ExitReason) {
+    if matches!(reason, ExitReason::Error(_)) && cx.any_gate().is_some_and(|it| it.is_replaced()) {
         *reason = gate::replaced();
     }
 }
@@ -316,7 +314,7 @@ fn next<A: Actor>(
     batch: &mut Queue<Item<A::Message>>,
     postponed: &mut AnyPostponed<A>,
 ) -> Next<A::Message> {
-    if cell.mailbox.needs_attention() || cx.gated().is_some() {
+    if cell.mailbox.needs_attention() || cx.has_gate() {
         return called(actor, cx, cell, batch, postponed);
     }
     if (cx.has_next() || postponed.as_ref().is_some_and(|it| !it.is_empty()))
@@ -348,13 +346,10 @@ fn called<A: Actor>(
     if cell.mailbox.is_stopping() {
         return Next::Wait;
     }
-    let next = match admission(cx, batch, postponed) {
+    let mut next = match admission(cx, batch, postponed) {
         Admission::Open => match ahead(actor, cx, cell, postponed) {
             Some(item) => unless_given_up(cell, item),
-            None => match take_inherited(cx) {
-                Some(item) => put_off(actor, cell, item, postponed),
-                None => in_turn(actor, cx, cell, batch, postponed),
-            },
+            None => in_turn(actor, cx, cell, batch, postponed),
         },
         Admission::Wait => Next::Gate,
         Admission::Replaced => {
@@ -362,6 +357,12 @@ fn called<A: Actor>(
             Next::Wait
         }
     };
+    if let Next::Item(item) = &mut next
+        && let Some(reply) = item.message_mut().and_then(A::reply_of)
+        && let Some(gate) = cx.any_gate()
+    {
+        reply.hold_behind(gate);
+    }
     cell.mailbox.make_room();
     next
 }
@@ -379,14 +380,8 @@ fn admission<A: Actor>(
     };
     let has_work = batch.front().is_some_and(|item| !is_mark(item))
         || cx.has_next()
-        || postponed.as_ref().is_some_and(|it| !it.is_empty())
-        || cx.gated().is_some_and(|gated| !gated.unbegun().is_empty());
+        || postponed.as_ref().is_some_and(|it| !it.is_empty());
     if has_work { gate.admit() } else { Admission::Open }
-}
-
-/// The oldest cast that a replaced predecessor has left.
-fn take_inherited<A: Actor>(cx: &mut Cx<A>) -> Option<Item<A::Message>> {
-    cx.gated()?.unbegun().pop_front()
 }
 
 /// Takes the next item of the batch.
@@ -398,6 +393,10 @@ fn in_turn<A: Actor>(
     postponed: &mut AnyPostponed<A>,
 ) -> Next<A::Message> {
     match batch.pop_front() {
+        Some(Item::Info(info)) if info.is::<Inherit>() => {
+            cx.handoff().inspect(|handoff| backlog::inherit(cx.node(), cell, handoff, batch));
+            Next::Nothing
+        }
         Some(Item::Info(info)) => wanted(cx, cell, info),
         Some(item) => {
             cell.mailbox.note_handled();

@@ -231,13 +231,6 @@ impl<A: Actor> Spawn<A> {
         self
     }
 
-    /// Makes a local child the actor of a key. The shutdown of the node leaves it to the spawner to end it.
-    #[doc(hidden)]
-    pub fn hosted(mut self, handoff: Arc<Handoff>, start_timeout: Duration) -> Self {
-        (self.options.handoff, self.options.timeout) = (Some(handoff), start_timeout);
-        self
-    }
-
     /// Starts at once, for a spawner that does not know the type.
     pub(crate) fn start_untyped(self) -> BoxFuture<'static, Result<AnyPid, SpawnError>> {
         match self.start() {

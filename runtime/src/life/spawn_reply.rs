@@ -9,6 +9,7 @@ use crate::bond::signal::Signal;
 use crate::error::SpawnError;
 use crate::life::cell::AnyCell;
 use crate::life::core::Core;
+use crate::life::hosted::OnStart;
 use crate::life::spawn::Options;
 use crate::node::Node;
 use crate::panics;
@@ -66,6 +67,8 @@ pub(crate) enum Answer {
     Local(Asker),
     /// Boxed, as the options are.
     Remote(Box<RemoteAsker>),
+    /// The host of a keyed actor. Boxed again, to be no larger than the others.
+    Host(Box<OnStart>),
 }
 
 /// A spawner on another node.
@@ -103,7 +106,7 @@ impl SpawnReply {
     pub(crate) fn poll_given_up(&mut self, cx: &mut Context<'_>) -> Poll<()> {
         match &mut self.answer {
             Answer::Local(sender) => sender.poll_closed(cx),
-            Answer::Returned | Answer::Remote(_) => Poll::Pending,
+            Answer::Returned | Answer::Remote(_) | Answer::Host(_) => Poll::Pending,
         }
     }
 
@@ -143,6 +146,7 @@ impl SpawnReply {
                     panics::hand_over(sender, Ok(newborn));
                 }
             }
+            Answer::Host(on_start) => on_start(Ok(pid)),
             Answer::Remote(asker) => {
                 let header = Header::Spawned { call: asker.call, serial: pid.serial() };
                 let told = asker.peer.answer(core.lane(), &header, &mut |_| Ok(()));
@@ -161,6 +165,7 @@ impl SpawnReply {
             // Only while a panic unwinds through the spawner.
             Answer::Returned => {}
             Answer::Local(sender) => panics::hand_over(sender, Err(error)),
+            Answer::Host(on_start) => on_start(Err(error)),
             Answer::Remote(asker) => {
                 let header = Header::SpawnFailed { call: asker.call, error };
                 let lane = LaneKey::of_sender();

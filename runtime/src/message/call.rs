@@ -19,12 +19,12 @@ use tokio::task::coop::poll_proceed;
 
 use crate::actor::Actor;
 use crate::error::{CallError, CastError};
-use crate::life::cell::AnyCell;
+use crate::life::cell::{ActorCell, AnyCell};
 use crate::message::reply::Reply;
 use crate::message::sending::local_only;
 use crate::node::timers::{Deadline, Timers};
 use crate::panics::discard;
-use crate::pid::{Pid, Place};
+use crate::pid::{AnyPid, Pid, Place};
 use crate::reason::ExitReason;
 use crate::remote::answer::Awaited;
 use crate::remote::carrier::{BoxFuture, LaneKey};
@@ -112,13 +112,7 @@ impl<A: Actor, R: Send + 'static> Call<A, R> {
     fn send_until(self, deadline: Deadline) -> PendingCall<R> {
         let Self { message, pid, answer, decode, timeout } = self;
         let state = match (pid.into_place(), answer) {
-            (Place::Local(cell), Some(answer)) => match cell.push_call(message) {
-                Ok(None) => Pending::Local { answer, callee: cell },
-                Ok(Some(pushing)) => {
-                    Pending::Pushing { pushing, answer: Some(answer), callee: cell }
-                }
-                Err(error) => Pending::Failed(error.into()),
-            },
+            (Place::Local(cell), Some(answer)) => send_local(cell, message, answer),
             (Place::Remote(any), _) => {
                 match send_remote::<A, R>(any.home(), any.serial(), &message, decode, timeout) {
                     Ok(pending) => pending,
@@ -128,6 +122,19 @@ impl<A: Actor, R: Send + 'static> Call<A, R> {
             (Place::Local(_), None) => Pending::Failed(CallError::NoProc),
         };
         PendingCall { state, deadline, detach: None }
+    }
+}
+
+#[inline]
+fn send_local<A: Actor, R>(
+    cell: Arc<ActorCell<A>>,
+    message: A::Message,
+    answer: oneshot::Receiver<Answer<R>>,
+) -> Pending<R> {
+    match cell.push_call(message) {
+        Ok(None) => Pending::Local { answer, callee: cell },
+        Ok(Some(pushing)) => Pending::Pushing { pushing, answer: Some(answer), callee: cell },
+        Err(error) => Pending::Failed(error.into()),
     }
 }
 
@@ -198,6 +205,29 @@ pub struct PendingCall<R> {
 }
 
 impl<R: Send + 'static> PendingCall<R> {
+    /// Sends a call to a local actor. The message holds the other end of `answer`.
+    pub(crate) fn local<A: Actor>(
+        cell: Arc<ActorCell<A>>,
+        message: A::Message,
+        answer: oneshot::Receiver<Answer<R>>,
+        timeout: Duration,
+    ) -> Self {
+        let deadline = Deadline::patient(timeout);
+        Self { state: send_local(cell, message, answer), deadline, detach: None }
+    }
+
+    /// Sends a call to another node. On an error, nothing was sent.
+    pub(crate) fn remote<A: Actor>(
+        to: &AnyPid,
+        message: &A::Message,
+        decode: DecodeReply<R>,
+        timeout: Duration,
+    ) -> Result<Self, CallError> {
+        let deadline = Deadline::patient(timeout);
+        let state = send_remote::<A, R>(to.home(), to.serial(), message, decode, timeout)?;
+        Ok(Self { state, deadline, detach: None })
+    }
+
     /// Leaves the wait for a local call to a task, so that the actor does not take the call for given up.
     fn detach(&mut self) {
         if let Pending::Local { answer, callee } = &self.state

@@ -213,6 +213,13 @@ impl<M> Mailbox<M> {
         }
     }
 
+    /// Counts messages that the actor gets from elsewhere, as if it had taken them from the queue.
+    pub(crate) fn note_inherited(&self, count: u64) {
+        let mut state = self.state.lock();
+        state.pushed += count;
+        state.taken += count;
+    }
+
     /// Notes that the actor has taken one more message.
     pub(crate) fn note_handled(&self) {
         let handled = self.handled.load(Ordering::Relaxed);
@@ -283,11 +290,12 @@ impl<M> Mailbox<M> {
 
     /// Refuses everything from now on, and drops what is queued. Callers learn of it, since their replies are
     /// dropped.
+    #[cfg(test)]
     pub(crate) fn close(&self) {
         self.close_with(drop);
     }
 
-    /// As [`Mailbox::close`], and hands over what is queued.
+    /// Refuses everything from now on, and hands over what is queued.
     pub(crate) fn close_with(&self, take: impl FnOnce(Queue<Item<M>>)) {
         let mut state = self.state.lock();
         state.closed = true;

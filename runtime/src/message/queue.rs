@@ -51,6 +51,10 @@ impl<T> Queue<T> {
         self.tail.push_back(item);
     }
 
+    pub(crate) fn push_front(&mut self, item: T) {
+        self.head.push_front(item);
+    }
+
     pub(crate) fn pop_front(&mut self) -> Option<T> {
         match self.head.pop_front() {
             Some(item) => Some(item),

@@ -1,5 +1,7 @@
 //! The callee's side of calls: replies to callers on this node and on others.
 
+mod untyped;
+
 use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
@@ -8,10 +10,14 @@ use parking_lot::Mutex;
 use serde::Serialize;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
+pub use untyped::AnyReply;
+use untyped::Held;
+pub(crate) use untyped::ReturnSlot;
 
 use crate::error::{CallError, CastError};
 use crate::life::cell::AnyCell;
 use crate::life::draining::Debt;
+use crate::life::handoff::Busy;
 use crate::message::call::Answer;
 use crate::panics::{discard, hand_over};
 use crate::remote::carrier::LaneKey;
@@ -38,7 +44,17 @@ enum To<R> {
     /// Boxed, to keep small the messages that lie beside calls in a mailbox.
     Remote(Box<(RemoteReply, Encode<R>)>),
     /// A drain waits for it.
-    Owed(Box<(Reply<R>, Arc<Debt>)>),
+    Owed(Box<Owed<R>>),
+    /// The caller wants its message back if the actor does not begin it.
+    Returnable(Box<(Reply<R>, ReturnSlot)>),
+    /// It passes the actor's output gate.
+    Held(Box<Held<R>>),
+}
+
+struct Owed<R> {
+    reply: Reply<R>,
+    _busy: Option<Busy>,
+    _debt: Arc<Debt>,
 }
 
 type Encode<R> = fn(&R, &mut Envelope) -> Result<(), postcard::Error>;
@@ -58,10 +74,9 @@ impl<R> Reply<R> {
                 remote.send(&mut |out| encode(&value, out));
             }
             (Some(To::Remote(there)), Err(error)) => there.0.fail(error),
-            (Some(To::Owed(owed)), answer) => {
-                let (reply, _debt) = *owed;
-                reply.answer(answer);
-            }
+            (Some(To::Owed(owed)), answer) => owed.reply.answer(answer),
+            (Some(To::Returnable(returnable)), answer) => returnable.0.answer(answer),
+            (Some(To::Held(held)), answer) => (held.pass)(*held, answer),
             (None, _) => {}
         }
     }
@@ -76,14 +91,16 @@ impl<R> Reply<R> {
         match &self.to {
             Some(To::Local(sender)) => sender.is_closed(),
             Some(To::Remote(there)) => there.0.0.is_given_up(),
-            Some(To::Owed(owed)) => owed.0.is_given_up(),
+            Some(To::Owed(owed)) => owed.reply.is_given_up(),
+            Some(To::Returnable(returnable)) => returnable.0.is_given_up(),
+            Some(To::Held(held)) => held.reply.is_given_up(),
             None => false,
         }
     }
 
-    pub(crate) fn set_debt(&mut self, debt: Arc<Debt>) {
+    pub(crate) fn set_debt(&mut self, debt: Arc<Debt>, busy: Option<Busy>) {
         let reply = Self { to: self.to.take() };
-        self.to = Some(To::Owed(Box::new((reply, debt))));
+        self.to = Some(To::Owed(Box::new(Owed { reply, _busy: busy, _debt: debt })));
     }
 }
 

@@ -1,5 +1,7 @@
 //! Sending through a pid: casts, and calls written by hand.
 
+use std::sync::Arc;
+
 use tokio::task::coop::consume_budget;
 
 use crate::actor::{Actor, Wire};
@@ -11,6 +13,11 @@ use crate::remote::carrier::LaneKey;
 use crate::remote::envelope::Envelope;
 use crate::remote::pause::ReceiverKey;
 use crate::remote::wire::{Header, MethodId};
+
+/// Takes the casts of a pid that stands for a key or a cluster name.
+pub(crate) trait Redirect<M>: Send + Sync {
+    fn cast(self: Arc<Self>, message: M) -> Result<(), CastError>;
+}
 
 impl<A: Actor> Pid<A> {
     /// Sends a one-way message, without waiting.
@@ -24,6 +31,9 @@ impl<A: Actor> Pid<A> {
     /// # Errors
     /// Any [`CastError`]; the message was not enqueued. Failures on another node are not reported to the sender.
     pub fn cast(&self, message: A::Message) -> Result<(), CastError> {
+        if let Some(router) = self.redirect() {
+            return Arc::clone(router).cast(message);
+        }
         match self.place() {
             Place::Local(cell) => cell.push(message),
             Place::Remote(_) => self.cast_remote(&message),
@@ -82,7 +92,7 @@ impl<A: Actor> Pid<A> {
 }
 
 /// The wire functions of the actor, and the method that a message is for.
-fn method<A: Actor>(message: &A::Message) -> Result<(Wire<A>, MethodId), CastError> {
+pub(crate) fn method<A: Actor>(message: &A::Message) -> Result<(Wire<A>, MethodId), CastError> {
     let wire = A::wire().ok_or_else(local_only::<A>)?;
     let method = wire.identify(message).ok_or_else(local_only::<A>)?;
     Ok((wire, method))

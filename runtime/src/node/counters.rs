@@ -28,7 +28,7 @@ pub struct Counts {
     pub exited: u64,
     /// Casts from other nodes that could not be decoded, or arrived at a full mailbox.
     pub refused: u64,
-    /// Casts from other nodes to actors that did not exist, and casts to a replaced actor that reached no successor.
+    /// Casts from other nodes to actors that did not exist, and [dead letters](crate::Node::dead_letters).
     pub undeliverable: u64,
     /// Messages that were handled. Each actor updates this count after every 64 messages, and when it exits.
     pub messages: u64,

@@ -1,16 +1,16 @@
 //! The drain of a node: before its shutdown stops any actor, it takes no new work, and finishes what it has.
 //!
 //! ```text
-//!   running ─▶ leaving ───────────────▶ refusing ─────────────────▶ closing
-//!              not picked; no spawns,   out of its groups; calls    only services start;
-//!              runs or standbys;        of other nodes get          all are stopped
-//!              finishes what came       `NoProc`; finishes what
-//!              before                   came before
+//!   running ─▶ leaving ─────────────▶ handing over ─────▶ refusing ────────────────▶ closing
+//!              not picked; no spawns,  out of its groups;  calls of other nodes get    only services
+//!              runs or standbys;       keyed actors move   `NoProc`; finishes what     start; all
+//!              finishes what came      to other nodes      came before; singletons     are stopped
+//!              before                                      move to their standbys
 //! ```
 //!
-//! All actors live through both waits, so it does not matter which of them need each other. During the first wait,
-//! which is the long one, owners of names serve and members get what is sent to all. Children on other nodes leave
-//! their groups at once, and are drained when their supervisors stop them.
+//! Ordinary actors live through all waits, so it does not matter which of them need each other. A singleton with a
+//! standby accepts calls until it moves, because the work that the node waits for may depend on it. Children on other
+//! nodes leave their groups at once, and are drained when their supervisors stop them.
 
 use std::collections::BTreeSet;
 use std::future::pending;
@@ -22,11 +22,13 @@ use tokio::sync::mpsc;
 use tokio::time::Instant;
 
 use super::Node;
+use super::shutdown::ends;
 use crate::actor::info::Info;
 use crate::life::cell::AnyCell;
 use crate::life::draining::Mark;
 use crate::message::call::CALL_TIMEOUT_DEFAULT;
 use crate::pid::AnyPid;
+use crate::reason::ExitReason;
 use crate::remote::carrier::LaneKey;
 use crate::remote::peer::Peer;
 use crate::remote::wire::Header;
@@ -108,7 +110,28 @@ impl Node {
 
     /// Whether an actor takes calls from other nodes.
     pub(crate) fn takes_calls(&self, cell: &Arc<dyn AnyCell>) -> bool {
-        !self.0.stage.has_reached(Stage::Refusing) || !self.is_draining() || self.is_service(cell)
+        !self.0.stage.has_reached(Stage::Refusing)
+            || !self.is_draining()
+            || self.is_service(cell)
+            || self.has_standby(&**cell)
+    }
+
+    /// Whether an actor is a singleton of a local supervisor, and a node that stays would take it over.
+    fn has_standby(&self, cell: &dyn AnyCell) -> bool {
+        let core = cell.core();
+        let is_local_child = core.is_supervised() && core.parent().is_some_and(AnyPid::is_local);
+        let handoff = is_local_child.then(|| core.handoff()).flatten();
+        let Some(((_, name), registry)) = handoff.and_then(|it| it.name()).zip(self.registry())
+        else {
+            return false;
+        };
+        let candidates = registry.candidates(self, &name);
+        candidates.iter().any(|(supervisor, _)| !self.bind(supervisor).is_on_leaving_node())
+    }
+
+    /// Whether the shutdown is over.
+    pub(crate) fn is_released(&self) -> bool {
+        self.0.stage.has_reached(Stage::Released)
     }
 
     /// Whether the node shuts down, and has begun with a drain.
@@ -156,13 +179,29 @@ impl Node {
             let are_open = || guarded.iter().all(|cell| cell.fill().postponed == 0);
             self.wait_until(CALL_TIMEOUT_DEFAULT, are_open).await;
         };
-        self.timeout(time - REFUSING_MIN.min(time / 2), first).await;
+        let before_refusing = time - REFUSING_MIN.min(time / 2);
+        self.timeout(before_refusing, first).await;
         self.registry().inspect(|registry| registry.withdraw(self, &AnyPid::is_on_leaving_node));
+        let have_keys_moved = || !self.registry().is_some_and(|it| it.is_handing_over_keys(self));
+        self.wait_until(before_refusing.saturating_sub(began.elapsed()), have_keys_moved).await;
         self.timeout(time / 4, self.peers_know()).await;
         self.0.stage.advance(Stage::Refusing);
-        if self.timeout(time.saturating_sub(began.elapsed()), self.at_rest()).await.is_none() {
+        let last = async {
+            self.at_rest().await;
+            self.hand_over_singletons().await;
+        };
+        if self.timeout(time.saturating_sub(began.elapsed()), last).await.is_none() {
             tracing::warn!(node = %self.name(), ?time, "stopping actors that have not finished their work, because the drain timeout has expired: raise `drain_within` to give them more time");
         }
+    }
+
+    /// Lets the singletons that have a standby answer the calls that they have accepted, and exit.
+    async fn hand_over_singletons(&self) {
+        let mut singletons = self.program();
+        singletons.retain(|cell| self.has_standby(&**cell));
+        let ended = ends(&singletons);
+        singletons.iter().for_each(|cell| cell.drain(ExitReason::Shutdown));
+        ended.await;
     }
 
     /// Waits until no more calls come for the names and groups that this node has given up.

@@ -128,6 +128,7 @@ impl NodeParts {
             drain_time: self.drain_time,
             has_named_values: self.has_named_values,
             stage: Progress::default(),
+            has_routed_actors: false.into(),
             kills_at: Mutex::default(),
             is_shut_down: watch::Sender::new(false),
             needs: Needs::default(),

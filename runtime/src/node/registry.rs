@@ -12,6 +12,7 @@ use crate::life::handoff::Handoff;
 use crate::node::names::RegisterError;
 use crate::pid::AnyPid;
 use crate::remote::carrier::BoxFuture;
+use crate::routing::locator::{Locator, Namespace};
 
 /// What the runtime needs of groups and cluster names.
 pub trait RegistryPort: Send + Sync + fmt::Debug + 'static {
@@ -44,17 +45,23 @@ pub trait RegistryPort: Send + Sync + fmt::Debug + 'static {
         None
     }
 
-    /// Asks once for the actor of a key, which is started if necessary. `actor` is the wire name of its type.
+    /// Returns the locator of a namespace. `actor` is the wire name of the actor type that senders expect.
     #[doc(hidden)]
-    fn find_keyed(
+    fn locator(
         &self,
         node: &Node,
-        kind: &str,
-        actor: &str,
-        key: &str,
-    ) -> BoxFuture<'static, Option<AnyPid>> {
-        let _ = (node, kind, actor, key);
-        Box::pin(std::future::ready(None))
+        namespace: &Namespace,
+        actor: &'static str,
+    ) -> Option<Arc<dyn Locator>> {
+        let _ = (node, namespace, actor);
+        None
+    }
+
+    /// Whether keyed actors on this node are still being handed over to other nodes.
+    #[doc(hidden)]
+    fn is_handing_over_keys(&self, node: &Node) -> bool {
+        let _ = node;
+        false
     }
 
     /// As [`RegistryPort::register`], with a choice of what a lost conflict does.

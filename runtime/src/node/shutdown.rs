@@ -1,6 +1,7 @@
 //! The shutdown of a node: in order, or within a given time.
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use parking_lot::Mutex;
@@ -144,11 +145,16 @@ impl Node {
         }
         let is_system = |cell: &Arc<dyn AnyCell>| self.0.system.get() == Some(cell.core().pid());
         self.stop_all(|cell| !cell.core().is_supervised() && !is_system(cell)).await;
+        self.flush_routers().await;
         if self.is_draining() {
             // A call that meets the end of its session is not safe to repeat.
             self.peers_know().await;
         }
         self.handed_on().await;
+        if self.0.has_routed_actors.load(Ordering::Relaxed) {
+            self.say_farewell_to_routers().await;
+        }
+        self.close_routers();
         self.stop_all(is_system).await;
         self.end_sessions().await;
         let steps = self.find_extension::<LastSteps>().map(|steps| steps.0.lock().clone());
@@ -168,6 +174,7 @@ impl Node {
     /// Drops everything that refers back to the node, and would keep it in memory for ever.
     pub(super) fn let_go(&self) {
         self.0.stage.advance(Stage::Released);
+        self.close_routers();
         if let count @ 1.. = self.registry().map_or(0, |registry| registry.count_values(self)) {
             let why = "this node shut down before another node took over";
             tracing::warn!(node = %self.name(), count, why, "an actor's handoff state was lost before a successor received it");
@@ -215,7 +222,7 @@ impl Drop for Shutdown {
 }
 
 /// Resolves when all these actors have ended. They are observed from this call on.
-fn ends(cells: &[Arc<dyn AnyCell>]) -> impl Future<Output = ()> + use<> {
+pub(super) fn ends(cells: &[Arc<dyn AnyCell>]) -> impl Future<Output = ()> + use<> {
     let ends: Vec<_> = cells.iter().map(|cell| cell.core().when_ended()).collect();
     async move {
         for end in ends {

@@ -145,7 +145,7 @@ impl TypeTable {
 
     /// The schemas that this node sends when a session opens.
     pub(crate) fn schemas(&self) -> Schemas {
-        let marks = [NOTICES, TRACED_REQUESTS, WIDE_TRACES].map(ToOwned::to_owned);
+        let marks = [NOTICES, RETURNS, TRACED_REQUESTS, WIDE_TRACES].map(ToOwned::to_owned);
         let types = marks.into_iter().chain(self.names()).collect();
         Schemas { types, keys: self.listed.iter().copied().collect() }
     }
@@ -178,6 +178,9 @@ const WIDE_TRACES: &str = ".wide-traces";
 /// that a spawn is to be notified of a conflict.
 const NOTICES: &str = ".notices";
 
+/// Another such entry: this node returns routed casts that reach a closed mailbox, and answers flushes.
+const RETURNS: &str = ".returns";
+
 /// What a node announces of its types when a session opens: their names, and the keys of all their methods.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Schemas {
@@ -195,6 +198,8 @@ pub(crate) struct PeerSchemas {
     pub(crate) takes_wide_traces: bool,
     /// See [`NOTICES`].
     pub(crate) takes_notices: bool,
+    /// See [`RETURNS`].
+    pub(crate) returns_casts: bool,
     /// Whether the peer accepts envelopes that begin with a check.
     takes_checks: bool,
     methods: HashMap<MethodKey, Listed, foldhash::fast::RandomState>,
@@ -224,6 +229,7 @@ impl PeerSchemas {
         let takes_traced_requests = types.remove(TRACED_REQUESTS);
         let takes_wide_traces = types.remove(WIDE_TRACES);
         let takes_notices = types.remove(NOTICES);
+        let returns_casts = types.remove(RETURNS);
         let takes_checks = checks.is_some();
         let mut checks = checks.into_iter().flatten();
         let listed = |place| Listed { place, check: checks.next().unwrap_or_default().into() };
@@ -233,6 +239,7 @@ impl PeerSchemas {
             takes_traced_requests,
             takes_wide_traces,
             takes_notices,
+            returns_casts,
             takes_checks,
             methods,
         }

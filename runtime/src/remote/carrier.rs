@@ -106,6 +106,14 @@ pub trait Outlet: Send + Sync + fmt::Debug + 'static {
     /// Ends the session. [`SessionIngress::down`](crate::SessionIngress::down) follows.
     fn close(&self, reason: DownReason);
 
+    /// Returns keys such that one envelope for each of them arrives after everything that was sent so far.
+    ///
+    /// The default suits a session that delivers all envelopes in one order. A session with several lanes must return a key
+    /// for each, or casts to keyed actors and singletons can be reordered when the actor moves.
+    fn lane_keys(&self) -> Vec<LaneKey> {
+        vec![LaneKey(0)]
+    }
+
     /// Whether this node has stood still for so long that the peer may have ended the session.
     fn is_in_doubt(&self) -> bool {
         false

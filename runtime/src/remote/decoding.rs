@@ -126,7 +126,8 @@ impl Origin {
         Self(Some(node.instance().clone()))
     }
 
-    /// Returns the node that sent the message, or `None` if the value was decoded outside of a session.
+    /// Returns the node that sent the message, or `None` if the value was decoded outside of a session. It is also
+    /// `None` in a cast that an earlier instance of a keyed or named actor has accepted and passed on.
     #[must_use]
     pub fn instance(&self) -> Option<&NodeInstance> {
         self.0.as_ref()
@@ -147,8 +148,10 @@ impl<'de> Deserialize<'de> for Origin {
 
         Nothing::deserialize(deserializer)?;
         // Never an error: the schema of a type must not depend on where it is derived.
-        let instance = |(_, from): &(Node, Arc<Peer>)| from.instance().clone();
-        Ok(Self(DECODING.with(|slot| slot.borrow().as_ref().map(instance))))
+        let instance = |(node, from): &(Node, Arc<Peer>)| {
+            from.is_owned_by(node).then(|| from.instance().clone())
+        };
+        Ok(Self(DECODING.with(|slot| slot.borrow().as_ref().and_then(instance))))
     }
 }
 

@@ -32,6 +32,7 @@ use crate::remote::limits::is_too_many_bonds;
 use crate::remote::pause::ReceiverKey;
 use crate::remote::peer::{Peer, Session};
 use crate::remote::wire::{self, CallRef, Check, Header, MethodKey, MethodRef, SpawnRequest};
+use crate::routing::returns::ReturnAddress;
 use crate::supervisor::tell_drained;
 
 /// The runtime's side of the port to other nodes. A transport hands it sessions and envelopes.
@@ -177,18 +178,17 @@ impl SessionIngress {
             }
             Header::Call { to, method, call, deadline_ms } => {
                 let cast = Cast { key: self.method(method)?, check, payload: tail };
-                match self.node.cell(to).filter(|cell| self.node.takes_calls(cell)) {
-                    Some(cell) => {
-                        let time_left = Duration::from_millis(deadline_ms.into());
-                        let peer = Arc::clone(&self.peer);
-                        let back = CallBack::new(peer, call, Arc::clone(&cell), time_left);
-                        let to = ReceiverKey::of_actor(to);
-                        let verdict = cell.deliver_call(self.source(), to, cast, back);
-                        self.on_verdict(&*cell, verdict);
-                    }
-                    None => self.node.refuse_call(&self.peer, to, call),
-                }
+                self.on_call(to, cast, call, Duration::from_millis(deadline_ms.into()));
             }
+            Header::RoutedCast { to, method, back } => {
+                let cast = Cast { key: self.method(method)?, check, payload: tail };
+                self.on_routed_cast(to, cast, back);
+            }
+            Header::Returned { back, method } => {
+                self.peer.on_returned(&self.node, back, method, tail);
+            }
+            Header::Flush { call } => self.peer.acknowledge(call),
+            Header::Farewell { call } => self.peer.on_farewell(&self.node, call),
             Header::Pause { key } => {
                 if !self.peer.pauses.pause(ReceiverKey(key)) {
                     return Err(ProtocolViolation(
@@ -232,6 +232,28 @@ impl SessionIngress {
             }
         }
         Ok(())
+    }
+
+    #[inline]
+    fn on_call(&self, to: u64, cast: Cast<'_>, call: CallRef, time_left: Duration) {
+        let Some(cell) = self.node.cell(to).filter(|cell| self.node.takes_calls(cell)) else {
+            return self.node.refuse_call(&self.peer, to, call);
+        };
+        let back = CallBack::new(Arc::clone(&self.peer), call, Arc::clone(&cell), time_left);
+        let verdict = cell.deliver_call(self.source(), ReceiverKey::of_actor(to), cast, back);
+        self.on_verdict(&*cell, verdict);
+    }
+
+    fn on_routed_cast(&self, to: u64, cast: Cast<'_>, back: ReturnAddress) {
+        self.node.note_routed_actor();
+        if let Some(cell) = self.node.cell(to)
+            && let Some(verdict) =
+                cell.deliver_returnable(self.source(), ReceiverKey::of_actor(to), cast)
+        {
+            self.on_verdict(&*cell, verdict);
+        } else {
+            self.peer.return_cast(&self.node, back, cast);
+        }
     }
 
     pub(super) fn method(&self, method: MethodRef) -> Result<MethodKey, ProtocolViolation> {
@@ -299,6 +321,10 @@ impl SessionIngress {
             | Header::Drained { .. }
             | Header::Leaving
             | Header::Checked
+            | Header::RoutedCast { .. }
+            | Header::Returned { .. }
+            | Header::Flush { .. }
+            | Header::Farewell { .. }
             | Header::Traced(_)
             | Header::TracedWide(_) => return,
         };

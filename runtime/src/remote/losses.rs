@@ -93,6 +93,7 @@ impl Peer {
     /// Closes the route, and returns the epoch that has ended.
     fn end_epoch(&self, route: &mut Route) -> u64 {
         *route = Route::Down;
+        self.flushes.on_session_lost();
         self.epoch.fetch_add(1, Ordering::SeqCst)
     }
 

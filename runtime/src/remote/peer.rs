@@ -26,6 +26,7 @@ pub(crate) use crate::remote::route::Session;
 use crate::remote::route::{CurrentRoute, Kept, Route, SendOptions, copied};
 use crate::remote::slots::Slots;
 use crate::remote::wire::{self, Check, Header, MethodId, MethodKey, MethodRef};
+use crate::routing::returns::Flushes;
 
 /// Writes the payload of an envelope.
 pub(crate) type PutPayload<'a> = &'a mut dyn FnMut(&mut Envelope) -> Result<(), postcard::Error>;
@@ -54,6 +55,7 @@ pub(crate) struct Peer {
     pub(super) bonded: Mutex<BTreeSet<u64>>,
     /// The receivers on this peer that can take no more messages for the moment.
     pub(crate) pauses: Pauses,
+    pub(crate) flushes: Flushes,
     /// Number of sessions so far.
     sessions: AtomicU64,
     /// See [`Peer::epoch`]. It changes under the lock of the route.
@@ -89,6 +91,7 @@ impl Peer {
             slots: Slots::default(),
             bonded: Mutex::default(),
             pauses: Pauses::default(),
+            flushes: Flushes::default(),
             sessions: AtomicU64::new(0),
             epoch: AtomicU64::new(1),
             breaks: AtomicU64::new(0),
@@ -268,6 +271,16 @@ impl Peer {
         self.send(options, header, payload).map(drop)
     }
 
+    /// Sends a header behind what was sent on its lane before. No session is established for it.
+    pub(crate) fn send_behind(
+        self: &Arc<Self>,
+        lane: LaneKey,
+        header: &Header,
+    ) -> Result<(), CastError> {
+        let options = SendOptions { lane, urgency: Urgency::Forced, dials: false, outlives: true };
+        self.send(options, header, &mut |_| Ok(())).map(drop)
+    }
+
     /// Sends a header that earlier builds do not know, if the peer is connected and takes it.
     pub(crate) fn give_notice(self: &Arc<Self>, lane: LaneKey, header: &Header) {
         if self.session().is_some_and(|session| session.schemas.takes_notices) {
@@ -379,9 +392,14 @@ impl Peer {
     /// Waits until a refused envelope is worth another try: the receiver and the lane have room, or there
     /// is no session.
     pub(crate) async fn ready(&self, to: ReceiverKey, method: MethodKey) {
+        self.ready_on(LaneKey::of_sender(), to, method).await;
+    }
+
+    /// Like [`Peer::ready`], for the lane of another sender.
+    pub(crate) async fn ready_on(&self, lane: LaneKey, to: ReceiverKey, method: MethodKey) {
         self.pauses.ready(to, method).await;
         let outlet = self.route.open().as_ref().map(|session| Arc::clone(&session.outlet));
-        match outlet.map(|outlet| outlet.ready(LaneKey::of_sender())) {
+        match outlet.map(|outlet| outlet.ready(lane)) {
             Some(ready) => ready.await,
             None => tokio::time::sleep(std::time::Duration::from_millis(10)).await,
         }
@@ -395,6 +413,7 @@ impl Peer {
     /// Installs a new session. It sends the kept envelopes first.
     pub(crate) fn set_up(&self, mut session: Session) {
         self.sessions.fetch_add(1, Ordering::AcqRel);
+        self.flushes.is_supported.store(session.schemas.returns_casts, Ordering::Relaxed);
         let _nobody_is_told = self.telling.lock();
         self.route.change(|route| {
             session.epoch = self.epoch();

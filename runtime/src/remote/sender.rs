@@ -8,6 +8,7 @@
 //! | a thread outside of tasks | its identity, hashed |
 //! | a service for which several tasks send, one at a time | its name, hashed |
 //! | mailboxes that pause and resume their senders | one for all |
+//! | closed mailboxes that return casts | one for all |
 //! | any of these, to an actor on the service thread | the same, marked for the service lane |
 //! | an answer to such a call | the number of the call, which is marked too: a long answer holds up no other |
 //!
@@ -57,6 +58,13 @@ impl LaneKey {
     /// For `Pause` and `Resume`. A resume must not overtake its pause, and neither may wait for the long
     /// messages of the actor that they are about.
     pub(crate) const PAUSES: Self = Self(NO_ACTOR);
+
+    /// For returned casts, and for the answers to flushes, which must not overtake them.
+    pub(crate) const RETURNS: Self = Self(NO_ACTOR | 1);
+
+    /// One of the keys of the service lane.
+    #[doc(hidden)]
+    pub const SERVICES: Self = Self(FOR_SERVICES);
 
     /// Of an actor of this node, alive or not.
     pub(crate) const fn of_actor(serial: u64) -> Self {

@@ -39,6 +39,7 @@ use crate::function::error::RunError;
 use crate::message::trace::{Trace, TraceContext};
 use crate::panics::catch_panic;
 use crate::reason::ExitReason;
+use crate::routing::returns::ReturnAddress;
 
 /// Identifies a call or spawn that is waiting for its reply. It is unique on the node that made the request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -162,6 +163,26 @@ pub(crate) enum Header {
     /// Tail: a [`Check`] as bytes, then the envelope that it belongs to. Only for peers that take it. It is written
     /// and read by [`Check::put`] and [`Check::split`].
     Checked,
+    /// Like `Cast`, but comes back as `Returned` if the mailbox is closed. This header and the next three are only for
+    /// peers that return casts: see `routing/returns.rs`.
+    RoutedCast {
+        to: u64,
+        method: MethodRef,
+        back: ReturnAddress,
+    },
+    /// Tail: the encoded arguments of a `RoutedCast`.
+    Returned {
+        back: ReturnAddress,
+        method: MethodKey,
+    },
+    /// Asks for an empty `Reply`, behind all casts that were returned so far.
+    Flush {
+        call: CallRef,
+    },
+    /// The sending node is about to close the session. The empty `Reply` says that no `RoutedCast` is in flight to it.
+    Farewell {
+        call: CallRef,
+    },
 }
 
 impl Header {
@@ -179,6 +200,7 @@ impl Header {
             self,
             Self::Cast { .. }
                 | Self::CastNamed { .. }
+                | Self::RoutedCast { .. }
                 | Self::Call { .. }
                 | Self::Spawn(_)
                 | Self::Run(_)
@@ -274,6 +296,8 @@ pub(crate) fn split(envelope: &[u8]) -> Result<(Header, &[u8]), postcard::Error>
         header,
         Header::Cast { .. }
             | Header::CastNamed { .. }
+            | Header::RoutedCast { .. }
+            | Header::Returned { .. }
             | Header::Call { .. }
             | Header::Reply { .. }
             | Header::Spawn(_)

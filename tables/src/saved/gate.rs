@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use starlings_runtime::{Admission, AnyPid, BoxFuture, Gate};
+use starlings_runtime::{Admission, BoxFuture, Gate};
 use tokio::time::{sleep, timeout};
 
 use super::instance::Instance;
@@ -49,10 +49,6 @@ impl Gate for Instance {
 
     fn is_replaced(&self) -> bool {
         self.state.lock().ownership.role() == Role::Replaced
-    }
-
-    fn is_owned_by_other(&self, pid: &AnyPid) -> bool {
-        self.tables.view().is_ok_and(|view| self.rows.is_owned_by_other(&view, pid))
     }
 
     fn close(self: Arc<Self>) -> BoxFuture<'static, ()> {

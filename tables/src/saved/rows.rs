@@ -34,12 +34,6 @@ impl ActorRows {
         self.owner_by(view.rows.get(LIVES, &self.key))
     }
 
-    /// Whether the owner row names another instance than `pid`.
-    pub(super) fn is_owned_by_other(&self, view: &View, pid: &AnyPid) -> bool {
-        let owner = view.rows.get(LIVES, &self.key);
-        owner.is_some_and(|row| encode_kept(pid).is_ok_and(|(pid, _)| row.value() != pid))
-    }
-
     /// Whether this instance owns a state that was never saved.
     pub(super) fn is_unused_in(&self, view: &View) -> bool {
         self.owner_in(view) == Owner::This && view.rows.get(STATES, &self.key).is_none()

@@ -144,6 +144,11 @@ impl Outgoing {
         self.streams.contains_key(&key)
     }
 
+    /// The keys that have a stream.
+    pub fn keys(&self) -> impl Iterator<Item = u64> {
+        self.streams.keys().copied()
+    }
+
     /// Whether there is no stream at all.
     #[must_use]
     pub fn is_empty(&self) -> bool {

@@ -41,6 +41,11 @@ impl Bulk {
         self.any.load(Ordering::Acquire) && self.outgoing.lock().has(key)
     }
 
+    /// The keys that have unconfirmed messages on the bulk lane.
+    pub(super) fn keys(&self) -> Vec<u64> {
+        self.outgoing.lock().keys().collect()
+    }
+
     /// Whether a refusable message with this key would be refused, whatever its size.
     pub(super) fn refuses(&self, key: u64) -> bool {
         // A closed lane will never have room, so there is nothing to wait for: `push` reports the close.

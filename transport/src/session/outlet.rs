@@ -1,5 +1,6 @@
 //! Puts what the runtime sends into the lanes of a session.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use starlings_runtime::{BoxFuture, DownReason, Envelope, LaneKey, Outlet, OutletError, Urgency};
@@ -14,6 +15,9 @@ use crate::scratch::with_buffer;
 /// 2^64 divided by the golden ratio: it spreads consecutive numbers evenly, and serials are consecutive.
 /// Knuth, The Art of Computer Programming, 6.4.
 const SPREAD: u64 = 0x9e37_79b9_7f4a_7c15;
+
+/// Consecutive keys are spread evenly, so this many reach each of 255 lanes.
+const KEYS_TRIED_MAX: u64 = 1024;
 
 impl Session {
     /// The user lane of a sender: neither the first lane nor the last.
@@ -97,6 +101,19 @@ impl Outlet for Session {
 
     fn close(&self, reason: DownReason) {
         self.handle(Input::Close(reason));
+    }
+
+    fn lane_keys(&self) -> Vec<LaneKey> {
+        let mut by_lane = BTreeMap::new();
+        let user_keys = (0..KEYS_TRIED_MAX).map(LaneKey);
+        let lanes_len = usize::from(self.spread_over) + usize::from(self.service_lane().is_some());
+        for key in std::iter::once(LaneKey::SERVICES).chain(user_keys) {
+            by_lane.extend(self.user_lane(key).map(|(lane, _)| (lane, key)));
+            if by_lane.len() >= lanes_len {
+                break;
+            }
+        }
+        by_lane.into_values().chain(self.bulk.keys().into_iter().map(LaneKey)).collect()
     }
 
     fn is_in_doubt(&self) -> bool {

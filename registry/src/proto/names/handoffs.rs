@@ -16,6 +16,7 @@
 //! - **Loss.** A batch is sent again until the thanks for its number have come.
 //! - **Duplication.** A node takes no batch whose number is not above the last one of that sender.
 //! - **A lost receiver.** Its batch stays its own until the name has another owner. Only then may a value come twice.
+//!   A backlog is dropped instead, because a cast must not be handled twice.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -32,6 +33,10 @@ use crate::key::Key;
 
 /// The first version of the service that takes values.
 pub const HANDING_ON_SINCE: u32 = 2;
+
+/// The first version of the service that takes backlogs: the casts that an exiting actor has not begun. Nodes of this
+/// version also take back casts that reach a closed mailbox.
+pub const BACKLOGS_SINCE: u32 = 3;
 
 /// Most that waits on one node in one scope. Bytes; beyond it, the values of the name that has waited longest are dropped.
 /// 1 GiB: values for names that nobody takes again would add up for ever.
@@ -97,6 +102,8 @@ pub(super) struct Handoffs {
     bytes: usize,
     /// The connected nodes that take values, with the piles that are for them.
     peers: BTreeMap<NodeInstance, BTreeSet<Key>>,
+    /// The connected nodes that run a version before [`BACKLOGS_SINCE`].
+    pub(super) earlier_peers: BTreeSet<NodeInstance>,
     flights: BTreeMap<NodeInstance, Flight>,
     /// The last number that was given to a pile or a batch.
     number: u64,
@@ -146,6 +153,18 @@ impl Handoffs {
 
     pub(super) fn take(&mut self, name: &Key) -> Vec<Value> {
         self.take_some(name, usize::MAX)
+    }
+
+    /// Takes the chunks of casts that wait for a name, and leaves its other values.
+    pub(super) fn take_backlog(&mut self, name: &Key) -> Vec<Value> {
+        let Some(pile) = self.piles.get_mut(name) else { return Vec::new() };
+        let (backlog, others): (Vec<_>, Vec<_>) =
+            pile.values.drain(..).partition(|value| value.encoded.is_backlog());
+        pile.values = others.into();
+        self.bytes -= backlog.iter().map(Value::weight).sum::<usize>();
+        // Removes the pile if it is empty.
+        self.take_some(name, 0);
+        backlog
     }
 
     /// How many values wait here, or have no thanks yet.
@@ -206,8 +225,9 @@ impl Handoffs {
         self.peers.contains_key(peer)
     }
 
-    /// Sets the node over which the owner of a name is reached; it may be this one.
-    pub(super) fn route(&mut self, name: &Key, to: Option<&NodeInstance>) {
+    /// Sets the node over which the owner of a name is reached; it may be this one. Returns the backlog that was on its way
+    /// to a lost node, which may have handled it.
+    pub(super) fn route(&mut self, name: &Key, to: Option<&NodeInstance>) -> Vec<Value> {
         let mut recalled = Vec::new();
         self.flights.retain(|peer, flight| {
             if to.is_some_and(|to| to != peer) && !self.peers.contains_key(peer) {
@@ -215,8 +235,10 @@ impl Handoffs {
             }
             !flight.values.by_name.is_empty()
         });
-        self.add(name, recalled);
+        let (backlog, others) = recalled.into_iter().partition(|value| value.encoded.is_backlog());
+        self.add(name, others);
         self.set_receiver(name, to);
+        backlog
     }
 
     fn set_receiver(&mut self, name: &Key, to: Option<&NodeInstance>) {

@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use starlings_replication::proto::{Input, Output};
-use starlings_runtime::{AnyPid, NodeInstance};
+use starlings_runtime::{AnyPid, DeadLetterReason, NodeInstance};
 
-use super::handoffs::HANDING_ON_SINCE;
+use super::handoffs::{BACKLOGS_SINCE, HANDING_ON_SINCE};
 use super::wire::{THANKS, VALUES, Value};
 use super::{Claims, Fact, LEFT_BY, Outbox, State};
 use crate::key::Key;
@@ -26,6 +26,15 @@ pub enum News {
         count: usize,
         /// The reason, for the log.
         why: &'static str,
+    },
+    /// Casts that were handed off cannot be delivered.
+    DeadLetters {
+        /// For which name they were.
+        name: Key,
+        /// The chunks that hold them.
+        backlog: Vec<Value>,
+        /// Why they were dropped.
+        reason: DeadLetterReason,
     },
 }
 
@@ -58,6 +67,21 @@ impl State {
             self.publish_left(name);
         }
         values
+    }
+
+    /// Drops the casts that wait on this node for the owner of a name.
+    pub fn drop_backlog(&mut self, name: &Key, reason: DeadLetterReason) {
+        let backlog = self.handoffs.take_backlog(name);
+        if !backlog.is_empty() {
+            self.publish_left(name);
+            self.news.push(News::DeadLetters { name: name.clone(), backlog, reason });
+        }
+    }
+
+    /// Whether a connected node runs a version before [`BACKLOGS_SINCE`].
+    #[must_use]
+    pub fn has_earlier_peers(&self) -> bool {
+        !self.handoffs.earlier_peers.is_empty()
     }
 
     /// The names whose values are on this node; some come twice.
@@ -108,7 +132,16 @@ impl State {
             return;
         }
         let to = self.whereis(name).map(|owner| owner.home().instance().clone());
-        self.handoffs.route(name, to.as_ref());
+        let backlog = self.handoffs.route(name, to.as_ref());
+        if !backlog.is_empty() {
+            let why = "the node to which it was sent is lost, and may or may not have handled it";
+            let reason = DeadLetterReason::CannotHandOff(why.to_owned());
+            self.news.push(News::DeadLetters { name: name.clone(), backlog, reason });
+        }
+        if to.as_ref().is_some_and(|to| self.handoffs.earlier_peers.contains(to)) {
+            let why = "that instance runs on a node with an earlier release";
+            self.drop_backlog(name, DeadLetterReason::CannotHandOff(why.to_owned()));
+        }
         if to.is_some_and(|to| to != *self.me() && !self.handoffs.takes_values(&to)) {
             return self.drop_values(name, "the successor's node runs an earlier release, which does not support state handoff");
         }
@@ -132,6 +165,9 @@ impl State {
                     earlier.for_each(|life| self.on_peer_down(life));
                     if *version >= HANDING_ON_SINCE {
                         self.handoffs.on_up(home.instance());
+                    }
+                    if *version < BACKLOGS_SINCE {
+                        self.handoffs.earlier_peers.insert(home.instance().clone());
                     }
                 }
             }
@@ -179,6 +215,7 @@ impl State {
     }
 
     fn on_peer_down(&mut self, peer: &NodeInstance) {
+        self.handoffs.earlier_peers.remove(peer);
         for name in self.handoffs.on_down(peer) {
             // The names of that node go later, and their values are routed then.
             if self.whereis(&name).is_some_and(|owner| owner.home().instance() != peer) {
@@ -188,6 +225,7 @@ impl State {
     }
 
     fn drop_values(&mut self, name: &Key, why: &'static str) {
+        self.drop_backlog(name, DeadLetterReason::CannotHandOff(why.to_owned()));
         let count = self.take_values(name).len();
         self.news.extend((count > 0).then(|| News::Dropped { name: name.clone(), count, why }));
     }

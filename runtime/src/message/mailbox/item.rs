@@ -63,6 +63,14 @@ impl<M> Item<M> {
         }
     }
 
+    pub(crate) fn message_mut(&mut self) -> Option<&mut M> {
+        match self {
+            Self::Message(message) => Some(message),
+            Self::Traced(traced) => Some(&mut traced.1),
+            Self::Info(_) => None,
+        }
+    }
+
     pub(crate) fn is_message(&self) -> bool {
         !matches!(self, Self::Info(_))
     }

@@ -1,0 +1,52 @@
+//! Moving all keyed actors off a node that keeps running.
+
+use starlings_runtime::{CALL_TIMEOUT_MAX, Node, Pid};
+
+use crate::error::KeyedError;
+use crate::host::{Host, HostMethods as _};
+use crate::service;
+
+/// Adds methods to `Node` that empty it of keyed actors without stopping it, for example before maintenance.
+pub trait Evacuate {
+    /// Moves all keyed actors of this node to other nodes, and waits until the last one has exited.
+    ///
+    /// No message is lost, as in any other move. The node takes no shards until [`Evacuate::resume_keys`] is called, or
+    /// until its `Keyed` child is restarted. It can still send to keys, and its singletons stay where they are.
+    ///
+    /// # Errors
+    /// `Unavailable` if no other node hosts one of the keyed actor types. The actors of that type stay here, and those of
+    /// the other types move.
+    ///
+    /// # Cancel safety
+    /// Once polled, the evacuation continues even if the future is dropped.
+    fn evacuate_keys(&self) -> impl Future<Output = Result<(), KeyedError>> + Send;
+
+    /// Lets this node take shards again. It gets its share at the next rebalancing, 10 s later.
+    fn resume_keys(&self);
+}
+
+impl Evacuate for Node {
+    async fn evacuate_keys(&self) -> Result<(), KeyedError> {
+        let ask = |(kind, host): (String, Pid<Host>)| {
+            (kind, host.evacuate().timeout(CALL_TIMEOUT_MAX).send())
+        };
+        let mut outcome = Ok(());
+        for (kind, answer) in own_hosts(self).into_iter().map(ask).collect::<Vec<_>>() {
+            // A host that has exited has no actors either.
+            if answer.await == Ok(false) {
+                outcome = Err(KeyedError::Unavailable(kind));
+            }
+        }
+        outcome
+    }
+
+    fn resume_keys(&self) {
+        own_hosts(self).iter().for_each(|(_, host)| drop(host.resume()));
+    }
+}
+
+fn own_hosts(node: &Node) -> Vec<(String, Pid<Host>)> {
+    service::of(node).read(|state| {
+        state.own_hosts().map(|(kind, host)| (kind.as_str().to_owned(), node.pid(host))).collect()
+    })
+}

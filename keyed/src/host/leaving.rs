@@ -1,0 +1,129 @@
+//! A host that gives up all its shards: because it is stopped, because its node drains, or because it is evacuated.
+//!
+//! Shards close one after another, while the window has room for their actors to stop. The others keep serving meanwhile.
+
+use std::collections::BTreeMap;
+
+use starlings_runtime::{Cx, ExitReason, Reply};
+use tokio::time::Instant;
+
+use super::Host;
+use crate::proto::Slot;
+use crate::proto::window::Window;
+
+/// Tells a host that its node drains.
+#[derive(Debug)]
+pub(crate) struct Leave;
+
+/// The host is asked to stop.
+#[derive(Debug)]
+pub(super) struct Stop {
+    pub(super) reason: ExitReason,
+    pub(super) asked_at: Instant,
+}
+
+/// Exists while the host has shards left to close.
+pub(super) struct Leaving {
+    pub(super) window: Window,
+    /// The shards that are closed and not yet drained, with the number of their actors.
+    closing: BTreeMap<Slot, usize>,
+    /// From then on, all remaining shards close at once.
+    hurry_at: Instant,
+}
+
+impl Leaving {
+    pub(super) fn on_drained(&mut self, slot: Slot) {
+        self.closing.remove(&slot);
+    }
+}
+
+impl Host {
+    /// Stops taking shards, and begins to close those that the host has.
+    pub(super) fn leave(&mut self, cx: &Cx<Self>) {
+        self.service.apply(|state, now, outbox| state.retire(now, &self.kind, outbox));
+        let (time, limit) = (2 * self.rules.shutdown, self.rules.concurrency);
+        let hurry_at = Instant::now() + cx.node().time_to_kill().map_or(time, |left| left / 2);
+        let new = || Leaving { window: Window::new(limit), closing: BTreeMap::new(), hurry_at };
+        let leaving = self.leaving.get_or_insert_with(new);
+        leaving.hurry_at = leaving.hurry_at.min(hurry_at);
+        self.close_shards(cx);
+    }
+
+    /// Closes shards while the window has room.
+    pub(super) fn close_shards(&mut self, cx: &Cx<Self>) {
+        let (kind, is_stopping) = (&self.kind, self.stop.is_some());
+        while let Some(leaving) = &mut self.leaving
+            && (leaving
+                .window
+                .has_room(self.checks.len() + leaving.closing.values().sum::<usize>())
+                || leaving.hurry_at <= Instant::now())
+        {
+            match self
+                .service
+                .apply(|state, now, out| state.close_next(now, kind, is_stopping, out))
+            {
+                Some(slot) => {
+                    if let count @ 1.. = self.table.count_current(slot) {
+                        leaving.closing.insert(slot, count);
+                    }
+                }
+                None => {
+                    self.leaving = None;
+                    if is_stopping {
+                        self.service.apply(|state, now, outbox| state.stop(now, kind, outbox));
+                    }
+                }
+            }
+        }
+        self.keep_ticking(cx);
+    }
+
+    pub(super) fn on_stop_finished(&mut self, cx: &Cx<Self>) {
+        if let Some(leaving) = &mut self.leaving {
+            leaving.window.on_finished();
+            self.close_shards(cx);
+        }
+        self.exit_if_done(cx);
+    }
+
+    /// Begins an evacuation. `done` is answered with whether the host is empty.
+    pub(super) fn begin_evacuation(&mut self, done: Reply<bool>, cx: &Cx<Self>) {
+        if !self.service.read(|state| state.has_takers(&self.kind)) {
+            return done.send(false);
+        }
+        self.evacuations.retain(|earlier| !earlier.is_given_up());
+        self.evacuations.push(done);
+        self.leave(cx);
+    }
+
+    /// Answers those who wait for an evacuation, if it is complete or can no longer be completed.
+    pub(super) fn report_evacuation(&mut self) {
+        if self.evacuations.is_empty() || self.leaving.is_some() {
+            return;
+        }
+        let (has_shards, has_takers) =
+            self.service.read(|state| (state.is_leaving(&self.kind), state.has_takers(&self.kind)));
+        let is_empty = !has_shards && self.table.counts().actors == 0;
+        if is_empty || !has_takers {
+            self.evacuations.drain(..).for_each(|done| done.send(is_empty));
+        }
+    }
+
+    /// Takes shards again after an evacuation.
+    pub(super) fn rejoin(&mut self, cx: &Cx<Self>) {
+        if self.stop.is_none() && !cx.node().is_leaving() {
+            self.leaving = None;
+            self.evacuations.drain(..).for_each(|done| done.send(false));
+            self.service.apply(|state, now, outbox| state.rejoin(now, &self.kind, outbox));
+        }
+    }
+
+    /// Exits once the host has neither shards nor late actors.
+    pub(super) fn exit_if_done(&self, cx: &Cx<Self>) {
+        if !self.is_candidate && self.checks.is_empty() {
+            let gave_way = "another node declared this keyed actor type first, with a different actor or number of shards (`slots`): use the same declaration on all nodes";
+            let asked = self.stop.as_ref().map(|stop| stop.reason.clone());
+            cx.stop(asked.unwrap_or_else(|| ExitReason::error(gave_way)));
+        }
+    }
+}

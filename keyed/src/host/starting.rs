@@ -1,0 +1,308 @@
+//! Starting instances. Each gets its mailbox at once, and runs `init` when its predecessor has exited and the window has
+//! room.
+
+use std::collections::{BTreeSet, VecDeque};
+use std::sync::Arc;
+use std::time::Duration;
+
+use starlings_runtime::{
+    AnyPid, Cx, DeadLetterReason, ExitReason, Handoff, Hosted, Need, OnStart, Recipient, SpawnError,
+};
+use tokio::sync::oneshot;
+use tokio::time::Instant;
+
+use super::table::{Asker, Current, Instance, InstanceId, Pause, Phase, Stage, Usage};
+use super::troubles::Trouble;
+use super::{Failure, Found, Host, Refusal};
+use crate::proto::Slot;
+use crate::proto::window::Window;
+
+/// How long no instance starts for a key whose start has failed, or whose kept actor has run for less than this. Callers
+/// get the error at once meanwhile, and a broken key costs one `init` per second.
+pub(super) const PAUSE: Duration = Duration::from_secs(1);
+
+/// After this many failed starts in a row, the casts that wait for a key become dead letters.
+const FAILURES_MAX: u32 = 30;
+
+/// The longest time for which senders use a pid without asking again. It is half of the idle time if that is less.
+const LEASE_MAX: Duration = Duration::from_secs(60);
+
+/// The instances that run `init`, and those that wait for their turn.
+pub(super) struct Starts {
+    pub(super) window: Window,
+    running: BTreeSet<InstanceId>,
+    /// May hold keys that no longer wait.
+    queue: VecDeque<Arc<str>>,
+    last_id: u64,
+}
+
+/// `init` has finished.
+#[derive(Debug)]
+pub(super) struct Started {
+    key: Arc<str>,
+    id: InstanceId,
+    outcome: Result<(), SpawnError>,
+}
+
+/// An instance has exited. This follows a successful [`Started`].
+#[derive(Debug)]
+pub(super) struct Exited {
+    pub(super) key: Arc<str>,
+    pub(super) id: InstanceId,
+    pub(super) reason: Option<ExitReason>,
+    pub(super) has_taken_messages: bool,
+}
+
+/// `init` waits for another actor, which may be queued behind it.
+#[derive(Debug)]
+pub(super) struct Blocked(pub(super) InstanceId);
+
+/// The pause of a key is over.
+#[derive(Debug)]
+pub(super) struct PauseOver {
+    key: Arc<str>,
+    after: InstanceId,
+}
+
+impl Starts {
+    pub(super) fn new(limit: usize) -> Self {
+        let (running, queue) = (BTreeSet::new(), VecDeque::new());
+        Self { window: Window::new(limit), running, queue, last_id: 0 }
+    }
+
+    pub(super) fn has_queue(&self) -> bool {
+        !self.queue.is_empty()
+    }
+
+    fn has_room(&self) -> bool {
+        self.window.has_room(self.running.len())
+    }
+}
+
+impl Host {
+    /// Gives a sender the pid of a key, whose instance is created if necessary.
+    pub(super) fn answer(&mut self, key: &str, need: Need, asker: Asker, cx: &Cx<Self>) {
+        let Some(slot) = self.open_slot_of(key) else { return asker.send(Err(Refusal::Later)) };
+        if let Some(failure) = self.table.pause(slot, key).and_then(|it| it.failure.clone()) {
+            return asker.send(Err(Refusal::Start(failure)));
+        }
+        self.ensure_instance(slot, key, cx);
+        let idle = self.rules.idle;
+        let Some(current) = self.table.current(slot, key) else {
+            return asker.send(Err(Refusal::Full));
+        };
+        if let Phase::Running(usage) = &mut current.phase {
+            usage.used_at = Instant::now();
+        }
+        let is_ready = need == Need::Mailbox || matches!(current.phase, Phase::Running(_));
+        match &current.instance.pid {
+            Some(pid) if is_ready => asker.send(Ok(found(pid, idle))),
+            Some(_) | None => {
+                if current.askers.len() == current.askers.capacity() {
+                    current.askers.retain(|asker| !asker.is_given_up());
+                }
+                current.askers.push(asker);
+            }
+        }
+    }
+
+    /// Does what is due for a key after one of its instances has exited, or after something else has stopped blocking it.
+    pub(super) fn continue_key(&mut self, slot: Slot, key: &str, cx: &Cx<Self>) {
+        match self.table.stage(slot) {
+            Stage::Open => {
+                if self.table.current(slot, key).is_some() {
+                    self.queue_start(slot, key, cx);
+                } else if self.is_wanted(slot, key) && self.table.pause(slot, key).is_none() {
+                    self.ensure_instance(slot, key, cx);
+                }
+            }
+            Stage::Draining if self.table.all_stopping(slot).all(|(_, it)| it.is_late) => {
+                self.release(slot);
+            }
+            Stage::Draining | Stage::Shut => {}
+        }
+    }
+
+    /// Whether a key needs an instance although no sender has asked for one.
+    fn is_wanted(&self, slot: Slot, key: &str) -> bool {
+        self.table.is_kept(slot, key) || self.table.has_backlog(slot, key)
+    }
+
+    pub(super) fn has_room_for(&mut self, slot: Slot, key: &str) -> bool {
+        self.table.counts().actors < self.rules.actors_max
+            || self.table.current(slot, key).is_some()
+            || self.table.stopping(slot, key).is_some()
+            || self.table.pause(slot, key).is_some_and(|pause| pause.failure.is_some())
+    }
+
+    /// Creates the current instance of a key, unless it has one or the node is full.
+    fn ensure_instance(&mut self, slot: Slot, key: &str, cx: &Cx<Self>) {
+        if !self.has_room_for(slot, key) {
+            let why = "this keyed actor type has reached `max_actors` on this node: add nodes, shorten `idle`, or raise the limit";
+            self.troubles.note(Trouble::NoRoom, 1, (Some(key), &why), cx.node());
+            self.drop_backlog(slot, key, why);
+        } else if self.table.current(slot, key).is_none() {
+            self.create(slot, key.into(), cx);
+            self.check_skew(slot, key, cx.node());
+        }
+    }
+
+    fn create(&mut self, slot: Slot, key: Arc<str>, cx: &Cx<Self>) {
+        self.starts.last_id += 1;
+        let (id, handoff) = (InstanceId(self.starts.last_id), Arc::<Handoff>::default());
+        handoff.set_name(Arc::clone(&self.rules.kind), Arc::clone(&key));
+        self.table.take_values(slot, &key).into_iter().for_each(|value| handoff.give(value));
+        let (node, host) = (cx.node().clone(), AnyPid::from(cx.pid()));
+        handoff.on_wait(Box::new(move || _ = node.notify(&host, Blocked(id))));
+
+        let is_free = self.starts.has_room() && !self.starts.has_queue();
+        let start = (!is_free || self.is_blocked(slot, &key, cx)).then(|| {
+            let (start, allowed) = oneshot::channel();
+            handoff.start_if(Box::pin(async { allowed.await.or(Err(SpawnError::ShuttingDown)) }));
+            start
+        });
+        let on_start = report_start(Arc::clone(&key), id, Arc::clone(&handoff), cx);
+        let start_timeout = self.rules.start_timeout;
+        let hosted = Hosted { handoff: Arc::clone(&handoff), start_timeout, on_start };
+        let pid = (self.rules.start)(cx.node(), &key, hosted);
+        let phase = if let Some(start) = start {
+            let _untimed = pid.as_ref().and_then(|pid| cx.node().queue_start(pid));
+            Phase::Waiting { start, _untimed }
+        } else {
+            self.starts.running.insert(id);
+            Phase::Starting
+        };
+        let failures = self.table.pause(slot, &key).map_or(0, |pause| pause.failures);
+        let instance = Instance { id, pid, handoff };
+        let current = Current { instance, phase, askers: Vec::new(), failures };
+        self.table.add_current(slot, Arc::clone(&key), current);
+        self.queue_start(slot, &key, cx);
+    }
+
+    /// Whether a key must not start an instance, because an earlier one may still be running or has just failed.
+    fn is_blocked(&mut self, slot: Slot, key: &str, cx: &Cx<Self>) -> bool {
+        self.table.stopping(slot, key).is_some()
+            || self.table.pause(slot, key).is_some()
+            || self.table.awaited(slot, key).is_some_and(|it| it.may_be_running(cx.node()))
+    }
+
+    fn may_start(&mut self, slot: Slot, key: &str, cx: &Cx<Self>) -> bool {
+        self.table.current(slot, key).is_some_and(|it| matches!(it.phase, Phase::Waiting { .. }))
+            && !self.is_blocked(slot, key, cx)
+    }
+
+    fn queue_start(&mut self, slot: Slot, key: &str, cx: &Cx<Self>) {
+        if self.may_start(slot, key, cx) {
+            self.starts.queue.push_back(key.into());
+            self.start_queued(cx);
+        }
+    }
+
+    /// Lets queued instances run `init` while the window has room.
+    pub(super) fn start_queued(&mut self, cx: &Cx<Self>) {
+        while self.starts.has_room()
+            && let Some(key) = self.starts.queue.pop_front()
+        {
+            let slot = self.slot_of(&key);
+            if self.may_start(slot, &key, cx)
+                && let Some(current) = self.table.current(slot, &key)
+                && let Phase::Waiting { start, .. } =
+                    std::mem::replace(&mut current.phase, Phase::Starting)
+            {
+                self.starts.running.insert(current.instance.id);
+                let _ = start.send(());
+            }
+        }
+        self.keep_ticking(cx);
+    }
+
+    /// An instance no longer counts towards the window.
+    pub(super) fn leave_window(&mut self, id: InstanceId, cx: &Cx<Self>) {
+        if self.starts.running.remove(&id) {
+            self.starts.window.on_finished();
+            self.start_queued(cx);
+        }
+    }
+
+    pub(super) fn on_started(&mut self, Started { key, id, outcome }: Started, cx: &Cx<Self>) {
+        self.leave_window(id, cx);
+        let (slot, idle) = (self.slot_of(&key), self.rules.idle);
+        let is_open = self.table.stage(slot) == Stage::Open;
+        let current = self.table.current(slot, &key).filter(|it| it.instance.id == id);
+        match (current, outcome) {
+            (Some(current), Ok(())) => {
+                let now = Instant::now();
+                current.phase = Phase::Running(Usage { started_at: now, used_at: now, handled: 0 });
+                let pid = current.instance.pid.as_ref().filter(|_| is_open);
+                let answer = pid.map(|pid| found(pid, idle)).ok_or(Refusal::Later);
+                let askers = std::mem::take(&mut current.askers);
+                askers.into_iter().for_each(|asker| asker.send(answer.clone()));
+            }
+            (Some(_), Err(error)) => {
+                self.troubles.note(Trouble::FailedStart, 1, (Some(&key), &error), cx.node());
+                let failure = Failure::new(&error);
+                let Some(current) = self.table.take_current(slot, &key) else { return };
+                self.collect(slot, &key, &current.instance);
+                let refusal = Refusal::Start(failure.clone());
+                current.askers.into_iter().for_each(|asker| asker.send(Err(refusal.clone())));
+                let pause =
+                    Pause { after: id, failure: Some(failure), failures: current.failures + 1 };
+                self.pause(slot, key, pause, cx);
+            }
+            (None, Ok(())) => {}
+            (None, Err(_)) => self.on_stopped(slot, &key, id, cx),
+        }
+    }
+
+    /// Starts no instance of a key for a while.
+    pub(super) fn pause(&mut self, slot: Slot, key: Arc<str>, mut pause: Pause, cx: &Cx<Self>) {
+        if pause.failures >= FAILURES_MAX {
+            let exits = "the actor exits before it handles a message";
+            self.drop_backlog(slot, &key, pause.failure.as_ref().map_or(exits, |it| &it.text));
+            pause.failures = 0;
+        }
+        cx.send_after(PAUSE, PauseOver { key: Arc::clone(&key), after: pause.after });
+        self.table.add_pause(slot, key, pause);
+    }
+
+    pub(super) fn on_pause_over(&mut self, PauseOver { key, after }: PauseOver, cx: &Cx<Self>) {
+        let slot = self.slot_of(&key);
+        if self.table.pause(slot, &key).is_some_and(|pause| pause.after == after) {
+            // First, so that the new instance takes over the count of failures.
+            if self.table.stage(slot) == Stage::Open && self.is_wanted(slot, &key) {
+                self.ensure_instance(slot, &key, cx);
+            }
+            self.table.take_pause(slot, &key);
+            self.queue_start(slot, &key, cx);
+        }
+    }
+
+    fn drop_backlog(&mut self, slot: Slot, key: &str, why: &str) {
+        let to = Recipient { kind: Some(&self.rules.kind), name: key };
+        for chunk in self.table.take_backlog(slot, key) {
+            let reason = DeadLetterReason::CannotStart(why.to_owned());
+            self.service.node().drop_backlog(to, &chunk, &reason);
+        }
+    }
+}
+
+/// Returns the callback that sends the host [`Started`], and later [`Exited`].
+fn report_start(key: Arc<str>, id: InstanceId, handoff: Arc<Handoff>, cx: &Cx<Host>) -> OnStart {
+    let (node, host) = (cx.node().clone(), AnyPid::from(cx.pid()));
+    Box::new(move |outcome| {
+        let pid = outcome.as_ref().ok().copied();
+        node.notify(&host, Started { key: Arc::clone(&key), id, outcome: outcome.map(drop) });
+        if let Some(pid) = pid {
+            node.clone().at_end(pid, move || {
+                let (reason, has_taken_messages) =
+                    (handoff.exit_reason(), handoff.has_taken_messages());
+                node.notify(&host, Exited { key, id, reason, has_taken_messages });
+            });
+        }
+    })
+}
+
+fn found(pid: &AnyPid, idle: Duration) -> Found {
+    let lease_ms = u32::try_from(LEASE_MAX.min(idle / 2).as_millis()).unwrap_or(u32::MAX);
+    Found { serial: pid.serial(), lease_ms }
+}

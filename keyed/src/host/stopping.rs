@@ -1,0 +1,164 @@
+//! Stopping instances, and what follows from their exits.
+//!
+//! An instance that the host stops first works off its mailbox. After the kind's `shutdown` time, it is told to stop after
+//! its current message, and leaves the rest to its successor. Only a stuck `terminate`, or the stop of the host, leads to a
+//! kill.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use starlings_runtime::{Cx, ExitReason, Node};
+use tokio::time::Instant;
+
+use super::Host;
+use super::starting::{Exited, PAUSE};
+use super::table::{Current, Instance, InstanceId, Pause, Phase, Stopping};
+use super::troubles::Trouble;
+use crate::host::Refusal;
+use crate::proto::Slot;
+use crate::proto::window::TICK;
+
+/// The keys of all stopping instances, by the time at which the host looks at them next.
+pub(super) type Checks = BTreeMap<(Instant, InstanceId), Arc<str>>;
+
+impl Host {
+    /// Makes a current instance exit. Casts in the mailbox of one that was still waiting are collected at once.
+    pub(super) fn stop(&mut self, slot: Slot, key: Arc<str>, current: Current, cx: &Cx<Self>) {
+        let (Current { instance, phase, askers, .. }, node) = (current, cx.node());
+        askers.into_iter().for_each(|asker| asker.send(Err(Refusal::Later)));
+        if matches!(phase, Phase::Waiting { .. }) {
+            return self.kill(slot, &key, &instance);
+        }
+        instance.pid.iter().for_each(|pid| node.drain_hosted(pid));
+        let since = Instant::now();
+        let check_at = since + self.patience(node);
+        self.checks.insert((check_at, instance.id), Arc::clone(&key));
+        let stopping = Stopping {
+            instance,
+            since,
+            check_at,
+            is_overdue: false,
+            terminating_since: None,
+            is_late: false,
+        };
+        self.table.add_stopping(slot, key, stopping);
+        self.keep_ticking(cx);
+    }
+
+    /// Stops the actor of a key with the reason `Idle`. Returns `false` if it is not running.
+    pub(super) fn passivate_key(&mut self, slot: Slot, key: &str, cx: &Cx<Self>) -> bool {
+        let is_running = |it: &mut Current| !matches!(it.phase, Phase::Waiting { .. });
+        if self.table.current(slot, key).is_some_and(is_running)
+            && let Some(current) = self.table.take_current(slot, key)
+        {
+            current.instance.handoff.note_idle();
+            self.stop(slot, key.into(), current, cx);
+            return true;
+        }
+        false
+    }
+
+    pub(super) fn kill(&mut self, slot: Slot, key: &str, instance: &Instance) {
+        instance.pid.iter().for_each(|pid| self.service.node().kill_hosted(pid));
+        self.collect(slot, key, instance);
+    }
+
+    /// Passes what an instance has left to the next one, or keeps it until there is one.
+    pub(super) fn collect(&mut self, slot: Slot, key: &str, instance: &Instance) {
+        instance.handoff.take_left().into_iter().for_each(|it| self.table.give(slot, key, it));
+    }
+
+    pub(super) fn on_exited(&mut self, exited: Exited, cx: &Cx<Self>) {
+        let Exited { key, id, reason, has_taken_messages } = exited;
+        if let Some(reason @ (ExitReason::Error(_) | ExitReason::Panic(_))) = reason {
+            self.troubles.note(Trouble::Crash, 1, (Some(&key), &reason), cx.node());
+        }
+        let slot = self.slot_of(&key);
+        if self.table.current(slot, &key).is_none_or(|current| current.instance.id != id) {
+            return self.on_stopped(slot, &key, id, cx);
+        }
+        let Some(current) = self.table.take_current(slot, &key) else { return };
+        self.collect(slot, &key, &current.instance);
+        self.void_pids(slot);
+        // Both would be restarted at once, and could exit again at once.
+        let is_young =
+            matches!(&current.phase, Phase::Running(it) if it.started_at.elapsed() < PAUSE);
+        let is_futile = !has_taken_messages && self.table.has_backlog(slot, &key);
+        if is_futile || is_young && self.table.is_kept(slot, &key) {
+            let failures = if is_futile { current.failures + 1 } else { 0 };
+            return self.pause(slot, key, Pause { after: id, failure: None, failures }, cx);
+        }
+        self.continue_key(slot, &key, cx);
+    }
+
+    /// Makes senders ask again for the pids of a shard.
+    pub(super) fn void_pids(&self, slot: Slot) {
+        self.service.apply(|state, now, outbox| state.void_pids(now, (&self.kind, slot), outbox));
+    }
+
+    /// An instance that is not the current one has exited.
+    pub(super) fn on_stopped(&mut self, slot: Slot, key: &str, id: InstanceId, cx: &Cx<Self>) {
+        if self.table.stopping(slot, key).is_some_and(|stopping| stopping.instance.id == id) {
+            self.remove_stopping(slot, key);
+            self.continue_key(slot, key, cx);
+            self.on_stop_finished(cx);
+        }
+    }
+
+    /// Removes a stopping instance. What it has left stays here, or follows its shard.
+    pub(super) fn remove_stopping(&mut self, slot: Slot, key: &str) {
+        let Some(stopping) = self.table.take_stopping(slot, key) else { return };
+        self.checks.remove(&(stopping.check_at, stopping.instance.id));
+        if stopping.is_late {
+            self.send_after_shard(slot, key, stopping.instance.handoff.take_left());
+        } else {
+            self.collect(slot, key, &stopping.instance);
+        }
+    }
+
+    /// Looks at the stopping instances that are due.
+    pub(super) fn check_stopping(&mut self, node: &Node) {
+        let now = Instant::now();
+        let due = self.checks.extract_if(..=(now, InstanceId(u64::MAX)), |_, _| true);
+        for (_, key) in due.collect::<Vec<_>>() {
+            self.check(self.slot_of(&key), key, node);
+        }
+    }
+
+    fn check(&mut self, slot: Slot, key: Arc<str>, node: &Node) {
+        let (now, shutdown, patience) = (Instant::now(), self.rules.shutdown, self.patience(node));
+        let host_stopped_at = self.stop.as_ref().map(|stop| stop.asked_at);
+        let Some(stopping) = self.table.stopping(slot, &key) else { return };
+        let Instance { id, pid, handoff } = &stopping.instance;
+        if handoff.is_terminating() {
+            stopping.terminating_since.get_or_insert(now);
+        }
+        let is_stuck = stopping.terminating_since.is_some_and(|since| since + shutdown <= now)
+            || host_stopped_at.is_some_and(|at| at.max(stopping.since) + 2 * shutdown <= now);
+        // A drain of the node waits for the replies that tasks and timers are still to send.
+        let is_awaited = node.is_leaving() && !node.is_closing() && handoff.owes_replies();
+        if !stopping.is_overdue && !is_awaited {
+            stopping.is_overdue = true;
+            pid.iter().for_each(|pid| node.stop(pid, ExitReason::Shutdown));
+            let why = "the actor stops after its current message, and its remaining messages go to its next instance";
+            self.troubles.note(Trouble::Overrun, 1, (Some(&key), &why), node);
+        } else if is_stuck && node.time_to_kill().is_none_or(|left| left <= shutdown) {
+            pid.iter().for_each(|pid| node.kill(pid));
+            let why = "its state is not handed off: raise `shutdown` if the actor needs more time";
+            self.troubles.note(Trouble::Kill, 1, (Some(&key), &why), node);
+        }
+        stopping.check_at = now + patience.max(TICK);
+        self.checks.insert((stopping.check_at, *id), Arc::clone(&key));
+        if stopping.is_late {
+            self.renew_note(slot, &key);
+        }
+    }
+
+    /// How long an instance may go on with its mailbox. Under a deadline, half of the time is left for `terminate` and for
+    /// the transfer of its state.
+    fn patience(&self, node: &Node) -> Duration {
+        let shutdown = self.rules.shutdown;
+        node.time_to_kill().map_or(shutdown, |left| shutdown.min(left / 2))
+    }
+}

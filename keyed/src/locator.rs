@@ -1,0 +1,158 @@
+//! Finds the instance of a key for the routers of the runtime, by asking the host of its shard.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use starlings_registry::Key;
+use starlings_runtime::{
+    BoxFuture, CallError, Location, Locator, Need, Node, Pid, RefError, Retry,
+};
+use tokio::time::{Instant, timeout};
+
+use crate::error::KeyedError;
+use crate::host::{Found, Host, HostMethods as _, Refusal};
+use crate::proto::kind_of;
+use crate::routes::{OpenShard, Owner, Routes, Version};
+use crate::service;
+
+#[derive(Debug, Clone)]
+pub(crate) struct KeyLocator {
+    node: Node,
+    /// The wire name of the actor type that senders expect.
+    actor: &'static str,
+    /// `None` if the name of the kind is invalid.
+    routes: Option<Arc<Routes>>,
+}
+
+/// A host's answer to a request.
+pub(crate) type Answer<T> = Result<Result<T, Refusal>, CallError>;
+
+/// An answer, with the state of the shard when the request was sent.
+pub(crate) struct Answered<T> {
+    pub(crate) value: T,
+    shard: OpenShard,
+    asked_at: Instant,
+}
+
+/// Returns the locator of a kind, for senders that expect the actor type with this wire name.
+#[must_use]
+pub fn locator(node: &Node, kind: &str, actor: &'static str) -> Arc<dyn Locator> {
+    Arc::new(KeyLocator::new(node, kind, actor))
+}
+
+impl KeyLocator {
+    pub(crate) fn new(node: &Node, kind: &str, actor: &'static str) -> Self {
+        let routes = kind_of(kind).map(|kind| service::of(node).effects().routes(&kind));
+        Self { node: node.clone(), actor, routes }
+    }
+
+    pub(crate) const fn node(&self) -> &Node {
+        &self.node
+    }
+
+    pub(crate) fn check_key(&self, key: &str) -> Result<(), KeyedError> {
+        Key::check(key)?;
+        self.routes.as_ref().map(drop).ok_or(KeyedError::BadKind)
+    }
+
+    /// Sends a request to the host of a key until it is answered. Waits without a time limit while the shard is not open.
+    pub(crate) async fn ask<T, F: IntoFuture<Output = Answer<T>>>(
+        &self,
+        key: &str,
+        request: impl Fn(&Pid<Host>) -> F,
+    ) -> Result<Answered<T>, RefError> {
+        let (routes, mut retry) = (self.routes()?, Retry::default());
+        loop {
+            let changed = routes.next_change(key);
+            let Owner::Open(shard) = routes.owner(self.actor, key)? else {
+                changed.await;
+                continue;
+            };
+            let (host, asked_at) = (self.node.pid(&shard.host), Instant::now());
+            match request(&host).await {
+                Ok(Ok(value)) => return Ok(Answered { value, shard, asked_at }),
+                Ok(Err(Refusal::Full)) => return Err(RefError::Full(shard.host.node().clone())),
+                Ok(Err(Refusal::Start(why))) => return Err(RefError::Start(why.into_error())),
+                Err(CallError::BadMessage(why)) => return Err(RefError::Mismatch(why)),
+                Ok(Err(Refusal::Later | Refusal::Unconfirmed)) | Err(_) => {
+                    retry.wait(changed).await
+                }
+            }
+        }
+    }
+
+    /// Completes when no node has had the shard of a key for this long.
+    pub(crate) async fn is_unowned_for(&self, key: &str, time: Duration) {
+        let Ok(routes) = self.routes() else { return };
+        let until_owned = async |is_wanted: bool| loop {
+            let changed = routes.next_change(key);
+            if matches!(routes.owner(self.actor, key), Ok(Owner::None)) != is_wanted {
+                return;
+            }
+            changed.await;
+        };
+        loop {
+            until_owned(false).await;
+            if timeout(time, until_owned(true)).await.is_err() {
+                return;
+            }
+        }
+    }
+
+    async fn find(&self, key: &str, need: Need) -> Result<Location, RefError> {
+        let (routes, mut retry) = (self.routes()?, Retry::default());
+        let request = |host: &Pid<Host>| {
+            if need == Need::Mailbox && host.any().is_on_node_that_returns_casts() {
+                host.open(key.to_owned())
+            } else {
+                host.find(key.to_owned())
+            }
+        };
+        loop {
+            let Answered { value: Found { serial, lease_ms }, shard, asked_at } =
+                self.ask(key, request).await?;
+            let (pid, lease) = (shard.host.sibling(serial), Duration::from_millis(lease_ms.into()));
+            let (pid, version) = (self.node.bind(&pid), shard.version.0);
+            if pid.is_on_node_that_returns_casts() {
+                let (has_started, until) = (need == Need::Started, Some(Instant::now() + lease));
+                return Ok(Location { pid, has_started, version, until });
+            }
+            // An earlier release drops a cast that comes too late, so the lease must not have ended, nor the shard closed.
+            let (owner, until) = (routes.owner(self.actor, key)?, asked_at + lease);
+            if Instant::now() < until && matches!(owner, Owner::Open(it) if it.host == shard.host) {
+                return Ok(Location { pid, has_started: true, version, until: Some(until) });
+            }
+            retry.wait(routes.next_change(key)).await;
+        }
+    }
+
+    fn routes(&self) -> Result<&Routes, RefError> {
+        self.routes.as_deref().ok_or_else(|| RefError::BadAddress(KeyedError::BadKind.to_string()))
+    }
+}
+
+impl Locator for KeyLocator {
+    fn check(&self, key: &str) -> Result<(), RefError> {
+        self.check_key(key).map_err(|error| RefError::BadAddress(error.to_string()))
+    }
+
+    fn locate<'a>(&'a self, key: &'a str, need: Need) -> BoxFuture<'a, Result<Location, RefError>> {
+        Box::pin(self.find(key, need))
+    }
+
+    fn is_current(&self, _: &str, location: &Location) -> bool {
+        self.routes.as_ref().is_some_and(|routes| routes.is_current(Version(location.version)))
+            && location.until.is_none_or(|until| Instant::now() < until)
+    }
+
+    fn changed<'a>(&'a self, key: &'a str) -> BoxFuture<'a, ()> {
+        match &self.routes {
+            Some(routes) => Box::pin(routes.next_change(key)),
+            None => Box::pin(std::future::pending()),
+        }
+    }
+
+    fn has_candidates(&self, _: &str) -> bool {
+        self.routes.as_ref().is_some_and(|routes| routes.is_declared())
+    }
+}

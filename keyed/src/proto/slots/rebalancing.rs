@@ -1,0 +1,119 @@
+//! When this node gives shards to nodes that have fewer.
+//!
+//! A shard is first offered, and keeps serving. It closes only when its taker has acknowledged the offer, so a node whose
+//! threads are blocked causes no actor to stop.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use starlings_runtime::{AnyPid, NodeId, NodeInstance, Turns};
+
+use super::{Course, Phase, Slots, Surroundings};
+use crate::proto::{Slot, balance};
+
+/// How many shards a node moves at a time. With 1,024 shards, calls to 3 % of the keys wait.
+const MOVES_MAX: usize = 32;
+
+/// The time from a change to the next count of all shards, so that the changes of one round of moves are counted together.
+const COUNT_AFTER: Duration = Duration::from_millis(50);
+
+#[derive(Debug)]
+pub(super) struct SlotOffer {
+    taker: NodeInstance,
+    /// The position of the offer among this node's facts.
+    position: u64,
+}
+
+impl Slots {
+    pub(in crate::proto) const fn quiet_at(&self) -> Duration {
+        self.quiet_at
+    }
+
+    pub(in crate::proto) fn spread(&mut self, around: &mut Surroundings<'_>) {
+        self.quiet_at = around.now;
+        self.count_soon(around.now);
+    }
+
+    pub(in crate::proto) fn has_offers(&self) -> bool {
+        !self.offers.is_empty()
+    }
+
+    /// Closes the shards whose takers have acknowledged the offer.
+    pub(in crate::proto) fn close_accepted(&mut self, around: &mut Surroundings<'_>) {
+        let feed = around.names.facts().own();
+        let is_accepted = |_: &Slot, offer: &mut SlotOffer| {
+            let knows = |lacking| feed.position().saturating_sub(lacking) >= offer.position;
+            feed.lacking().any(|(peer, lacking)| *peer == offer.taker && knows(lacking))
+        };
+        for (slot, offer) in self.offers.extract_if(.., is_accepted).collect::<Vec<_>>() {
+            self.close(around, slot, Some(offer.taker.node));
+        }
+    }
+
+    pub(super) fn retract_offers(&mut self, around: &mut Surroundings<'_>) {
+        for slot in std::mem::take(&mut self.offers).into_keys() {
+            self.set_next(around, slot, None);
+        }
+    }
+
+    pub(super) fn count_soon(&mut self, now: Duration) {
+        if self.course == Course::Stays {
+            let soon = self.count_at.unwrap_or(Duration::MAX).min(now + COUNT_AFTER);
+            self.count_at = Some(soon.max(self.quiet_at));
+        }
+    }
+
+    /// Offers the shards that this node has above its share. Nodes that see different candidates would count differently,
+    /// and give each other the same shards forever, so they do nothing.
+    pub(super) fn rebalance(&mut self, around: &mut Surroundings<'_>) {
+        let (candidates, me) = (around.candidates, self.host.node().clone());
+        if !candidates.see_each_other() || candidates.admit(&me, &self.shape).is_err() {
+            return;
+        }
+        let mut counts: BTreeMap<_, _> = candidates.staying().map(|it| (it.node(), 0)).collect();
+        let mut moving = BTreeMap::<NodeId, usize>::new();
+        for entry in &self.all {
+            let owner = around.names.whereis(&entry.name).map(|owner| owner.pid.node());
+            let next = entry.next.as_ref().filter(|next| counts.contains_key(next));
+            // Where a shard ends up is not known yet. Its next change causes another count.
+            let Some(count) = next.or(owner).and_then(|it| counts.get_mut(it)) else { return };
+            *count += 1;
+            if let Some(next) = next.filter(|_| entry.phase != Phase::Standby) {
+                *moving.entry(next.clone()).or_default() += 1;
+            }
+        }
+        let moves = balance::moves(&counts).into_iter().filter(|(from, _)| **from == me);
+        let takers: Vec<_> = moves.map(|(_, to)| to).collect();
+        // Each taker has its own limit, so one that does not answer holds up no other.
+        let distinct = takers.iter().copied().chain(moving.keys()).collect::<BTreeSet<_>>().len();
+        let limit = (MOVES_MAX / distinct.max(1)).max(1);
+        for to in takers {
+            let count = moving.entry(to.clone()).or_default();
+            let taker = candidates.staying().find(|host| host.node() == to);
+            if let Some(taker) = taker.filter(|_| *count < limit) {
+                *count += 1;
+                self.offer_one(around, taker);
+            }
+        }
+    }
+
+    /// Offers the shard that the taker would most likely get by its hash, so that the same keys do not move each time.
+    fn offer_one(&mut self, around: &mut Surroundings<'_>, taker: &AnyPid) {
+        let all = (0..).zip(&self.all);
+        let open =
+            all.filter(|(slot, it)| it.phase == Phase::Open && !self.offers.contains_key(slot));
+        let best = open.max_by_key(|(_, entry)| Turns::weights(entry.name.as_str())(taker, 0));
+        if let Some((slot, _)) = best {
+            self.set_next(around, slot, Some(taker.node().clone()));
+            let position = around.names.facts().own().position();
+            self.offers.insert(slot, SlotOffer { taker: taker.instance().clone(), position });
+        }
+    }
+
+    fn set_next(&mut self, around: &mut Surroundings<'_>, slot: Slot, next: Option<NodeId>) {
+        if let Some(entry) = self.all.get_mut(usize::from(slot)) {
+            entry.next = next;
+            self.publish(around, slot);
+        }
+    }
+}

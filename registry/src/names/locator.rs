@@ -1,0 +1,65 @@
+//! Finds the owners of names for the routers of the runtime.
+
+use std::hash::BuildHasher;
+use std::sync::Arc;
+
+use foldhash::fast::FixedState;
+use starlings_runtime::{Actor, Address, BoxFuture, Location, Locator, Namespace, Need, RefError};
+
+use super::{Names, candidates};
+use crate::DEFAULT_SCOPE;
+use crate::key::Key;
+
+#[derive(Debug)]
+struct NameLocator(Names);
+
+/// The number under which changes of a name are announced.
+pub(super) fn route_of(name: &str) -> u64 {
+    FixedState::default().hash_one(name)
+}
+
+impl Names {
+    /// Returns the locator of this scope.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn locator(&self) -> Arc<dyn Locator> {
+        Arc::new(NameLocator(self.clone()))
+    }
+
+    pub(super) fn address<A: Actor>(&self, name: &str) -> Address {
+        let scope = Namespace::Scope(self.0.effects().scope.clone());
+        self.0.node().address_space::<A>(scope, || self.locator()).address(name)
+    }
+
+    /// Whether a supervisor on a connected node declares a singleton with this name.
+    pub(super) fn has_standby(&self, name: &str) -> bool {
+        self.0.effects().scope == DEFAULT_SCOPE && !candidates(self.0.node(), name).is_empty()
+    }
+}
+
+impl Locator for NameLocator {
+    fn check(&self, name: &str) -> Result<(), RefError> {
+        Key::check(name).map_err(|error| RefError::BadAddress(error.to_string()))
+    }
+
+    fn locate_now(&self, name: &str) -> Option<Location> {
+        self.0.whereis(name).map(|pid| Location { pid, has_started: true, version: 0, until: None })
+    }
+
+    fn locate<'a>(&'a self, name: &'a str, _: Need) -> BoxFuture<'a, Result<Location, RefError>> {
+        let changes = &self.0.0.effects().changes;
+        Box::pin(changes.until(route_of(name), || self.locate_now(name).map(Ok)))
+    }
+
+    fn is_current(&self, name: &str, location: &Location) -> bool {
+        self.0.whereis(name).is_some_and(|owner| owner == location.pid)
+    }
+
+    fn changed<'a>(&'a self, name: &'a str) -> BoxFuture<'a, ()> {
+        Box::pin(self.0.0.effects().changes.next(route_of(name)))
+    }
+
+    fn has_candidates(&self, name: &str) -> bool {
+        self.0.whereis(name).is_some() || self.0.has_standby(name)
+    }
+}

@@ -1,0 +1,84 @@
+//! Writes the methods that are called on a `Ref`.
+
+use proc_macro2::TokenStream;
+use quote::{format_ident, quote};
+
+use super::{message_ident, travels, variant};
+use crate::parse::{Actor, Kind, Method};
+
+/// The impl of `Addressable`, and the type to which a `Ref` dereferences. Its methods are inherent, so callers import
+/// nothing.
+pub(super) fn methods(actor: &Actor) -> Option<TokenStream> {
+    actor.options.name.as_ref()?;
+    let (ty, rt) = (&actor.ty, &actor.options.runtime);
+    let name = format_ident!("{}MethodsByRef", actor.ident);
+    let doc =
+        format!("The calls and casts that can be sent to [`{}`] through a `Ref`.", actor.ident);
+    let methods = actor.methods.iter().map(|it| method(actor, it));
+    Some(quote! {
+        #[doc = #doc]
+        #[derive(::core::fmt::Debug)]
+        #[allow(unreachable_pub, unnameable_types, dead_code, reason = "as visible as the actor")]
+        pub struct #name(#rt::Target);
+
+        #[allow(
+            missing_docs, unreachable_pub, private_interfaces, dead_code, clippy::all,
+            clippy::pedantic, clippy::nursery,
+            reason = "as the methods of the actor"
+        )]
+        impl #name {
+            #(#methods)*
+        }
+
+        #[automatically_derived]
+        impl ::core::convert::From<#rt::Target> for #name {
+            #[inline]
+            fn from(target: #rt::Target) -> Self {
+                Self(target)
+            }
+        }
+
+        #[automatically_derived]
+        impl ::core::convert::AsRef<#rt::Target> for #name {
+            #[inline]
+            fn as_ref(&self) -> &#rt::Target {
+                &self.0
+            }
+        }
+
+        #[automatically_derived]
+        impl #rt::Addressable for #ty {
+            type Methods = #name;
+        }
+    })
+}
+
+/// `#[inline]`, so that no code is generated for a method that the program does not use.
+fn method(actor: &Actor, method: &Method) -> TokenStream {
+    let (ty, rt, message) = (&actor.ty, &actor.options.runtime, message_ident(actor));
+    let function = &method.function;
+    let (name, docs, variant) = (&function.ident, &function.docs, variant(function));
+    let parameters = function.arguments().map(|(arg, ty)| quote!(#arg: #ty));
+    let args = function.arguments().map(|(arg, _)| arg);
+    let (output, body) = match &method.kind {
+        Kind::Cast => (
+            quote!(::core::result::Result<(), #rt::CastError>),
+            quote!(self.0.cast::<#ty>(#message::#variant { #(#args),* })),
+        ),
+        Kind::Call(reply) => {
+            let decode = travels(rt, reply, &quote!(decode_reply));
+            let make = quote!(|reply| #message::#variant { #(#args,)* reply });
+            (
+                quote!(#rt::RefCall<#ty, #reply>),
+                quote!(self.0.call::<#ty, #reply>(::core::option::Option::Some(#decode), #make)),
+            )
+        }
+    };
+    quote! {
+        #(#docs)*
+        #[inline]
+        pub fn #name(&self #(, #parameters)*) -> #output {
+            #body
+        }
+    }
+}

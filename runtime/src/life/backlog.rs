@@ -1,0 +1,195 @@
+//! The backlog: casts that an instance of a keyed or named actor has accepted and not begun when it exits.
+//!
+//! They are encoded in chunks, and travel to the next instance with the values of its [`Handoff`]. That instance decodes
+//! one chunk at a time, and handles the casts before its own mailbox. Calls that were not begun are answered with `NoProc`
+//! instead, because their callers send them again.
+//!
+//! Invariant: a cast is in one mailbox, in one backlog, or reported as a dead letter.
+
+use std::sync::Arc;
+
+use serde::{Deserialize, Serialize};
+
+use crate::actor::Actor;
+use crate::actor::info::Info;
+use crate::error::CallError;
+use crate::life::arrival::{Cast, decode_cast};
+use crate::life::cell::ActorCell;
+use crate::life::handoff::{Encoded, HAND_ON_BYTES_MAX, Handoff};
+use crate::message::mailbox::Item;
+use crate::message::queue::Queue;
+use crate::message::sending::method;
+use crate::node::Node;
+use crate::panics::discard;
+use crate::remote::peer::Peer;
+use crate::remote::wire::{self, Check, Form, MethodKey};
+use crate::routing::dead_letters::{DeadLetterReason, Recipient};
+
+/// The form of a chunk from an instance that was allowed to start.
+pub(super) const FROM_STARTED: Form = 2;
+
+/// The form of a chunk from an instance that was still waiting for its predecessor. It may reach the next instance before
+/// the predecessor's chunks do, but is handled after them.
+const FROM_WAITING: Form = 3;
+
+/// The size at which a chunk is complete. An instance that crashes encodes at most one inherited chunk again.
+const CHUNK_CASTS: usize = 256;
+const CHUNK_BYTES: usize = 1 << 20;
+
+/// Marks the place of the backlog among an actor's messages.
+#[derive(Debug)]
+pub(crate) struct Inherit;
+
+/// One cast in a chunk. A chunk is the number of its casts as a `u16`, followed by their entries.
+#[derive(Serialize, Deserialize)]
+struct Entry<'a> {
+    method: &'a str,
+    key: MethodKey,
+    check: &'a [u8],
+    payload: &'a [u8],
+}
+
+/// Which casts of an exiting instance are added to its backlog.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Part {
+    /// Those that it had taken from its mailbox or inherited. They precede the rest of its inherited backlog.
+    Taken,
+    /// Those in its mailbox.
+    Queued,
+}
+
+impl Encoded {
+    /// Whether this is a chunk of casts, and not a value of the program.
+    #[must_use]
+    pub const fn is_backlog(&self) -> bool {
+        matches!(self.form, FROM_STARTED | FROM_WAITING)
+    }
+
+    pub(super) fn count_casts(&self) -> u64 {
+        self.bytes.first_chunk().map_or(0, |count| u16::from_le_bytes(*count).into())
+    }
+
+    /// Yields `count_casts` items. The bytes may come from another node, so an entry may be missing.
+    fn entries(&self) -> impl Iterator<Item = Option<Entry<'_>>> {
+        let mut rest = self.bytes.get(size_of::<u16>()..).unwrap_or_default();
+        (0..self.count_casts()).map(move |_| {
+            let (entry, after) = postcard::take_from_bytes(rest).ok()?;
+            rest = after;
+            Some(entry)
+        })
+    }
+}
+
+impl Node {
+    /// Reports the casts in a chunk as dead letters.
+    #[doc(hidden)]
+    pub fn drop_backlog(&self, to: Recipient<'_>, chunk: &Encoded, reason: &DeadLetterReason) {
+        for entry in chunk.entries() {
+            self.report_dead_letter(to, entry.map_or("", |entry| entry.method), reason);
+        }
+    }
+}
+
+#[derive(Default)]
+struct ChunkWriter {
+    complete: Vec<Encoded>,
+    bytes: Vec<u8>,
+    count: u16,
+}
+
+impl ChunkWriter {
+    fn push(&mut self, entry: &Entry<'_>) -> Result<(), String> {
+        if entry.payload.len() > HAND_ON_BYTES_MAX {
+            let bytes = entry.payload.len();
+            return Err(format!("it has {bytes} bytes, but the limit is {HAND_ON_BYTES_MAX}"));
+        }
+        if self.count == 0 {
+            self.bytes.extend(0_u16.to_le_bytes());
+        }
+        wire::append(entry, &mut self.bytes).map_err(|error| error.to_string())?;
+        self.count += 1;
+        if usize::from(self.count) == CHUNK_CASTS || self.bytes.len() >= CHUNK_BYTES {
+            self.complete_chunk();
+        }
+        Ok(())
+    }
+
+    fn complete_chunk(&mut self) {
+        let (mut bytes, count) = (std::mem::take(&mut self.bytes), std::mem::take(&mut self.count));
+        if let Some(first) = bytes.first_chunk_mut().filter(|_| count > 0) {
+            *first = count.to_le_bytes();
+            self.complete.push(Encoded { form: FROM_WAITING, bytes: bytes.into() });
+        }
+    }
+}
+
+/// Adds the casts among `items` to the backlog of an exiting instance, and refuses the calls.
+#[cold]
+pub(super) fn leave<A: Actor>(
+    cell: &ActorCell<A>,
+    handoff: &Handoff,
+    part: Part,
+    items: &mut dyn FnMut() -> Option<Item<A::Message>>,
+) {
+    let (mut writer, node) = (ChunkWriter::default(), cell.core().pid().home().owner());
+    for item in std::iter::from_fn(items) {
+        if !item.is_message() {
+            discard(item);
+        } else if let Some(message) = item.into_message() {
+            if !A::is_call(&message)
+                && let Err(why) = append::<A>(&mut writer, &message)
+                && let Some(node) = &node
+            {
+                let method = A::wire().and_then(|wire| wire.method_name(&message));
+                let reason = DeadLetterReason::CannotHandOff(why);
+                handoff.report_dead_letter(node, method.unwrap_or_default(), &reason);
+            }
+            cell.refuse(message, CallError::NoProc);
+        }
+    }
+    writer.complete_chunk();
+    if let Some(node) = node {
+        handoff.leave_backlog(&node, part, writer.complete);
+    }
+}
+
+fn append<A: Actor>(writer: &mut ChunkWriter, message: &A::Message) -> Result<(), String> {
+    if !A::HANDS_OFF_CASTS {
+        return Err("the actor type does not set `HANDS_OFF_CASTS`".to_owned());
+    }
+    let (wire, id) = method::<A>(message).map_err(|error| error.to_string())?;
+    let payload = Vec::from(wire.encode_alone(message).map_err(|error| error.to_string())?);
+    let method = wire.method_name(message).unwrap_or_default();
+    writer.push(&Entry { method, key: id.key, check: id.check.0, payload: &payload })
+}
+
+/// Decodes the next chunk of the inherited backlog into the front of `batch`.
+#[cold]
+pub(super) fn inherit<A: Actor>(
+    node: &Node,
+    cell: &ActorCell<A>,
+    handoff: &Handoff,
+    batch: &mut Queue<Item<A::Message>>,
+) {
+    let Some(chunk) = handoff.take_chunk() else { return };
+    // The node that sent a cast is not known any more, so an `Origin` argument decodes to none.
+    let unknown = Arc::new(Peer::unbound(node.instance().clone()));
+    let mut items = Vec::new();
+    for entry in chunk.entries() {
+        let damaged = || CallError::BadMessage("the backlog is damaged".to_owned());
+        let decoded = entry.as_ref().ok_or_else(damaged).and_then(|entry| {
+            let cast = Cast { key: entry.key, check: Check(entry.check), payload: entry.payload };
+            decode_cast::<A>(node, &unknown, cast)
+        });
+        match decoded {
+            Ok(message) => items.push(Item::Message(message)),
+            Err(error) => {
+                cell.mailbox.note_handled();
+                let reason = DeadLetterReason::CannotHandOff(error.to_string());
+                handoff.report_dead_letter(node, entry.map_or("", |it| it.method), &reason);
+            }
+        }
+    }
+    batch.push_front(Item::Info(Info::new(Inherit)));
+    items.into_iter().rev().for_each(|item| batch.push_front(item));
+}

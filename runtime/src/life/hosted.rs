@@ -1,0 +1,73 @@
+//! Starting an instance for the host of a keyed actor. The host gets the pid at once, so that the instance can accept
+//! messages before its `init` is allowed to run.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use crate::actor::Actor;
+use crate::error::SpawnError;
+use crate::life::handoff::Handoff;
+use crate::life::spawn::Options;
+use crate::life::spawn_reply::{Answer, SpawnReply};
+use crate::node::Node;
+use crate::panics::catch_panic;
+use crate::pid::AnyPid;
+use crate::reason::ExitReason;
+
+/// Receives the outcome of `init`. On success it is called before the instance handles a message, and on failure after
+/// the instance has exited.
+pub type OnStart = Box<dyn FnOnce(Result<&AnyPid, SpawnError>) + Send>;
+
+/// The settings of a hosted instance.
+pub struct Hosted {
+    /// Carries values and casts from the previous instance, and to the next one.
+    pub handoff: Arc<Handoff>,
+    /// How long `init` may take.
+    pub start_timeout: Duration,
+    /// Receives the outcome.
+    pub on_start: OnStart,
+}
+
+impl Node {
+    /// Creates the instance, whose `init` runs in its own task. Returns `None` if the start has already failed.
+    #[doc(hidden)]
+    pub fn start_hosted<A: Actor>(
+        &self,
+        args: impl FnOnce() -> A::Args,
+        Hosted { handoff, start_timeout, on_start }: Hosted,
+    ) -> Option<AnyPid> {
+        let args = match catch_panic(args) {
+            Ok(args) => args,
+            Err(panic) => {
+                on_start(Err(SpawnError::InitFailed(panic)));
+                return None;
+            }
+        };
+        let options =
+            Options { handoff: Some(handoff), timeout: start_timeout, ..Options::default() };
+        let answer = Answer::Host(Box::new(on_start));
+        let started = self.start_actor::<A>(args, SpawnReply { options: options.into(), answer });
+        started.cell.map(|cell| cell.core().pid().clone())
+    }
+
+    /// Kills a local instance, and moves the casts in its mailbox to its [`Handoff`] before returning.
+    #[doc(hidden)]
+    pub fn kill_hosted(&self, pid: &AnyPid) {
+        if let Some(cell) = self.cell_of(pid) {
+            cell.close_mailbox();
+            cell.core().kill(ExitReason::Killed);
+        }
+    }
+
+    /// Closes the mailbox of a local instance, which exits when it has handled what is in it.
+    #[doc(hidden)]
+    pub fn drain_hosted(&self, pid: &AnyPid) {
+        self.cell_of(pid).inspect(|cell| cell.drain(ExitReason::Shutdown));
+    }
+}
+
+impl std::fmt::Debug for Hosted {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Hosted").field("start_timeout", &self.start_timeout).finish_non_exhaustive()
+    }
+}

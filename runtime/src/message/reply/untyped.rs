@@ -1,0 +1,81 @@
+//! What the runtime does with the reply handle in a message whose reply type it does not know.
+
+use std::any::Any;
+use std::sync::Arc;
+
+use parking_lot::Mutex;
+
+use super::{Reply, To};
+use crate::error::CallError;
+use crate::life::gate::Gate;
+use crate::message::call::Answer;
+
+type AnyMessage = Box<dyn Any + Send>;
+
+/// A [`Reply`] of any type.
+pub trait AnyReply: Any {
+    /// If the caller wants its message back from the actor with this serial, returns the function that gives it back and
+    /// fails the call with `NoProc`.
+    fn take_return(&mut self, serial: u64) -> Option<Box<dyn FnOnce(AnyMessage)>>;
+
+    /// Makes the reply pass an output gate when it is sent.
+    fn hold_behind(&mut self, gate: Arc<dyn Gate>);
+}
+
+/// Where a local actor puts a call that it has not begun, so that the caller can send it to the next instance.
+#[derive(Clone)]
+pub(crate) struct ReturnSlot {
+    /// The actor that was called. It may pass the reply handle on in a message to another one.
+    callee: u64,
+    message: Arc<Mutex<Option<AnyMessage>>>,
+}
+
+/// A reply behind an output gate.
+pub(super) struct Held<R> {
+    pub(super) reply: Reply<R>,
+    gate: Arc<dyn Gate>,
+    /// A function pointer, because [`Reply::send`] does not require `R: Send`.
+    pub(super) pass: fn(Self, Answer<R>),
+}
+
+impl ReturnSlot {
+    pub(crate) fn new(callee: u64) -> Self {
+        Self { callee, message: Arc::default() }
+    }
+
+    pub(crate) fn take<M: 'static>(&self) -> Option<M> {
+        let message = self.message.lock().take()?;
+        message.downcast().ok().map(|message| *message)
+    }
+}
+
+impl<R> Reply<R> {
+    pub(crate) fn returnable(self, slot: ReturnSlot) -> Self {
+        Self { to: Some(To::Returnable(Box::new((self, slot)))) }
+    }
+}
+
+impl<R: Send + 'static> AnyReply for Reply<R> {
+    fn take_return(&mut self, serial: u64) -> Option<Box<dyn FnOnce(AnyMessage)>> {
+        let is_wanted = |to: &mut To<R>| matches!(to, To::Returnable(it) if it.1.callee == serial);
+        let Some(To::Returnable(returnable)) = self.to.take_if(is_wanted) else { return None };
+        Some(Box::new(move |message| {
+            let (reply, slot) = *returnable;
+            *slot.message.lock() = Some(message);
+            reply.fail(CallError::NoProc);
+        }))
+    }
+
+    fn hold_behind(&mut self, gate: Arc<dyn Gate>) {
+        let reply = Self { to: self.to.take() };
+        self.to = Some(To::Held(Box::new(Held { reply, gate, pass })));
+    }
+}
+
+fn pass<R: Send + 'static>(Held { reply, gate, .. }: Held<R>, answer: Answer<R>) {
+    if gate.holds_replies() {
+        gate.hold(Box::new(|durable| reply.answer(durable.map_err(CallError::Down).and(answer))));
+    } else {
+        reply.answer(answer);
+    }
+}

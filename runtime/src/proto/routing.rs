@@ -1,0 +1,200 @@
+//! The order in which one node sends casts to the successive instances of one key or cluster name.
+//!
+//! ```text
+//!   bound ── the instance returns a cast, or is replaced ──▶ flush ──▶ locate ──▶ bound
+//! ```
+//!
+//! An instance whose mailbox is closed returns casts to their sender. A flush is a round trip behind all casts in
+//! flight, so each of them has been accepted or returned when it completes.
+//!
+//! Invariants:
+//! - Casts are in flight to at most one instance.
+//! - Returned casts are sent again before those that were queued after them.
+//! - A caller is admitted only after every cast that was accepted before it has been sent to the same instance, or is in
+//!   the mailbox of an earlier one.
+
+use std::collections::VecDeque;
+
+/// The state of one router. It is generic over an instance (`T`), the receipt for a cast in flight (`R`), a cast (`C`)
+/// and a waiting caller (`W`).
+#[derive(Debug)]
+pub(crate) struct Route<T, R, C, W> {
+    target: Option<T>,
+    /// The receipt for the last cast that may still be returned.
+    in_flight: Option<R>,
+    returned: Vec<C>,
+    queue: VecDeque<Numbered<C>>,
+    /// Each has the number of the last cast that was accepted before it.
+    callers: VecDeque<Numbered<W>>,
+    accepted: u64,
+    /// Whether a task is running [`Route::step`]. Meanwhile, only that task sends and binds.
+    is_driven: bool,
+}
+
+#[derive(Debug)]
+struct Numbered<T> {
+    number: u64,
+    item: T,
+}
+
+/// What the driving task does next.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) enum Step<T, R, C, W> {
+    /// Wait until the receipt is confirmed, then call [`Route::flushed`].
+    Flush(R),
+    /// Find the current instance, then call [`Route::located`].
+    Locate,
+    /// Send the cast, then call [`Route::sent`] or [`Route::put_back`].
+    Send(T, C),
+    /// Let the caller proceed: to this instance, or to one that it locates itself.
+    Admit(Option<T>, W),
+    /// Nothing is left to do, and the task ends.
+    Idle,
+}
+
+impl<T, R, C, W> Default for Route<T, R, C, W> {
+    fn default() -> Self {
+        Self {
+            target: None,
+            in_flight: None,
+            returned: Vec::new(),
+            queue: VecDeque::new(),
+            callers: VecDeque::new(),
+            accepted: 0,
+            is_driven: false,
+        }
+    }
+}
+
+/// For senders.
+impl<T: Clone, R: Clone, C, W> Route<T, R, C, W> {
+    pub(crate) const fn target(&self) -> Option<&T> {
+        self.target.as_ref()
+    }
+
+    pub(crate) const fn target_mut(&mut self) -> Option<&mut T> {
+        self.target.as_mut()
+    }
+
+    pub(crate) const fn in_flight(&self) -> Option<&R> {
+        self.in_flight.as_ref()
+    }
+
+    /// The instance to which a sender may send directly, because nothing waits here.
+    pub(crate) fn direct(&self) -> Option<&T> {
+        self.target.as_ref().filter(|_| !self.is_driven)
+    }
+
+    /// Whether every accepted cast is known to be in a mailbox. `is_confirmed` says whether a flush has covered a receipt.
+    pub(crate) fn is_settled(&mut self, is_confirmed: impl FnOnce(&R) -> bool) -> bool {
+        if !self.is_driven {
+            self.in_flight.take_if(|receipt| is_confirmed(receipt));
+        }
+        !self.is_driven && self.in_flight.is_none()
+    }
+
+    /// Binds to an instance that a sender has located, unless that could reorder casts.
+    pub(crate) fn offer(&mut self, target: T) {
+        if !self.is_driven && self.in_flight.is_none() {
+            self.target = Some(target);
+        }
+    }
+
+    /// Forgets the instance.
+    pub(crate) fn unbind(&mut self) {
+        self.target = None;
+    }
+
+    /// Records that a cast was sent to another node.
+    pub(crate) fn sent(&mut self, receipt: R) {
+        self.in_flight = Some(receipt);
+    }
+
+    /// Queues a cast. [`Route::needs_driver`] must follow.
+    pub(crate) fn enqueue(&mut self, cast: C) {
+        self.accepted += 1;
+        self.queue.push_back(Numbered { number: self.accepted, item: cast });
+    }
+
+    /// Queues a caller behind the accepted casts. [`Route::needs_driver`] must follow.
+    pub(crate) fn wait(&mut self, caller: W, has_given_up: impl Fn(&W) -> bool) {
+        while self.callers.pop_front_if(|first| has_given_up(&first.item)).is_some() {}
+        self.callers.push_back(Numbered { number: self.accepted, item: caller });
+    }
+
+    /// Takes back a cast that the instance has refused. [`Route::needs_driver`] must follow.
+    pub(crate) fn on_returned(&mut self, cast: C) {
+        self.target = None;
+        self.returned.push(cast);
+    }
+
+    /// Returns `true` if the caller has to start a task that runs [`Route::step`].
+    pub(crate) const fn needs_driver(&mut self) -> bool {
+        !std::mem::replace(&mut self.is_driven, true)
+    }
+
+    pub(crate) fn queued(&self) -> usize {
+        self.returned.len() + self.queue.len()
+    }
+}
+
+/// For the driving task.
+impl<T: Clone, R: Clone, C, W> Route<T, R, C, W> {
+    pub(crate) fn step(&mut self) -> Step<T, R, C, W> {
+        if self.queued() == 0 && self.callers.is_empty() {
+            // A burst leaves no memory behind.
+            (self.queue, self.callers, self.is_driven) = (VecDeque::new(), VecDeque::new(), false);
+            return Step::Idle;
+        }
+        if self.target.is_none() {
+            if let Some(receipt) = &self.in_flight {
+                return Step::Flush(receipt.clone());
+            }
+            for cast in std::mem::take(&mut self.returned).into_iter().rev() {
+                self.put_back(cast);
+            }
+        }
+        let next = self.queue.front().map_or(u64::MAX, |cast| cast.number);
+        if let Some(caller) = self.callers.pop_front_if(|caller| caller.number < next) {
+            return Step::Admit(self.target.clone(), caller.item);
+        }
+        let Some(target) = self.target.clone() else { return Step::Locate };
+        self.queue.pop_front().map_or(Step::Locate, |cast| Step::Send(target, cast.item))
+    }
+
+    pub(crate) fn flushed(&mut self) {
+        self.in_flight = None;
+    }
+
+    pub(crate) fn located(&mut self, target: T) {
+        self.target = Some(target);
+    }
+
+    /// Puts a cast at the front of the queue, and ahead of all callers.
+    pub(crate) fn put_back(&mut self, cast: C) {
+        self.queue.push_front(Numbered { number: 0, item: cast });
+    }
+
+    pub(crate) fn oldest(&self) -> Option<&C> {
+        self.queue.front().map(|cast| &cast.item)
+    }
+
+    /// Removes casts from the front of the queue while `is_expired` holds.
+    pub(crate) fn expire(&mut self, is_expired: impl Fn(&C) -> bool) -> Vec<C> {
+        let next = || self.queue.pop_front_if(|cast| is_expired(&cast.item));
+        std::iter::from_fn(next).map(|cast| cast.item).collect()
+    }
+
+    pub(crate) fn take_casts(&mut self) -> Vec<C> {
+        let mut casts = std::mem::take(&mut self.returned);
+        casts.extend(self.expire(|_| true));
+        casts
+    }
+
+    pub(crate) fn take_callers(&mut self) -> Vec<W> {
+        self.callers.drain(..).map(|caller| caller.item).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests;

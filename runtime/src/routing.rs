@@ -1,0 +1,31 @@
+//! Delivery to an address that outlives its actor: a key, or a cluster name.
+//!
+//! ```text
+//!   Ref, Via, ViaKey ──▶ Address ──▶ Router ── cast ──▶ the mailbox of the current instance
+//!                                     │  ▲                   │ closed            │ the instance exits
+//!                             Locator ◀  └──── returned ─────┘                   ▼
+//!                                                                     the backlog of the next instance
+//! ```
+//!
+//! | file | holds |
+//! |---|---|
+//! | `reference`, `ref_call`, `error` | [`Ref`](crate::Ref), its calls and their errors |
+//! | `address` | the routers of a node, by kind and key |
+//! | `locator` | the interface through which keyed actors and cluster names find instances |
+//! | `router`, `driver` | one router: what senders do, and the task that empties its queue; `proto::routing` decides |
+//! | `budget` | the limits on queued casts |
+//! | `returns` | returned casts and flushes between two nodes |
+//! | `shutdown` | the last flush of a node |
+//! | `dead_letters` | reports of casts that cannot be delivered |
+
+pub(crate) mod address;
+mod budget;
+pub(crate) mod dead_letters;
+mod driver;
+pub(crate) mod error;
+pub(crate) mod locator;
+pub(crate) mod ref_call;
+pub(crate) mod reference;
+pub(crate) mod returns;
+pub(crate) mod router;
+mod shutdown;

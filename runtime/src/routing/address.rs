@@ -1,0 +1,248 @@
+//! The routers of a node, by namespace and key, and the handle through which a sender uses one.
+
+use std::any::{Any, TypeId};
+use std::collections::BTreeMap;
+use std::fmt;
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::sync::{Arc, OnceLock, Weak};
+
+use dashmap::DashMap;
+use parking_lot::Mutex;
+
+use super::budget::Budget;
+use super::dead_letters::{DeadLetterReason, Recipient};
+use super::error::RefError;
+use super::locator::{Locator, Namespace, Need, Retry};
+use super::router::{AnyRouter, Router};
+use crate::actor::Actor;
+use crate::error::CastError;
+use crate::node::Node;
+use crate::pid::{AnyPid, Pid};
+use crate::remote::sender::acting;
+
+/// The number of routers in a namespace at which the unused ones are dropped. They take about 30 MiB.
+const ROUTERS_MAX: usize = 65_536;
+
+/// All routers of a node.
+#[derive(Default)]
+pub(super) struct Routing {
+    spaces: Mutex<BTreeMap<(TypeId, Namespace), AddressSpace>>,
+    casting: Arc<CastingRouters>,
+}
+
+/// The routers that have been used for casts.
+#[derive(Default)]
+struct CastingRouters {
+    by_id: Mutex<BTreeMap<u64, Weak<dyn AnyRouter>>>,
+    /// Whether the node has shut down, so that no cast may be queued.
+    is_closed: AtomicBool,
+}
+
+/// What the routers of a namespace share.
+pub(super) struct Context {
+    pub(super) node: Node,
+    pub(super) locator: Arc<dyn Locator>,
+    pub(super) budget: Arc<Budget>,
+    namespace: Namespace,
+    casting: Arc<CastingRouters>,
+}
+
+/// The routers of one actor type in one [`Namespace`]. It is cheap to clone.
+#[derive(Clone)]
+pub struct AddressSpace(Arc<Routers>);
+
+struct Routers {
+    context: Arc<Context>,
+    by_key: DashMap<Arc<str>, Arc<dyn AnyRouter>, foldhash::fast::RandomState>,
+    /// The number of routers that were created since the last eviction.
+    created: AtomicUsize,
+}
+
+/// A key or cluster name, bound to a node. Its methods must be called with the actor type of its [`AddressSpace`].
+#[derive(Clone)]
+pub struct Address {
+    space: AddressSpace,
+    key: Arc<str>,
+    router: OnceLock<Arc<dyn AnyRouter>>,
+}
+
+impl Routing {
+    pub(super) fn router(&self, id: u64) -> Option<Arc<dyn AnyRouter>> {
+        self.casting.by_id.lock().get(&id)?.upgrade()
+    }
+
+    pub(super) fn casting_routers(&self) -> Vec<Arc<dyn AnyRouter>> {
+        self.casting.by_id.lock().values().filter_map(Weak::upgrade).collect()
+    }
+
+    pub(super) fn close(&self) {
+        self.casting.is_closed.store(true, Ordering::SeqCst);
+    }
+}
+
+impl Context {
+    pub(super) fn register(&self, router: Weak<dyn AnyRouter>) -> u64 {
+        let id = self.node.next_ref();
+        self.casting.by_id.lock().insert(id, router);
+        id
+    }
+
+    pub(super) fn unregister(&self, id: u64) {
+        self.casting.by_id.lock().remove(&id);
+    }
+
+    pub(super) fn is_closed(&self) -> bool {
+        self.casting.is_closed.load(Ordering::SeqCst) || self.node.is_released()
+    }
+
+    pub(super) fn report_dead_letter(&self, name: &str, method: &str, reason: &DeadLetterReason) {
+        let kind = match &self.namespace {
+            Namespace::Kind(kind) => Some(kind.as_str()),
+            Namespace::Scope(_) => None,
+        };
+        self.node.report_dead_letter(Recipient { kind, name }, method, reason);
+    }
+}
+
+impl Node {
+    /// Returns the routers of a namespace. `locator` is called if this node has none for the actor type yet.
+    #[doc(hidden)]
+    pub fn address_space<A: Actor>(
+        &self,
+        namespace: Namespace,
+        locator: impl FnOnce() -> Arc<dyn Locator>,
+    ) -> AddressSpace {
+        let (routing, id) = (self.extension(Routing::default), (TypeId::of::<A>(), namespace));
+        if let Some(space) = routing.spaces.lock().get(&id) {
+            return space.clone();
+        }
+        let context = Arc::new(Context {
+            node: self.clone(),
+            locator: locator(),
+            budget: Arc::default(),
+            namespace: id.1.clone(),
+            casting: Arc::clone(&routing.casting),
+        });
+        let routers = Routers { context, by_key: DashMap::default(), created: AtomicUsize::new(0) };
+        let mut spaces = routing.spaces.lock();
+        spaces.retain(|_, space| Arc::strong_count(&space.0) > 1 || !space.0.by_key.is_empty());
+        spaces.entry(id).or_insert_with(|| AddressSpace(Arc::new(routers))).clone()
+    }
+}
+
+impl AddressSpace {
+    /// Returns the address of a key or name.
+    #[must_use]
+    pub fn address(&self, key: &str) -> Address {
+        Address { space: self.clone(), key: key.into(), router: OnceLock::new() }
+    }
+
+    fn router<A: Actor>(&self, key: &Arc<str>) -> Arc<dyn AnyRouter> {
+        let Routers { context, by_key, created } = &*self.0;
+        if let Some(router) = by_key.get(key) {
+            return Arc::clone(&router);
+        }
+        if created.fetch_add(1, Ordering::Relaxed) == ROUTERS_MAX {
+            context.node.run(self.clone().evict());
+        }
+        let new = || Arc::new(Router::<A>::new(Arc::clone(context), Arc::clone(key))) as _;
+        Arc::clone(&by_key.entry(Arc::clone(key)).or_insert_with(new))
+    }
+
+    /// Drops the routers that no handle uses. A flush comes first, since a router must stay until its casts are confirmed.
+    async fn evict(self) {
+        let Routers { context, by_key, created } = &*self.0;
+        context.node.flush_peers().await;
+        created.store(0, Ordering::Relaxed);
+        by_key.retain(|_, router| Arc::strong_count(router) > 1 || !router.is_settled());
+    }
+}
+
+impl Address {
+    /// The key, or the cluster name.
+    #[must_use]
+    pub fn key(&self) -> &str {
+        &self.key
+    }
+
+    pub(super) fn context(&self) -> &Context {
+        &self.space.0.context
+    }
+
+    pub(super) fn namespace(&self) -> &Namespace {
+        &self.context().namespace
+    }
+
+    pub(super) fn router<A: Actor>(&self) -> Result<Arc<Router<A>>, RefError> {
+        if self.router.get().is_none() {
+            self.context().locator.check(&self.key)?;
+        }
+        let router = self.router.get_or_init(|| self.space.router::<A>(&self.key));
+        let mismatch = |_| RefError::Mismatch("the address has another actor type".to_owned());
+        (Arc::clone(router) as Arc<dyn Any + Send + Sync>).downcast().map_err(mismatch)
+    }
+
+    /// Returns the pid to which a call may be sent at once, if there is one.
+    #[must_use]
+    pub fn pid_now<A: Actor>(&self, need: Need) -> Option<Pid<A>> {
+        self.router::<A>().ok()?.pid_now(need)
+    }
+
+    /// Waits, without a time limit, for a pid to which a call may be sent without overtaking earlier casts.
+    ///
+    /// # Errors
+    /// Any error of the [`Locator`].
+    pub async fn pid<A: Actor>(&self, need: Need) -> Result<Pid<A>, RefError> {
+        self.router::<A>()?.pid(need).await
+    }
+
+    /// Like [`Address::pid_for_casts`], but returns `None` instead of waiting.
+    #[must_use]
+    pub fn pid_for_casts_now<A: Actor>(&self) -> Option<Pid<A>> {
+        let router = self.router::<A>().ok()?;
+        if acting().is_some() { router.target() } else { router.pid_now(Need::Started) }
+    }
+
+    /// Waits for the pid that a closure which sends casts receives. Outside of an actor, this waits until the instance has
+    /// started, and so reports a failed start. An actor never waits for another one, since that could deadlock.
+    ///
+    /// # Errors
+    /// Any error of the [`Locator`].
+    pub async fn pid_for_casts<A: Actor>(&self) -> Result<Pid<A>, RefError> {
+        let router = self.router::<A>()?;
+        if acting().is_some() { router.any_pid().await } else { router.pid(Need::Started).await }
+    }
+
+    /// Returns the same pid, but with its casts redirected through the router. Clones of the result are ordinary pids.
+    #[must_use]
+    pub fn redirect<A: Actor>(&self, pid: Pid<A>) -> Pid<A> {
+        match self.router::<A>() {
+            Ok(router) => pid.redirected(router),
+            Err(_) => pid,
+        }
+    }
+
+    /// Reports that an instance has answered a call with `NoProc`, and waits until another attempt may succeed.
+    pub async fn on_refused<A: Actor>(&self, by: &AnyPid, retry: &mut Retry) {
+        if let Ok(router) = self.router::<A>() {
+            router.on_refused(by, retry).await;
+        }
+    }
+}
+
+/// The error of a cast to an invalid address.
+pub(super) fn bad_address(error: &RefError) -> CastError {
+    CastError::BadMessage(error.to_string())
+}
+
+impl fmt::Debug for AddressSpace {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_tuple("AddressSpace").field(&self.0.context.namespace).finish()
+    }
+}
+
+impl fmt::Debug for Address {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_tuple("Address").field(self.namespace()).field(&self.key).finish()
+    }
+}

@@ -1,0 +1,120 @@
+//! Reports of casts to a key or cluster name that were accepted, and cannot be delivered.
+
+use std::fmt;
+use std::sync::OnceLock;
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use tokio::sync::broadcast;
+use tokio::time::Instant;
+
+use crate::node::Node;
+use crate::plain::Plain;
+
+/// How many dead letters a subscriber may fall behind before it misses some.
+const UNREAD_MAX: usize = 4096;
+
+/// The shortest time between two warnings.
+const WARNING_PAUSE: Duration = Duration::from_secs(10);
+
+/// A cast to a key or cluster name that was accepted, but that no actor will handle: see [`Node::dead_letters`].
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct DeadLetter {
+    /// The name of the keyed actor type, or `None` for a cast to a cluster name.
+    pub kind: Option<String>,
+    /// The key, or the cluster name.
+    pub name: String,
+    /// The method that the cast was for. It is empty if the actor type has no `name`.
+    pub method: String,
+    /// Why the cast was dropped.
+    pub reason: DeadLetterReason,
+}
+
+/// Why a cast became a [`DeadLetter`].
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum DeadLetterReason {
+    /// No actor had the key or name for 30 s.
+    NoOwner,
+    /// The keyed actor could not be started. The text says why.
+    CannotStart(String),
+    /// The cast could not be passed to the actor's next instance. The text says why.
+    CannotHandOff(String),
+    /// The cast does not match the actor that has the key or name. The text says why.
+    BadMessage(String),
+    /// The node that held the cast has shut down.
+    Shutdown,
+}
+
+/// The address to which casts were sent.
+#[derive(Debug, Clone, Copy)]
+pub struct Recipient<'a> {
+    /// The name of the keyed actor type, or `None` for a cluster name.
+    pub kind: Option<&'a str>,
+    /// The key, or the cluster name.
+    pub name: &'a str,
+}
+
+#[derive(Default)]
+struct DeadLetters {
+    subscribers: OnceLock<broadcast::Sender<DeadLetter>>,
+    warned_at: Mutex<Option<Instant>>,
+}
+
+impl Node {
+    /// Subscribes to the casts that this node drops after they were accepted for a key or cluster name.
+    ///
+    /// A dead letter is reported on the node that held the cast last, which may be the sender's node or the actor's. It is
+    /// also counted in [`Counts::undeliverable`](crate::Counts), and at most one is logged every 10 s. Casts that are lost
+    /// with a node or a connection are not reported. A receiver that falls 4,096 dead letters behind gets `Lagged` with the
+    /// number that it has missed.
+    #[must_use]
+    pub fn dead_letters(&self) -> broadcast::Receiver<DeadLetter> {
+        let all = self.extension(DeadLetters::default);
+        all.subscribers.get_or_init(|| broadcast::Sender::new(UNREAD_MAX)).subscribe()
+    }
+
+    pub(crate) fn report_dead_letter(
+        &self,
+        to: Recipient<'_>,
+        method: &str,
+        reason: &DeadLetterReason,
+    ) {
+        self.counters().note_undeliverable();
+        let (all, now) = (self.extension(DeadLetters::default), Instant::now());
+        let mut warned_at = all.warned_at.lock();
+        let is_due = warned_at.is_none_or(|at| at + WARNING_PAUSE <= now);
+        if is_due {
+            *warned_at = Some(now);
+        }
+        drop(warned_at);
+        if is_due {
+            let kind = to.kind.map(|kind| tracing::field::display(Plain(kind)));
+            tracing::warn!(node = %self.name(), kind, name = %Plain(to.name), method = %Plain(method), %reason,
+                "dropped a cast as a dead letter: `Node::dead_letters` reports each one");
+        }
+        if let Some(subscribers) = all.subscribers.get() {
+            let _ = subscribers.send(DeadLetter {
+                kind: to.kind.map(str::to_owned),
+                name: to.name.to_owned(),
+                method: method.to_owned(),
+                reason: reason.clone(),
+            });
+        }
+    }
+}
+
+impl fmt::Display for DeadLetterReason {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::NoOwner => f.write_str("no actor had the key or name for 30 s"),
+            Self::CannotStart(why) => write!(f, "cannot start the actor: {}", Plain(why)),
+            Self::CannotHandOff(why) => {
+                write!(f, "cannot pass the cast to the actor's next instance: {}", Plain(why))
+            }
+            Self::BadMessage(why) => write!(f, "bad message: {}", Plain(why)),
+            Self::Shutdown => f.write_str("the node shut down before an actor accepted the cast"),
+        }
+    }
+}

@@ -1,0 +1,63 @@
+//! The errors of calls through a [`Ref`](crate::Ref).
+
+use serde::{Deserialize, Serialize};
+
+use crate::error::{CallError, SpawnError};
+use crate::identity::NodeId;
+use crate::plain::Plain;
+
+/// Why a call through a [`Ref`](crate::Ref) returned no reply. Except with `Call`, the actor has not handled the call.
+///
+/// The error is serializable, so an actor can pass it on as the reply to its own caller.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
+#[non_exhaustive]
+pub enum RefError {
+    /// The kind, key or name is invalid, or the `Ref` is not bound to a node.
+    #[error("bad address: {}", Plain(.0))]
+    BadAddress(String),
+    /// No instance of the actor accepted the call before its timeout. The text is the address.
+    #[error(
+        "no actor accepted the call to {} in time: check that a connected node runs this keyed actor type or singleton",
+        Plain(.0)
+    )]
+    Unavailable(String),
+    /// Two nodes have declared the keyed actor type differently, or the caller expects another actor type.
+    #[error("this keyed actor type must be declared the same way by all nodes and callers: {}", Plain(.0))]
+    Mismatch(String),
+    /// The node that hosts the key has reached its `max_actors` limit for this kind.
+    #[error(
+        "{0} has reached `max_actors` for this keyed actor type: add nodes, or raise the limit"
+    )]
+    Full(NodeId),
+    /// The keyed actor failed to start. Calls fail with this error for 1 s, and the next call after that tries again.
+    #[error("the keyed actor did not start: {0}")]
+    Start(SpawnError),
+    /// The call was sent, and has failed.
+    #[error(transparent)]
+    Call(#[from] CallError),
+}
+
+impl RefError {
+    /// Whether the call was certainly not handled, and sending it again may succeed.
+    #[must_use]
+    pub fn is_retry_safe(&self) -> bool {
+        match self {
+            Self::Unavailable(_) | Self::Full(_) | Self::Start(_) => true,
+            Self::BadAddress(_) | Self::Mismatch(_) => false,
+            Self::Call(error) => error.is_retry_safe(),
+        }
+    }
+
+    /// Returns the name of the variant. For `Call`, returns the name of the inner error's variant.
+    #[must_use]
+    pub fn kind(&self) -> &'static str {
+        match self {
+            Self::BadAddress(_) => "BadAddress",
+            Self::Unavailable(_) => "Unavailable",
+            Self::Mismatch(_) => "Mismatch",
+            Self::Full(_) => "Full",
+            Self::Start(_) => "Start",
+            Self::Call(error) => error.kind(),
+        }
+    }
+}

@@ -1,0 +1,152 @@
+//! The interface through which a router finds the current instance of a key or cluster name.
+
+use std::fmt;
+use std::pin::pin;
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+use tokio::sync::Notify;
+use tokio::time::{Instant, timeout};
+
+use super::error::RefError;
+use crate::pid::AnyPid;
+use crate::remote::carrier::BoxFuture;
+
+/// How long a cast waits for an instance before it becomes a dead letter. It spans the failover from a lost node.
+pub const CAST_WAIT_MAX: Duration = Duration::from_secs(30);
+
+/// A set of addresses. It is part of the encoding of a [`Ref`](crate::Ref), so variants are only appended.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+pub enum Namespace {
+    /// The keys of the keyed actor type with this name.
+    Kind(String),
+    /// The cluster names of the scope with this name.
+    Scope(String),
+}
+
+/// Finds the instances of the addresses in one [`Namespace`].
+pub trait Locator: Send + Sync + fmt::Debug {
+    /// Checks that an address is valid.
+    ///
+    /// # Errors
+    /// `BadAddress`.
+    fn check(&self, key: &str) -> Result<(), RefError>;
+
+    /// Returns the instance if it is known without asking another node.
+    fn locate_now(&self, key: &str) -> Option<Location> {
+        let _ = key;
+        None
+    }
+
+    /// Finds the instance, and waits for as long as there is none.
+    fn locate<'a>(&'a self, key: &'a str, need: Need) -> BoxFuture<'a, Result<Location, RefError>>;
+
+    /// Whether a location may still be used.
+    fn is_current(&self, key: &str, location: &Location) -> bool;
+
+    /// Completes when the address may have a different instance.
+    fn changed<'a>(&'a self, key: &'a str) -> BoxFuture<'a, ()>;
+
+    /// Whether a connected node runs an instance, or is ready to start one.
+    fn has_candidates(&self, key: &str) -> bool;
+}
+
+/// How far the instance must have come before a sender gets its pid.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Need {
+    /// It has a mailbox. This never waits for an actor.
+    Mailbox,
+    /// Its `init` has succeeded.
+    Started,
+}
+
+/// An instance that a [`Locator`] has found.
+#[derive(Debug, Clone)]
+pub struct Location {
+    /// The instance.
+    pub pid: AnyPid,
+    /// Whether it satisfies [`Need::Started`].
+    pub has_started: bool,
+    /// The version of the locator's routes in which it was found.
+    pub version: u64,
+    /// The end of its lease, if it has one.
+    pub until: Option<Instant>,
+}
+
+/// Wakes the tasks that wait for a route to change. Routes share a fixed number of wait lists, so a task may be woken for
+/// another route.
+#[derive(Debug)]
+pub struct RouteChanges(Box<[Notify; WAIT_LISTS]>);
+
+const WAIT_LISTS: usize = 256;
+
+impl Default for RouteChanges {
+    fn default() -> Self {
+        Self(Box::new(std::array::from_fn(|_| Notify::new())))
+    }
+}
+
+impl RouteChanges {
+    /// Wakes the tasks that wait for the route with this number or hash.
+    pub fn notify(&self, route: u64) {
+        self.list(route).notify_waiters();
+    }
+
+    /// Wakes all waiting tasks.
+    pub fn notify_all(&self) {
+        self.0.iter().for_each(Notify::notify_waiters);
+    }
+
+    /// Completes at the first notification after this call.
+    pub fn next(&self, route: u64) -> impl Future<Output = ()> + Send + '_ {
+        self.list(route).notified()
+    }
+
+    /// Waits until `look` returns a value. It is called now, and after each notification.
+    pub async fn until<T>(&self, route: u64, mut look: impl FnMut() -> Option<T>) -> T {
+        loop {
+            let changed = pin!(self.next(route));
+            match look() {
+                Some(value) => return value,
+                None => changed.await,
+            }
+        }
+    }
+
+    fn list(&self, route: u64) -> &Notify {
+        let [first, ..] = &*self.0;
+        self.0.get(usize::from(route.to_le_bytes()[0])).unwrap_or(first)
+    }
+}
+
+/// The pause before a sender tries an actor again that has refused it. It doubles with each refusal, and ends early when
+/// the route changes.
+#[derive(Debug, Default)]
+pub struct Retry {
+    pause: Duration,
+    refused_by: Option<AnyPid>,
+}
+
+const PAUSE_MIN: Duration = Duration::from_millis(1);
+const PAUSE_MAX: Duration = Duration::from_millis(200);
+
+impl Retry {
+    /// Waits for `changed`, or for the next pause.
+    pub async fn wait(&mut self, changed: impl Future<Output = ()>) {
+        self.pause = (2 * self.pause).clamp(PAUSE_MIN, PAUSE_MAX);
+        let _ = timeout(self.pause, changed).await;
+    }
+
+    /// Records a refusal. Returns `true` if the same instance has refused before, so that an immediate retry is pointless.
+    pub(super) fn is_repeated(&mut self, pid: &AnyPid) -> bool {
+        let is_repeated = self.was_refused_by(pid);
+        if !is_repeated {
+            *self = Self { pause: Duration::ZERO, refused_by: Some(pid.clone()) };
+        }
+        is_repeated
+    }
+
+    fn was_refused_by(&self, pid: &AnyPid) -> bool {
+        self.refused_by.as_ref() == Some(pid)
+    }
+}

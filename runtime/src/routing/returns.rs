@@ -1,0 +1,215 @@
+//! Returned casts and flushes between two nodes.
+//!
+//! ```text
+//!   sender's node                          actor's node
+//!   RoutedCast, on the sender's lane ───▶  the mailbox is closed
+//!                                    ◀───  Returned, on the lane for returns
+//!   Flush, on every lane             ───▶
+//!                                    ◀───  Reply, on the lane for returns
+//! ```
+//!
+//! Once all lanes have answered a flush, every cast that was sent before it has been accepted or returned. All routers of
+//! a node share the flushes of a peer.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::task::Waker;
+
+use parking_lot::RwLock;
+use serde::{Deserialize, Serialize};
+use tokio::sync::oneshot;
+
+use super::address::Routing;
+use crate::error::{CallError, CastError};
+use crate::life::arrival::Cast;
+use crate::node::Node;
+use crate::remote::carrier::LaneKey;
+use crate::remote::decoding::Source;
+use crate::remote::pause::ReceiverKey;
+use crate::remote::peer::{Peer, PutPayload};
+use crate::remote::route::copied;
+use crate::remote::slots::ReplySlot;
+use crate::remote::wire::{CallRef, Header, MethodId, MethodKey};
+
+/// Where a cast goes if the actor's mailbox is closed. It is sent in headers.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct ReturnAddress {
+    pub(crate) router: u64,
+    /// The sender's [`LaneKey`], on which the router sends the cast again.
+    pub(crate) lane: u64,
+}
+
+/// The state of the flushes of one peer. Flushes are numbered from 1.
+#[derive(Debug, Default)]
+pub(crate) struct Flushes {
+    /// Whether the peer has announced that it returns casts.
+    pub(crate) is_supported: AtomicBool,
+    begun: AtomicU64,
+    completed: AtomicU64,
+    /// The flush that covers the latest cast.
+    needed: AtomicU64,
+    one_at_a_time: tokio::sync::Mutex<()>,
+    /// Whether the peer is about to close the session. Senders hold the lock while they send.
+    has_said_farewell: RwLock<bool>,
+}
+
+/// Identifies the flush that will confirm a cast.
+#[derive(Debug, Clone)]
+pub(super) struct Receipt {
+    pub(super) peer: Arc<Peer>,
+    flush: u64,
+}
+
+impl Receipt {
+    /// Covers all casts that were sent to the peer so far.
+    pub(super) fn for_all(peer: Arc<Peer>) -> Self {
+        Self { flush: peer.flushes.needed.load(Ordering::SeqCst), peer }
+    }
+
+    pub(super) fn is_confirmed(&self) -> bool {
+        self.peer.flushes.completed.load(Ordering::SeqCst) >= self.flush
+    }
+
+    /// Waits until the cast has been accepted or returned, or its session is lost.
+    pub(super) async fn confirm(&self, node: &Node) {
+        let (peer, flushes) = (&self.peer, &self.peer.flushes);
+        if self.is_confirmed() {
+            return;
+        }
+        let _turn = flushes.one_at_a_time.lock().await;
+        if self.is_confirmed() {
+            return;
+        }
+        let number = flushes.begun.fetch_add(1, Ordering::SeqCst) + 1;
+        let header = |call| Header::Flush { call };
+        if peer.session().is_none() {
+            // The casts may be waiting for a session, whose lanes are not known yet.
+            let _ = peer.ask(node, LaneKey::RETURNS, header).await;
+        }
+        let lanes = peer.session().map(|session| session.outlet.lane_keys()).unwrap_or_default();
+        let answers: Vec<_> = lanes.into_iter().map(|lane| peer.ask(node, lane, header)).collect();
+        for answer in answers {
+            let _ = answer.await;
+        }
+        flushes.completed.fetch_max(number, Ordering::SeqCst);
+    }
+}
+
+impl Flushes {
+    /// The session is lost, so no cast that was sent over it will be returned.
+    pub(crate) fn on_session_lost(&self) {
+        let number = self.begun.fetch_add(1, Ordering::SeqCst) + 1;
+        self.completed.fetch_max(number, Ordering::SeqCst);
+    }
+}
+
+/// Completes when it is dropped, whatever the answer is.
+struct Acknowledgement(#[expect(dead_code, reason = "its drop counts")] oneshot::Sender<()>);
+
+impl ReplySlot for Acknowledgement {
+    fn fill(self: Box<Self>, _: Source<'_>, _: Result<&[u8], CallError>) -> Option<Waker> {
+        None
+    }
+}
+
+/// The sender's side.
+impl Peer {
+    pub(crate) fn returns_casts(&self) -> bool {
+        self.flushes.is_supported.load(Ordering::Relaxed)
+    }
+
+    /// Sends a cast that the peer returns if the actor's mailbox is closed. An earlier release gets a plain cast, for which
+    /// there is no receipt.
+    pub(super) fn send_routed(
+        self: &Arc<Self>,
+        to: u64,
+        method: MethodId,
+        back: ReturnAddress,
+        payload: PutPayload<'_>,
+    ) -> Result<Option<Receipt>, CastError> {
+        let (lane, receiver) = (LaneKey(back.lane), ReceiverKey::of_actor(to));
+        if !self.returns_casts() {
+            let header = |method| Header::Cast { to, method };
+            return self.send_method(lane, receiver, method, header, payload).map(|()| None);
+        }
+        let has_said_farewell = self.flushes.has_said_farewell.read_recursive();
+        if *has_said_farewell {
+            return Err(CastError::NoProc);
+        }
+        let header = |method| Header::RoutedCast { to, method, back };
+        self.send_method(lane, receiver, method, header, payload)?;
+        let flush = self.flushes.begun.load(Ordering::SeqCst) + 1;
+        if self.flushes.needed.load(Ordering::SeqCst) < flush {
+            self.flushes.needed.fetch_max(flush, Ordering::SeqCst);
+        }
+        Ok(Some(Receipt { peer: Arc::clone(self), flush }))
+    }
+
+    /// Sends a request without a payload. The result completes when the peer has answered, or cannot answer.
+    pub(super) fn ask(
+        self: &Arc<Self>,
+        node: &Node,
+        lane: LaneKey,
+        header: impl FnOnce(CallRef) -> Header,
+    ) -> oneshot::Receiver<()> {
+        let (call, (sender, answer)) = (node.next_call(), oneshot::channel());
+        self.wait_for(call, Box::new(Acknowledgement(sender)));
+        if self.send_behind(lane, &header(call)).is_err() {
+            drop(self.take_slot(call));
+        }
+        answer
+    }
+
+    pub(crate) fn on_returned(
+        self: &Arc<Self>,
+        node: &Node,
+        back: ReturnAddress,
+        method: MethodKey,
+        payload: &[u8],
+    ) {
+        let router = node.find_extension::<Routing>().and_then(|all| all.router(back.router));
+        match router {
+            Some(router) => router.on_returned(self, LaneKey(back.lane), method, payload),
+            None => node.counters().note_undeliverable(),
+        }
+    }
+
+    /// The peer is about to close the session. Sends no more casts to it, and answers when it has returned all.
+    pub(crate) fn on_farewell(self: &Arc<Self>, node: &Node, call: CallRef) {
+        if std::mem::replace(&mut *self.flushes.has_said_farewell.write(), true) {
+            return self.acknowledge(call);
+        }
+        let (receipt, own) = (Receipt::for_all(Arc::clone(self)), node.clone());
+        if receipt.is_confirmed() {
+            return self.acknowledge(call);
+        }
+        node.run(async move {
+            receipt.confirm(&own).await;
+            receipt.peer.acknowledge(call);
+        });
+    }
+}
+
+/// The actor's side.
+impl Peer {
+    pub(crate) fn return_cast(self: &Arc<Self>, node: &Node, back: ReturnAddress, cast: Cast<'_>) {
+        let header = Header::Returned { back, method: cast.key };
+        if self.answer(LaneKey::RETURNS, &header, &mut copied(cast.payload)).is_err() {
+            node.counters().note_undeliverable();
+        }
+    }
+
+    /// Answers a flush or a farewell, behind all returned casts.
+    pub(crate) fn acknowledge(self: &Arc<Self>, call: CallRef) {
+        let _ = self.answer(LaneKey::RETURNS, &Header::Reply { call }, &mut |_| Ok(()));
+    }
+}
+
+impl crate::pid::AnyPid {
+    /// Whether the actor's node returns the casts that reach a closed mailbox. Earlier releases drop them.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_on_node_that_returns_casts(&self) -> bool {
+        self.is_local() || self.home().returns_casts()
+    }
+}

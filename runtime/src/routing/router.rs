@@ -1,0 +1,421 @@
+//! The router of one address, as its senders use it. While it is bound to an instance and nothing is queued, they send
+//! directly. Otherwise they queue, and `driver` takes over.
+
+use std::any::Any;
+use std::sync::{Arc, OnceLock};
+
+use parking_lot::{Mutex, MutexGuard};
+use tokio::sync::oneshot;
+use tokio::time::Instant;
+
+use super::address::Context;
+use super::budget::{Room, Share};
+use super::dead_letters::DeadLetterReason;
+use super::error::RefError;
+use super::locator::{Location, Need, Retry};
+use super::returns::{Receipt, ReturnAddress};
+use crate::actor::Actor;
+use crate::error::CastError;
+use crate::life::arrival::{Cast, decode_cast};
+use crate::message::mailbox::Refused;
+use crate::message::sending::{Redirect, method};
+use crate::message::trace::Chain;
+use crate::panics::discard;
+use crate::pid::{AnyPid, Pid, Place};
+use crate::proto::routing::Route;
+use crate::remote::carrier::LaneKey;
+use crate::remote::envelope::Envelope;
+use crate::remote::peer::Peer;
+use crate::remote::route::KEPT_ENVELOPE_BYTES_MAX;
+use crate::remote::sender::acting;
+use crate::remote::wire::{Check, MethodKey};
+
+pub(super) struct Router<A: Actor> {
+    pub(super) context: Arc<Context>,
+    pub(super) key: Arc<str>,
+    pub(super) route: Mutex<TypedRoute<A>>,
+    /// Set by the first cast. A router that only serves calls does without.
+    casting: OnceLock<Casting>,
+}
+
+pub(super) type TypedRoute<A> = Route<Arc<Binding<A>>, Receipt, Queued<A>, Caller<A>>;
+
+/// A caller that waits behind queued casts. If this is dropped, the caller tries again.
+pub(super) type Caller<A> = oneshot::Sender<Result<Arc<Binding<A>>, RefError>>;
+
+struct Casting {
+    /// Identifies the router in a [`ReturnAddress`].
+    id: u64,
+    share: Arc<Share>,
+}
+
+/// The instance to which a router sends.
+pub(super) struct Binding<A: Actor> {
+    pub(super) pid: Pid<A>,
+    location: Location,
+}
+
+/// A cast that waits for an instance.
+pub(super) struct Queued<A: Actor> {
+    pub(super) message: A::Message,
+    pub(super) sender: Sender,
+}
+
+/// What a queued cast keeps beside its message.
+pub(super) struct Sender {
+    pub(super) lane: LaneKey,
+    pub(super) trace: Chain,
+    pub(super) queued_at: Instant,
+    _room: Room,
+}
+
+/// Why a cast was not sent, with the cast.
+pub(super) enum Unsent<M> {
+    /// The mailbox, or the lane to its node, is full.
+    Full(M),
+    /// The router's own queue is full.
+    QueueFull(M),
+    /// The instance takes no more messages.
+    Closed(M),
+    /// No instance would accept it.
+    Invalid(M, CastError),
+}
+
+/// What a caller does to get a pid.
+enum Access<A: Actor> {
+    Bound(Arc<Binding<A>>),
+    Locate,
+    Wait(oneshot::Receiver<Result<Arc<Binding<A>>, RefError>>),
+}
+
+/// A router whatever its actor type.
+pub(super) trait AnyRouter: Any + Send + Sync {
+    fn on_returned(self: Arc<Self>, by: &Arc<Peer>, lane: LaneKey, key: MethodKey, payload: &[u8]);
+
+    /// Whether the router can be dropped without losing a cast.
+    fn is_settled(&self) -> bool;
+
+    /// How many casts wait for an instance that can be expected.
+    fn deliverable(&self) -> usize;
+
+    /// Drops the queued casts, because the node shuts down.
+    fn abandon(&self);
+}
+
+/// Finding the instance.
+impl<A: Actor> Router<A> {
+    pub(super) fn new(context: Arc<Context>, key: Arc<str>) -> Self {
+        Self { context, key, route: Mutex::default(), casting: OnceLock::new() }
+    }
+
+    pub(super) fn bind(&self, location: Location) -> Arc<Binding<A>> {
+        Arc::new(Binding { pid: self.context.node.pid(&location.pid), location })
+    }
+
+    /// Locks the route, and forgets an instance that is out of date.
+    pub(super) fn lock_current(&self) -> MutexGuard<'_, TypedRoute<A>> {
+        let (mut route, locator) = (self.route.lock(), &self.context.locator);
+        if route.target().is_some_and(|bound| !locator.is_current(&self.key, &bound.location)) {
+            route.unbind();
+        }
+        if route.target().is_none()
+            && route.is_settled(Receipt::is_confirmed)
+            && let Some(location) = locator.locate_now(&self.key)
+        {
+            route.offer(self.bind(location));
+        }
+        route
+    }
+
+    /// The pid to which a caller may send at once, if there is one.
+    pub(super) fn pid_now(&self, need: Need) -> Option<Pid<A>> {
+        let bound = self.lock_current().direct().filter(|bound| bound.meets(need)).cloned()?;
+        if !bound.location.has_started {
+            self.note_wait();
+        }
+        Some(bound.pid.clone())
+    }
+
+    /// Hosts limit how many instances start at once. One whose `init` waits for another must not count, or they deadlock.
+    fn note_wait(&self) {
+        let caller = acting().and_then(|serial| self.context.node.cell(serial));
+        caller.and_then(|cell| cell.core().handoff()).inspect(|handoff| handoff.note_wait());
+    }
+
+    /// Waits for a pid to which a caller may send without overtaking its own casts.
+    pub(super) async fn pid(self: &Arc<Self>, need: Need) -> Result<Pid<A>, RefError> {
+        self.note_wait();
+        loop {
+            let bound = match self.access() {
+                Access::Bound(bound) => bound,
+                Access::Locate => return self.locate(need).await,
+                Access::Wait(admitted) => match admitted.await {
+                    Ok(bound) => bound?,
+                    Err(_) => continue,
+                },
+            };
+            if bound.meets(need) {
+                return Ok(bound.pid.clone());
+            }
+            let started = self.bind(self.context.locator.locate(&self.key, need).await?);
+            if started.pid == bound.pid {
+                let mut route = self.route.lock();
+                if let Some(target) = route.target_mut().filter(|it| it.pid == started.pid) {
+                    *target = started;
+                }
+                return Ok(bound.pid.clone());
+            }
+            self.unbind(bound.pid.any());
+        }
+    }
+
+    /// The pid of the current instance if it is known, regardless of queued casts.
+    pub(super) fn target(&self) -> Option<Pid<A>> {
+        self.lock_current().target().map(|bound| bound.pid.clone())
+    }
+
+    /// Like [`Router::target`], but locates the instance if necessary.
+    pub(super) async fn any_pid(&self) -> Result<Pid<A>, RefError> {
+        match self.target() {
+            Some(pid) => Ok(pid),
+            None => self.locate(Need::Mailbox).await,
+        }
+    }
+
+    /// An instance has answered a call with `NoProc`. Waits until another attempt may succeed.
+    pub(super) async fn on_refused(&self, by: &AnyPid, retry: &mut Retry) {
+        self.unbind(by);
+        if retry.is_repeated(by) {
+            retry.wait(self.context.locator.changed(&self.key)).await;
+        }
+    }
+
+    fn unbind(&self, pid: &AnyPid) {
+        let mut route = self.route.lock();
+        if route.target().is_some_and(|bound| bound.pid.any() == pid) {
+            route.unbind();
+        }
+    }
+
+    fn access(self: &Arc<Self>) -> Access<A> {
+        let mut route = self.lock_current();
+        if let Some(bound) = route.direct() {
+            return Access::Bound(Arc::clone(bound));
+        }
+        if route.is_settled(Receipt::is_confirmed) {
+            return Access::Locate;
+        }
+        let (caller, admitted) = oneshot::channel();
+        route.wait(caller, Caller::is_closed);
+        self.drive(route);
+        Access::Wait(admitted)
+    }
+
+    async fn locate(&self, need: Need) -> Result<Pid<A>, RefError> {
+        let bound = self.bind(self.context.locator.locate(&self.key, need).await?);
+        self.route.lock().offer(Arc::clone(&bound));
+        Ok(bound.pid.clone())
+    }
+}
+
+impl<A: Actor> Binding<A> {
+    fn meets(&self, need: Need) -> bool {
+        need == Need::Mailbox || self.location.has_started
+    }
+}
+
+/// Casting.
+impl<A: Actor> Router<A> {
+    pub(super) fn cast(self: &Arc<Self>, message: A::Message) -> Result<(), CastError> {
+        self.try_cast(message).map_err(|unsent| {
+            let (message, error) = match unsent {
+                Unsent::Full(message) | Unsent::QueueFull(message) => {
+                    self.context.node.counters().note_overflow();
+                    (message, CastError::Overloaded)
+                }
+                Unsent::Closed(message) => (message, CastError::NoProc),
+                Unsent::Invalid(message, error) => (message, error),
+            };
+            discard(message);
+            error
+        })
+    }
+
+    pub(super) async fn cast_wait(
+        self: &Arc<Self>,
+        mut message: A::Message,
+    ) -> Result<(), CastError> {
+        loop {
+            tokio::task::coop::consume_budget().await;
+            // A cast that finds the mailbox full waits in the router's queue, so there is one thing to wait for.
+            let unsent = match self.try_cast(message) {
+                Err(Unsent::Full(message)) => self.enqueue(message),
+                other => other,
+            };
+            message = match unsent {
+                Ok(()) => return Ok(()),
+                Err(Unsent::Full(message) | Unsent::QueueFull(message)) => message,
+                Err(Unsent::Closed(_)) => return Err(CastError::NoProc),
+                Err(Unsent::Invalid(_, error)) => return Err(error),
+            };
+            self.casting().share.wait_for_room().await;
+        }
+    }
+
+    fn try_cast(self: &Arc<Self>, message: A::Message) -> Result<(), Unsent<A::Message>> {
+        let route = self.lock_current();
+        let Some(bound) = route.direct().cloned() else {
+            drop(route);
+            return self.enqueue(message);
+        };
+        match self.send(route, &bound.pid, message, LaneKey::of_sender().to::<A>()) {
+            Err(Unsent::Closed(message)) => {
+                self.unbind(bound.pid.any());
+                self.enqueue(message)
+            }
+            other => other,
+        }
+    }
+
+    /// Sends a cast to an instance, and unlocks the route.
+    ///
+    /// A cast to another node is sent under the lock, so that its receipt is recorded before the cast can be returned, and
+    /// before the router can change instances.
+    pub(super) fn send(
+        self: &Arc<Self>,
+        mut route: MutexGuard<'_, TypedRoute<A>>,
+        to: &Pid<A>,
+        message: A::Message,
+        lane: LaneKey,
+    ) -> Result<(), Unsent<A::Message>> {
+        let any = match to.place() {
+            Place::Local(cell) => {
+                // A full mailbox may drop a message, which runs the program's code.
+                drop(route);
+                return cell.offer(message).map_err(|refused| match refused {
+                    Refused::Full(message) => Unsent::Full(message),
+                    Refused::Closed(message) => Unsent::Closed(message),
+                });
+            }
+            Place::Remote(any) if !any.is_local() => any,
+            // The actor has another type.
+            Place::Remote(any) if self.context.node.is_alive(any) => {
+                return Err(Unsent::Invalid(message, CastError::NoProc));
+            }
+            Place::Remote(_) => return Err(Unsent::Closed(message)),
+        };
+        let back = ReturnAddress { router: self.casting().id, lane: lane.0 };
+        let sent = method::<A>(&message).and_then(|(wire, method)| {
+            let mut payload = |out: &mut Envelope| (wire.encode)(&message, out);
+            any.home().send_routed(any.serial(), method, back, &mut payload)
+        });
+        let sent = sent.map(move |receipt| receipt.into_iter().for_each(|it| route.sent(it)));
+        sent.map_err(|error| match error {
+            CastError::Overloaded => Unsent::Full(message),
+            CastError::NoProc | CastError::NoConnection(_) => Unsent::Closed(message),
+            CastError::BadMessage(_) | CastError::TooLarge { .. } => {
+                Unsent::Invalid(message, error)
+            }
+        })
+    }
+
+    fn enqueue(self: &Arc<Self>, message: A::Message) -> Result<(), Unsent<A::Message>> {
+        if !self.casting().share.has_room() {
+            return Err(Unsent::QueueFull(message));
+        }
+        let bytes = match encoded_len::<A>(&message) {
+            Ok(bytes) => bytes,
+            Err(error) => return Err(Unsent::Invalid(message, error)),
+        };
+        let sender = self.sender(LaneKey::of_sender().to::<A>(), bytes);
+        let mut route = self.route.lock();
+        // Under the lock, so that a shutdown finds every cast that was accepted.
+        if self.context.is_closed() {
+            return Err(Unsent::Closed(message));
+        }
+        route.enqueue(Queued { message, sender });
+        self.drive(route);
+        Ok(())
+    }
+
+    fn sender(self: &Arc<Self>, lane: LaneKey, bytes: usize) -> Sender {
+        let _room = self.casting().share.take(bytes);
+        Sender { lane, trace: Chain::current(), queued_at: Instant::now(), _room }
+    }
+
+    fn casting(self: &Arc<Self>) -> &Casting {
+        self.casting.get_or_init(|| Casting {
+            id: self.context.register(Arc::downgrade(self) as _),
+            share: Share::of(&self.context.budget),
+        })
+    }
+
+    pub(super) fn drop_casts(&self, casts: Vec<Queued<A>>, reason: &DeadLetterReason) {
+        for Queued { message, .. } in casts {
+            let method = A::wire().and_then(|wire| wire.method_name(&message));
+            self.context.report_dead_letter(&self.key, method.unwrap_or_default(), reason);
+            discard(message);
+        }
+    }
+}
+
+/// The size of a cast on the wire, or 0 for an actor that other nodes cannot reach.
+fn encoded_len<A: Actor>(message: &A::Message) -> Result<usize, CastError> {
+    let Some(wire) = A::wire() else { return Ok(0) };
+    let (bytes, bytes_max) = (wire.encode_alone(message)?.len(), KEPT_ENVELOPE_BYTES_MAX);
+    if bytes > bytes_max { Err(CastError::TooLarge { bytes, bytes_max }) } else { Ok(bytes) }
+}
+
+impl<A: Actor> Redirect<A::Message> for Router<A> {
+    fn cast(self: Arc<Self>, message: A::Message) -> Result<(), CastError> {
+        Self::cast(&self, message)
+    }
+}
+
+impl<A: Actor> AnyRouter for Router<A> {
+    fn on_returned(self: Arc<Self>, by: &Arc<Peer>, lane: LaneKey, key: MethodKey, payload: &[u8]) {
+        let (node, cast) = (&self.context.node, Cast { key, check: Check::default(), payload });
+        let message = match decode_cast::<A>(node, node.own_peer(), cast) {
+            Ok(message) => message,
+            Err(error) => {
+                let reason = DeadLetterReason::BadMessage(error.to_string());
+                return self.context.report_dead_letter(&self.key, "", &reason);
+            }
+        };
+        let cast = Queued { message, sender: self.sender(lane, payload.len()) };
+        let mut route = self.route.lock();
+        if !route.in_flight().is_some_and(|receipt| Arc::ptr_eq(&receipt.peer, by)) {
+            drop(route);
+            let why = "a node returned a cast that was not sent to it";
+            self.drop_casts(vec![cast], &DeadLetterReason::BadMessage(why.to_owned()));
+        } else if self.context.is_closed() {
+            drop(route);
+            self.drop_casts(vec![cast], &DeadLetterReason::Shutdown);
+        } else {
+            route.on_returned(cast);
+            self.drive(route);
+        }
+    }
+
+    fn is_settled(&self) -> bool {
+        self.route.lock().is_settled(Receipt::is_confirmed)
+    }
+
+    fn deliverable(&self) -> usize {
+        let queued = self.route.lock().queued();
+        if queued > 0 && self.context.locator.has_candidates(&self.key) { queued } else { 0 }
+    }
+
+    fn abandon(&self) {
+        let casts = self.route.lock().take_casts();
+        self.drop_casts(casts, &DeadLetterReason::Shutdown);
+    }
+}
+
+impl<A: Actor> Drop for Router<A> {
+    fn drop(&mut self) {
+        if let Some(casting) = self.casting.get() {
+            self.context.unregister(casting.id);
+        }
+    }
+}

@@ -1,0 +1,79 @@
+//! The last flush of a node: its own casts reach their actors, and the casts of its peers are returned to them.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::time::{Instant, sleep, timeout};
+
+use super::address::Routing;
+use super::returns::Receipt;
+use crate::node::Node;
+use crate::remote::carrier::LaneKey;
+use crate::remote::peer::Peer;
+use crate::remote::wire::Header;
+
+/// How long a shutdown waits for a peer that does not answer, and for queued casts of which none is delivered.
+const PATIENCE: Duration = Duration::from_secs(3);
+
+/// The time between two counts of the queued casts.
+const COUNT_PAUSE: Duration = Duration::from_millis(5);
+
+impl Node {
+    /// Waits until every cast that the routers have sent so far has been accepted or returned.
+    pub(super) async fn flush_peers(&self) {
+        for peer in self.routing_peers() {
+            // One peer that does not answer must not keep the others from being flushed.
+            let (receipt, node) = (Receipt::for_all(peer), self.clone());
+            if !receipt.is_confirmed() {
+                let flush = self.run(async move { receipt.confirm(&node).await });
+                let _ = timeout(PATIENCE, flush).await;
+            }
+        }
+    }
+
+    /// Waits until the queued casts are in mailboxes, for as long as that makes progress.
+    pub(crate) async fn flush_routers(&self) {
+        let Some(routing) = self.find_extension::<Routing>() else { return };
+        let queued = || routing.casting_routers().iter().map(|it| it.deliverable()).sum::<usize>();
+        let (mut fewest, mut progress_at) = (usize::MAX, Instant::now());
+        while progress_at.elapsed() < PATIENCE {
+            let before = queued();
+            self.flush_peers().await;
+            match queued() {
+                0 if before == 0 && self.are_peers_flushed() => return,
+                left if left < fewest => (fewest, progress_at) = (left, Instant::now()),
+                _ => sleep(COUNT_PAUSE).await,
+            }
+        }
+    }
+
+    /// Asks the peers to stop sending casts, and waits until this node has returned those that are in flight.
+    pub(crate) async fn say_farewell_to_routers(&self) {
+        let ask =
+            |peer: Arc<Peer>| peer.ask(self, LaneKey::RETURNS, |call| Header::Farewell { call });
+        let answers: Vec<_> = self.routing_peers().into_iter().map(ask).collect();
+        let all = async {
+            for answer in answers {
+                let _ = answer.await;
+            }
+        };
+        let _ = timeout(PATIENCE, all).await;
+    }
+
+    /// Turns the casts that are still queued into dead letters, and refuses to queue more.
+    pub(crate) fn close_routers(&self) {
+        if let Some(routing) = self.find_extension::<Routing>() {
+            routing.close();
+            routing.casting_routers().iter().for_each(|router| router.abandon());
+        }
+    }
+
+    fn are_peers_flushed(&self) -> bool {
+        self.routing_peers().into_iter().all(|peer| Receipt::for_all(peer).is_confirmed())
+    }
+
+    fn routing_peers(&self) -> Vec<Arc<Peer>> {
+        let nodes = self.nodes().into_iter().chain(self.hidden_nodes());
+        nodes.filter_map(|it| self.connected_peer(&it)).filter(|it| it.returns_casts()).collect()
+    }
+}
