@@ -29,7 +29,8 @@ use starlings_cache::{Cache, CacheChanged, CacheLagged, Confirm, OpenCaches, Sna
 use starlings_registry::Key;
 use starlings_replication::proto::batch::encode;
 use starlings_runtime::{
-    AnyPid, Cx, ExitReason, Need, Node, NodeEvent, Plain, Reply, Result, SpawnError, actor,
+    AnyPid, CallError, Cx, ExitReason, Need, Node, NodeEvent, Plain, RelayedCall, Reply, Result,
+    SpawnError, actor,
 };
 use tokio::time::Instant;
 
@@ -207,6 +208,15 @@ impl Host {
     #[call]
     fn open(&mut self, key: String, reply: Reply<Result<Found, Refusal>>, cx: &mut Cx<Self>) {
         self.answer(&key, Need::Mailbox, reply, cx);
+    }
+
+    /// Passes a call to the instance of a key, which answers it in the host's place.
+    #[call]
+    fn relay(&mut self, key: String, call: RelayedCall, reply: Reply<()>, cx: &mut Cx<Self>) {
+        match self.instance_for(&key, cx).ok().and_then(|current| current.instance.pid.as_ref()) {
+            Some(pid) => call.deliver(cx.node(), pid, reply),
+            None => reply.fail(CallError::NoProc),
+        }
     }
 
     /// Returns whether the actor was running.

@@ -5,12 +5,13 @@ use std::time::Duration;
 
 use starlings_registry::Key;
 use starlings_runtime::{
-    BoxFuture, CallError, Location, Locator, Need, Node, Pid, RefError, Retry,
+    BoxFuture, CallError, HostRequest, Location, Locator, Need, Node, Pid, RefError, RelayedCall,
+    Retry,
 };
 use tokio::time::{Instant, timeout};
 
 use crate::error::KeyedError;
-use crate::host::{Found, Host, HostMethods as _, Refusal};
+use crate::host::{Found, Host, HostMessage, HostMethods as _, Refusal};
 use crate::proto::kind_of;
 use crate::routes::{OpenShard, Owner, Routes, Version};
 use crate::service;
@@ -138,6 +139,18 @@ impl Locator for KeyLocator {
 
     fn locate<'a>(&'a self, key: &'a str, need: Need) -> BoxFuture<'a, Result<Location, RefError>> {
         Box::pin(self.find(key, need))
+    }
+
+    fn relay(&self, key: &str, call: &dyn Fn() -> Option<RelayedCall>) -> Option<HostRequest> {
+        let Ok(Owner::Open(shard)) = self.routes.as_ref()?.owner(self.actor, key) else {
+            return None;
+        };
+        let host = self.node.pid::<Host>(&shard.host);
+        if host.any().is_local() || !host.any().is_on_node_that_returns_casts() {
+            return None;
+        }
+        let (key, call) = (key.to_owned(), call()?);
+        HostRequest::new(&host, |reply| HostMessage::Relay { key, call, reply })
     }
 
     fn is_current(&self, _: &str, location: &Location) -> bool {

@@ -158,6 +158,8 @@ pub use routing::ref_call::{REF_TIMEOUT_DEFAULT, RefCall};
 #[doc(hidden)]
 pub use routing::reference::Target;
 pub use routing::reference::{Addressable, Ref};
+#[doc(hidden)]
+pub use routing::relay::{HostRequest, RelayedCall};
 pub use starlings_macros::{actor, remote};
 #[doc(hidden)]
 pub use stored::{ReadBack, StoreError, encode_named};

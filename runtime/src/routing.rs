@@ -13,6 +13,7 @@
 //! | `address` | the routers of a node, by kind and key |
 //! | `locator` | the interface through which keyed actors and cluster names find instances |
 //! | `router`, `driver` | one router: what senders do, and the task that empties its queue; `proto::routing` decides |
+//! | `relay` | the first call to a key, which its host passes on |
 //! | `budget` | the limits on queued casts |
 //! | `returns` | returned casts and flushes between two nodes |
 //! | `shutdown` | the last flush of a node |
@@ -26,6 +27,7 @@ pub(crate) mod error;
 pub(crate) mod locator;
 pub(crate) mod ref_call;
 pub(crate) mod reference;
+pub(crate) mod relay;
 pub(crate) mod returns;
 pub(crate) mod router;
 mod shutdown;

@@ -80,20 +80,31 @@ impl Starts {
 }
 
 impl Host {
-    /// Gives a sender the pid of a key, whose instance is created if necessary.
-    pub(super) fn answer(&mut self, key: &str, need: Need, asker: Asker, cx: &Cx<Self>) {
-        let Some(slot) = self.open_slot_of(key) else { return asker.send(Err(Refusal::Later)) };
+    /// Returns the current instance of a key for a sender, and creates it if necessary.
+    pub(super) fn instance_for(
+        &mut self,
+        key: &str,
+        cx: &Cx<Self>,
+    ) -> Result<&mut Current, Refusal> {
+        let slot = self.open_slot_of(key).ok_or(Refusal::Later)?;
         if let Some(failure) = self.table.pause(slot, key).and_then(|it| it.failure.clone()) {
-            return asker.send(Err(Refusal::Start(failure)));
+            return Err(Refusal::Start(failure));
         }
         self.ensure_instance(slot, key, cx);
-        let idle = self.rules.idle;
-        let Some(current) = self.table.current(slot, key) else {
-            return asker.send(Err(Refusal::Full));
-        };
+        let current = self.table.current(slot, key).ok_or(Refusal::Full)?;
         if let Phase::Running(usage) = &mut current.phase {
             usage.used_at = Instant::now();
         }
+        Ok(current)
+    }
+
+    /// Gives a sender the pid of a key.
+    pub(super) fn answer(&mut self, key: &str, need: Need, asker: Asker, cx: &Cx<Self>) {
+        let idle = self.rules.idle;
+        let current = match self.instance_for(key, cx) {
+            Ok(current) => current,
+            Err(refusal) => return asker.send(Err(refusal)),
+        };
         let is_ready = need == Need::Mailbox || matches!(current.phase, Phase::Running(_));
         match &current.instance.pid {
             Some(pid) if is_ready => asker.send(Ok(found(pid, idle))),

@@ -31,9 +31,9 @@ use crate::remote::carrier::{BoxFuture, LaneKey};
 use crate::remote::decoding::{self, Source};
 use crate::remote::envelope::Envelope;
 use crate::remote::pause::ReceiverKey;
-use crate::remote::peer::Peer;
+use crate::remote::peer::{Peer, PutPayload};
 use crate::remote::slots::ReplySlot;
-use crate::remote::wire::{self, CallRef, Header};
+use crate::remote::wire::{self, CallRef, Header, MethodId};
 
 /// How long a call waits if it sets no `timeout`. The value is that of OTP's `gen_server:call/2`.
 pub const CALL_TIMEOUT_DEFAULT: Duration = Duration::from_secs(5);
@@ -150,18 +150,31 @@ fn send_remote<A: Actor, R: Send + 'static>(
     }
     let (wire, decode) = A::wire().zip(decode).ok_or_else(local_only::<A>)?;
     let method = wire.identify(message).ok_or_else(local_only::<A>)?;
-    let no_connection = || CastError::NoConnection(peer.instance().node.clone());
-    let node = peer.owner().ok_or_else(no_connection)?;
     let is_apart = peer.apart.load(Ordering::Relaxed) == to;
     let lane = LaneKey::of_sender().to::<A>().for_services(is_apart);
+    let mut payload = |out: &mut Envelope| (wire.encode)(message, out);
+    send_encoded(peer, to, lane, method, &mut payload, decode, timeout)
+}
+
+#[inline]
+fn send_encoded<R: Send + 'static>(
+    peer: &Arc<Peer>,
+    to: u64,
+    lane: LaneKey,
+    method: MethodId,
+    payload: PutPayload<'_>,
+    decode: fn(&[u8]) -> Result<R, postcard::Error>,
+    timeout: Duration,
+) -> Result<Pending<R>, CastError> {
+    let no_connection = || CastError::NoConnection(peer.instance().node.clone());
+    let node = peer.owner().ok_or_else(no_connection)?;
     let call = lane.number(node.next_call());
     let answer = Arc::new(Awaited::new());
     peer.wait_for(call, Box::new(Slot { answer: Arc::clone(&answer), decode }));
     let deadline_ms = u32::try_from(timeout.as_millis().max(1)).unwrap_or(u32::MAX);
     let header = |method| Header::Call { to, method, call, deadline_ms };
-    let mut payload = |out: &mut Envelope| (wire.encode)(message, out);
     let receiver = ReceiverKey::of_actor(to);
-    if let Err(error) = peer.send_method(lane, receiver, method, header, &mut payload) {
+    if let Err(error) = peer.send_method(lane, receiver, method, header, payload) {
         // No answer comes to a call that was not sent, and its slot would keep the session open.
         drop(peer.take_slot(call));
         return Err(error);
@@ -225,6 +238,20 @@ impl<R: Send + 'static> PendingCall<R> {
     ) -> Result<Self, CallError> {
         let deadline = Deadline::patient(timeout);
         let state = send_remote::<A, R>(to.home(), to.serial(), message, decode, timeout)?;
+        Ok(Self { state, deadline, detach: None })
+    }
+
+    /// Like [`PendingCall::remote`], for a message that is already encoded.
+    pub(crate) fn encoded(
+        to: &AnyPid,
+        lane: LaneKey,
+        method: MethodId,
+        payload: PutPayload<'_>,
+        decode: fn(&[u8]) -> Result<R, postcard::Error>,
+        timeout: Duration,
+    ) -> Result<Self, CastError> {
+        let deadline = Deadline::patient(timeout);
+        let state = send_encoded(to.home(), to.serial(), lane, method, payload, decode, timeout)?;
         Ok(Self { state, deadline, detach: None })
     }
 

@@ -98,6 +98,20 @@ impl<R> Reply<R> {
         }
     }
 
+    /// Makes another actor responsible for answering a call from another node. Returns `None` for a local call.
+    pub(crate) fn transfer(mut self, to: Arc<dyn AnyCell>) -> Option<Arc<CallBack>> {
+        match self.to.take()? {
+            To::Owed(owed) => owed.reply.transfer(to),
+            To::Remote(there) => {
+                let back = &there.0.0;
+                *back.state.lock() = BackState::Sent;
+                let (peer, state) = (Arc::clone(&back.peer), Mutex::new(BackState::Arriving));
+                Some(Arc::new(CallBack { peer, callee: to, state, ..**back }))
+            }
+            To::Local(_) | To::Returnable(_) | To::Held(_) => None,
+        }
+    }
+
     pub(crate) fn set_debt(&mut self, debt: Arc<Debt>, busy: Option<Busy>) {
         let reply = Self { to: self.to.take() };
         self.to = Some(To::Owed(Box::new(Owed { reply, _busy: busy, _debt: debt })));
@@ -193,6 +207,10 @@ impl CallBack {
         let (breaks, state) = (peer.breaks(), Mutex::new(BackState::Arriving));
         let arrived = Instant::now();
         Arc::new(Self { peer, call, callee, arrived, deadline: arrived + time_left, breaks, state })
+    }
+
+    pub(crate) fn peer(&self) -> &Arc<Peer> {
+        &self.peer
     }
 
     fn is_given_up(&self) -> bool {

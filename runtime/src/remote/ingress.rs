@@ -17,7 +17,6 @@ use crate::life::cell::AnyCell;
 use crate::life::spawn::Options;
 use crate::life::spawn::encoded::start_encoded;
 use crate::life::spawn_reply::{Answer, RemoteAsker, SpawnReply};
-use crate::message::mailbox::Verdict;
 use crate::message::reply::CallBack;
 use crate::node::Node;
 use crate::node::registry::SpawnName;
@@ -148,7 +147,7 @@ impl SessionIngress {
         match cell {
             Some(cell) => {
                 let verdict = cell.deliver_casts(self.source(), to, casts);
-                self.on_verdict(&**cell, verdict);
+                self.peer.on_verdict(&self.node, &**cell, verdict);
             }
             None => {
                 casts.iter().for_each(|_| self.node.counters().note_undeliverable());
@@ -241,7 +240,7 @@ impl SessionIngress {
         };
         let back = CallBack::new(Arc::clone(&self.peer), call, Arc::clone(&cell), time_left);
         let verdict = cell.deliver_call(self.source(), ReceiverKey::of_actor(to), cast, back);
-        self.on_verdict(&*cell, verdict);
+        self.peer.on_verdict(&self.node, &*cell, verdict);
     }
 
     fn on_routed_cast(&self, to: u64, cast: Cast<'_>, back: ReturnAddress) {
@@ -250,7 +249,7 @@ impl SessionIngress {
             && let Some(verdict) =
                 cell.deliver_returnable(self.source(), ReceiverKey::of_actor(to), cast)
         {
-            self.on_verdict(&*cell, verdict);
+            self.peer.on_verdict(&self.node, &*cell, verdict);
         } else {
             self.peer.return_cast(&self.node, back, cast);
         }
@@ -259,20 +258,6 @@ impl SessionIngress {
     pub(super) fn method(&self, method: MethodRef) -> Result<MethodKey, ProtocolViolation> {
         let key = self.node.types().method(method);
         key.ok_or_else(|| ProtocolViolation(format!("{method:?} is not a method on this node")))
-    }
-
-    fn on_verdict(&self, cell: &dyn AnyCell, verdict: Verdict) {
-        match verdict {
-            Verdict::Go => {}
-            Verdict::Pause(to) => cell.tell_pause(&self.peer, to),
-            Verdict::Flooding => {
-                let (node, peer) = (self.node.name(), &self.peer.instance().node);
-                tracing::warn!(%node, %peer, "closing the session: the peer ignores backpressure, and keeps sending to a full mailbox");
-                if let Some(session) = self.peer.session() {
-                    session.outlet.close(DownReason::Overflow);
-                }
-            }
-        }
     }
 
     fn on_signal(&self, header: Header) {

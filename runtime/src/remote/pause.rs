@@ -19,6 +19,10 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
+use crate::life::cell::AnyCell;
+use crate::message::mailbox::Verdict;
+use crate::node::Node;
+use crate::reason::DownReason;
 use crate::remote::carrier::LaneKey;
 use crate::remote::peer::Peer;
 use crate::remote::wire::{Header, MethodKey};
@@ -49,6 +53,21 @@ impl ReceiverKey {
 }
 
 impl Peer {
+    /// Acts on what a mailbox has decided about messages from this peer.
+    pub(crate) fn on_verdict(self: &Arc<Self>, node: &Node, cell: &dyn AnyCell, verdict: Verdict) {
+        match verdict {
+            Verdict::Go => {}
+            Verdict::Pause(to) => cell.tell_pause(self, to),
+            Verdict::Flooding => {
+                let (node, peer) = (node.name(), &self.instance().node);
+                tracing::warn!(%node, %peer, "closing the session: the peer ignores backpressure, and keeps sending to a full mailbox");
+                if let Some(session) = self.session() {
+                    session.outlet.close(DownReason::Overflow);
+                }
+            }
+        }
+    }
+
     /// Tells this peer that its senders to a receiver are to pause, or can go on. This fails only if the
     /// session ends, which clears the pause in any case.
     pub(crate) fn tell_pause(self: &Arc<Self>, ReceiverKey(key): ReceiverKey, pauses: bool) {

@@ -9,6 +9,7 @@ use tokio::sync::Notify;
 use tokio::time::{Instant, timeout};
 
 use super::error::RefError;
+use super::relay::{HostRequest, RelayedCall};
 use crate::pid::AnyPid;
 use crate::remote::carrier::BoxFuture;
 
@@ -40,6 +41,12 @@ pub trait Locator: Send + Sync + fmt::Debug {
 
     /// Finds the instance, and waits for as long as there is none.
     fn locate<'a>(&'a self, key: &'a str, need: Need) -> BoxFuture<'a, Result<Location, RefError>>;
+
+    /// Wraps a call in a request to the host that would start the instance, if that is on another node and relays calls.
+    fn relay(&self, key: &str, call: &dyn Fn() -> Option<RelayedCall>) -> Option<HostRequest> {
+        let _ = (key, call);
+        None
+    }
 
     /// Whether a location may still be used.
     fn is_current(&self, key: &str, location: &Location) -> bool;

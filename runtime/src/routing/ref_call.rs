@@ -64,6 +64,14 @@ impl<A: Actor, R: Send + 'static> RefCall<A, R> {
         let unavailable = |_| RefError::Unavailable(target.to_string());
         let (mut retry, mut left) = (Retry::default(), timeout);
         let mut bound = router.pid_now(Need::Mailbox);
+        if bound.is_none()
+            && let Some(pending) = router.relay(&message).and_then(|it| it.send(decode, timeout))
+        {
+            match pending.await {
+                Err(CallError::NoProc) => {}
+                answer => return Ok(answer?),
+            }
+        }
         loop {
             let pid = if let Some(pid) = bound.take() {
                 pid

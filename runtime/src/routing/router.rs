@@ -2,6 +2,7 @@
 //! directly. Otherwise they queue, and `driver` takes over.
 
 use std::any::Any;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 
 use parking_lot::{Mutex, MutexGuard};
@@ -13,6 +14,7 @@ use super::budget::{Room, Share};
 use super::dead_letters::DeadLetterReason;
 use super::error::RefError;
 use super::locator::{Location, Need, Retry};
+use super::relay::{HostRequest, RelayedCall};
 use super::returns::{Receipt, ReturnAddress};
 use crate::actor::Actor;
 use crate::error::CastError;
@@ -36,6 +38,7 @@ pub(super) struct Router<A: Actor> {
     pub(super) route: Mutex<TypedRoute<A>>,
     /// Set by the first cast. A router that only serves calls does without.
     casting: OnceLock<Casting>,
+    has_relayed: AtomicBool,
 }
 
 pub(super) type TypedRoute<A> = Route<Arc<Binding<A>>, Receipt, Queued<A>, Caller<A>>;
@@ -105,7 +108,13 @@ pub(super) trait AnyRouter: Any + Send + Sync {
 /// Finding the instance.
 impl<A: Actor> Router<A> {
     pub(super) fn new(context: Arc<Context>, key: Arc<str>) -> Self {
-        Self { context, key, route: Mutex::default(), casting: OnceLock::new() }
+        Self {
+            context,
+            key,
+            route: Mutex::default(),
+            casting: OnceLock::new(),
+            has_relayed: false.into(),
+        }
     }
 
     pub(super) fn bind(&self, location: Location) -> Arc<Binding<A>> {
@@ -134,6 +143,15 @@ impl<A: Actor> Router<A> {
             self.note_wait();
         }
         Some(bound.pid.clone())
+    }
+
+    /// Prepares the first call for a relay through the host. Later calls ask for the pid, since the key is evidently in use.
+    pub(super) fn relay(&self, message: &A::Message) -> Option<HostRequest> {
+        if self.has_relayed.swap(true, Ordering::Relaxed) || !self.is_settled() {
+            return None;
+        }
+        self.note_wait();
+        self.context.locator.relay(&self.key, &|| RelayedCall::of::<A>(message))
     }
 
     /// Hosts limit how many instances start at once. One whose `init` waits for another must not count, or they deadlock.

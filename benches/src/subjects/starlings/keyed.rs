@@ -73,12 +73,12 @@ pub async fn find(node: &Node, place: &NodeId, count: u64) -> child::Result<f64>
 /// Calls to one key, one after the other, in turn with as many to its pid.
 pub async fn call(node: &Node, place: &NodeId, count: u64) -> child::Result<Figure> {
     let kind = kind_on(node, place).await?;
-    let pid = kind.via("key").pid().await?;
+    let pid = kind.get("key").pid().await?;
     let (mut by_key, mut by_pid, mut last) = (0.0, 0.0, 0);
     for _ in 0..count / 100 {
         let start = Instant::now();
         for _ in 0..100 {
-            kind.via("key").call(|tally| tally.count()).await?;
+            kind.get("key").count().await?;
         }
         let middle = Instant::now();
         for _ in 0..100 {
@@ -95,7 +95,7 @@ async fn first_calls(kind: Kind<Tally>, keys: Arc<AtomicU64>, count: u64) -> chi
     let mut sum = 0;
     for _ in 0..count {
         let key = keys.fetch_add(1, Relaxed).to_string();
-        sum += kind.via(key).call(|tally| tally.count()).await?;
+        sum += kind.get(key).count().await?;
     }
     Ok(sum)
 }

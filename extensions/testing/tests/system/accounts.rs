@@ -13,7 +13,6 @@ use starlings::{Backoff, KeyedError};
 use crate::Fallible;
 use crate::company::Company;
 use crate::history::{Action, Answer, History, RequestId};
-use crate::plan::Pending;
 
 const KIND: &str = "accounts";
 const LEDGER: &str = "ledger";
@@ -217,7 +216,7 @@ pub(crate) async fn check(nodes: &[Node], history: &History) -> Fallible<()> {
 fn check_casts(history: &History) -> Fallible<()> {
     let records = history.records();
     let lost = records.accounts.casts_accepted.difference(&records.accounts.casts_handled).next();
-    match lost.filter(|_| Pending::AcceptedCastsArrive.is_on() && !records.has_losses) {
+    match lost.filter(|_| !records.has_losses) {
         Some(id) => Err(format!("the cast of request {id} was accepted, and never handled").into()),
         None => Ok(()),
     }

@@ -49,17 +49,3 @@ impl Plan {
         }
     }
 }
-
-/// A check that is switched off, because Starlings does not keep its promise yet.
-#[derive(Debug, Clone, Copy)]
-pub(crate) enum Pending {
-    /// A cast to a keyed actor that returned `Ok` arrives, unless a node or a session was lost.
-    AcceptedCastsArrive,
-}
-
-impl Pending {
-    /// `STARLINGS_CHECKS=AcceptedCastsArrive` switches a check on.
-    pub(crate) fn is_on(self) -> bool {
-        std::env::var("STARLINGS_CHECKS").is_ok_and(|names| names.contains(&format!("{self:?}")))
-    }
-}

@@ -1,0 +1,87 @@
+//! The first call to a key on another node. It travels inside a request to the key's host, which passes it to the instance.
+//! That takes one round trip, whereas asking for the pid first would take two.
+//!
+//! The instance replies directly to the caller. If the host cannot pass the call on, it answers `NoProc`, and the caller
+//! takes the ordinary way, which reports the cause.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use serde::{Deserialize, Serialize};
+
+use crate::actor::Actor;
+use crate::error::CallError;
+use crate::life::arrival::Cast;
+use crate::message::call::{DecodeReply, PendingCall};
+use crate::message::reply::Reply;
+use crate::message::sending::method;
+use crate::node::Node;
+use crate::pid::{AnyPid, Pid};
+use crate::remote::carrier::LaneKey;
+use crate::remote::decoding::Source;
+use crate::remote::pause::ReceiverKey;
+use crate::remote::route::copied;
+use crate::remote::wire::{Check, MethodId, MethodKey};
+
+/// The largest call that is relayed. Larger ones take the ordinary way, so that they are not copied, and do not fill the
+/// host's mailbox.
+const RELAYED_BYTES_MAX: usize = 16 << 10;
+
+/// An encoded call for an actor whose pid the caller does not know. Its fields are sent.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct RelayedCall {
+    method: MethodKey,
+    check: Bytes,
+    payload: Bytes,
+}
+
+/// An encoded request to a host, which contains a [`RelayedCall`].
+#[derive(Debug)]
+pub struct HostRequest {
+    host: AnyPid,
+    method: MethodId,
+    payload: Vec<u8>,
+}
+
+impl RelayedCall {
+    pub(super) fn of<A: Actor>(message: &A::Message) -> Option<Self> {
+        let (wire, id) = method::<A>(message).ok()?;
+        let payload = wire.encode_alone(message).ok().filter(|it| it.len() <= RELAYED_BYTES_MAX)?;
+        let (check, payload) = (Bytes::from_static(id.check.0), Vec::from(payload).into());
+        Some(Self { method: id.key, check, payload })
+    }
+
+    /// Puts the call into the mailbox of a local actor. `reply` is that of the host's request, which the actor answers.
+    pub fn deliver(&self, node: &Node, to: &AnyPid, reply: Reply<()>) {
+        let Some(cell) = node.cell_of(to) else { return reply.fail(CallError::NoProc) };
+        let Some(back) = reply.transfer(Arc::clone(&cell)) else { return };
+        let (peer, to) = (Arc::clone(back.peer()), ReceiverKey::of_actor(to.serial()));
+        let cast = Cast { key: self.method, check: Check(&self.check), payload: &self.payload };
+        let verdict = cell.deliver_call(Source { node, from: &peer }, to, cast, back);
+        peer.on_verdict(node, &*cell, verdict);
+    }
+}
+
+impl HostRequest {
+    /// Encodes a call to a host. `make` receives its reply handle.
+    pub fn new<H: Actor>(
+        host: &Pid<H>,
+        make: impl FnOnce(Reply<()>) -> H::Message,
+    ) -> Option<Self> {
+        let message = make(Reply::nowhere());
+        let (wire, method) = method::<H>(&message).ok()?;
+        let payload = wire.encode_alone(&message).ok()?.into();
+        Some(Self { host: host.any().clone(), method, payload })
+    }
+
+    /// Returns `None` if nothing was sent.
+    pub(super) fn send<R: Send + 'static>(
+        &self,
+        decode: DecodeReply<R>,
+        timeout: Duration,
+    ) -> Option<PendingCall<R>> {
+        let (lane, payload) = (LaneKey::of_sender(), &mut copied(&self.payload));
+        PendingCall::encoded(&self.host, lane, self.method, payload, decode?, timeout).ok()
+    }
+}
