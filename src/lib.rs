@@ -158,6 +158,7 @@ mod builder;
 mod connect;
 mod finding;
 mod inspector;
+mod kind_ext;
 #[cfg(doctest)]
 mod manual;
 mod node_ext;
@@ -213,6 +214,6 @@ pub mod prelude {
     pub use crate::supervision::{
         ChildSpec, Placement, Supervisor, SupervisorMethods, spec, spec_on,
     };
-    pub use crate::tables::{Abort, SaveState, Table, TableError, TablesConfig};
+    pub use crate::tables::{Abort, KindExt, SaveState, Table, TableError, TablesConfig};
     pub use crate::{Node, actor, remote};
 }

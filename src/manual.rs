@@ -47,4 +47,7 @@ pages! {
     TablesExample "../tables/src/examples/tables.md"
     TableExample "../tables/src/examples/table.md"
     TransactionExample "../tables/src/examples/transaction.md"
+    PersistExample "../tables/src/examples/persist.md"
+    ActorTxExample "../tables/src/examples/actor_tx.md"
+    SavedStatesExample "../tables/src/examples/saved_states.md"
 }

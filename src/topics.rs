@@ -448,11 +448,13 @@ pub mod caches {
 #[doc(alias("raft", "consensus", "mnesia", "persistence"))]
 pub mod tables {
     pub use starlings_tables::{
-        Abort, Cause, Halt, Index, KEY_BYTES_MAX, Lock, Locking, Member, ReformError, SaveState,
-        TRANSACTION_BYTES_MAX, Table, TableChanged, TableError, TableKey, TableLagged, TableRows,
-        TableSnapshot, TableStats, TableWatch, Tables, TablesConfig, TextKey, ToKey, Token, Tx,
-        Unsettled, VALUE_BYTES_MAX, Voters, WRITES_MAX,
+        Abort, ActorTx, Cause, Halt, Index, KEY_BYTES_MAX, Lock, Locking, Member, ReformError,
+        SaveState, SavedRows, SavedStates, TRANSACTION_BYTES_MAX, Table, TableChanged, TableError,
+        TableKey, TableLagged, TableRows, TableSnapshot, TableStats, TableWatch, Tables,
+        TablesConfig, TextKey, ToKey, Token, Tx, Unsettled, VALUE_BYTES_MAX, Voters, WRITES_MAX,
     };
+
+    pub use crate::kind_ext::KindExt;
 }
 
 /// Inspecting a running node, this one or another.

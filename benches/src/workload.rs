@@ -74,6 +74,10 @@ pub enum Bench {
     TableCommit,
     /// The same with 16 callers.
     TableCommit16,
+    /// Calls from 256 callers to one key that persists its state, on three voters with files.
+    Persist,
+    /// The same with 1,000 keys.
+    Persist1000,
     /// Entries put into a cache, each under a key of its own.
     CachePut,
     /// Entries read.
@@ -127,6 +131,8 @@ impl Bench {
                 | Self::TableRange
                 | Self::TableCommit
                 | Self::TableCommit16
+                | Self::Persist
+                | Self::Persist1000
         )
     }
 
@@ -599,6 +605,24 @@ pub static WORKLOADS: [Workload; 53] = [
         count: 32_000,
         subjects: &[Starlings, Erlang],
         targets: &[Target::Times(Erlang, 10.0)],
+    },
+    Workload {
+        bench: Bench::Persist,
+        name: "persist_one_key",
+        row: "persist",
+        unit: Unit::PerSecond,
+        count: 128_000,
+        subjects: &[Starlings],
+        targets: &[Target::AtLeast(20_000.0)],
+    },
+    Workload {
+        bench: Bench::Persist1000,
+        name: "persist_1000_keys",
+        row: "persist",
+        unit: Unit::PerSecond,
+        count: 128_000,
+        subjects: &[Starlings],
+        targets: &[Target::AtLeast(20_000.0)],
     },
     Workload {
         bench: Bench::CachePut,

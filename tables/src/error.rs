@@ -1,5 +1,8 @@
 //! How tables fail.
 
+pub(crate) mod counted;
+mod wire;
+
 use std::error::Error;
 use std::path::PathBuf;
 
@@ -12,6 +15,15 @@ use crate::proto::wire::Outcome;
 use crate::proto::{Answer, Cause, Halt, ReformError, WAIT_MAX};
 
 /// The error of an operation on tables. Nothing has changed, unless the error is `Unknown` or `Forgotten`.
+///
+/// # As the reply to a call
+///
+/// The error implements `Serialize` and `Deserialize`, so a `#[call]` method can return it to another node. Its schema
+/// stays the same when a release adds variants. Three variants lose something on the way:
+///
+/// - `Unknown` arrives as `Forgotten`, because only the process that made a write can settle it.
+/// - `Aborted` keeps the text of its error, but not the type.
+/// - `TooLarge` from [`Index::build`](crate::Index::build) does not name the index and the row.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum TableError {
@@ -26,9 +38,10 @@ pub enum TableError {
     )]
     Unknown(Unsettled),
     /// The write may have been committed, and unlike with `Unknown`, there is no way to find out. The node has shut down
-    /// or changed its Raft group, or the write was a `save` that was merged into a later one whose outcome is unknown.
+    /// or changed its Raft group, or the write was a `save` that was merged into a later one whose outcome is unknown, or
+    /// the error is an `Unknown` that was received from another node.
     #[error(
-        "the write may or may not have been committed: this node shut down or changed its Raft group before it learned the outcome, or this `save` was merged into one whose outcome is unknown"
+        "the write may or may not have been committed: this node shut down or changed its Raft group before it learned the outcome, this `save` was merged into one whose outcome is unknown, or another node made the write"
     )]
     Forgotten,
     /// The transaction ran 16 times, and each time something that it had read was changed meanwhile.
@@ -102,7 +115,8 @@ pub enum TableError {
     /// The actor has not called [`saved`](crate::SaveState::saved).
     #[error("the actor does not own its saved state yet: call `saved` before `save`")]
     NotTakenOver,
-    /// Another instance of the actor has taken over its saved state.
+    /// Another instance of the actor has taken over its saved state, or the state was
+    /// [removed](crate::SavedStates::remove) from outside the actor.
     #[error("another instance of the actor has taken over its saved state: let this instance exit")]
     Replaced,
     /// The list of voters is invalid.
@@ -125,6 +139,15 @@ pub enum TableError {
     /// The node is shutting down.
     #[error("the tables are closed, because the node is shutting down")]
     Closed,
+    /// An earlier [`persist`](crate::SaveState::persist) of this instance has failed, so the instance is exiting.
+    #[error(
+        "the write was not sent: an earlier `persist` of this actor failed, so this instance is exiting"
+    )]
+    PersistFailed,
+    /// The error was received from a node of a newer release, and this release does not know its variant. The text is
+    /// that node's message.
+    #[error("{}", Plain(.0))]
+    Unrecognized(String),
 }
 
 /// Aborts a transaction without writing anything, as in `.ok_or(Abort("no payer"))?`. It wraps a message or an
@@ -170,7 +193,25 @@ impl TableError {
             Self::Reform(ReformError::Behind(_)) => "Behind",
             Self::Reform(ReformError::Preempted(_)) => "Preempted",
             Self::Closed => "Closed",
+            Self::PersistFailed => "PersistFailed",
+            Self::Unrecognized(_) => "Unrecognized",
         }
+    }
+
+    /// Whether the write was definitely not committed, so that a retry cannot apply it twice.
+    ///
+    /// This is `false` for `Unknown`, `Forgotten` and `Unrecognized`. It does not say whether a retry can succeed: an
+    /// error such as `Aborted` or `TooLarge` is likely to occur again, so limit the number of attempts.
+    ///
+    /// ```
+    /// use starlings_tables::TableError;
+    ///
+    /// assert!(TableError::Contended.is_retry_safe());
+    /// assert!(!TableError::Forgotten.is_retry_safe());
+    /// ```
+    #[must_use]
+    pub const fn is_retry_safe(&self) -> bool {
+        !matches!(self, Self::Unknown(_) | Self::Forgotten | Self::Unrecognized(_))
     }
 
     pub(crate) const fn check_size(

@@ -15,7 +15,7 @@ use serde::de::DeserializeOwned;
 use starlings_runtime::{Form, Node};
 
 use crate::catalog::{CATALOG, Description, IndexDescription, check_keys, check_name, index_table};
-use crate::error::TableError;
+use crate::error::{TableError, counted};
 use crate::proto::keys::{Span, TableKey, TextKey, ToKey, after, bytes_of};
 use crate::proto::row::Row;
 use crate::proto::tree::Item as _;
@@ -140,7 +140,8 @@ impl<I: TableKey, K: TableKey, V: Serialize + DeserializeOwned> Index<I, K, V> {
         if let TableError::TooLarge { what, .. } = &mut error {
             let table = &self.table.raw;
             let text = format!(
-                "bytes of the key in index `{}` for {}",
+                "{} `{}` for {}",
+                counted::NAMED_INDEX_KEY_BYTES,
                 self.name,
                 table.row_text(row.key())
             );
@@ -386,7 +387,7 @@ impl Tx<'_> {
         let subject = || format!("{}, for index `{}`", table.row_text(key), index.name);
         let first =
             key_of(self.tables.node(), value, form).map_err(|error| error.about(subject))?;
-        TableError::check_size("bytes of a key in an index", first.len(), KEY_BYTES_MAX)?;
+        TableError::check_size(counted::INDEX_KEY_BYTES, first.len(), KEY_BYTES_MAX)?;
         Ok([&first, key].concat())
     }
 }

@@ -1,22 +1,31 @@
 //! Persistent actor state. An actor with a cluster name or a key has two rows: its state, and the pid of the instance
 //! that owns the state.
 //!
-//! Invariant: only the owner writes the state, and it writes states in the order of its calls to `save`.
+//! Invariant: only the owner writes the state, and it writes states in the order of its calls. No reply precedes a state
+//! that was persisted before it.
 //!
 //! | file | holds |
 //! |---|---|
 //! | `instance` | all that is kept for one instance of an actor |
 //! | `ownership` | the decisions of the input gate |
-//! | `gate` | their driver, which checks the owner row |
+//! | `gate` | the answers to the runtime, and the checks of the owner row |
+//! | `output` | the decisions of the output gate |
+//! | `persisting` | their driver, which sends held replies |
 //! | `writer` | the ordered, coalescing writer |
+//! | `actor_tx` | transactions that include the state |
+//! | `states` | access from outside the actors |
 //! | `rows` | the two rows, and the transactions on them |
 //! | `committing` | the wait for room, and the settling of unknown outcomes |
 
+mod actor_tx;
 mod committing;
 mod gate;
 mod instance;
+mod output;
 mod ownership;
+mod persisting;
 mod rows;
+mod states;
 mod writer;
 
 use std::future::ready;
@@ -27,8 +36,10 @@ use serde::de::DeserializeOwned;
 use starlings_runtime::{Actor, BoxFuture, Cx};
 
 use crate::error::TableError;
+pub use actor_tx::ActorTx;
 use instance::Instance;
-use writer::Change;
+pub use states::{SavedRows, SavedStates};
+use writer::{Awaiter, Change};
 
 /// Keeps the state of an actor with a cluster name, a strong name or a key in the tables, where the next instance of the
 /// actor finds it, on any node and after any crash.
@@ -37,6 +48,14 @@ use writer::Change;
 /// older instance may still be running. It exits with the reason [`REPLACED`](starlings_runtime::ExitReason::REPLACED)
 /// before its next message. Calls that it has not begun fail with `NoProc`, so `via` repeats them at the successor, and
 /// casts that it has not begun are passed on to the successor.
+///
+/// There are three ways to write the state. [`persist`](SaveState::persist) lets the actor continue, and holds its replies
+/// until the state is durable. [`save`](SaveState::save) returns a future, so the actor can handle a failure itself.
+/// [`transaction`](SaveState::transaction) writes the state together with rows of tables.
+///
+/// # Examples
+///
+#[cfg_attr(not(doctest), doc = include_str!("examples/persist.md"))]
 pub trait SaveState {
     /// Makes this instance the owner of the state, and returns what was saved last. Call it in `init`.
     ///
@@ -57,9 +76,57 @@ pub trait SaveState {
     /// `Replaced` if another instance has taken the state over: this instance exits after the current handler.
     /// `BadValue` if the state could not be read back as any type that this instance has passed to `saved`. Without
     /// `named_values`, a state of another type than those is saved anyway, with a warning.
-    /// `NotTakenOver` before [`SaveState::saved`]. Otherwise the errors of a transaction. An unknown outcome is settled
-    /// internally, so `Unknown` and `Forgotten` mean that the outage has lasted for 15 s; it is safe to save again.
+    /// `NotTakenOver` before [`SaveState::saved`], and `PersistFailed` after a failed [`SaveState::persist`]. Otherwise the
+    /// errors of a transaction. An unknown outcome is settled internally, so `Unknown` and `Forgotten` mean that the outage
+    /// has lasted for 15 s; it is safe to save again.
     fn save<T: Serialize + ?Sized>(&self, state: &T) -> BoxFuture<'static, Result<(), TableError>>;
+
+    /// Saves the state in the background, and holds all later replies of this instance until the state is durable.
+    ///
+    /// The actor continues with its next message at once, so one write can acknowledge many calls. No caller learns of a
+    /// state that could still be lost, because the replies of reads and of tasks wait too. Replies are released in order.
+    /// While 1,024 replies are held, the actor begins no further message. The state is encoded and queued as by
+    /// [`save`](SaveState::save), and the actor's exit waits for it in the same way.
+    ///
+    /// Only replies are held: casts, calls and other effects of the handler take place at once. Holding applies to actors
+    /// that are written with `#[actor]`, and to the calls that they begin after [`saved`](SaveState::saved).
+    ///
+    /// If the state cannot be stored, the instance exits after its current handler and writes nothing more. The calls
+    /// whose replies waited for the state fail with `Down`. The exit reason has the kind `"PersistFailed"`, or
+    /// [`REPLACED`](starlings_runtime::ExitReason::REPLACED) if the instance has lost its ownership.
+    ///
+    /// # Errors
+    /// `TooLarge`; `BadValue` if the state could not be read back as a type that this instance has passed to `saved`;
+    /// `NotTakenOver` before `saved`; `NoSuccessor`; and `PersistFailed` or `Replaced` after an earlier `persist` has failed.
+    /// The instance exits after each of these too, since its memory differs from the stored state. Use the error to skip
+    /// the rest of the handler.
+    #[doc(alias("output gate", "write-behind", "group commit"))]
+    fn persist<T: Serialize + DeserializeOwned>(&self, state: &T) -> Result<(), TableError> {
+        let _ = state;
+        Err(TableError::NoSuccessor)
+    }
+
+    /// Runs a transaction in which [`tx.save(&state)`](ActorTx::save) writes the actor's state together with rows of tables.
+    ///
+    /// The transaction runs after the earlier saves of this instance, and is never merged with another one. Whether or not
+    /// it saves, it commits only while this instance owns the state. As with [`Tables::transaction`](crate::Tables::transaction),
+    /// the closure may run several times, so change the actor's memory only after the transaction has returned `Ok`.
+    /// [`ActorTx`] has an example.
+    ///
+    /// # Errors
+    /// `Replaced`, `NotTakenOver`, `NoSuccessor`, `PersistFailed`, and the errors of a transaction. An unknown outcome is
+    /// settled internally for 15 s. After `Unknown` or `Forgotten`, the stored state may be newer than the actor's memory,
+    /// so stop the actor, and let its next instance load the state.
+    ///
+    /// # Cancel safety
+    /// If the future is dropped, the transaction may still be committed as a whole, but not after a later save.
+    fn transaction<'a, T: Send + 'a>(
+        &'a mut self,
+        body: impl FnMut(&mut ActorTx<'_, '_>) -> Result<T, TableError> + Send + 'a,
+    ) -> BoxFuture<'a, Result<T, TableError>> {
+        let _ = body;
+        Box::pin(ready(Err(TableError::NoSuccessor)))
+    }
 
     /// Removes the state and its owner, in order with the saves. To save again, call [`SaveState::saved`] first.
     ///
@@ -70,7 +137,8 @@ pub trait SaveState {
     /// Bounds how stale the answers of this instance can be, even in a partition. Call it in `init`.
     ///
     /// The instance then begins a message or an event only if a quorum has confirmed it as the owner within `time`. With
-    /// zero, each message waits for a confirmation of its own, so reads are linearizable if handlers await their saves.
+    /// zero, each message waits for a confirmation of its own, so reads are linearizable if handlers use `persist` or await
+    /// their saves.
     /// Without a quorum, messages wait in the mailbox and calls time out.
     ///
     /// By default, an instance asks for a confirmation when its last one is 2 s old, and answers from memory if none
@@ -92,6 +160,27 @@ impl<A: Actor> SaveState for Cx<A> {
         let queued = Instance::of(self)
             .and_then(|instance| instance.enqueue(Change::Save(instance.encode(state)?)));
         queued.unwrap_or_else(|error| Box::pin(ready(Err(error))))
+    }
+
+    fn persist<T: Serialize + DeserializeOwned>(&self, state: &T) -> Result<(), TableError> {
+        let queued = Instance::of(self).and_then(|instance| {
+            instance.enqueue_for(Change::Save(instance.encode_strictly(state)?), Awaiter::Replies)
+        });
+        queued.inspect_err(|error| {
+            let reason = persisting::exit_reason(error);
+            if let Some(instance) = self.gate::<Instance>() {
+                instance.state.lock().output.on_refused(reason.clone());
+            }
+            self.stop(reason);
+        })
+    }
+
+    fn transaction<'a, T: Send + 'a>(
+        &'a mut self,
+        body: impl FnMut(&mut ActorTx<'_, '_>) -> Result<T, TableError> + Send + 'a,
+    ) -> BoxFuture<'a, Result<T, TableError>> {
+        let instance = Instance::of(self);
+        Box::pin(async move { instance?.transaction(body).await })
     }
 
     fn remove_saved(&self) -> BoxFuture<'static, Result<(), TableError>> {

@@ -12,7 +12,7 @@ use serde::de::DeserializeOwned;
 use starlings_runtime::Form;
 
 use crate::catalog::{CATALOG, Description, TABLES_MAX};
-use crate::error::TableError;
+use crate::error::{TableError, counted};
 use crate::lock::{Holder, Token};
 use crate::proto::View;
 use crate::proto::keys::{Span, TableKey, ToKey, after, bytes_of};
@@ -256,7 +256,7 @@ impl Tx<'_> {
         let place = (Arc::clone(&table.name), key);
         let places = in_indexes.iter().map(|(place, _)| place).chain([&place]);
         let written = self.written + places.filter(|it| !self.writes.contains_key(it)).count();
-        TableError::check_size("writes of a transaction", written, WRITES_MAX)?;
+        TableError::check_size(counted::WRITES, written, WRITES_MAX)?;
         self.written = written;
         if described.is_none() {
             self.new_tables += 1;
@@ -273,7 +273,11 @@ impl Tx<'_> {
         let row = self.row(&self.tables.shared().indexes.catalog, table.name.as_bytes().to_vec());
         let count =
             self.view.rows.table(CATALOG).map_or(0, |catalog| catalog.rows.len()) + self.new_tables;
-        TableError::check_size("tables", if row.is_some() { 0 } else { count + 1 }, TABLES_MAX)?;
+        TableError::check_size(
+            counted::TABLES,
+            if row.is_some() { 0 } else { count + 1 },
+            TABLES_MAX,
+        )?;
         Ok(row.filter(|row| !row.value().is_empty()))
     }
 
@@ -348,15 +352,15 @@ impl Tx<'_> {
             writes: writes.collect(),
         };
         let bytes = postcard::to_extend(&change, Vec::with_capacity(256)).unwrap_or_default();
-        TableError::check_size("bytes of a transaction", bytes.len(), TRANSACTION_BYTES_MAX)?;
+        TableError::check_size(counted::TRANSACTION_BYTES, bytes.len(), TRANSACTION_BYTES_MAX)?;
         Ok(bytes.into())
     }
 }
 
 pub(crate) fn check_sizes(key: &[u8], value: Option<&Encoded>) -> Result<(), TableError> {
-    TableError::check_size("bytes of a key", key.len(), KEY_BYTES_MAX)?;
+    TableError::check_size(counted::KEY_BYTES, key.len(), KEY_BYTES_MAX)?;
     TableError::check_size(
-        "bytes of a value",
+        counted::VALUE_BYTES,
         value.map_or(0, |(bytes, _)| bytes.len()),
         VALUE_BYTES_MAX,
     )

@@ -4,9 +4,10 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use starlings_runtime::{ReadBack, StoreError};
 
-use crate::error::TableError;
+use crate::error::{TableError, counted};
 use crate::proto::keys::key_of;
 use crate::proto::row::Row;
+use crate::proto::tree::Item as _;
 use crate::service::Tables;
 use crate::transaction::{Encoded, VALUE_BYTES_MAX};
 
@@ -20,7 +21,7 @@ impl Tables {
         self.node().encode_stored(value, VALUE_BYTES_MAX, readers).map_err(|error| match error {
             StoreError::BadValue(why) => TableError::BadValue(why),
             StoreError::TooLarge { bytes } => TableError::TooLarge {
-                what: "bytes of a value",
+                what: counted::VALUE_BYTES,
                 size: bytes,
                 size_max: VALUE_BYTES_MAX,
             },
@@ -29,6 +30,11 @@ impl Tables {
 
     pub(crate) fn decode_value<T: DeserializeOwned>(&self, row: &Row) -> Result<T, TableError> {
         self.node().read_kept(row.value(), row.form()).map_err(TableError::BadValue)
+    }
+
+    /// Decodes the row of a saved state.
+    pub(crate) fn decode_state<T: DeserializeOwned>(&self, row: &Row) -> Result<T, TableError> {
+        self.decode_value(row).map_err(|error| error.about(|| state_text(row.key())))
     }
 }
 

@@ -12,7 +12,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use starlings_runtime::{AnyPid, Node};
 
-use crate::error::TableError;
+use crate::error::{TableError, counted};
 use crate::proto::View;
 use crate::proto::keys::{Span, TableKey};
 use crate::proto::row::Row;
@@ -110,7 +110,7 @@ impl<K: TableKey, V: Serialize + DeserializeOwned + 'static> Table<K, V> {
         let snapshot = self.at(view)?;
         let Watching { count, by_table, actors } = &mut *guard;
         let watches = by_table.entry(Arc::clone(&self.raw.name)).or_default();
-        TableError::check_size("watches of a table", watches.len() + 1, WATCHES_MAX)?;
+        TableError::check_size(counted::WATCHES, watches.len() + 1, WATCHES_MAX)?;
         *count += 1;
         let (watch, table, to) =
             (TableWatch { actor: pid.serial(), number: *count }, self.clone(), pid.clone());

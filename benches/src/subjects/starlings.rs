@@ -5,6 +5,7 @@ mod keyed;
 mod mesh;
 mod monitors;
 mod observer;
+mod persist;
 pub mod registry;
 pub mod remote;
 mod supervision;

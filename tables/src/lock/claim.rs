@@ -8,7 +8,7 @@ use tokio::time::{Instant, timeout, timeout_at};
 
 use super::{FAR, Lock};
 use crate::catalog::{LOCKS, NAMES};
-use crate::error::TableError;
+use crate::error::{TableError, counted};
 use crate::proto::WAIT_MAX;
 use crate::proto::row::Row;
 use crate::service::Tables;
@@ -71,7 +71,7 @@ impl Locking {
 
     async fn take(self) -> Result<Lock, TableError> {
         let first = self.keys.first().ok_or(TableError::BadName)?.as_bytes();
-        TableError::check_size("keys of a lock", self.keys.len(), WRITES_MAX)?;
+        TableError::check_size(counted::LOCK_KEYS, self.keys.len(), WRITES_MAX)?;
         self.keys.iter().try_for_each(|key| check_sizes(key.as_bytes(), None))?;
         let lock = if self.wait.is_zero() {
             self.own_releases().await?;

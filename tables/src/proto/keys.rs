@@ -301,6 +301,16 @@ impl Span {
         Self::beginning_with(bytes)
     }
 
+    /// The same keys, each with these bytes before it.
+    #[must_use]
+    pub(crate) fn behind(self, prefix: &[u8]) -> Self {
+        let to = self.to.map(|to| [prefix, &to].concat());
+        Self {
+            from: [prefix, &self.from].concat(),
+            to: to.or_else(|| Self::beginning_with(prefix.to_vec()).to),
+        }
+    }
+
     /// Whether a key is one of them.
     #[must_use]
     pub fn contains(&self, key: &[u8]) -> bool {

@@ -1,9 +1,9 @@
-//! The driver of [`ownership`](super::ownership): answers the runtime before each message, and runs the checks.
+//! Answers the runtime before each message and reply, and runs the checks of [`ownership`](super::ownership).
 
 use std::sync::Arc;
 use std::time::Duration;
 
-use starlings_runtime::{Admission, BoxFuture, Gate};
+use starlings_runtime::{Admission, BoxFuture, Gate, HeldReply};
 use tokio::time::{sleep, timeout};
 
 use super::instance::Instance;
@@ -22,6 +22,10 @@ impl Gate for Instance {
         if let Some(view) = &*self.tables.shared().view.load() {
             state.ownership.on_seen(self.rows.owner_in(view));
         }
+        // Before `decide`, which uses up the check that a message has passed.
+        if state.output.is_full() && state.ownership.role() != Role::Replaced {
+            return Admission::Wait;
+        }
         let decision = state.ownership.decide(self.now(), || self.silence());
         drop(state);
         match decision {
@@ -37,6 +41,10 @@ impl Gate for Instance {
 
     fn changed(self: Arc<Self>) -> BoxFuture<'static, ()> {
         Box::pin(async move {
+            if self.state.lock().output.is_full() {
+                let _ = timeout(CHECK_WAIT_MAX, self.until(|state| !state.output.is_full())).await;
+                return;
+            }
             let wait = self
                 .state
                 .lock()
@@ -49,6 +57,15 @@ impl Gate for Instance {
 
     fn is_replaced(&self) -> bool {
         self.state.lock().ownership.role() == Role::Replaced
+    }
+
+    fn holds_replies(&self) -> bool {
+        self.state.lock().output.holds_replies()
+    }
+
+    fn hold(&self, reply: HeldReply) {
+        self.state.lock().output.hold(reply);
+        self.release_replies();
     }
 
     fn close(self: Arc<Self>) -> BoxFuture<'static, ()> {

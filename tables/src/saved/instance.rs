@@ -1,6 +1,6 @@
 //! What is kept for one instance of an actor that uses saved state. Its gate and its writer share it.
 
-use std::any::TypeId;
+use std::any::{TypeId, type_name};
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
@@ -8,14 +8,14 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use starlings_runtime::{Actor, AnyPid, Cx, ReadBack};
+use starlings_runtime::{Actor, AnyPid, Cx, HeldReply, Node, ReadBack};
 use tokio::sync::Notify;
 
+use super::output::Output;
 use super::ownership::Ownership;
 use super::rows::ActorRows;
 use super::writer::Writer;
 use crate::error::TableError;
-use crate::proto::row::Row;
 use crate::service::Tables;
 use crate::suspension::suspended;
 use crate::transaction::Encoded;
@@ -26,7 +26,7 @@ pub(super) struct Instance {
     pub(super) pid: AnyPid,
     pub(super) rows: ActorRows,
     pub(super) state: Mutex<State>,
-    /// Notified when a check or the writer has finished.
+    /// Notified when a check or the writer has finished, and when a full output gate has room again.
     pub(super) changed: Notify,
     /// Held during each transaction, so that the instance has one in flight.
     pub(super) turn: tokio::sync::Mutex<()>,
@@ -35,15 +35,19 @@ pub(super) struct Instance {
 #[derive(Default)]
 pub(super) struct State {
     pub(super) ownership: Ownership,
+    pub(super) output: Output<HeldReply>,
     pub(super) writer: Writer,
     pub(super) has_exited: bool,
     /// The types that were passed to `saved`. The next instance will ask for the same ones.
     loaded_types: Vec<LoadedType>,
 }
 
+#[derive(Clone, Copy)]
 struct LoadedType {
     id: TypeId,
+    name: &'static str,
     reader: ReadBack,
+    decodes: fn(&Node, &Encoded) -> bool,
 }
 
 impl Instance {
@@ -70,7 +74,12 @@ impl Instance {
     pub(super) fn note_loaded_type<T: DeserializeOwned + 'static>(&self) {
         let types = &mut self.state.lock().loaded_types;
         if types.iter().all(|known| known.id != TypeId::of::<T>()) {
-            types.push(LoadedType { id: TypeId::of::<T>(), reader: ReadBack::of::<T>() });
+            types.push(LoadedType {
+                id: TypeId::of::<T>(),
+                name: type_name::<T>(),
+                reader: ReadBack::of::<T>(),
+                decodes: |node, (bytes, form)| node.read_kept::<T>(bytes, *form).is_ok(),
+            });
         }
     }
 
@@ -84,9 +93,25 @@ impl Instance {
         encoded.map_err(|error| error.about(|| state_text(self.rows.key())))
     }
 
-    /// Decodes the state in a row.
-    pub(super) fn decode<T: DeserializeOwned>(&self, row: &Row) -> Result<T, TableError> {
-        self.tables.decode_value(row).map_err(|error| error.about(|| state_text(self.rows.key())))
+    /// Like [`Instance::encode`], but never accepts a state that the next instance could not load, or would load as
+    /// another value.
+    pub(super) fn encode_strictly<T: Serialize + DeserializeOwned>(
+        &self,
+        state: &T,
+    ) -> Result<Encoded, TableError> {
+        let about = |error: TableError| error.about(|| state_text(self.rows.key()));
+        if self.state.lock().loaded_types.iter().any(|it| it.name == type_name::<T>()) {
+            return self.tables.encode_value(state, &[ReadBack::unchanged::<T>()]).map_err(about);
+        }
+        let encoded = self.encode(state)?;
+        let types = self.state.lock().loaded_types.clone();
+        if types.iter().any(|it| (it.decodes)(self.tables.node(), &encoded)) {
+            return Ok(encoded);
+        }
+        Err(about(TableError::BadValue(format!(
+            "the value could not be read back: `{}` must be a type that the actor passes to `saved`",
+            type_name::<T>()
+        ))))
     }
 
     /// The time for [`Ownership`]. It advances while the machine is suspended.

@@ -1,7 +1,5 @@
 //! The two rows of an actor, and the transactions that one instance runs on them.
 
-use std::sync::Arc;
-
 use starlings_runtime::{AnyPid, encode_kept};
 
 use super::ownership::Owner;
@@ -19,9 +17,14 @@ pub(super) struct ActorRows {
     pid: Encoded,
 }
 
+/// The key of both rows of an actor. The kind of a singleton is empty.
+pub(super) fn row_key(kind: &str, name: &str) -> Vec<u8> {
+    bytes_of(&(kind, name))
+}
+
 impl ActorRows {
     pub(super) fn new(kind: &str, name: &str, pid: &AnyPid) -> Result<Self, TableError> {
-        let key = bytes_of(&(kind, name));
+        let key = row_key(kind, name);
         check_sizes(&key, None)?;
         Ok(Self { key, pid: encode_kept(pid).map_err(TableError::BadValue)? })
     }
@@ -64,14 +67,19 @@ impl ActorRows {
         }
     }
 
-    fn write_state(&self, tx: &mut Tx<'_>, state: Option<Encoded>) -> Result<(), TableError> {
+    /// Lets the transaction commit only while this instance is the owner, and not after a later write of the state.
+    pub(super) fn fence(&self, tx: &mut Tx<'_>) -> Result<(), TableError> {
         if self.owner(tx) != Owner::This {
             return Err(TableError::Replaced);
         }
-        let states = Arc::from(STATES);
-        // Read, so that an earlier save whose outcome stayed unknown cannot be applied after this one.
-        tx.row(&states, self.key.clone());
-        tx.write(&states, self.key.clone(), state);
+        // Read, so that a transaction whose outcome stayed unknown cannot be applied after the next save.
+        tx.row(&STATES.into(), self.key.clone());
+        Ok(())
+    }
+
+    fn write_state(&self, tx: &mut Tx<'_>, state: Option<Encoded>) -> Result<(), TableError> {
+        self.fence(tx)?;
+        tx.write(&STATES.into(), self.key.clone(), state);
         Ok(())
     }
 

@@ -9,7 +9,7 @@ use starlings_runtime::{AskGate, BoxFuture};
 use tokio::sync::oneshot;
 
 use super::committing::Room;
-use super::instance::Instance;
+use super::instance::{Instance, State};
 use super::ownership::Role;
 use crate::error::TableError;
 use crate::transaction::Encoded;
@@ -17,6 +17,14 @@ use crate::transaction::Encoded;
 pub(super) enum Change {
     Save(Encoded),
     Remove,
+}
+
+/// Who waits for a change.
+pub(super) enum Awaiter {
+    /// The future of a `save` or a `remove_saved`.
+    Caller(Caller),
+    /// All later replies of the instance, after a `persist`.
+    Replies,
 }
 
 #[derive(Default)]
@@ -29,6 +37,8 @@ pub(super) struct Writer {
 struct Waiting {
     change: Change,
     callers: Vec<Caller>,
+    /// The number of the latest call to `persist` that it stands for, or that came before it.
+    persisted: u64,
 }
 
 type Caller = oneshot::Sender<Result<(), TableError>>;
@@ -38,6 +48,17 @@ impl Change {
         match self {
             Self::Save((bytes, _)) => bytes.len(),
             Self::Remove => 0,
+        }
+    }
+}
+
+impl State {
+    /// Refuses the writes that follow a failed `persist`, since they may depend on the state that was lost.
+    pub(super) fn check_not_failed(&self) -> Result<(), TableError> {
+        match (self.output.has_failed(), self.ownership.role()) {
+            (false, _) => Ok(()),
+            (true, Role::Replaced) => Err(TableError::Replaced),
+            (true, Role::Unclaimed | Role::Owner | Role::Removed) => Err(TableError::PersistFailed),
         }
     }
 }
@@ -55,8 +76,9 @@ impl Instance {
             return Err(TableError::NoProc);
         }
         let sent_at = self.now();
-        let loading =
-            room.commit(|tx| self.rows.take_over(tx).map(|row| self.decode(&row)).transpose());
+        let loading = room.commit(|tx| {
+            self.rows.take_over(tx).map(|row| self.tables.decode_state(&row)).transpose()
+        });
         let state = loading.await?;
         self.state.lock().ownership.on_taken_over(sent_at);
         Ok(state)
@@ -67,25 +89,40 @@ impl Instance {
         self: &Arc<Self>,
         change: Change,
     ) -> Result<BoxFuture<'static, Result<(), TableError>>, TableError> {
+        let (caller, outcome) = oneshot::channel();
+        self.enqueue_for(change, Awaiter::Caller(caller))?;
+        Ok(Box::pin(async move { outcome.await.unwrap_or(Err(TableError::Forgotten)) }))
+    }
+
+    pub(super) fn enqueue_for(
+        self: &Arc<Self>,
+        change: Change,
+        awaiter: Awaiter,
+    ) -> Result<(), TableError> {
         let mut state = self.state.lock();
-        let writer = &mut state.writer;
+        state.check_not_failed()?;
+        let State { writer, output, .. } = &mut *state;
         if matches!(writer.waiting, Some(Waiting { change: Change::Remove, .. })) {
             return Err(TableError::NotTakenOver);
         }
         let mut callers = writer.waiting.take().map(|it| it.callers).unwrap_or_default();
-        if callers.len() == callers.capacity() {
-            // Saves whose futures were dropped do not pile up during an outage.
-            callers.retain(|caller| !caller.is_closed());
+        match awaiter {
+            Awaiter::Caller(caller) => {
+                if callers.len() == callers.capacity() {
+                    // Saves whose futures were dropped do not pile up during an outage.
+                    callers.retain(|caller| !caller.is_closed());
+                }
+                callers.push(caller);
+            }
+            Awaiter::Replies => output.on_queued(),
         }
-        let (caller, outcome) = oneshot::channel();
-        callers.push(caller);
-        writer.waiting = Some(Waiting { change, callers });
+        writer.waiting = Some(Waiting { change, callers, persisted: output.persisted() });
         let was_running = std::mem::replace(&mut writer.is_running, true);
         drop(state);
         if !was_running {
             self.tables.node().run(Arc::clone(self).drive_writer());
         }
-        Ok(Box::pin(async move { outcome.await.unwrap_or(Err(TableError::Forgotten)) }))
+        Ok(())
     }
 
     /// Waits until all queued changes have their outcomes.
@@ -115,11 +152,12 @@ impl Instance {
             let room = Room::wait(&self.tables, &self.pid, bytes).await;
             // Taken only here, so that changes are also coalesced during the wait for room.
             let waiting = self.state.lock().writer.waiting.take();
-            let Some(Waiting { change, callers }) = waiting else { continue };
+            let Some(Waiting { change, callers, persisted }) = waiting else { continue };
             let outcome = match room {
                 Ok(room) => self.write(room, &change).await,
                 Err(error) => Err(error),
             };
+            self.finish_persists(persisted, &outcome);
             self.answer(callers, outcome);
         }
         self.changed.notify_waiters();
@@ -133,6 +171,27 @@ impl Instance {
     }
 
     async fn write(&self, room: Room<'_>, change: &Change) -> Result<(), TableError> {
+        self.as_owner(async {
+            match change {
+                Change::Save(state) => room.commit(|tx| self.rows.save(tx, state)).await,
+                Change::Remove => {
+                    self.state.lock().ownership.on_removing();
+                    let outcome = room.commit(|tx| self.rows.remove(tx)).await;
+                    if !matches!(outcome, Ok(()) | Err(TableError::Replaced)) {
+                        self.state.lock().ownership.on_removal_failed();
+                    }
+                    outcome
+                }
+            }
+        })
+        .await
+    }
+
+    /// Runs a commit that is fenced by the owner row, and tells the input gate what its outcome shows.
+    pub(super) async fn as_owner<T>(
+        &self,
+        commit: impl Future<Output = Result<T, TableError>>,
+    ) -> Result<T, TableError> {
         let role = self.state.lock().ownership.role();
         match role {
             Role::Owner => {}
@@ -140,22 +199,35 @@ impl Instance {
             Role::Replaced => return Err(TableError::Replaced),
         }
         let sent_at = self.now();
-        let outcome = match change {
-            Change::Save(state) => room.commit(|tx| self.rows.save(tx, state)).await,
-            Change::Remove => {
-                self.state.lock().ownership.on_removing();
-                room.commit(|tx| self.rows.remove(tx)).await
-            }
-        };
+        let outcome = commit.await;
         match &outcome {
-            Ok(()) => self.state.lock().ownership.on_confirmed(sent_at),
+            Ok(_) => self.state.lock().ownership.on_confirmed(sent_at),
             Err(TableError::Replaced) => {
                 self.state.lock().ownership.on_refused();
                 self.tables.node().notify(&self.pid, AskGate);
             }
-            Err(_) => self.state.lock().ownership.on_removal_failed(),
+            Err(_) => {}
         }
         outcome
+    }
+
+    /// Tells the output gate the outcome of a write. If a persisted state is lost, the waiting change is given up too.
+    fn finish_persists(&self, persisted: u64, outcome: &Result<(), TableError>) {
+        if self.state.lock().output.is_durable(persisted) {
+            return;
+        }
+        match outcome {
+            Ok(()) => self.state.lock().output.on_written(persisted),
+            Err(error) => {
+                let reason = self.stop_after(error);
+                let mut state = self.state.lock();
+                state.output.on_write_failed(reason);
+                let (waiting, refusal) = (state.writer.waiting.take(), state.check_not_failed());
+                drop(state);
+                self.answer(waiting.map(|it| it.callers).unwrap_or_default(), refusal);
+            }
+        }
+        self.release_replies();
     }
 
     fn answer(&self, mut callers: Vec<Caller>, outcome: Result<(), TableError>) {
@@ -175,6 +247,7 @@ impl Instance {
         match error {
             TableError::Replaced => TableError::Replaced,
             TableError::NotTakenOver => TableError::NotTakenOver,
+            TableError::PersistFailed => TableError::PersistFailed,
             TableError::Contended => TableError::Contended,
             TableError::Overloaded => TableError::Overloaded,
             // Only one caller can settle a write.

@@ -33,6 +33,7 @@ programs! {
     names
     observer
     paused_clock
+    persist
     remote_spawn
     saved_state
     scopes

@@ -8,6 +8,7 @@
     reason = "helpers of tests are tests too; an answer of another form fails them"
 )]
 
+mod actor_transactions;
 mod alone;
 mod bad_input;
 #[path = "../it/binary.rs"]
@@ -20,14 +21,17 @@ mod files;
 mod formats;
 mod in_process;
 mod indexes;
+mod journal;
 mod ledger;
 mod locks;
 mod members;
 mod named_file;
+mod persist;
 mod prefixes;
 mod processes;
 mod restarts;
 mod saved;
+mod saved_states;
 #[expect(dead_code, reason = "the other binary uses all of it")]
 #[path = "../it/shell.rs"]
 mod shell;

@@ -39,6 +39,12 @@ pub async fn declare(node: &Node) -> bool {
 async fn kind_on(node: &Node, place: &NodeId) -> child::Result<Kind<Tally>> {
     let is_declared = node.on(place).run(declare, ()).await?;
     check("the declarations", is_declared.into(), 1)?;
+    until_even(node).await?;
+    Ok(node.keyed("tallies"))
+}
+
+/// Waits until the slots of the only kind are open.
+pub async fn until_even(node: &Node) -> child::Result<()> {
     let began = Instant::now();
     while !node.kinds().iter().any(|it| it.evening == Evening::Even) {
         if began.elapsed() > PATIENCE {
@@ -46,7 +52,7 @@ async fn kind_on(node: &Node, place: &NodeId) -> child::Result<Kind<Tally>> {
         }
         tokio::time::sleep(Duration::from_millis(1)).await;
     }
-    Ok(node.keyed("tallies"))
+    Ok(())
 }
 
 /// First calls to new keys, by many callers at once.

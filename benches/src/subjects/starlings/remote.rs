@@ -8,7 +8,7 @@ use bytes::Bytes;
 use starlings::prelude::*;
 use starlings::{CallError, CastError, NodeId};
 
-use super::{PATIENCE, cache, keyed, monitors, registry};
+use super::{PATIENCE, cache, keyed, monitors, persist, registry};
 use crate::child::{
     self, CALLERS, LARGE_BYTES, PAGE_BYTES, SMALL_BYTES, Server, by_all, check, payload, rate,
     serve_at, weight,
@@ -54,6 +54,7 @@ pub async fn node(name: &str) -> child::Result<Node> {
             .spawnable::<registry::Observer>()
             .spawnable::<cache::Filler>()
             .function(keyed::declare)
+            .function(persist::declare)
             .start()
             .await?,
     )

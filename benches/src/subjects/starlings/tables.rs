@@ -7,14 +7,14 @@ use bytes::Bytes;
 use starlings::NodeBuilder;
 use starlings::prelude::*;
 
-use super::PATIENCE;
 use super::remote::builder;
+use super::{PATIENCE, persist};
 use crate::child::{self, Server, check, rate};
 use crate::subjects::{READS, Subject, TABLE_RANGE, not_measured, scattered};
 use crate::workload::{Bench, VALUE_BYTES};
 
 /// The callers are on the last one, which does not found the group and so does not lead it.
-const VOTERS: [&str; 3] = ["voter1@localhost", "voter2@localhost", "voter3@localhost"];
+pub const VOTERS: [&str; 3] = ["voter1@localhost", "voter2@localhost", "voter3@localhost"];
 
 /// A count, and a payload.
 type Account = (u64, Bytes);
@@ -22,7 +22,7 @@ type Account = (u64, Bytes);
 /// Has a node vote, if it is one of the voters.
 pub fn configure(name: &str, builder: NodeBuilder) -> NodeBuilder {
     match VOTERS.contains(&name) {
-        true => with_encoding(builder).tables(VOTERS),
+        true => persist::configure(name, with_encoding(builder).tables(VOTERS)),
         false => builder,
     }
 }
@@ -40,6 +40,8 @@ pub fn measure(bench: Bench, count: u64) -> child::Result<f64> {
         Bench::TableGet | Bench::TablePut | Bench::TableRange => child::run(alone(bench, count)),
         Bench::TableCommit => commit(1, count),
         Bench::TableCommit16 => commit(16, count),
+        Bench::Persist => persist::measure(1, count),
+        Bench::Persist1000 => persist::measure(1000, count),
         _ => not_measured(Subject::Starlings, bench),
     }
 }

@@ -1,0 +1,131 @@
+//! Persisted calls to keyed actors, on three voters with files in three processes.
+
+use std::path::{Path, PathBuf};
+use std::process::Command;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::time::Instant;
+
+use bytes::Bytes;
+use starlings::prelude::*;
+use starlings::{Kind, NodeBuilder, NodeId};
+
+use super::PATIENCE;
+use super::keyed::until_even;
+use super::remote::builder;
+use super::tables::VOTERS;
+use crate::child::{self, Server, by_all, check, rate};
+use crate::workload::VALUE_BYTES;
+
+const CALLERS: u64 = 256;
+
+/// Tells a voter's process the folder of its file.
+const FOLDER_VARIABLE: &str = "STARLINGS_BENCH_TABLES_FOLDER";
+
+/// A count, and a payload.
+type Balance = (u64, Bytes);
+
+pub struct Account(Balance);
+
+#[actor(name = "benches.account")]
+impl Account {
+    async fn init(cx: &mut Cx<Self>) -> Result<Self, TableError> {
+        let empty = || (0, vec![1; VALUE_BYTES].into());
+        Ok(Self(cx.saved().await?.unwrap_or_else(empty)))
+    }
+    #[call]
+    fn add(&mut self, cx: &mut Cx<Self>) -> Result<(), TableError> {
+        self.0.0 += 1;
+        cx.persist(&self.0)
+    }
+}
+
+/// Declares the kind on a node.
+#[remote(name = "benches.declare_accounts")]
+pub async fn declare(node: &Node) -> bool {
+    let accounts = Keyed::<Account>::by(drop).into_child("accounts");
+    let supervisor = Supervisor::one_for_one().child(accounts);
+    supervisor.start(node).await.is_ok()
+}
+
+/// A folder that is removed with this value. It lies beside the program, because the system's temporary folder may be in
+/// memory.
+struct Folder(PathBuf);
+
+impl Folder {
+    fn create() -> child::Result<Self> {
+        let name = format!("tables-{}", std::process::id());
+        let path = std::env::current_exe()?.with_file_name(name);
+        std::fs::create_dir(&path)?;
+        Ok(Self(path))
+    }
+}
+
+impl Drop for Folder {
+    fn drop(&mut self) {
+        let _ = std::fs::remove_dir_all(&self.0);
+    }
+}
+
+/// Gives a voter its file, if this process was started for a measurement with files.
+pub fn configure(name: &str, builder: NodeBuilder) -> NodeBuilder {
+    match std::env::var_os(FOLDER_VARIABLE) {
+        Some(folder) => with_file(name, folder.as_ref(), builder),
+        None => builder,
+    }
+}
+
+fn with_file(name: &str, folder: &Path, builder: NodeBuilder) -> NodeBuilder {
+    builder.tables(TablesConfig::voters(VOTERS).stored_in(folder.join(name)))
+}
+
+/// The first voter leads, the second one runs the actors, and the callers are on the third.
+pub fn measure(keys: u64, count: u64) -> child::Result<f64> {
+    let [first, second, own] = VOTERS;
+    let folder = Folder::create()?;
+    let start = |name| {
+        let mut command = Command::new(std::env::current_exe()?);
+        command.args(["serve", "starlings", name]);
+        Server::start(command.env(FOLDER_VARIABLE, &folder.0))
+    };
+    let servers = [start(first)?, start(second)?];
+    let builder = with_file(own, &folder.0, builder(own));
+    child::run(async move {
+        let node = builder.start().await?;
+        for (name, server) in VOTERS.iter().zip(&servers) {
+            node.connect_to(name).at(server.address()).await?;
+        }
+        tokio::time::timeout(PATIENCE, node.tables().whole()).await??;
+        let place: NodeId = second.parse()?;
+        let is_declared = node.on(&place).run(declare, ()).await?;
+        check("whether the kind is declared", is_declared, true)?;
+        until_even(&node).await?;
+
+        let (kind, turn) = (node.keyed("accounts"), Arc::new(AtomicU64::new(0)));
+        let caller = |each| add(kind.clone(), keys, Arc::clone(&turn), each);
+        // Starts all the actors.
+        let warm_up = by_all(CALLERS, keys.next_multiple_of(CALLERS), caller).await?;
+        let start = Instant::now();
+        let acknowledged = by_all(CALLERS, count, caller).await?;
+        let rate = rate(acknowledged, start);
+        let states = kind.saved::<Balance>().range(..).await?;
+        let counts = states.map(|row| row.map(|(_, (count, _))| count));
+        let stored = counts.sum::<Result<u64, _>>()?;
+        check("the stored sum", stored, warm_up + acknowledged)?;
+        Ok(rate)
+    })
+}
+
+/// All callers go through the keys in turn.
+async fn add(
+    kind: Kind<Account>,
+    keys: u64,
+    turn: Arc<AtomicU64>,
+    count: u64,
+) -> child::Result<u64> {
+    for _ in 0..count {
+        let key = (turn.fetch_add(1, Relaxed) % keys).to_string();
+        kind.via(key).call(|account| account.add()).await??;
+    }
+    Ok(count)
+}

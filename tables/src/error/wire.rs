@@ -1,0 +1,165 @@
+//! The serialized form of a [`TableError`].
+//!
+//! Nodes refuse a call if their schemas of its reply differ, and a derived schema would change with each new variant. So
+//! all variants share one struct of texts. The struct is frozen, and kinds and their details are append-only.
+
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
+use starlings_runtime::NodeId;
+
+use super::{TableError, counted};
+use crate::proto::{Cause, Halt, ReformError};
+
+#[derive(Serialize, Deserialize)]
+#[serde(rename = "TableError")]
+struct Sent {
+    /// The [`TableError::kind`].
+    kind: String,
+    /// The fields of the variant. A field that is an enum is written as the name of its variant, and then its fields.
+    details: Vec<String>,
+    /// For a reader that does not know the kind.
+    message: String,
+}
+
+impl Serialize for TableError {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        // Only the process that made a write can settle it.
+        let error = if matches!(self, Self::Unknown(_)) { &Self::Forgotten } else { self };
+        let kind = error.kind().to_owned();
+        Sent { kind, details: details_of(error), message: error.to_string() }.serialize(serializer)
+    }
+}
+
+impl<'de> Deserialize<'de> for TableError {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        let Sent { kind, details, message } = Sent::deserialize(deserializer)?;
+        let details: Vec<_> = details.iter().map(String::as_str).collect();
+        Ok(error_from(&kind, &details).unwrap_or(Self::Unrecognized(message)))
+    }
+}
+
+fn details_of(error: &TableError) -> Vec<String> {
+    match error {
+        TableError::NoQuorum(cause) => details_of_cause(cause),
+        TableError::Aborted(why) => vec![why.to_string()],
+        TableError::TooLarge { what, size, size_max } => {
+            vec![(*what).to_owned(), size.to_string(), size_max.to_string()]
+        }
+        TableError::BadValue(text)
+        | TableError::UndeclaredIndex(text)
+        | TableError::IndexNotBuilt(text)
+        | TableError::BadList(text)
+        | TableError::Unrecognized(text) => vec![text.clone()],
+        TableError::WrongKey { stored, wanted } => vec![stored.clone(), wanted.clone()],
+        TableError::Busy { key, node } => vec![key.clone(), node.as_str().to_owned()],
+        TableError::Storage { path, why } => vec![path.to_string_lossy().into_owned(), why.clone()],
+        TableError::Halted(halt) => vec![name_of_halt(*halt).to_owned()],
+        TableError::Reform(ReformError::Behind(node) | ReformError::Preempted(node)) => {
+            vec![node.as_str().to_owned()]
+        }
+        TableError::Reform(ReformError::NoRows | ReformError::NotLost)
+        | TableError::Unknown(_)
+        | TableError::Forgotten
+        | TableError::Contended
+        | TableError::Overloaded
+        | TableError::BadName
+        | TableError::NotEmpty
+        | TableError::LockLost
+        | TableError::NoProc
+        | TableError::NoSuccessor
+        | TableError::NotTakenOver
+        | TableError::Replaced
+        | TableError::PersistFailed
+        | TableError::Closed => Vec::new(),
+    }
+}
+
+fn error_from(kind: &str, details: &[&str]) -> Option<TableError> {
+    Some(match (kind, details) {
+        ("NoQuorum", [cause, nodes @ ..]) => TableError::NoQuorum(cause_from(cause, nodes)?),
+        ("Forgotten", _) => TableError::Forgotten,
+        ("Contended", _) => TableError::Contended,
+        ("Aborted", &[why, ..]) => TableError::Aborted(why.into()),
+        ("TooLarge", [what, size, size_max, ..]) => TableError::TooLarge {
+            what: counted::find(what),
+            size: size.parse().ok()?,
+            size_max: size_max.parse().ok()?,
+        },
+        ("Overloaded", _) => TableError::Overloaded,
+        ("BadValue", &[why, ..]) => TableError::BadValue(why.into()),
+        ("BadName", _) => TableError::BadName,
+        ("WrongKey", &[stored, wanted, ..]) => {
+            TableError::WrongKey { stored: stored.into(), wanted: wanted.into() }
+        }
+        ("NotEmpty", _) => TableError::NotEmpty,
+        ("UndeclaredIndex", &[index, ..]) => TableError::UndeclaredIndex(index.into()),
+        ("IndexNotBuilt", &[index, ..]) => TableError::IndexNotBuilt(index.into()),
+        ("Busy", &[key, node, ..]) => {
+            TableError::Busy { key: key.into(), node: node.parse().ok()? }
+        }
+        ("LockLost", _) => TableError::LockLost,
+        ("NoProc", _) => TableError::NoProc,
+        ("NoSuccessor", _) => TableError::NoSuccessor,
+        ("NotTakenOver", _) => TableError::NotTakenOver,
+        ("Replaced", _) => TableError::Replaced,
+        ("PersistFailed", _) => TableError::PersistFailed,
+        ("BadList", &[why, ..]) => TableError::BadList(why.into()),
+        ("Storage", &[path, why, ..]) => TableError::Storage { path: path.into(), why: why.into() },
+        ("Halted", [halt, ..]) => halt_from(halt)?.into(),
+        ("NoRows", _) => ReformError::NoRows.into(),
+        ("NotLost", _) => ReformError::NotLost.into(),
+        ("Behind", [node, ..]) => ReformError::Behind(node.parse().ok()?).into(),
+        ("Preempted", [node, ..]) => ReformError::Preempted(node.parse().ok()?).into(),
+        ("Closed", _) => TableError::Closed,
+        ("Unrecognized", &[message, ..]) => TableError::Unrecognized(message.into()),
+        _ => return None,
+    })
+}
+
+fn details_of_cause(cause: &Cause) -> Vec<String> {
+    use std::slice::from_ref;
+    let (name, nodes): (_, &[NodeId]) = match cause {
+        Cause::Missing(nodes) => ("Missing", nodes),
+        Cause::ListsDiffer(node) => ("ListsDiffer", from_ref(node)),
+        Cause::OtherGroup(node) => ("OtherGroup", from_ref(node)),
+        Cause::MajorityLost => ("MajorityLost", &[]),
+        Cause::NoCopy => ("NoCopy", &[]),
+        Cause::Stuck(node) => ("Stuck", from_ref(node)),
+        Cause::Electing => ("Electing", &[]),
+        Cause::CatchingUp => ("CatchingUp", &[]),
+        Cause::NoGroup => ("NoGroup", &[]),
+    };
+    [name].into_iter().chain(nodes.iter().map(NodeId::as_str)).map(str::to_owned).collect()
+}
+
+fn cause_from(name: &str, nodes: &[&str]) -> Option<Cause> {
+    let mut nodes = nodes.iter().map(|node| node.parse().ok());
+    Some(match name {
+        "Missing" => Cause::Missing(nodes.collect::<Option<_>>()?),
+        "ListsDiffer" => Cause::ListsDiffer(nodes.next()??),
+        "OtherGroup" => Cause::OtherGroup(nodes.next()??),
+        "MajorityLost" => Cause::MajorityLost,
+        "NoCopy" => Cause::NoCopy,
+        "Stuck" => Cause::Stuck(nodes.next()??),
+        "Electing" => Cause::Electing,
+        "CatchingUp" => Cause::CatchingUp,
+        "NoGroup" => Cause::NoGroup,
+        _ => return None,
+    })
+}
+
+const fn name_of_halt(halt: Halt) -> &'static str {
+    match halt {
+        Halt::Backup => "Backup",
+        Halt::Diverged => "Diverged",
+        Halt::LaterBuild => "LaterBuild",
+        Halt::Twin => "Twin",
+    }
+}
+
+fn halt_from(name: &str) -> Option<Halt> {
+    let all = [Halt::Backup, Halt::Diverged, Halt::LaterBuild, Halt::Twin];
+    all.into_iter().find(|halt| name_of_halt(*halt) == name)
+}
+
+#[cfg(test)]
+mod tests;
