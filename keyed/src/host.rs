@@ -36,7 +36,7 @@ use tokio::time::Instant;
 
 use crate::error::KeyedError;
 use crate::proto::window::TICK;
-use crate::proto::{Order, Slot, kind_of, slot_of};
+use crate::proto::{Order, Shard, kind_of, shard_of};
 use crate::service::{self, Keying};
 use crate::spec::Rules;
 pub(crate) use leaving::Leave;
@@ -174,8 +174,8 @@ impl Host {
         reply: Reply<Result<(), Refusal>>,
         cx: &mut Cx<Self>,
     ) {
-        let Some(slot) = self.open_slot_of(&key) else { return reply.send(Err(Refusal::Later)) };
-        let has_room = self.has_room_for(slot, &key);
+        let Some(shard) = self.open_shard_of(&key) else { return reply.send(Err(Refusal::Later)) };
+        let has_room = self.has_room_for(shard, &key);
         if !keeps {
             self.kept.remove(&key);
         } else if !has_room || self.kept.put(&key, &()).is_err() {
@@ -222,10 +222,10 @@ impl Host {
     /// Returns whether the actor was running.
     #[call]
     fn passivate(&mut self, key: String, cx: &mut Cx<Self>) -> Result<bool, Refusal> {
-        let slot = self.open_slot_of(&key).ok_or(Refusal::Later)?;
-        let was_running = self.passivate_key(slot, &key, cx);
+        let shard = self.open_shard_of(&key).ok_or(Refusal::Later)?;
+        let was_running = self.passivate_key(shard, &key, cx);
         if was_running {
-            self.void_pids(slot);
+            self.invalidate_pids(shard);
         }
         Ok(was_running)
     }
@@ -254,14 +254,14 @@ impl Host {
     #[info]
     fn ordered(&mut self, order: Order, cx: &mut Cx<Self>) {
         match order {
-            Order::Open(slot) => {
-                self.table.set_stage(slot, Stage::Open);
-                self.unpack(slot, cx);
-                self.table.kept(slot).iter().for_each(|key| self.continue_key(slot, key, cx));
+            Order::Open(shard) => {
+                self.table.set_stage(shard, Stage::Open);
+                self.unpack(shard, cx);
+                self.table.kept(shard).iter().for_each(|key| self.continue_key(shard, key, cx));
             }
-            Order::Take(slot) => self.unpack(slot, cx),
-            Order::Shut(slot) => self.table.set_stage(slot, Stage::Shut),
-            Order::Drain(slot) => self.drain(slot, cx),
+            Order::Take(shard) => self.unpack(shard, cx),
+            Order::Shut(shard) => self.table.set_stage(shard, Stage::Closed),
+            Order::Drain(shard) => self.drain(shard, cx),
             Order::End => {
                 self.is_candidate = false;
                 self.exit_if_done(cx);
@@ -287,7 +287,7 @@ impl Host {
     #[info]
     fn node_changed(&mut self, event: NodeEvent, cx: &mut Cx<Self>) {
         if matches!(event, NodeEvent::Down { .. }) {
-            (0..self.rules.shape.slots).for_each(|slot| self.recheck_awaited(slot, cx));
+            (0..self.rules.shape.slots).for_each(|shard| self.recheck_awaited(shard, cx));
         }
     }
 
@@ -338,13 +338,13 @@ impl Host {
 }
 
 impl Host {
-    fn slot_of(&self, key: &str) -> Slot {
-        slot_of(key, self.rules.shape.slots)
+    fn shard_of(&self, key: &str) -> Shard {
+        shard_of(key, self.rules.shape.slots)
     }
 
-    fn open_slot_of(&self, key: &str) -> Option<Slot> {
-        let slot = self.slot_of(key);
-        (self.table.stage(slot) == Stage::Open && Key::check(key).is_ok()).then_some(slot)
+    fn open_shard_of(&self, key: &str) -> Option<Shard> {
+        let shard = self.shard_of(key);
+        (self.table.stage(shard) == Stage::Open && Key::check(key).is_ok()).then_some(shard)
     }
 
     /// Sets the timer for the next [`Tick`], if anything waits for one.
@@ -359,8 +359,8 @@ impl Host {
     }
 
     /// Warns if a new actor's shard has nearly all actors of this host.
-    fn check_skew(&mut self, slot: Slot, key: &str, node: &Node) {
-        let count = self.table.count_current(slot);
+    fn check_skew(&mut self, shard: Shard, key: &str, node: &Node) {
+        let count = self.table.count_current(shard);
         if count >= SKEW_ACTORS_MIN
             && count.is_power_of_two()
             && 10 * count >= 9 * self.table.counts().actors
@@ -378,9 +378,9 @@ impl Host {
     }
 
     fn note_kept(&mut self, key: &str, is_kept: bool, cx: &Cx<Self>) {
-        self.table.set_kept(self.slot_of(key), key, is_kept);
-        if let Some(slot) = self.open_slot_of(key).filter(|_| is_kept) {
-            self.continue_key(slot, key, cx);
+        self.table.set_kept(self.shard_of(key), key, is_kept);
+        if let Some(shard) = self.open_shard_of(key).filter(|_| is_kept) {
+            self.continue_key(shard, key, cx);
         }
     }
 }

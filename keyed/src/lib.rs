@@ -10,7 +10,7 @@
 //!
 //! | file | holds |
 //! |---|---|
-//! | [`proto`] | the decisions: who takes a slot, when it closes, which slots move |
+//! | [`proto`] | the decisions: who takes a shard, when it closes, which shards move |
 //! | `service` | their driver, which each node runs |
 //! | `spec` | [`Keyed`]: the declaration of a kind |
 //! | `host` | the actor that a declaration starts |

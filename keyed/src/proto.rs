@@ -1,26 +1,26 @@
 //! Which node runs the actors of which keys: pure, so that it is simulated.
 //!
-//! A hash of its key puts each actor of a kind into a slot, and a slot is a cluster name in a scope of its own. So the
-//! [names] say who has a slot, settle conflicts, and carry the values of its actors.
-//! A node that has declared a kind is a candidate for its slots, and says so by a name too: other nodes see that it
-//! leaves before they see its slots free.
+//! A hash of its key puts each actor of a kind into a shard, and a shard is a cluster name in a scope of its own. So the
+//! [names] say who has a shard, settle conflicts, and carry the values of its actors.
+//! A node that has declared a kind is a candidate for its shards, and says so by a name too: other nodes see that it
+//! leaves before they see its shards free.
 //!
 //! | file | what it decides |
 //! |---|---|
 //! | `wire` | the names, and their metadata |
 //! | `candidates` | which nodes run a kind, and whether they agree on it |
-//! | `slots` | when this node takes, opens, closes and gives up a slot |
-//! | `balance` | which slots move, so that all nodes have the same number |
+//! | `shards` | when this node takes, opens, closes and gives up a shard |
+//! | `balance` | which shards move, so that all nodes have the same number |
 //! | `window` | how many actors a host starts or stops at a time |
 //! | `report` | the state of a kind, for people |
 //!
-//! Invariant: a slot is open on a node only while that node has its name, and the values of a slot are left before its
+//! Invariant: a shard is open on a node only while that node has its name, and the values of a shard are left before its
 //! name is free.
 
 mod balance;
 mod candidates;
 mod report;
-mod slots;
+mod shards;
 pub(crate) mod window;
 mod wire;
 
@@ -36,9 +36,12 @@ use starlings_runtime::{AnyPid, DeadLetterReason, NodeInstance};
 use candidates::Candidates;
 pub use candidates::{Mismatch, Shape};
 pub use report::{Evening, KindInfo, Move, MoveCause};
-use slots::{Slots, Surroundings};
-pub use wire::{KIND_BYTES_MAX, SLOTS_MAX, Slot, kind_of, slot_of};
+use shards::{Context, Shards};
+pub use wire::{
+    KIND_BYTES_MAX, SHARDS_MAX as SLOTS_MAX, Shard as Slot, kind_of, shard_of as slot_of,
+};
 use wire::{Mark, Name, Stage};
+pub(crate) use wire::{SHARDS_MAX, Shard, shard_of};
 
 /// What happens to the kinds, as this node sees them.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -46,8 +49,8 @@ use wire::{Mark, Name, Stage};
 pub enum Event {
     /// For callers: the candidates of a kind agree on this; `None` if there are none.
     Shaped(Key, Option<Result<Shape, Mismatch>>),
-    /// For callers: the pids that they have of a slot are void, and this is the way to it.
-    Routed(Key, Slot, Route),
+    /// For callers: the pids that they have of a shard are void, and this is the way to it.
+    Routed(Key, Shard, Route),
     /// For the host of a kind on this node.
     Host(AnyPid, Order),
     /// Values are lost: for which name, how many, and why.
@@ -63,7 +66,7 @@ pub enum Event {
     },
 }
 
-/// The way to a slot.
+/// The way to a shard.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub enum Route {
     /// Nobody has it.
@@ -78,15 +81,15 @@ pub enum Route {
 /// What a host has to do.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Order {
-    /// Run the actors of a slot, with [its values](State::take_values).
-    Open(Slot),
-    /// Take further values of a slot that is open.
-    Take(Slot),
-    /// Tell no caller of the actors of a slot any more.
-    Shut(Slot),
+    /// Run the actors of a shard, with [its values](State::take_values).
+    Open(Shard),
+    /// Take further values of a shard that is open.
+    Take(Shard),
+    /// Tell no caller of the actors of a shard any more.
+    Shut(Shard),
     /// Drain them, and [report that](State::drained).
-    Drain(Slot),
-    /// End: it has no slots any more. It was asked to [stop](State::stop), or has given way to a node that had declared
+    Drain(Shard),
+    /// End: it has no shards any more. It was asked to [stop](State::stop), or has given way to a node that had declared
     /// the kind differently before it.
     End,
 }
@@ -125,7 +128,7 @@ pub struct State {
 struct Kind {
     candidates: Candidates,
     /// Set if this node is one of them.
-    slots: Option<Slots>,
+    shards: Option<Shards>,
 }
 
 impl State {
@@ -135,7 +138,7 @@ impl State {
         Self { names: names::State::new(me), kinds: BTreeMap::new(), peers: 0 }
     }
 
-    /// Makes this node a candidate for the slots of a kind.
+    /// Makes this node a candidate for the shards of a kind.
     ///
     /// # Errors
     /// Any [`DeclareError`].
@@ -147,127 +150,127 @@ impl State {
         outbox: &mut Outbox,
     ) -> Result<(), DeclareError> {
         if let Some(known) = self.kinds.get(kind) {
-            if known.slots.is_some() {
+            if known.shards.is_some() {
                 return Err(DeclareError::Twice);
             }
             known.candidates.admit(host.node(), &shape)?;
         }
         let mut changes = Vec::new();
-        let slots = Slots::new(now, (kind.clone(), shape), host.clone());
-        slots.stand(now, &mut self.names, &mut changes)?;
-        self.kinds.entry(kind.clone()).or_default().slots = Some(slots);
+        let shards = Shards::new(now, (kind.clone(), shape), host.clone());
+        shards.publish_candidacy(now, &mut self.names, &mut changes)?;
+        self.kinds.entry(kind.clone()).or_default().shards = Some(shards);
         self.settle(now, changes, outbox);
-        self.with_slots(now, kind, outbox, Slots::begin);
+        self.with_shards(now, kind, outbox, Shards::begin);
         Ok(())
     }
 
-    /// This node is about to refuse calls: it takes no more slots, and gives its own to the hosts that stay.
+    /// This node is about to refuse calls: it takes no more shards, and gives its own to the hosts that stay.
     pub fn withdraw(&mut self, now: Duration, outbox: &mut Outbox) {
         for kind in self.kinds.keys().cloned().collect::<Vec<_>>() {
-            self.with_slots(now, &kind, outbox, Slots::withdraw);
+            self.with_shards(now, &kind, outbox, Shards::withdraw);
         }
     }
 
-    /// Stops taking slots of a kind. Those that this node has stay open until [`State::close_next`] closes them.
+    /// Stops taking shards of a kind. Those that this node has stay open until [`State::close_next`] closes them.
     pub fn retire(&mut self, now: Duration, kind: &Key, outbox: &mut Outbox) {
-        self.with_slots(now, kind, outbox, Slots::retire);
+        self.with_shards(now, kind, outbox, Shards::retire);
     }
 
-    /// Closes one slot after [`State::retire`], and returns it.
+    /// Closes one shard after [`State::retire`], and returns it.
     ///
-    /// Returns `None` if no slot is left, or if no other node would take it and the host is not stopping. In the latter
-    /// case, all slots close when such a node appears.
+    /// Returns `None` if no shard is left, or if no other node would take it and the host is not stopping. In the latter
+    /// case, all shards close when such a node appears.
     pub fn close_next(
         &mut self,
         now: Duration,
         kind: &Key,
         is_stopping: bool,
         outbox: &mut Outbox,
-    ) -> Option<Slot> {
+    ) -> Option<Shard> {
         let mut closed = None;
-        self.with_slots(now, kind, outbox, |slots, around| {
-            closed = slots.close_next(around, is_stopping);
+        self.with_shards(now, kind, outbox, |shards, cx| {
+            closed = shards.close_next(cx, is_stopping);
         });
         closed
     }
 
-    /// Takes slots of a kind again after [`State::retire`].
+    /// Takes shards of a kind again after [`State::retire`].
     pub fn rejoin(&mut self, now: Duration, kind: &Key, outbox: &mut Outbox) {
-        self.with_slots(now, kind, outbox, Slots::rejoin);
+        self.with_shards(now, kind, outbox, Shards::rejoin);
     }
 
     /// The kinds that this node has declared, with their hosts.
     pub fn own_hosts(&self) -> impl Iterator<Item = (&Key, &AnyPid)> {
-        self.kinds.iter().filter_map(|(name, kind)| Some((name, kind.slots.as_ref()?.host())))
+        self.kinds.iter().filter_map(|(name, kind)| Some((name, kind.shards.as_ref()?.host())))
     }
 
-    /// Whether another node takes slots of a kind.
+    /// Whether another node takes shards of a kind.
     #[must_use]
     pub fn has_takers(&self, kind: &Key) -> bool {
         let mut staying = self.kinds.get(kind).into_iter().flat_map(|it| it.candidates.staying());
         staying.any(|host| host.instance() != self.names.facts().me().instance())
     }
 
-    /// Whether this node has stopped taking slots of a kind, and still has some.
+    /// Whether this node has stopped taking shards of a kind, and still has some.
     #[must_use]
     pub fn is_leaving(&self, kind: &Key) -> bool {
-        self.kinds.get(kind).and_then(|kind| kind.slots.as_ref()).is_some_and(Slots::is_leaving)
+        self.kinds.get(kind).and_then(|kind| kind.shards.as_ref()).is_some_and(Shards::is_leaving)
     }
 
-    /// Closes all slots of a kind on this node. [`Order::End`] follows.
+    /// Closes all shards of a kind on this node. [`Order::End`] follows.
     pub fn stop(&mut self, now: Duration, kind: &Key, outbox: &mut Outbox) {
-        self.with_slots(now, kind, outbox, Slots::stop);
+        self.with_shards(now, kind, outbox, Shards::stop);
     }
 
-    /// The host of a kind has ended before its slots had. These values were left in them.
+    /// The host of a kind has ended before its shards had. These values were left in them.
     pub fn abandon(
         &mut self,
         now: Duration,
         kind: &Key,
-        values: Vec<(Slot, Vec<Value>)>,
+        values: Vec<(Shard, Vec<Value>)>,
         outbox: &mut Outbox,
     ) {
-        self.with_slots(now, kind, outbox, |slots, around| slots.abandon(around, values));
+        self.with_shards(now, kind, outbox, |shards, cx| shards.abandon(cx, values));
     }
 
-    /// The actors of a slot have ended after [`Order::Drain`], and have left these values.
+    /// The actors of a shard have ended after [`Order::Drain`], and have left these values.
     pub fn drained(
         &mut self,
         now: Duration,
-        (kind, slot): (&Key, Slot),
+        (kind, shard): (&Key, Shard),
         values: Vec<Value>,
         outbox: &mut Outbox,
     ) {
-        self.with_slots(now, kind, outbox, |slots, around| slots.release(around, slot, values));
+        self.with_shards(now, kind, outbox, |shards, cx| shards.release(cx, shard, values));
     }
 
-    /// An actor has ended after its slot was given up, and has left these values.
+    /// An actor has ended after its shard was given up, and has left these values.
     pub fn hand_on(
         &mut self,
         now: Duration,
-        (kind, slot): (&Key, Slot),
+        (kind, shard): (&Key, Shard),
         values: Vec<Value>,
         outbox: &mut Outbox,
     ) {
-        self.names.hand_on_unbounded(&Name::of_slot(kind, slot), values);
+        self.names.hand_on_unbounded(&Name::of_shard(kind, shard), values);
         self.settle(now, Vec::new(), outbox);
     }
 
-    /// Takes the values that have come for a slot of this node.
-    pub fn take_values(&mut self, kind: &Key, slot: Slot) -> Vec<Value> {
-        let slots = self.kinds.get(kind).and_then(|kind| kind.slots.as_ref());
-        let name = slots.and_then(|slots| slots.name_if_open(slot));
+    /// Takes the values that have come for a shard of this node.
+    pub fn take_values(&mut self, kind: &Key, shard: Shard) -> Vec<Value> {
+        let shards = self.kinds.get(kind).and_then(|kind| kind.shards.as_ref());
+        let name = shards.and_then(|shards| shards.name_if_open(shard));
         name.map(|name| self.names.take_values(name)).unwrap_or_default()
     }
 
-    /// An actor of a slot has ended while callers may have its pid: they are to ask again.
-    pub fn void_pids(&mut self, now: Duration, (kind, slot): (&Key, Slot), outbox: &mut Outbox) {
-        self.with_slots(now, kind, outbox, |slots, around| slots.publish(around, slot));
+    /// An actor of a shard has ended while callers may have its pid: they are to ask again.
+    pub fn void_pids(&mut self, now: Duration, (kind, shard): (&Key, Shard), outbox: &mut Outbox) {
+        self.with_shards(now, kind, outbox, |shards, cx| shards.publish(cx, shard));
     }
 
-    /// Evens the slots of a kind out without waiting for a quiet time.
+    /// Evens the shards of a kind out without waiting for a quiet time.
     pub fn spread(&mut self, now: Duration, kind: &Key, outbox: &mut Outbox) {
-        self.with_slots(now, kind, outbox, Slots::spread);
+        self.with_shards(now, kind, outbox, Shards::spread);
     }
 
     /// The hosts of a kind on all connected nodes.
@@ -282,7 +285,7 @@ impl State {
         self.kinds.iter().map(|(name, kind)| report::of(now, &self.names, name, kind)).collect()
     }
 
-    /// Whether values wait here for a slot of another node, or for one that another node is to take.
+    /// Whether values wait here for a shard of another node, or for one that another node is to take.
     #[must_use]
     pub fn is_handing_on(&self) -> bool {
         let me = self.names.facts().me().instance();
@@ -296,19 +299,19 @@ impl State {
         })
     }
 
-    /// The names below the slots, for tests and inspection.
+    /// The names below the shards, for tests and inspection.
     #[must_use]
     pub const fn names(&self) -> &names::State {
         &self.names
     }
 
-    /// Acts on the slots of a kind, if this node has declared it, and on all that follows from that.
-    fn with_slots(
+    /// Acts on the shards of a kind, if this node has declared it, and on all that follows from that.
+    fn with_shards(
         &mut self,
         now: Duration,
         kind: &Key,
         outbox: &mut Outbox,
-        act: impl FnOnce(&mut Slots, &mut Surroundings<'_>),
+        act: impl FnOnce(&mut Shards, &mut Context<'_>),
     ) {
         let mut changes = Vec::new();
         self.act(now, kind.as_str(), (&mut changes, outbox), act);
@@ -320,14 +323,14 @@ impl State {
         now: Duration,
         kind: &str,
         (changes, outbox): (&mut names::Outbox, &mut Outbox),
-        act: impl FnOnce(&mut Slots, &mut Surroundings<'_>),
+        act: impl FnOnce(&mut Shards, &mut Context<'_>),
     ) {
-        let Some(Kind { candidates, slots }) = self.kinds.get_mut(kind) else { return };
+        let Some(Kind { candidates, shards }) = self.kinds.get_mut(kind) else { return };
         let (names, is_alone) = (&mut self.names, self.peers == 0);
-        let mut around = Surroundings { now, names, candidates, is_alone, changes, outbox };
-        slots.take_if(|slots| {
-            act(slots, &mut around);
-            slots.end_if_done(&mut around)
+        let mut cx = Context { now, names, candidates, is_alone, changes, outbox };
+        shards.take_if(|shards| {
+            act(shards, &mut cx);
+            shards.end_if_done(&mut cx)
         });
     }
 
@@ -373,13 +376,13 @@ impl State {
         let Some((kind, what)) = Name::parse(name) else { return };
         let Ok(key) = Key::new(kind) else { return };
         match what {
-            Name::Slot(slot) => {
-                self.act(now, kind, (changes, outbox), |slots, around| {
-                    slots.on_changed(around, slot, is_claim);
+            Name::Shard(shard) => {
+                self.act(now, kind, (changes, outbox), |shards, cx| {
+                    shards.on_changed(cx, shard, is_claim);
                 });
-                self.refile(&key, slot, name);
+                self.reshard(&key, shard, name);
                 if is_claim {
-                    outbox.push(Output::Event(Event::Routed(key, slot, self.route(name))));
+                    outbox.push(Output::Event(Event::Routed(key, shard, self.route(name))));
                 }
             }
             Name::Candidate => {
@@ -387,36 +390,37 @@ impl State {
                 let before = known.candidates.shape();
                 let has_changed = known.candidates.set(name, self.names.whereis(name));
                 let shape = known.candidates.shape();
-                if shape.is_none() && known.slots.is_none() {
+                if shape.is_none() && known.shards.is_none() {
                     self.kinds.remove(kind);
                 }
                 if shape != before {
                     let names: Vec<_> = self.names.names_with_values().cloned().collect();
                     for name in &names {
-                        if let Some((_, Name::Slot(slot))) =
+                        if let Some((_, Name::Shard(shard))) =
                             Name::parse(name).filter(|it| it.0 == kind)
                         {
-                            self.refile(&key, slot, name);
+                            self.reshard(&key, shard, name);
                         }
                     }
                     outbox.push(Output::Event(Event::Shaped(key, shape)));
                 }
-                self.act(now, kind, (changes, outbox), |slots, around| {
-                    slots.on_candidates(around, has_changed);
+                self.act(now, kind, (changes, outbox), |shards, cx| {
+                    shards.on_candidates(cx, has_changed);
                 });
             }
         }
     }
 
-    /// Puts the values of a slot that the kind does not have any more into the slots of their keys.
-    fn refile(&mut self, kind: &Key, slot: Slot, name: &Key) {
+    /// Puts the values of a shard that the kind does not have any more into the shards of their keys.
+    fn reshard(&mut self, kind: &Key, shard: Shard, name: &Key) {
         let known = self.kinds.get(kind).filter(|_| self.names.has_values(name));
-        if let Some(Ok(Shape { slots, .. })) = known.and_then(|known| known.candidates.shape())
-            && slot >= slots
+        if let Some(Ok(Shape { slots: shards, .. })) =
+            known.and_then(|known| known.candidates.shape())
+            && shard >= shards
         {
             for value in self.names.take_values(name) {
                 self.names.hand_on_unbounded(
-                    &Name::of_slot(kind, slot_of(&value.key, slots)),
+                    &Name::of_shard(kind, shard_of(&value.key, shards)),
                     vec![value],
                 );
             }
@@ -443,25 +447,26 @@ impl Machine for State {
         let (mut changes, has_elapsed) = (Vec::new(), matches!(input, Input::Elapsed));
         if has_elapsed {
             // First, so that the names send at once what comes of it.
-            let is_due = |slots: &Slots| slots.deadline().is_some_and(|at| at <= now);
-            let due = self.kinds.iter().filter(|(_, kind)| kind.slots.as_ref().is_some_and(is_due));
+            let is_due = |shards: &Shards| shards.deadline().is_some_and(|at| at <= now);
+            let due =
+                self.kinds.iter().filter(|(_, kind)| kind.shards.as_ref().is_some_and(is_due));
             for kind in due.map(|(name, _)| name.clone()).collect::<Vec<_>>() {
-                self.with_slots(now, &kind, outbox, Slots::on_elapsed);
+                self.with_shards(now, &kind, outbox, Shards::on_elapsed);
             }
         }
         self.names.handle(now, input, &mut changes);
         self.peers = self.names.facts().own().lacking().count();
         self.settle(now, changes, outbox);
         let offering =
-            self.kinds.iter().filter(|(_, it)| it.slots.as_ref().is_some_and(Slots::has_offers));
+            self.kinds.iter().filter(|(_, it)| it.shards.as_ref().is_some_and(Shards::has_offers));
         for kind in offering.map(|(name, _)| name.clone()).collect::<Vec<_>>() {
-            self.with_slots(now, &kind, outbox, Slots::close_accepted);
+            self.with_shards(now, &kind, outbox, Shards::close_accepted);
         }
     }
 
     fn deadline(&self) -> Option<Duration> {
-        let slots = self.kinds.values().filter_map(|kind| kind.slots.as_ref()?.deadline());
-        slots.chain(self.names.deadline()).min()
+        let shards = self.kinds.values().filter_map(|kind| kind.shards.as_ref()?.deadline());
+        shards.chain(self.names.deadline()).min()
     }
 
     fn has_left(&self) -> bool {

@@ -7,13 +7,13 @@ use foldhash::fast::RandomState;
 use parking_lot::RwLock;
 use starlings_runtime::{AnyPid, RefError, RouteChanges};
 
-use crate::proto::{Mismatch, Route, Shape, Slot, slot_of};
+use crate::proto::{Mismatch, Route, Shape, Shard, shard_of};
 
 #[derive(Debug, Default)]
 pub(crate) struct Routes {
     shape: RwLock<Option<Result<Shape, Mismatch>>>,
     /// The shards that have an owner.
-    shards: DashMap<Slot, Known, RandomState>,
+    shards: DashMap<Shard, Known, RandomState>,
     changes_len: AtomicU64,
     changes: RouteChanges,
 }
@@ -29,13 +29,13 @@ struct Known {
 pub(crate) struct Version(pub(crate) u64);
 
 impl Version {
-    fn new(slot: Slot, change: u64) -> Self {
-        Self(change << Slot::BITS | u64::from(slot))
+    fn new(shard: Shard, change: u64) -> Self {
+        Self(change << Shard::BITS | u64::from(shard))
     }
 
-    fn slot(self) -> Slot {
+    fn shard(self) -> Shard {
         let [low, high, ..] = self.0.to_le_bytes();
-        Slot::from_le_bytes([low, high])
+        Shard::from_le_bytes([low, high])
     }
 }
 
@@ -59,14 +59,14 @@ impl Routes {
         self.changes.notify_all();
     }
 
-    pub(crate) fn set_route(&self, slot: Slot, route: Route) {
+    pub(crate) fn set_route(&self, shard: Shard, route: Route) {
         if route == Route::Free {
-            self.shards.remove(&slot);
+            self.shards.remove(&shard);
         } else {
-            let version = Version::new(slot, self.changes_len.fetch_add(1, Ordering::Relaxed));
-            self.shards.insert(slot, Known { route, version });
+            let version = Version::new(shard, self.changes_len.fetch_add(1, Ordering::Relaxed));
+            self.shards.insert(shard, Known { route, version });
         }
-        self.changes.notify(slot.into());
+        self.changes.notify(shard.into());
     }
 
     pub(crate) fn is_empty(&self) -> bool {
@@ -79,22 +79,22 @@ impl Routes {
     }
 
     pub(crate) fn is_current(&self, version: Version) -> bool {
-        self.shards.get(&version.slot()).is_some_and(|known| known.version == version)
+        self.shards.get(&version.shard()).is_some_and(|known| known.version == version)
     }
 
     /// Completes at the first change of a key's route after this call.
     pub(crate) fn next_change(&self, key: &str) -> impl Future<Output = ()> + Send + use<'_> {
         // Under the lock: a new declaration wakes all waiters, so none is left waiting for the wrong shard.
         let shape = self.shape.read();
-        let slots = shape.as_ref().and_then(|it| it.as_ref().ok()).map_or(1, |it| it.slots);
-        self.changes.next(slot_of(key, slots).into())
+        let shards = shape.as_ref().and_then(|it| it.as_ref().ok()).map_or(1, |it| it.slots);
+        self.changes.next(shard_of(key, shards).into())
     }
 
     /// Looks up a key of the actor type with this wire name.
     pub(crate) fn owner(&self, actor: &str, key: &str) -> Result<Owner, RefError> {
-        let slot = match &*self.shape.read() {
+        let shard = match &*self.shape.read() {
             None => return Ok(Owner::None),
-            Some(Ok(shape)) if shape.actor == actor => slot_of(key, shape.slots),
+            Some(Ok(shape)) if shape.actor == actor => shard_of(key, shape.slots),
             Some(Ok(shape)) => {
                 return Err(RefError::Mismatch(format!(
                     "the hosting nodes run the actor {}, but the caller expects {actor}",
@@ -103,7 +103,7 @@ impl Routes {
             }
             Some(Err(mismatch)) => return Err(RefError::Mismatch(mismatch.to_string())),
         };
-        let Some(known) = self.shards.get(&slot) else { return Ok(Owner::None) };
+        let Some(known) = self.shards.get(&shard) else { return Ok(Owner::None) };
         Ok(match &known.route {
             Route::Open(host) => {
                 Owner::Open(OpenShard { host: host.clone(), version: known.version })

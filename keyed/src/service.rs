@@ -15,7 +15,7 @@ use crate::routes::Routes;
 
 pub(crate) type Keying = Arc<Driver<State, Kinds>>;
 
-/// The routes of the kinds that have slots, candidates or handles.
+/// The routes of the kinds that have shards, candidates or handles.
 #[derive(Debug, Default)]
 pub(crate) struct Kinds(Mutex<BTreeMap<Key, Arc<Routes>>>);
 
@@ -40,7 +40,7 @@ impl Effects<State> for Kinds {
                 }
                 self.routes(&kind).set_shape(shape);
             }
-            Event::Routed(kind, slot, route) => self.routes(&kind).set_route(slot, route),
+            Event::Routed(kind, shard, route) => self.routes(&kind).set_route(shard, route),
             Event::Host(host, order) => _ = node.notify(&host, order),
             Event::Dropped(name, count, why) => log_dropped(node, &name, count, why),
             Event::DeadLetters { kind, backlog, reason } => {
@@ -86,7 +86,7 @@ pub fn is_leaving_shards(node: &Node) -> bool {
     })
 }
 
-/// How many values of slots that it has given up are on a node.
+/// How many values of shards that it has given up are on a node.
 #[must_use]
 pub fn count_values(node: &Node) -> usize {
     of(node).read(|state| state.names().count_values())

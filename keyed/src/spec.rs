@@ -10,10 +10,10 @@ use starlings_runtime::{
 };
 
 use crate::host::Host;
-use crate::proto::{SLOTS_MAX, Shape};
+use crate::proto::{SHARDS_MAX, Shape};
 
-/// Slots of a kind by default. Count. 1,024: ten for each of 100 nodes.
-const SLOTS_DEFAULT: u16 = 1024;
+/// Shards of a kind by default. Count. 1,024: ten for each of 100 nodes.
+const SHARDS_DEFAULT: u16 = 1024;
 
 /// How long an actor gets no message before it ends, by default. Source: Akka's cluster sharding.
 const IDLE_DEFAULT: Duration = Duration::from_secs(120);
@@ -81,7 +81,7 @@ impl<A: Remote> Keyed<A> {
         };
         let rules = Rules {
             kind: Arc::default(),
-            shape: Shape { slots: SLOTS_DEFAULT, actor: A::NAME.to_owned() },
+            shape: Shape { slots: SHARDS_DEFAULT, actor: A::NAME.to_owned() },
             idle: IDLE_DEFAULT,
             actors_max: ACTORS_DEFAULT,
             idle_bytes_max: IDLE_BYTES_DEFAULT,
@@ -171,7 +171,7 @@ impl<A: Remote> Keyed<A> {
     /// and no slash.
     ///
     /// The child fails to start if the name or a setting is out of range, if this node already hosts the kind, or if a
-    /// connected node has declared it with another number of slots or another actor type.
+    /// connected node has declared it with another number of shards or another actor type.
     #[must_use]
     pub fn into_child(mut self, kind: impl Into<String>) -> ChildSpec {
         self.rules.kind = kind.into().into();
@@ -184,8 +184,8 @@ impl<A: Remote> Keyed<A> {
 impl Rules {
     /// What is wrong with the settings.
     pub(crate) fn fault(&self) -> Option<String> {
-        if !(1..=SLOTS_MAX).contains(&self.shape.slots) {
-            return Some(format!("`slots` must be 1 to {SLOTS_MAX}, not {}", self.shape.slots));
+        if !(1..=SHARDS_MAX).contains(&self.shape.slots) {
+            return Some(format!("`slots` must be 1 to {SHARDS_MAX}, not {}", self.shape.slots));
         }
         if self.concurrency == 0 {
             return Some("`concurrency` must be at least 1".to_owned());

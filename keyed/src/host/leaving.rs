@@ -8,7 +8,7 @@ use starlings_runtime::{Cx, ExitReason, Reply};
 use tokio::time::Instant;
 
 use super::Host;
-use crate::proto::Slot;
+use crate::proto::Shard;
 use crate::proto::window::Window;
 
 /// Tells a host that its node drains.
@@ -26,14 +26,14 @@ pub(super) struct Stop {
 pub(super) struct Leaving {
     pub(super) window: Window,
     /// The shards that are closed and not yet drained, with the number of their actors.
-    closing: BTreeMap<Slot, usize>,
+    closing: BTreeMap<Shard, usize>,
     /// From then on, all remaining shards close at once.
     hurry_at: Instant,
 }
 
 impl Leaving {
-    pub(super) fn on_drained(&mut self, slot: Slot) {
-        self.closing.remove(&slot);
+    pub(super) fn on_drained(&mut self, shard: Shard) {
+        self.closing.remove(&shard);
     }
 }
 
@@ -62,9 +62,9 @@ impl Host {
                 .service
                 .apply(|state, now, out| state.close_next(now, kind, is_stopping, out))
             {
-                Some(slot) => {
-                    if let count @ 1.. = self.table.count_current(slot) {
-                        leaving.closing.insert(slot, count);
+                Some(shard) => {
+                    if let count @ 1.. = self.table.count_current(shard) {
+                        leaving.closing.insert(shard, count);
                     }
                 }
                 None => {

@@ -17,18 +17,18 @@ use tokio::time::Instant;
 
 use super::Host;
 use super::table::{Awaited, Stage, Stopping, with_key};
-use crate::proto::Slot;
+use crate::proto::Shard;
 
-/// How long a slot waits for the ends of its actors. 250 ms: most end within it, and all its keys wait meanwhile.
+/// How long a shard waits for the ends of its actors. 250 ms: most end within it, and all its keys wait meanwhile.
 const DRAIN_WAIT_MAX: Duration = Duration::from_millis(250);
 
-/// A slot has waited long enough for its actors.
+/// A shard has waited long enough for its actors.
 #[derive(Debug)]
-pub(super) struct Overdue(pub(super) Slot);
+pub(super) struct Overdue(pub(super) Shard);
 
 /// The notes that came with a shard have expired, unless they were renewed.
 #[derive(Debug)]
-pub(super) struct NotesExpired(pub(super) Slot);
+pub(super) struct NotesExpired(pub(super) Shard);
 
 /// What is said of a late actor. It travels as a value without a key. Its fields are sent.
 #[derive(Debug, Serialize, Deserialize)]
@@ -55,58 +55,58 @@ impl Note {
 /// Shards that leave.
 impl Host {
     /// Makes the actors of a shard finish their messages and exit.
-    pub(super) fn drain(&mut self, slot: Slot, cx: &Cx<Self>) {
-        self.table.set_stage(slot, Stage::Draining);
-        self.table.clear_pauses(slot);
-        for (key, current) in self.table.take_all_current(slot) {
-            self.stop(slot, key, current, cx);
+    pub(super) fn drain(&mut self, shard: Shard, cx: &Cx<Self>) {
+        self.table.set_stage(shard, Stage::Draining);
+        self.table.clear_pauses(shard);
+        for (key, current) in self.table.take_all_current(shard) {
+            self.stop(shard, key, current, cx);
         }
-        if self.table.all_stopping(slot).all(|(_, stopping)| stopping.is_late) {
-            self.release(slot);
+        if self.table.all_stopping(shard).all(|(_, stopping)| stopping.is_late) {
+            self.release(shard);
         } else {
-            cx.send_after(DRAIN_WAIT_MAX, Overdue(slot));
+            cx.send_after(DRAIN_WAIT_MAX, Overdue(shard));
         }
         if let Some(leaving) = &mut self.leaving {
-            leaving.on_drained(slot);
+            leaving.on_drained(shard);
             self.close_shards(cx);
         }
     }
 
     /// Gives up a shard that is drained.
-    pub(super) fn release(&mut self, slot: Slot) {
-        if self.table.stage(slot) == Stage::Draining {
-            let (values, slot) = (self.pack(slot), (&self.kind, slot));
-            self.service.apply(|state, now, outbox| state.drained(now, slot, values, outbox));
+    pub(super) fn release(&mut self, shard: Shard) {
+        if self.table.stage(shard) == Stage::Draining {
+            let (values, shard) = (self.pack(shard), (&self.kind, shard));
+            self.service.apply(|state, now, outbox| state.drained(now, shard, values, outbox));
         }
     }
 
     /// Sends what a late instance has left to the next host of its shard.
-    pub(super) fn send_after_shard(&self, slot: Slot, key: &str, left: Vec<Encoded>) {
+    pub(super) fn send_after_shard(&self, shard: Shard, key: &str, left: Vec<Encoded>) {
         let last_note = Note::of(key, self.service.node().instance(), None);
-        self.hand_on(slot, with_key(key, left).chain([last_note]).collect());
+        self.hand_on(shard, with_key(key, left).chain([last_note]).collect());
     }
 
-    pub(super) fn renew_note(&self, slot: Slot, key: &str) {
+    pub(super) fn renew_note(&self, shard: Shard, key: &str) {
         let note = Note::of(key, self.service.node().instance(), Some(self.note_time()));
-        self.hand_on(slot, vec![note]);
+        self.hand_on(shard, vec![note]);
     }
 
     /// Kills all actors, and gives up all shards at once.
     pub(super) fn abandon(&mut self) {
         let mut left = Vec::new();
-        for slot in 0..self.rules.shape.slots {
+        for shard in 0..self.rules.shape.slots {
             let node = self.service.node().clone();
             let kill = |(key, stopping): (&Arc<str>, &mut Stopping)| {
                 stopping.instance.pid.iter().for_each(|pid| node.kill_hosted(pid));
                 Arc::clone(key)
             };
-            for key in self.table.all_stopping(slot).map(kill).collect::<Vec<_>>() {
-                self.remove_stopping(slot, &key);
+            for key in self.table.all_stopping(shard).map(kill).collect::<Vec<_>>() {
+                self.remove_stopping(shard, &key);
             }
-            for (key, current) in self.table.take_all_current(slot) {
-                self.kill(slot, &key, &current.instance);
+            for (key, current) in self.table.take_all_current(shard) {
+                self.kill(shard, &key, &current.instance);
             }
-            left.push((slot, self.pack(slot)));
+            left.push((shard, self.pack(shard)));
         }
         if self.is_candidate {
             self.service.apply(|state, now, outbox| state.abandon(now, &self.kind, left, outbox));
@@ -114,19 +114,19 @@ impl Host {
     }
 
     /// Shuts a shard, and takes all that goes with it: the notes first.
-    fn pack(&mut self, slot: Slot) -> Vec<Value> {
-        self.table.set_stage(slot, Stage::Shut);
+    fn pack(&mut self, shard: Shard) -> Vec<Value> {
+        self.table.set_stage(shard, Stage::Closed);
         let (me, within, now) = (self.service.node().instance(), self.note_time(), Instant::now());
         let mut values = Vec::new();
-        for (key, stopping) in self.table.all_stopping(slot) {
+        for (key, stopping) in self.table.all_stopping(shard) {
             if !std::mem::replace(&mut stopping.is_late, true) {
                 values.push(Note::of(key, me, Some(within)));
             }
         }
-        for (key, Awaited { on, until }) in self.table.take_awaited(slot) {
+        for (key, Awaited { on, until }) in self.table.take_awaited(shard) {
             values.push(Note::of(&key, &on, Some(until.saturating_duration_since(now))));
         }
-        values.extend(self.table.take_all_values(slot));
+        values.extend(self.table.take_all_values(shard));
         values
     }
 
@@ -135,28 +135,28 @@ impl Host {
         2 * self.rules.shutdown + Duration::from_secs(10)
     }
 
-    fn hand_on(&self, slot: Slot, values: Vec<Value>) {
-        let slot = (&self.kind, slot);
-        self.service.apply(|state, now, outbox| state.hand_on(now, slot, values, outbox));
+    fn hand_on(&self, shard: Shard, values: Vec<Value>) {
+        let shard = (&self.kind, shard);
+        self.service.apply(|state, now, outbox| state.hand_on(now, shard, values, outbox));
     }
 }
 
 /// Shards that come.
 impl Host {
     /// Takes the values and notes that have come for a shard.
-    pub(super) fn unpack(&mut self, slot: Slot, cx: &Cx<Self>) {
+    pub(super) fn unpack(&mut self, shard: Shard, cx: &Cx<Self>) {
         // An order that is older than the last drain of its shard finds nothing.
-        if self.table.stage(slot) != Stage::Open {
+        if self.table.stage(shard) != Stage::Open {
             return;
         }
-        let all = self.service.apply(|state, _, _| state.take_values(&self.kind, slot));
+        let all = self.service.apply(|state, _, _| state.take_values(&self.kind, shard));
         let (mut notes, mut affected) = (Vec::new(), BTreeSet::new());
         for value in all {
-            match self.slot_of(&value.key) {
+            match self.shard_of(&value.key) {
                 _ if value.key.is_empty() => notes.extend(Note::read(&value)),
-                own if own == slot => {
+                own if own == shard => {
                     affected.extend(value.encoded.is_backlog().then(|| value.key.clone()));
-                    self.table.give(slot, &value.key, value.encoded);
+                    self.table.give(shard, &value.key, value.encoded);
                 }
                 // The kind had another number of shards when the value was handed on.
                 other => self.hand_on(other, vec![value]),
@@ -168,23 +168,23 @@ impl Host {
         for Note { key, on, ends_within_ms } in notes {
             if let Some(ms) = ends_within_ms {
                 let until = Instant::now() + Duration::from_millis(ms.into());
-                self.table.await_exit(slot, &key, Awaited { on, until });
-            } else if self.table.awaited(slot, &key).is_some_and(|awaited| awaited.on == on) {
-                self.table.stop_awaiting(slot, &key);
+                self.table.await_exit(shard, &key, Awaited { on, until });
+            } else if self.table.awaited(shard, &key).is_some_and(|awaited| awaited.on == on) {
+                self.table.stop_awaiting(shard, &key);
                 affected.insert(key);
             }
         }
-        longest.map(|ms| cx.send_after(Duration::from_millis(ms.into()), NotesExpired(slot)));
-        affected.iter().for_each(|key| self.continue_key(slot, key, cx));
+        longest.map(|ms| cx.send_after(Duration::from_millis(ms.into()), NotesExpired(shard)));
+        affected.iter().for_each(|key| self.continue_key(shard, key, cx));
     }
 
     /// Starts the keys of a shard whose late instances can no longer be waited for.
-    pub(super) fn recheck_awaited(&mut self, slot: Slot, cx: &Cx<Self>) {
-        for key in self.table.awaited_keys(slot) {
-            if self.table.awaited(slot, &key).is_some_and(|it| it.until <= Instant::now()) {
-                self.table.stop_awaiting(slot, &key);
+    pub(super) fn recheck_awaited(&mut self, shard: Shard, cx: &Cx<Self>) {
+        for key in self.table.awaited_keys(shard) {
+            if self.table.awaited(shard, &key).is_some_and(|it| it.until <= Instant::now()) {
+                self.table.stop_awaiting(shard, &key);
             }
-            self.continue_key(slot, &key, cx);
+            self.continue_key(shard, &key, cx);
         }
     }
 }

@@ -14,7 +14,7 @@ use tokio::time::Instant;
 use super::table::{Asker, Current, Instance, InstanceId, Pause, Phase, Stage, Usage};
 use super::troubles::Trouble;
 use super::{Failure, Found, Host, Refusal};
-use crate::proto::Slot;
+use crate::proto::Shard;
 use crate::proto::window::Window;
 
 /// How long no instance starts for a key whose start has failed, or whose kept actor has run for less than this. Callers
@@ -86,12 +86,12 @@ impl Host {
         key: &str,
         cx: &Cx<Self>,
     ) -> Result<&mut Current, Refusal> {
-        let slot = self.open_slot_of(key).ok_or(Refusal::Later)?;
-        if let Some(failure) = self.table.pause(slot, key).and_then(|it| it.failure.clone()) {
+        let shard = self.open_shard_of(key).ok_or(Refusal::Later)?;
+        if let Some(failure) = self.table.pause(shard, key).and_then(|it| it.failure.clone()) {
             return Err(Refusal::Start(failure));
         }
-        self.ensure_instance(slot, key, cx);
-        let current = self.table.current(slot, key).ok_or(Refusal::Full)?;
+        self.ensure_instance(shard, key, cx);
+        let current = self.table.current(shard, key).ok_or(Refusal::Full)?;
         if let Phase::Running(usage) = &mut current.phase {
             usage.used_at = Instant::now();
         }
@@ -118,56 +118,56 @@ impl Host {
     }
 
     /// Does what is due for a key after one of its instances has exited, or after something else has stopped blocking it.
-    pub(super) fn continue_key(&mut self, slot: Slot, key: &str, cx: &Cx<Self>) {
-        match self.table.stage(slot) {
+    pub(super) fn continue_key(&mut self, shard: Shard, key: &str, cx: &Cx<Self>) {
+        match self.table.stage(shard) {
             Stage::Open => {
-                if self.table.current(slot, key).is_some() {
-                    self.queue_start(slot, key, cx);
-                } else if self.is_wanted(slot, key) && self.table.pause(slot, key).is_none() {
-                    self.ensure_instance(slot, key, cx);
+                if self.table.current(shard, key).is_some() {
+                    self.queue_start(shard, key, cx);
+                } else if self.is_wanted(shard, key) && self.table.pause(shard, key).is_none() {
+                    self.ensure_instance(shard, key, cx);
                 }
             }
-            Stage::Draining if self.table.all_stopping(slot).all(|(_, it)| it.is_late) => {
-                self.release(slot);
+            Stage::Draining if self.table.all_stopping(shard).all(|(_, it)| it.is_late) => {
+                self.release(shard);
             }
-            Stage::Draining | Stage::Shut => {}
+            Stage::Draining | Stage::Closed => {}
         }
     }
 
     /// Whether a key needs an instance although no sender has asked for one.
-    fn is_wanted(&self, slot: Slot, key: &str) -> bool {
-        self.table.is_kept(slot, key) || self.table.has_backlog(slot, key)
+    fn is_wanted(&self, shard: Shard, key: &str) -> bool {
+        self.table.is_kept(shard, key) || self.table.has_backlog(shard, key)
     }
 
-    pub(super) fn has_room_for(&mut self, slot: Slot, key: &str) -> bool {
+    pub(super) fn has_room_for(&mut self, shard: Shard, key: &str) -> bool {
         self.table.counts().actors < self.rules.actors_max
-            || self.table.current(slot, key).is_some()
-            || self.table.stopping(slot, key).is_some()
-            || self.table.pause(slot, key).is_some_and(|pause| pause.failure.is_some())
+            || self.table.current(shard, key).is_some()
+            || self.table.stopping(shard, key).is_some()
+            || self.table.pause(shard, key).is_some_and(|pause| pause.failure.is_some())
     }
 
     /// Creates the current instance of a key, unless it has one or the node is full.
-    fn ensure_instance(&mut self, slot: Slot, key: &str, cx: &Cx<Self>) {
-        if !self.has_room_for(slot, key) {
+    fn ensure_instance(&mut self, shard: Shard, key: &str, cx: &Cx<Self>) {
+        if !self.has_room_for(shard, key) {
             let why = "this keyed actor type has reached `max_actors` on this node: add nodes, shorten `idle`, or raise the limit";
             self.troubles.note(Trouble::NoRoom, 1, (Some(key), &why), cx.node());
-            self.drop_backlog(slot, key, why);
-        } else if self.table.current(slot, key).is_none() {
-            self.create(slot, key.into(), cx);
-            self.check_skew(slot, key, cx.node());
+            self.drop_backlog(shard, key, why);
+        } else if self.table.current(shard, key).is_none() {
+            self.create(shard, key.into(), cx);
+            self.check_skew(shard, key, cx.node());
         }
     }
 
-    fn create(&mut self, slot: Slot, key: Arc<str>, cx: &Cx<Self>) {
+    fn create(&mut self, shard: Shard, key: Arc<str>, cx: &Cx<Self>) {
         self.starts.last_id += 1;
         let (id, handoff) = (InstanceId(self.starts.last_id), Arc::<Handoff>::default());
         handoff.set_name(Arc::clone(&self.rules.kind), Arc::clone(&key));
-        self.table.take_values(slot, &key).into_iter().for_each(|value| handoff.give(value));
+        self.table.take_values(shard, &key).into_iter().for_each(|value| handoff.give(value));
         let (node, host) = (cx.node().clone(), AnyPid::from(cx.pid()));
         handoff.on_wait(Box::new(move || _ = node.notify(&host, Blocked(id))));
 
         let is_free = self.starts.has_room() && !self.starts.has_queue();
-        let start = (!is_free || self.is_blocked(slot, &key, cx)).then(|| {
+        let start = (!is_free || self.is_blocked(shard, &key, cx)).then(|| {
             let (start, allowed) = oneshot::channel();
             handoff.start_if(Box::pin(async { allowed.await.or(Err(SpawnError::ShuttingDown)) }));
             start
@@ -183,27 +183,27 @@ impl Host {
             self.starts.running.insert(id);
             Phase::Starting
         };
-        let failures = self.table.pause(slot, &key).map_or(0, |pause| pause.failures);
+        let failures = self.table.pause(shard, &key).map_or(0, |pause| pause.failures);
         let instance = Instance { id, pid, handoff };
         let current = Current { instance, phase, askers: Vec::new(), failures };
-        self.table.add_current(slot, Arc::clone(&key), current);
-        self.queue_start(slot, &key, cx);
+        self.table.add_current(shard, Arc::clone(&key), current);
+        self.queue_start(shard, &key, cx);
     }
 
     /// Whether a key must not start an instance, because an earlier one may still be running or has just failed.
-    fn is_blocked(&mut self, slot: Slot, key: &str, cx: &Cx<Self>) -> bool {
-        self.table.stopping(slot, key).is_some()
-            || self.table.pause(slot, key).is_some()
-            || self.table.awaited(slot, key).is_some_and(|it| it.may_be_running(cx.node()))
+    fn is_blocked(&mut self, shard: Shard, key: &str, cx: &Cx<Self>) -> bool {
+        self.table.stopping(shard, key).is_some()
+            || self.table.pause(shard, key).is_some()
+            || self.table.awaited(shard, key).is_some_and(|it| it.may_be_running(cx.node()))
     }
 
-    fn may_start(&mut self, slot: Slot, key: &str, cx: &Cx<Self>) -> bool {
-        self.table.current(slot, key).is_some_and(|it| matches!(it.phase, Phase::Waiting { .. }))
-            && !self.is_blocked(slot, key, cx)
+    fn may_start(&mut self, shard: Shard, key: &str, cx: &Cx<Self>) -> bool {
+        self.table.current(shard, key).is_some_and(|it| matches!(it.phase, Phase::Waiting { .. }))
+            && !self.is_blocked(shard, key, cx)
     }
 
-    fn queue_start(&mut self, slot: Slot, key: &str, cx: &Cx<Self>) {
-        if self.may_start(slot, key, cx) {
+    fn queue_start(&mut self, shard: Shard, key: &str, cx: &Cx<Self>) {
+        if self.may_start(shard, key, cx) {
             self.starts.queue.push_back(key.into());
             self.start_queued(cx);
         }
@@ -214,9 +214,9 @@ impl Host {
         while self.starts.has_room()
             && let Some(key) = self.starts.queue.pop_front()
         {
-            let slot = self.slot_of(&key);
-            if self.may_start(slot, &key, cx)
-                && let Some(current) = self.table.current(slot, &key)
+            let shard = self.shard_of(&key);
+            if self.may_start(shard, &key, cx)
+                && let Some(current) = self.table.current(shard, &key)
                 && let Phase::Waiting { start, .. } =
                     std::mem::replace(&mut current.phase, Phase::Starting)
             {
@@ -237,9 +237,9 @@ impl Host {
 
     pub(super) fn on_started(&mut self, Started { key, id, outcome }: Started, cx: &Cx<Self>) {
         self.leave_window(id, cx);
-        let (slot, idle) = (self.slot_of(&key), self.rules.idle);
-        let is_open = self.table.stage(slot) == Stage::Open;
-        let current = self.table.current(slot, &key).filter(|it| it.instance.id == id);
+        let (shard, idle) = (self.shard_of(&key), self.rules.idle);
+        let is_open = self.table.stage(shard) == Stage::Open;
+        let current = self.table.current(shard, &key).filter(|it| it.instance.id == id);
         match (current, outcome) {
             (Some(current), Ok(())) => {
                 let now = Instant::now();
@@ -252,45 +252,45 @@ impl Host {
             (Some(_), Err(error)) => {
                 self.troubles.note(Trouble::FailedStart, 1, (Some(&key), &error), cx.node());
                 let failure = Failure::new(&error);
-                let Some(current) = self.table.take_current(slot, &key) else { return };
-                self.collect(slot, &key, &current.instance);
+                let Some(current) = self.table.take_current(shard, &key) else { return };
+                self.collect(shard, &key, &current.instance);
                 let refusal = Refusal::Start(failure.clone());
                 current.askers.into_iter().for_each(|asker| asker.send(Err(refusal.clone())));
                 let pause =
                     Pause { after: id, failure: Some(failure), failures: current.failures + 1 };
-                self.pause(slot, key, pause, cx);
+                self.pause(shard, key, pause, cx);
             }
             (None, Ok(())) => {}
-            (None, Err(_)) => self.on_stopped(slot, &key, id, cx),
+            (None, Err(_)) => self.on_stopped(shard, &key, id, cx),
         }
     }
 
     /// Starts no instance of a key for a while.
-    pub(super) fn pause(&mut self, slot: Slot, key: Arc<str>, mut pause: Pause, cx: &Cx<Self>) {
+    pub(super) fn pause(&mut self, shard: Shard, key: Arc<str>, mut pause: Pause, cx: &Cx<Self>) {
         if pause.failures >= FAILURES_MAX {
             let exits = "the actor exits before it handles a message";
-            self.drop_backlog(slot, &key, pause.failure.as_ref().map_or(exits, |it| &it.text));
+            self.drop_backlog(shard, &key, pause.failure.as_ref().map_or(exits, |it| &it.text));
             pause.failures = 0;
         }
         cx.send_after(PAUSE, PauseOver { key: Arc::clone(&key), after: pause.after });
-        self.table.add_pause(slot, key, pause);
+        self.table.add_pause(shard, key, pause);
     }
 
     pub(super) fn on_pause_over(&mut self, PauseOver { key, after }: PauseOver, cx: &Cx<Self>) {
-        let slot = self.slot_of(&key);
-        if self.table.pause(slot, &key).is_some_and(|pause| pause.after == after) {
+        let shard = self.shard_of(&key);
+        if self.table.pause(shard, &key).is_some_and(|pause| pause.after == after) {
             // First, so that the new instance takes over the count of failures.
-            if self.table.stage(slot) == Stage::Open && self.is_wanted(slot, &key) {
-                self.ensure_instance(slot, &key, cx);
+            if self.table.stage(shard) == Stage::Open && self.is_wanted(shard, &key) {
+                self.ensure_instance(shard, &key, cx);
             }
-            self.table.take_pause(slot, &key);
-            self.queue_start(slot, &key, cx);
+            self.table.take_pause(shard, &key);
+            self.queue_start(shard, &key, cx);
         }
     }
 
-    fn drop_backlog(&mut self, slot: Slot, key: &str, why: &str) {
+    fn drop_backlog(&mut self, shard: Shard, key: &str, why: &str) {
         let to = Recipient { kind: Some(&self.rules.kind), name: key };
-        for chunk in self.table.take_backlog(slot, key) {
+        for chunk in self.table.take_backlog(shard, key) {
             let reason = DeadLetterReason::CannotStart(why.to_owned());
             self.service.node().drop_backlog(to, &chunk, &reason);
         }

@@ -16,7 +16,7 @@ use super::starting::{Exited, PAUSE};
 use super::table::{Current, Instance, InstanceId, Pause, Phase, Stopping};
 use super::troubles::Trouble;
 use crate::host::Refusal;
-use crate::proto::Slot;
+use crate::proto::Shard;
 use crate::proto::window::TICK;
 
 /// The keys of all stopping instances, by the time at which the host looks at them next.
@@ -24,11 +24,11 @@ pub(super) type Checks = BTreeMap<(Instant, InstanceId), Arc<str>>;
 
 impl Host {
     /// Makes a current instance exit. Casts in the mailbox of one that was still waiting are collected at once.
-    pub(super) fn stop(&mut self, slot: Slot, key: Arc<str>, current: Current, cx: &Cx<Self>) {
+    pub(super) fn stop(&mut self, shard: Shard, key: Arc<str>, current: Current, cx: &Cx<Self>) {
         let (Current { instance, phase, askers, .. }, node) = (current, cx.node());
         askers.into_iter().for_each(|asker| asker.send(Err(Refusal::Later)));
         if matches!(phase, Phase::Waiting { .. }) {
-            return self.kill(slot, &key, &instance);
+            return self.kill(shard, &key, &instance);
         }
         instance.pid.iter().for_each(|pid| node.drain_hosted(pid));
         let since = Instant::now();
@@ -42,31 +42,31 @@ impl Host {
             terminating_since: None,
             is_late: false,
         };
-        self.table.add_stopping(slot, key, stopping);
+        self.table.add_stopping(shard, key, stopping);
         self.keep_ticking(cx);
     }
 
     /// Stops the actor of a key with the reason `Idle`. Returns `false` if it is not running.
-    pub(super) fn passivate_key(&mut self, slot: Slot, key: &str, cx: &Cx<Self>) -> bool {
+    pub(super) fn passivate_key(&mut self, shard: Shard, key: &str, cx: &Cx<Self>) -> bool {
         let is_running = |it: &mut Current| !matches!(it.phase, Phase::Waiting { .. });
-        if self.table.current(slot, key).is_some_and(is_running)
-            && let Some(current) = self.table.take_current(slot, key)
+        if self.table.current(shard, key).is_some_and(is_running)
+            && let Some(current) = self.table.take_current(shard, key)
         {
             current.instance.handoff.note_idle();
-            self.stop(slot, key.into(), current, cx);
+            self.stop(shard, key.into(), current, cx);
             return true;
         }
         false
     }
 
-    pub(super) fn kill(&mut self, slot: Slot, key: &str, instance: &Instance) {
+    pub(super) fn kill(&mut self, shard: Shard, key: &str, instance: &Instance) {
         instance.pid.iter().for_each(|pid| self.service.node().kill_hosted(pid));
-        self.collect(slot, key, instance);
+        self.collect(shard, key, instance);
     }
 
     /// Passes what an instance has left to the next one, or keeps it until there is one.
-    pub(super) fn collect(&mut self, slot: Slot, key: &str, instance: &Instance) {
-        instance.handoff.take_left().into_iter().for_each(|it| self.table.give(slot, key, it));
+    pub(super) fn collect(&mut self, shard: Shard, key: &str, instance: &Instance) {
+        instance.handoff.take_left().into_iter().for_each(|it| self.table.give(shard, key, it));
     }
 
     pub(super) fn on_exited(&mut self, exited: Exited, cx: &Cx<Self>) {
@@ -74,46 +74,46 @@ impl Host {
         if let Some(reason @ (ExitReason::Error(_) | ExitReason::Panic(_))) = reason {
             self.troubles.note(Trouble::Crash, 1, (Some(&key), &reason), cx.node());
         }
-        let slot = self.slot_of(&key);
-        if self.table.current(slot, &key).is_none_or(|current| current.instance.id != id) {
-            return self.on_stopped(slot, &key, id, cx);
+        let shard = self.shard_of(&key);
+        if self.table.current(shard, &key).is_none_or(|current| current.instance.id != id) {
+            return self.on_stopped(shard, &key, id, cx);
         }
-        let Some(current) = self.table.take_current(slot, &key) else { return };
-        self.collect(slot, &key, &current.instance);
-        self.void_pids(slot);
+        let Some(current) = self.table.take_current(shard, &key) else { return };
+        self.collect(shard, &key, &current.instance);
+        self.invalidate_pids(shard);
         // Both would be restarted at once, and could exit again at once.
         let is_young =
             matches!(&current.phase, Phase::Running(it) if it.started_at.elapsed() < PAUSE);
-        let is_futile = !has_taken_messages && self.table.has_backlog(slot, &key);
-        if is_futile || is_young && self.table.is_kept(slot, &key) {
+        let is_futile = !has_taken_messages && self.table.has_backlog(shard, &key);
+        if is_futile || is_young && self.table.is_kept(shard, &key) {
             let failures = if is_futile { current.failures + 1 } else { 0 };
-            return self.pause(slot, key, Pause { after: id, failure: None, failures }, cx);
+            return self.pause(shard, key, Pause { after: id, failure: None, failures }, cx);
         }
-        self.continue_key(slot, &key, cx);
+        self.continue_key(shard, &key, cx);
     }
 
     /// Makes senders ask again for the pids of a shard.
-    pub(super) fn void_pids(&self, slot: Slot) {
-        self.service.apply(|state, now, outbox| state.void_pids(now, (&self.kind, slot), outbox));
+    pub(super) fn invalidate_pids(&self, shard: Shard) {
+        self.service.apply(|state, now, outbox| state.void_pids(now, (&self.kind, shard), outbox));
     }
 
     /// An instance that is not the current one has exited.
-    pub(super) fn on_stopped(&mut self, slot: Slot, key: &str, id: InstanceId, cx: &Cx<Self>) {
-        if self.table.stopping(slot, key).is_some_and(|stopping| stopping.instance.id == id) {
-            self.remove_stopping(slot, key);
-            self.continue_key(slot, key, cx);
+    pub(super) fn on_stopped(&mut self, shard: Shard, key: &str, id: InstanceId, cx: &Cx<Self>) {
+        if self.table.stopping(shard, key).is_some_and(|stopping| stopping.instance.id == id) {
+            self.remove_stopping(shard, key);
+            self.continue_key(shard, key, cx);
             self.on_stop_finished(cx);
         }
     }
 
     /// Removes a stopping instance. What it has left stays here, or follows its shard.
-    pub(super) fn remove_stopping(&mut self, slot: Slot, key: &str) {
-        let Some(stopping) = self.table.take_stopping(slot, key) else { return };
+    pub(super) fn remove_stopping(&mut self, shard: Shard, key: &str) {
+        let Some(stopping) = self.table.take_stopping(shard, key) else { return };
         self.checks.remove(&(stopping.check_at, stopping.instance.id));
         if stopping.is_late {
-            self.send_after_shard(slot, key, stopping.instance.handoff.take_left());
+            self.send_after_shard(shard, key, stopping.instance.handoff.take_left());
         } else {
-            self.collect(slot, key, &stopping.instance);
+            self.collect(shard, key, &stopping.instance);
         }
     }
 
@@ -122,14 +122,14 @@ impl Host {
         let now = Instant::now();
         let due = self.checks.extract_if(..=(now, InstanceId(u64::MAX)), |_, _| true);
         for (_, key) in due.collect::<Vec<_>>() {
-            self.check(self.slot_of(&key), key, node);
+            self.check(self.shard_of(&key), key, node);
         }
     }
 
-    fn check(&mut self, slot: Slot, key: Arc<str>, node: &Node) {
+    fn check(&mut self, shard: Shard, key: Arc<str>, node: &Node) {
         let (now, shutdown, patience) = (Instant::now(), self.rules.shutdown, self.patience(node));
         let host_stopped_at = self.stop.as_ref().map(|stop| stop.asked_at);
-        let Some(stopping) = self.table.stopping(slot, &key) else { return };
+        let Some(stopping) = self.table.stopping(shard, &key) else { return };
         let Instance { id, pid, handoff } = &stopping.instance;
         if handoff.is_terminating() {
             stopping.terminating_since.get_or_insert(now);
@@ -151,7 +151,7 @@ impl Host {
         stopping.check_at = now + patience.max(TICK);
         self.checks.insert((stopping.check_at, *id), Arc::clone(&key));
         if stopping.is_late {
-            self.renew_note(slot, &key);
+            self.renew_note(shard, &key);
         }
     }
 

@@ -9,7 +9,7 @@ use tokio::time::Instant;
 use super::Host;
 use super::table::{Phase, Stage};
 use super::troubles::Trouble;
-use crate::proto::Slot;
+use crate::proto::Shard;
 
 /// Rounds within the idle time. Count. An actor's last message is noticed a round late, and its end another one.
 const ROUNDS: u32 = 4;
@@ -34,20 +34,20 @@ impl Sweep {
 
 impl Host {
     pub(super) fn sweep(&mut self, &Sweep(step): &Sweep, cx: &Cx<Self>) {
-        for slot in (step..self.rules.shape.slots).step_by(STEPS.into()) {
-            if self.table.stage(slot) == Stage::Open {
-                self.sweep_slot(slot, cx);
+        for shard in (step..self.rules.shape.slots).step_by(STEPS.into()) {
+            if self.table.stage(shard) == Stage::Open {
+                self.sweep_shard(shard, cx);
             }
         }
-        let count = self.table.thin(self.rules.idle_bytes_max, self.rules.idle);
+        let count = self.table.evict_values(self.rules.idle_bytes_max, self.rules.idle);
         let why = "the state kept for passivated actors of this keyed actor type has reached `max_idle_bytes`: raise the limit, or persist the state with `save`";
         self.troubles.note(Trouble::DroppedValue, count, (None, &why), cx.node());
     }
 
-    fn sweep_slot(&mut self, slot: Slot, cx: &Cx<Self>) {
+    fn sweep_shard(&mut self, shard: Shard, cx: &Cx<Self>) {
         let (now, idle) = (Instant::now(), self.rules.idle);
         let (mut kept_len, mut idle_keys) = (0, Vec::new());
-        for (key, current, is_kept) in self.table.all_current(slot) {
+        for (key, current, is_kept) in self.table.all_current(shard) {
             kept_len += usize::from(is_kept);
             let Phase::Running(usage) = &mut current.phase else { continue };
             let handled = current.instance.handoff.handled_at_rest();
@@ -58,9 +58,9 @@ impl Host {
             }
         }
         // Their leases have expired, so no sender needs to be told.
-        idle_keys.iter().for_each(|key| _ = self.passivate_key(slot, key, cx));
-        if kept_len < self.table.kept_len(slot) {
-            self.table.kept(slot).iter().for_each(|key| self.continue_key(slot, key, cx));
+        idle_keys.iter().for_each(|key| _ = self.passivate_key(shard, key, cx));
+        if kept_len < self.table.kept_len(shard) {
+            self.table.kept(shard).iter().for_each(|key| self.continue_key(shard, key, cx));
         }
     }
 }

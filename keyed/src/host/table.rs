@@ -15,15 +15,15 @@ use tokio::sync::oneshot;
 use tokio::time::Instant;
 
 use super::{Failure, Found, Refusal};
-use crate::proto::Slot;
+use crate::proto::Shard;
 
 /// How many values are dropped at a time. That takes about 0.1 s.
-const THINNED_MAX: usize = 1 << 18;
+const EVICTED_MAX: usize = 1 << 18;
 
 pub(super) struct Table {
-    shards: Vec<Shard>,
+    shards: Vec<ShardKeys>,
     /// The keys with resting values, the oldest first.
-    ages: BTreeSet<(Instant, Slot, Arc<str>)>,
+    ages: BTreeSet<(Instant, Shard, Arc<str>)>,
     counts: Counts,
 }
 
@@ -40,14 +40,14 @@ pub(super) struct Counts {
 pub(super) enum Stage {
     /// It starts no actors in it, and gives out no pids.
     #[default]
-    Shut,
+    Closed,
     Open,
     /// It waits for its actors to exit.
     Draining,
 }
 
 #[derive(Default)]
-struct Shard {
+struct ShardKeys {
     stage: Stage,
     current: BTreeMap<Arc<str>, Current>,
     stopping: BTreeMap<Arc<str>, Stopping>,
@@ -133,8 +133,8 @@ struct Resting {
 }
 
 impl Table {
-    pub(super) fn new(slots: u16) -> Self {
-        let shards = (0..slots).map(|_| Shard::default()).collect();
+    pub(super) fn new(shards: u16) -> Self {
+        let shards = (0..shards).map(|_| ShardKeys::default()).collect();
         Self { shards, ages: BTreeSet::new(), counts: Counts::default() }
     }
 
@@ -142,63 +142,63 @@ impl Table {
         self.counts
     }
 
-    pub(super) fn stage(&self, slot: Slot) -> Stage {
-        self.shard(slot).map(|shard| shard.stage).unwrap_or_default()
+    pub(super) fn stage(&self, shard: Shard) -> Stage {
+        self.keys(shard).map(|keys| keys.stage).unwrap_or_default()
     }
 
-    pub(super) fn set_stage(&mut self, slot: Slot, stage: Stage) {
-        self.shard_mut(slot).into_iter().for_each(|shard| shard.stage = stage);
+    pub(super) fn set_stage(&mut self, shard: Shard, stage: Stage) {
+        self.keys_mut(shard).into_iter().for_each(|keys| keys.stage = stage);
     }
 
     pub(super) fn count_open(&self) -> usize {
-        self.shards.iter().filter(|shard| shard.stage == Stage::Open).count()
+        self.shards.iter().filter(|keys| keys.stage == Stage::Open).count()
     }
 
-    fn shard(&self, slot: Slot) -> Option<&Shard> {
-        self.shards.get(usize::from(slot))
+    fn keys(&self, shard: Shard) -> Option<&ShardKeys> {
+        self.shards.get(usize::from(shard))
     }
 
-    fn shard_mut(&mut self, slot: Slot) -> Option<&mut Shard> {
-        self.shards.get_mut(usize::from(slot))
+    fn keys_mut(&mut self, shard: Shard) -> Option<&mut ShardKeys> {
+        self.shards.get_mut(usize::from(shard))
     }
 }
 
 /// Current instances.
 impl Table {
-    pub(super) fn current(&mut self, slot: Slot, key: &str) -> Option<&mut Current> {
-        self.shard_mut(slot)?.current.get_mut(key)
+    pub(super) fn current(&mut self, shard: Shard, key: &str) -> Option<&mut Current> {
+        self.keys_mut(shard)?.current.get_mut(key)
     }
 
     /// The current instances of a shard, each with its key and whether that is kept.
     pub(super) fn all_current(
         &mut self,
-        slot: Slot,
+        shard: Shard,
     ) -> impl Iterator<Item = (&Arc<str>, &mut Current, bool)> {
-        self.shard_mut(slot).into_iter().flat_map(|Shard { current, kept, .. }| {
+        self.keys_mut(shard).into_iter().flat_map(|ShardKeys { current, kept, .. }| {
             current.iter_mut().map(|(key, current)| (key, current, kept.contains(key)))
         })
     }
 
-    pub(super) fn count_current(&self, slot: Slot) -> usize {
-        self.shard(slot).map_or(0, |shard| shard.current.len())
+    pub(super) fn count_current(&self, shard: Shard) -> usize {
+        self.keys(shard).map_or(0, |keys| keys.current.len())
     }
 
-    pub(super) fn add_current(&mut self, slot: Slot, key: Arc<str>, current: Current) {
-        if let Some(shard) = self.shard_mut(slot) {
-            shard.current.insert(key, current);
+    pub(super) fn add_current(&mut self, shard: Shard, key: Arc<str>, current: Current) {
+        if let Some(keys) = self.keys_mut(shard) {
+            keys.current.insert(key, current);
             self.counts.actors += 1;
         }
     }
 
-    pub(super) fn take_current(&mut self, slot: Slot, key: &str) -> Option<Current> {
-        let current = self.shard_mut(slot)?.current.remove(key)?;
+    pub(super) fn take_current(&mut self, shard: Shard, key: &str) -> Option<Current> {
+        let current = self.keys_mut(shard)?.current.remove(key)?;
         self.counts.actors -= 1;
         Some(current)
     }
 
-    pub(super) fn take_all_current(&mut self, slot: Slot) -> BTreeMap<Arc<str>, Current> {
+    pub(super) fn take_all_current(&mut self, shard: Shard) -> BTreeMap<Arc<str>, Current> {
         let all =
-            self.shard_mut(slot).map(|it| std::mem::take(&mut it.current)).unwrap_or_default();
+            self.keys_mut(shard).map(|it| std::mem::take(&mut it.current)).unwrap_or_default();
         self.counts.actors -= all.len();
         all
     }
@@ -206,26 +206,26 @@ impl Table {
 
 /// Stopping instances.
 impl Table {
-    pub(super) fn stopping(&mut self, slot: Slot, key: &str) -> Option<&mut Stopping> {
-        self.shard_mut(slot)?.stopping.get_mut(key)
+    pub(super) fn stopping(&mut self, shard: Shard, key: &str) -> Option<&mut Stopping> {
+        self.keys_mut(shard)?.stopping.get_mut(key)
     }
 
     pub(super) fn all_stopping(
         &mut self,
-        slot: Slot,
+        shard: Shard,
     ) -> impl Iterator<Item = (&Arc<str>, &mut Stopping)> {
-        self.shard_mut(slot).into_iter().flat_map(|shard| &mut shard.stopping)
+        self.keys_mut(shard).into_iter().flat_map(|keys| &mut keys.stopping)
     }
 
-    pub(super) fn add_stopping(&mut self, slot: Slot, key: Arc<str>, stopping: Stopping) {
-        if let Some(shard) = self.shard_mut(slot) {
-            shard.stopping.insert(key, stopping);
+    pub(super) fn add_stopping(&mut self, shard: Shard, key: Arc<str>, stopping: Stopping) {
+        if let Some(keys) = self.keys_mut(shard) {
+            keys.stopping.insert(key, stopping);
             self.counts.actors += 1;
         }
     }
 
-    pub(super) fn take_stopping(&mut self, slot: Slot, key: &str) -> Option<Stopping> {
-        let stopping = self.shard_mut(slot)?.stopping.remove(key)?;
+    pub(super) fn take_stopping(&mut self, shard: Shard, key: &str) -> Option<Stopping> {
+        let stopping = self.keys_mut(shard)?.stopping.remove(key)?;
         self.counts.actors -= 1;
         Some(stopping)
     }
@@ -233,24 +233,24 @@ impl Table {
 
 /// Pauses.
 impl Table {
-    pub(super) fn pause(&self, slot: Slot, key: &str) -> Option<&Pause> {
-        self.shard(slot)?.paused.get(key)
+    pub(super) fn pause(&self, shard: Shard, key: &str) -> Option<&Pause> {
+        self.keys(shard)?.paused.get(key)
     }
 
-    pub(super) fn add_pause(&mut self, slot: Slot, key: Arc<str>, pause: Pause) {
-        self.take_pause(slot, &key);
+    pub(super) fn add_pause(&mut self, shard: Shard, key: Arc<str>, pause: Pause) {
+        self.take_pause(shard, &key);
         self.counts.actors += usize::from(pause.failure.is_some());
-        self.shard_mut(slot).map(|shard| shard.paused.insert(key, pause));
+        self.keys_mut(shard).map(|keys| keys.paused.insert(key, pause));
     }
 
-    pub(super) fn take_pause(&mut self, slot: Slot, key: &str) -> Option<Pause> {
-        let pause = self.shard_mut(slot)?.paused.remove(key)?;
+    pub(super) fn take_pause(&mut self, shard: Shard, key: &str) -> Option<Pause> {
+        let pause = self.keys_mut(shard)?.paused.remove(key)?;
         self.counts.actors -= usize::from(pause.failure.is_some());
         Some(pause)
     }
 
-    pub(super) fn clear_pauses(&mut self, slot: Slot) {
-        let all = self.shard_mut(slot).map(|it| std::mem::take(&mut it.paused)).unwrap_or_default();
+    pub(super) fn clear_pauses(&mut self, shard: Shard) {
+        let all = self.keys_mut(shard).map(|it| std::mem::take(&mut it.paused)).unwrap_or_default();
         self.counts.actors -= all.values().filter(|pause| pause.failure.is_some()).count();
     }
 }
@@ -258,79 +258,79 @@ impl Table {
 /// Values.
 impl Table {
     /// Takes a value, or a chunk of casts, that an instance has left.
-    pub(super) fn give(&mut self, slot: Slot, key: &str, value: Encoded) {
+    pub(super) fn give(&mut self, shard: Shard, key: &str, value: Encoded) {
         // A stopping instance passes the value on behind its own, which is the more recent one.
-        if let Some(stopping) = self.stopping(slot, key).filter(|it| !it.is_late)
+        if let Some(stopping) = self.stopping(shard, key).filter(|it| !it.is_late)
             && !value.is_backlog()
         {
             return stopping.instance.handoff.give(value);
         }
-        match self.current(slot, key) {
+        match self.current(shard, key) {
             Some(current) => current.instance.handoff.give(value),
-            None => self.rest(slot, key.into(), value),
+            None => self.rest(shard, key.into(), value),
         }
     }
 
     /// Whether casts wait for a key that has no instance.
-    pub(super) fn has_backlog(&self, slot: Slot, key: &str) -> bool {
-        let resting = self.shard(slot).and_then(|shard| shard.resting.get(key));
+    pub(super) fn has_backlog(&self, shard: Shard, key: &str) -> bool {
+        let resting = self.keys(shard).and_then(|keys| keys.resting.get(key));
         resting.is_some_and(|resting| resting.values.iter().any(Encoded::is_backlog))
     }
 
     /// Takes those casts.
-    pub(super) fn take_backlog(&mut self, slot: Slot, key: &str) -> Vec<Encoded> {
-        if !self.has_backlog(slot, key) {
+    pub(super) fn take_backlog(&mut self, shard: Shard, key: &str) -> Vec<Encoded> {
+        if !self.has_backlog(shard, key) {
             return Vec::new();
         }
-        let all = self.take_values(slot, key).into_iter();
+        let all = self.take_values(shard, key).into_iter();
         let (backlog, others): (Vec<_>, Vec<_>) = all.partition(Encoded::is_backlog);
-        others.into_iter().for_each(|value| self.rest(slot, key.into(), value));
+        others.into_iter().for_each(|value| self.rest(shard, key.into(), value));
         backlog
     }
 
     /// Takes the resting values of a key.
-    pub(super) fn take_values(&mut self, slot: Slot, key: &str) -> Vec<Encoded> {
-        let resting = self.shard_mut(slot).and_then(|shard| shard.resting.remove_entry(key));
+    pub(super) fn take_values(&mut self, shard: Shard, key: &str) -> Vec<Encoded> {
+        let resting = self.keys_mut(shard).and_then(|keys| keys.resting.remove_entry(key));
         let Some((owned, Resting { values, since })) = resting else { return Vec::new() };
-        self.ages.remove(&(since, slot, owned));
+        self.ages.remove(&(since, shard, owned));
         self.counts.values -= values.len();
         self.counts.value_bytes -= values.iter().map(|it| Value::weigh(key, it)).sum::<usize>();
         values
     }
 
     /// The same for all keys of a shard, the oldest first.
-    pub(super) fn take_all_values(&mut self, slot: Slot) -> Vec<Value> {
-        let resting = self.shard(slot).into_iter().flat_map(|shard| &shard.resting);
+    pub(super) fn take_all_values(&mut self, shard: Shard) -> Vec<Value> {
+        let resting = self.keys(shard).into_iter().flat_map(|keys| &keys.resting);
         let mut keys: Vec<_> = resting.map(|(key, it)| (it.since, Arc::clone(key))).collect();
         keys.sort_unstable();
-        keys.iter().flat_map(|(_, key)| with_key(key, self.take_values(slot, key))).collect()
+        keys.iter().flat_map(|(_, key)| with_key(key, self.take_values(shard, key))).collect()
     }
 
     /// Drops the oldest values until all weigh no more than `bytes_max`, but none that has rested for less than
     /// `rested_min`. Returns how many were dropped.
-    pub(super) fn thin(&mut self, bytes_max: usize, rested_min: Duration) -> usize {
+    pub(super) fn evict_values(&mut self, bytes_max: usize, rested_min: Duration) -> usize {
         let (now, len) = (Instant::now(), self.counts.values);
         while self.counts.value_bytes > bytes_max
-            && len - self.counts.values < THINNED_MAX
-            && let Some((since, slot, key)) = self.ages.first().cloned()
+            && len - self.counts.values < EVICTED_MAX
+            && let Some((since, shard, key)) = self.ages.first().cloned()
             && since + rested_min <= now
-            && !self.has_backlog(slot, &key)
+            && !self.has_backlog(shard, &key)
         {
-            self.take_values(slot, &key);
+            self.take_values(shard, &key);
         }
         len - self.counts.values
     }
 
-    fn rest(&mut self, slot: Slot, key: Arc<str>, value: Encoded) {
-        let Some(shard) = self.shards.get_mut(usize::from(slot)) else { return };
+    fn rest(&mut self, shard: Shard, key: Arc<str>, value: Encoded) {
+        let Some(keys) = self.shards.get_mut(usize::from(shard)) else { return };
         self.counts.values += 1;
         self.counts.value_bytes += Value::weigh(&key, &value);
         let new = |key: &Arc<str>| {
             let since = Instant::now();
-            self.ages.insert((since, slot, Arc::clone(key)));
+            self.ages.insert((since, shard, Arc::clone(key)));
             Resting { values: Vec::with_capacity(1), since }
         };
-        shard.resting.entry(key).or_insert_with_key(new).values.push(value);
+        keys.resting.entry(key).or_insert_with_key(new).values.push(value);
     }
 }
 
@@ -341,50 +341,50 @@ pub(super) fn with_key(key: &str, values: Vec<Encoded>) -> impl Iterator<Item = 
 
 /// Late instances on other hosts.
 impl Table {
-    pub(super) fn awaited(&self, slot: Slot, key: &str) -> Option<&Awaited> {
-        self.shard(slot)?.awaited.get(key)
+    pub(super) fn awaited(&self, shard: Shard, key: &str) -> Option<&Awaited> {
+        self.keys(shard)?.awaited.get(key)
     }
 
-    pub(super) fn awaited_keys(&self, slot: Slot) -> Vec<Arc<str>> {
-        self.shard(slot).into_iter().flat_map(|shard| shard.awaited.keys()).cloned().collect()
+    pub(super) fn awaited_keys(&self, shard: Shard) -> Vec<Arc<str>> {
+        self.keys(shard).into_iter().flat_map(|keys| keys.awaited.keys()).cloned().collect()
     }
 
-    pub(super) fn await_exit(&mut self, slot: Slot, key: &str, awaited: Awaited) {
-        self.shard_mut(slot).map(|shard| shard.awaited.insert(key.into(), awaited));
+    pub(super) fn await_exit(&mut self, shard: Shard, key: &str, awaited: Awaited) {
+        self.keys_mut(shard).map(|keys| keys.awaited.insert(key.into(), awaited));
     }
 
-    pub(super) fn stop_awaiting(&mut self, slot: Slot, key: &str) {
-        self.shard_mut(slot).map(|shard| shard.awaited.remove(key));
+    pub(super) fn stop_awaiting(&mut self, shard: Shard, key: &str) {
+        self.keys_mut(shard).map(|keys| keys.awaited.remove(key));
     }
 
-    pub(super) fn take_awaited(&mut self, slot: Slot) -> BTreeMap<Arc<str>, Awaited> {
-        self.shard_mut(slot).map(|shard| std::mem::take(&mut shard.awaited)).unwrap_or_default()
+    pub(super) fn take_awaited(&mut self, shard: Shard) -> BTreeMap<Arc<str>, Awaited> {
+        self.keys_mut(shard).map(|keys| std::mem::take(&mut keys.awaited)).unwrap_or_default()
     }
 }
 
 /// Kept keys.
 impl Table {
-    pub(super) fn kept(&self, slot: Slot) -> Vec<Arc<str>> {
-        self.shard(slot).into_iter().flat_map(|shard| &shard.kept).cloned().collect()
+    pub(super) fn kept(&self, shard: Shard) -> Vec<Arc<str>> {
+        self.keys(shard).into_iter().flat_map(|keys| &keys.kept).cloned().collect()
     }
 
-    pub(super) fn kept_len(&self, slot: Slot) -> usize {
-        self.shard(slot).map_or(0, |shard| shard.kept.len())
+    pub(super) fn kept_len(&self, shard: Shard) -> usize {
+        self.keys(shard).map_or(0, |keys| keys.kept.len())
     }
 
-    pub(super) fn is_kept(&self, slot: Slot, key: &str) -> bool {
-        self.shard(slot).is_some_and(|shard| shard.kept.contains(key))
+    pub(super) fn is_kept(&self, shard: Shard, key: &str) -> bool {
+        self.keys(shard).is_some_and(|keys| keys.kept.contains(key))
     }
 
-    pub(super) fn set_kept(&mut self, slot: Slot, key: &str, is_kept: bool) {
-        match self.shard_mut(slot) {
-            Some(shard) if is_kept => drop(shard.kept.insert(key.into())),
-            Some(shard) => drop(shard.kept.remove(key)),
+    pub(super) fn set_kept(&mut self, shard: Shard, key: &str, is_kept: bool) {
+        match self.keys_mut(shard) {
+            Some(keys) if is_kept => drop(keys.kept.insert(key.into())),
+            Some(keys) => drop(keys.kept.remove(key)),
             None => {}
         }
     }
 
     pub(super) fn clear_kept(&mut self) {
-        self.shards.iter_mut().for_each(|shard| shard.kept.clear());
+        self.shards.iter_mut().for_each(|keys| keys.kept.clear());
     }
 }

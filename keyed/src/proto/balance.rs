@@ -1,6 +1,6 @@
-//! Which slots move, so that all nodes have the same number.
+//! Which shards move, so that all nodes have the same number.
 //!
-//! All nodes compute the same list from the same counts, so no two of them give a slot for the same place.
+//! All nodes compute the same list from the same counts, so no two of them give a shard for the same place.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -8,7 +8,7 @@ use std::iter::repeat_n;
 
 use starlings_runtime::NodeId;
 
-/// From which node to which one a slot moves, for each that does. Afterwards the counts differ by one at most.
+/// From which node to which one a shard moves, for each that does. Afterwards the counts differ by one at most.
 pub(super) fn moves<'a>(counts: &BTreeMap<&'a NodeId, usize>) -> Vec<(&'a NodeId, &'a NodeId)> {
     let mut nodes: Vec<_> = counts.iter().map(|(node, count)| (*node, *count)).collect();
     // Those that have most keep what does not divide.

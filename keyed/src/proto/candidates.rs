@@ -14,7 +14,7 @@ use super::wire::Offer;
 /// What all nodes have to declare alike. Its fields are sent.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Shape {
-    /// How many slots the kind has.
+    /// How many shards the kind has.
     pub slots: u16,
     /// The wire name of its actor.
     pub actor: String,
@@ -45,7 +45,7 @@ impl Candidates {
         self.0.values().map(|(host, _)| host.clone())
     }
 
-    /// The hosts that take slots.
+    /// The hosts that take shards.
     pub(super) fn staying(&self) -> impl Iterator<Item = &AnyPid> {
         self.0.values().filter(|(_, offer)| offer.stays).map(|(host, _)| host)
     }

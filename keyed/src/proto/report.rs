@@ -17,11 +17,11 @@ use super::wire::{Mark, Name, Stage};
 pub struct KindInfo {
     /// The name of the kind.
     pub name: String,
-    /// The nodes that have declared it, and how many slots each has.
+    /// The nodes that have declared it, and how many shards each has.
     pub nodes: BTreeMap<NodeId, usize>,
-    /// How many slots have no owner.
+    /// How many shards have no owner.
     pub free: usize,
-    /// The slots that are moving to or from a node.
+    /// The shards that are moving to or from a node.
     pub moves: Vec<Move>,
     /// The state of rebalancing.
     pub evening: Evening,
@@ -31,11 +31,11 @@ pub struct KindInfo {
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Move {
-    /// The slot's number.
+    /// The shard's number.
     pub slot: u16,
-    /// The node that currently owns the slot.
+    /// The node that currently owns the shard.
     pub on: NodeId,
-    /// Why the slot is moving.
+    /// Why the shard is moving.
     pub cause: MoveCause,
 }
 
@@ -43,11 +43,11 @@ pub struct Move {
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum MoveCause {
-    /// Rebalancing: the slot's owner has more than its share, and is giving the slot to the given node.
+    /// Rebalancing: the shard's owner has more than its share, and is giving the shard to the given node.
     EvenedOutTo(NodeId),
-    /// The kind is stopping on the node that owns the slot.
+    /// The kind is stopping on the node that owns the shard.
     HostStops,
-    /// The new owner has taken the slot, and is waiting for the handoff values (`hand_on`) of its actors.
+    /// The new owner has taken the shard, and is waiting for the handoff values (`hand_on`) of its actors.
     AwaitsValues,
 }
 
@@ -55,16 +55,16 @@ pub enum MoveCause {
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Evening {
-    /// The slots are balanced: each node has its share.
+    /// The shards are balanced: each node has its share.
     Even,
-    /// Slots are moving, or are about to move.
+    /// Shards are moving, or are about to move.
     UnderWay,
     /// A node has joined or left, and rebalancing starts after this time. Only nodes that have declared the kind report
     /// this state.
     After(Duration),
     /// Rebalancing is paused, because some nodes that host the kind are not connected to each other.
     Parted,
-    /// Nodes have declared the kind differently, so no slots move and no key is reachable. The later declaration stops
+    /// Nodes have declared the kind differently, so no shards move and no key is reachable. The later declaration stops
     /// within seconds.
     Mismatch(String),
 }
@@ -73,13 +73,13 @@ pub(super) fn of(now: Duration, names: &names::State, name: &Key, kind: &Kind) -
     let nodes = kind.candidates.hosts().map(|host| (host.node().clone(), 0)).collect();
     let (moves, evening) = (Vec::new(), Evening::Even);
     let mut info = KindInfo { name: name.as_str().to_owned(), nodes, free: 0, moves, evening };
-    let slots = match kind.candidates.shape() {
+    let shards = match kind.candidates.shape() {
         Some(Ok(shape)) => shape.slots,
         Some(Err(why)) => return KindInfo { evening: Evening::Mismatch(why.to_string()), ..info },
         None => 0,
     };
-    for slot in 0..slots {
-        let Some(owner) = names.whereis(&Name::of_slot(name, slot)) else {
+    for shard in 0..shards {
+        let Some(owner) = names.whereis(&Name::of_shard(name, shard)) else {
             info.free += 1;
             continue;
         };
@@ -90,9 +90,9 @@ pub(super) fn of(now: Duration, names: &names::State, name: &Key, kind: &Kind) -
             Stage::Opening => Some(MoveCause::AwaitsValues),
             Stage::Closing => Some(next.map_or(MoveCause::HostStops, MoveCause::EvenedOutTo)),
         });
-        info.moves.extend(cause.map(|cause| Move { slot, on, cause }));
+        info.moves.extend(cause.map(|cause| Move { slot: shard, on, cause }));
     }
-    let quiet_in = kind.slots.as_ref().and_then(|slots| slots.quiet_at().checked_sub(now));
+    let quiet_in = kind.shards.as_ref().and_then(|shards| shards.quiet_at().checked_sub(now));
     let spread = info.nodes.values().max().zip(info.nodes.values().min());
     let is_still = info.free == 0 && info.moves.is_empty();
     info.evening = if !kind.candidates.see_each_other() {

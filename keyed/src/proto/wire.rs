@@ -2,7 +2,7 @@
 //!
 //! | name | owner | metadata |
 //! |---|---|---|
-//! | `KIND/17` | the host that has the slot | [`Mark`] |
+//! | `KIND/17` | the host that has the shard | [`Mark`] |
 //! | `KIND/@NODE#INCARNATION` | the host of that node | [`Offer`] |
 
 use serde::de::DeserializeOwned;
@@ -18,11 +18,11 @@ use super::Shape;
 /// Longest name of a kind. Bytes. 128: with the name of a node it has to fit into a cluster name.
 pub const KIND_BYTES_MAX: usize = 128;
 
-/// Most slots of a kind. Count. Each is a name that all nodes hold.
-pub const SLOTS_MAX: u16 = 16_384;
+/// Most shards of a kind. Count. Each is a name that all nodes hold.
+pub const SHARDS_MAX: u16 = 16_384;
 
-/// The number of a slot within its kind.
-pub type Slot = u16;
+/// The number of a shard within its kind.
+pub type Shard = u16;
 
 /// The name of a kind, if this is one.
 #[must_use]
@@ -30,16 +30,16 @@ pub fn kind_of(text: &str) -> Option<Key> {
     Key::new(text).ok().filter(|_| text.len() <= KIND_BYTES_MAX && !text.contains('/'))
 }
 
-/// The slot of a key, among so many. Only what stands before the first slash counts.
+/// The shard of a key, among so many. Only what stands before the first slash counts.
 #[must_use]
-pub fn slot_of(key: &str, slots: u16) -> Slot {
+pub fn shard_of(key: &str, shards: u16) -> Shard {
     let head = key.split_once('/').map_or(key, |(head, _)| head);
-    Slot::try_from(xxh3_64(head.as_bytes()) % u64::from(slots.max(1))).unwrap_or_default()
+    Shard::try_from(xxh3_64(head.as_bytes()) % u64::from(shards.max(1))).unwrap_or_default()
 }
 
 /// What a name of the scope stands for.
 pub(super) enum Name {
-    Slot(Slot),
+    Shard(Shard),
     Candidate,
 }
 
@@ -50,11 +50,11 @@ impl Name {
         if rest.starts_with('@') {
             return Some((kind, Self::Candidate));
         }
-        Some((kind, Self::Slot(rest.parse().ok().filter(|slot| *slot < SLOTS_MAX)?)))
+        Some((kind, Self::Shard(rest.parse().ok().filter(|shard| *shard < SHARDS_MAX)?)))
     }
 
-    pub(super) fn of_slot(kind: &Key, slot: Slot) -> Key {
-        name(kind, format_args!("{slot}"))
+    pub(super) fn of_shard(kind: &Key, shard: Shard) -> Key {
+        name(kind, format_args!("{shard}"))
     }
 
     pub(super) fn of_candidate(kind: &Key, node: &NodeInstance) -> Key {
@@ -67,7 +67,7 @@ fn name(kind: &Key, rest: std::fmt::Arguments<'_>) -> Key {
     Key::new(&format!("{kind}/{rest}")).unwrap_or_else(|_| kind.clone())
 }
 
-/// What the owner of a slot says of it.
+/// What the owner of a shard says of it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Mark {
     pub(super) stage: Stage,
@@ -77,7 +77,7 @@ pub(super) struct Mark {
     pub(super) next: Option<NodeId>,
 }
 
-/// Whether callers may use a slot.
+/// Whether callers may use a shard.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) enum Stage {
     /// Its values are on their way.
@@ -90,7 +90,7 @@ pub(super) enum Stage {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Offer {
     pub(super) shape: Shape,
-    /// Whether it takes slots.
+    /// Whether it takes shards.
     pub(super) stays: bool,
     /// A hash of the staying candidates that it sees.
     pub(super) view: u64,
@@ -104,7 +104,7 @@ impl Mark {
 
 impl Offer {
     pub(super) fn of(owner: &Owner) -> Option<Self> {
-        read::<Self>(owner).filter(|offer| (1..=SLOTS_MAX).contains(&offer.shape.slots))
+        read::<Self>(owner).filter(|offer| (1..=SHARDS_MAX).contains(&offer.shape.slots))
     }
 }
 
@@ -121,11 +121,11 @@ pub(super) fn metadata(fields: &impl Serialize) -> Metadata {
 mod tests {
     use super::*;
 
-    /// Goal: nodes of all builds put a key into the same slot, and read each other's metadata.
+    /// Goal: nodes of all builds put a key into the same shard, and read each other's metadata.
     #[test]
-    fn slots_and_metadata_stay_as_they_are() {
+    fn shards_and_metadata_stay_as_they_are() {
         assert_eq!(
-            ["alice", "game7/alice", "game7/bob"].map(|key| slot_of(key, 1024)),
+            ["alice", "game7/alice", "game7/bob"].map(|key| shard_of(key, 1024)),
             [688, 559, 559]
         );
         let mark = Mark { stage: Stage::Closing, edition: 7, next: Some("b@h".parse().unwrap()) };

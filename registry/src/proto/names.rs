@@ -595,7 +595,7 @@ impl Machine for State {
     }
 
     fn taken(&self) -> u64 {
-        self.handoffs.thanked()
+        self.handoffs.acknowledged()
     }
 
     fn holding(&self) -> Holding {

@@ -5,7 +5,7 @@
 //!   ── Left; the claim is gone ──────▶  takes the name, and waits
 //!   ◀──────────────────────── Claim ──
 //!   ── Values{7} ────────────────────▶
-//!   ◀──────────────────── Thanks{7} ──
+//!   ◀──────────────────── Ack{7} ──
 //!   ── Left is gone ─────────────────▶  starts the actor
 //! ```
 //!
@@ -13,7 +13,7 @@
 //! on its way to each node.
 //!
 //! Invariant: a value is on some node until an owner takes it there.
-//! - **Loss.** A batch is sent again until the thanks for its number have come.
+//! - **Loss.** A batch is sent again until its number is acknowledged.
 //! - **Duplication.** A node takes no batch whose number is not above the last one of that sender.
 //! - **A lost receiver.** Its batch stays its own until the name has another owner. Only then may a value come twice.
 //!   A backlog is dropped instead, because a cast must not be handled twice.
@@ -28,7 +28,7 @@ use starlings_replication::proto::facts::Home;
 use starlings_runtime::{Encoded, NodeId, NodeInstance};
 
 use super::publishers::Publishers;
-use super::wire::{THANKS, VALUES, Value, Values};
+use super::wire::{ACK, VALUES, Value, Values};
 use crate::key::Key;
 
 /// The first version of the service that takes values.
@@ -49,15 +49,15 @@ const BATCH_BYTES: usize = 2 << 20;
 /// What a value weighs beside its bytes.
 const VALUE_BYTES: usize = 128;
 
-/// Time after which a batch without thanks is sent again, and one that was refused. Each try doubles it, up to
+/// Time after which an unacknowledged batch is sent again, and one that was refused. Each try doubles it, up to
 /// [`RETRY_MAX`].
 const RETRY_MIN: Duration = Duration::from_secs(1);
 const REFUSED_MIN: Duration = Duration::from_millis(20);
 const RETRY_MAX: Duration = Duration::from_secs(8);
 
-/// How long a node holds back its thanks for values that it has to send on. 250 ms: the owner is to see that they
+/// How long a node delays its acknowledgement of values that it has to send on. 250 ms: the owner is to see that they
 /// are here before it sees that they have gone from their sender.
-const THANKS_WAIT: Duration = Duration::from_millis(250);
+const ACK_WAIT: Duration = Duration::from_millis(250);
 
 /// Senders whose last number is remembered. Count; beyond it, the one that has been silent longest is forgotten.
 const SENDERS_MAX: usize = 4096;
@@ -76,7 +76,7 @@ impl Value {
 
 /// The values for one name.
 #[derive(Debug)]
-struct Pile {
+struct ValueQueue {
     values: VecDeque<Value>,
     /// The node that is to get them.
     to: Option<NodeInstance>,
@@ -86,9 +86,9 @@ struct Pile {
     is_received: bool,
 }
 
-/// A batch without thanks.
+/// An unacknowledged batch.
 #[derive(Debug)]
-struct Flight {
+struct InFlight {
     values: Values,
     retry_at: Duration,
     tries: u32,
@@ -96,21 +96,21 @@ struct Flight {
 
 #[derive(Debug, Default)]
 pub(super) struct Handoffs {
-    piles: BTreeMap<Key, Pile>,
-    /// The names of the piles, the oldest first, and what all piles weigh.
+    queues: BTreeMap<Key, ValueQueue>,
+    /// The names of the queues, the oldest first, and what all queues weigh.
     ages: BTreeMap<u64, Key>,
     bytes: usize,
-    /// The connected nodes that take values, with the piles that are for them.
+    /// The connected nodes that take values, with the queues that are for them.
     peers: BTreeMap<NodeInstance, BTreeSet<Key>>,
     /// The connected nodes that run a version before [`BACKLOGS_SINCE`].
     pub(super) earlier_peers: BTreeSet<NodeInstance>,
-    flights: BTreeMap<NodeInstance, Flight>,
-    /// The last number that was given to a pile or a batch.
+    in_flight: BTreeMap<NodeInstance, InFlight>,
+    /// The last number that was given to a queue or a batch.
     number: u64,
-    thanked: u64,
+    acknowledged: u64,
     /// The last batch of each sender, and when it came.
     senders: BTreeMap<NodeInstance, (u64, Duration)>,
-    /// When senders are thanked for their last batch.
+    /// When the last batch of each sender is acknowledged.
     owed: BTreeMap<NodeInstance, Duration>,
     /// The other nodes on which values wait.
     left: Publishers,
@@ -120,22 +120,22 @@ pub(super) struct Handoffs {
 /// Values on this node.
 impl Handoffs {
     pub(super) fn is_empty(&self) -> bool {
-        self.piles.is_empty() && self.flights.is_empty()
+        self.queues.is_empty() && self.in_flight.is_empty()
     }
 
-    /// Whether values for a name wait here, or have no thanks yet.
+    /// Whether values for a name wait here, or are not acknowledged yet.
     pub(super) fn has(&self, name: &Key) -> bool {
-        self.piles.contains_key(name) || self.is_flying(name)
+        self.queues.contains_key(name) || self.is_in_flight(name)
     }
 
-    fn is_flying(&self, name: &Key) -> bool {
-        self.flights.values().any(|flight| flight.values.by_name.contains_key(name))
+    fn is_in_flight(&self, name: &Key) -> bool {
+        self.in_flight.values().any(|batch| batch.values.by_name.contains_key(name))
     }
 
     /// The names for which that is so; some come twice.
     pub(super) fn names(&self) -> impl Iterator<Item = &Key> {
-        let flying = self.flights.values().flat_map(|flight| flight.values.by_name.keys());
-        flying.chain(self.piles.keys())
+        let sent = self.in_flight.values().flat_map(|batch| batch.values.by_name.keys());
+        sent.chain(self.queues.keys())
     }
 
     pub(super) fn add(&mut self, name: &Key, values: Vec<Value>) {
@@ -143,12 +143,12 @@ impl Handoffs {
             return;
         }
         self.bytes += values.iter().map(Value::weight).sum::<usize>();
-        let pile = self.piles.entry(name.clone()).or_insert_with(|| {
+        let queue = self.queues.entry(name.clone()).or_insert_with(|| {
             self.number += 1;
             self.ages.insert(self.number, name.clone());
-            Pile { values: VecDeque::new(), to: None, age: self.number, is_received: false }
+            ValueQueue { values: VecDeque::new(), to: None, age: self.number, is_received: false }
         });
-        pile.values.extend(values);
+        queue.values.extend(values);
     }
 
     pub(super) fn take(&mut self, name: &Key) -> Vec<Value> {
@@ -157,42 +157,42 @@ impl Handoffs {
 
     /// Takes the chunks of casts that wait for a name, and leaves its other values.
     pub(super) fn take_backlog(&mut self, name: &Key) -> Vec<Value> {
-        let Some(pile) = self.piles.get_mut(name) else { return Vec::new() };
+        let Some(queue) = self.queues.get_mut(name) else { return Vec::new() };
         let (backlog, others): (Vec<_>, Vec<_>) =
-            pile.values.drain(..).partition(|value| value.encoded.is_backlog());
-        pile.values = others.into();
+            queue.values.drain(..).partition(|value| value.encoded.is_backlog());
+        queue.values = others.into();
         self.bytes -= backlog.iter().map(Value::weight).sum::<usize>();
-        // Removes the pile if it is empty.
+        // Removes the queue if it is empty.
         self.take_some(name, 0);
         backlog
     }
 
-    /// How many values wait here, or have no thanks yet.
+    /// How many values wait here, or are not acknowledged yet.
     pub(super) fn count(&self) -> usize {
-        let flying = self.flights.values().flat_map(|flight| flight.values.by_name.values());
-        flying.map(Vec::len).chain(self.piles.values().map(|pile| pile.values.len())).sum()
+        let sent = self.in_flight.values().flat_map(|batch| batch.values.by_name.values());
+        sent.map(Vec::len).chain(self.queues.values().map(|queue| queue.values.len())).sum()
     }
 
     /// The name whose values have to go, since too much waits.
-    pub(super) fn surplus(&self) -> Option<Key> {
+    pub(super) fn oldest_over_limit(&self) -> Option<Key> {
         self.ages.values().next().filter(|_| self.bytes > WAITING_BYTES_MAX).cloned()
     }
 
     /// Takes the first values of a name, until they weigh so much.
     fn take_some(&mut self, name: &Key, bytes_min: usize) -> Vec<Value> {
-        let Some(pile) = self.piles.get_mut(name) else { return Vec::new() };
+        let Some(queue) = self.queues.get_mut(name) else { return Vec::new() };
         let (mut values, mut bytes) = (Vec::new(), 0);
         while bytes < bytes_min
-            && let Some(value) = pile.values.pop_front()
+            && let Some(value) = queue.values.pop_front()
         {
             bytes += value.weight();
             values.push(value);
         }
         self.bytes -= bytes;
-        if pile.values.is_empty() {
-            self.ages.remove(&pile.age);
+        if queue.values.is_empty() {
+            self.ages.remove(&queue.age);
             self.set_receiver(name, None);
-            self.piles.remove(name);
+            self.queues.remove(name);
         }
         values
     }
@@ -202,8 +202,8 @@ impl Handoffs {
 impl Handoffs {
     pub(super) fn on_up(&mut self, peer: &NodeInstance) {
         self.peers.entry(peer.clone()).or_default();
-        if let Some(flight) = self.flights.get_mut(peer) {
-            (flight.retry_at, flight.tries) = (Duration::ZERO, 0);
+        if let Some(batch) = self.in_flight.get_mut(peer) {
+            (batch.retry_at, batch.tries) = (Duration::ZERO, 0);
         }
     }
 
@@ -212,12 +212,12 @@ impl Handoffs {
         for name in self.peers.remove(peer).into_iter().flatten() {
             self.set_receiver(&name, None);
         }
-        let flight = self.flights.get(peer).into_iter();
-        flight.flat_map(|flight| flight.values.by_name.keys().cloned()).collect()
+        let batch = self.in_flight.get(peer).into_iter();
+        batch.flat_map(|batch| batch.values.by_name.keys().cloned()).collect()
     }
 
-    /// The lives of a node that take values.
-    pub(super) fn lives_of(&self, node: &NodeId) -> Vec<NodeInstance> {
+    /// The incarnations of a node that take values.
+    pub(super) fn incarnations_of(&self, node: &NodeId) -> Vec<NodeInstance> {
         self.peers.keys().filter(|life| life.node == *node).cloned().collect()
     }
 
@@ -229,11 +229,11 @@ impl Handoffs {
     /// to a lost node, which may have handled it.
     pub(super) fn route(&mut self, name: &Key, to: Option<&NodeInstance>) -> Vec<Value> {
         let mut recalled = Vec::new();
-        self.flights.retain(|peer, flight| {
+        self.in_flight.retain(|peer, batch| {
             if to.is_some_and(|to| to != peer) && !self.peers.contains_key(peer) {
-                recalled.extend(flight.values.by_name.remove(name).into_iter().flatten());
+                recalled.extend(batch.values.by_name.remove(name).into_iter().flatten());
             }
-            !flight.values.by_name.is_empty()
+            !batch.values.by_name.is_empty()
         });
         let (backlog, others) = recalled.into_iter().partition(|value| value.encoded.is_backlog());
         self.add(name, others);
@@ -242,36 +242,36 @@ impl Handoffs {
     }
 
     fn set_receiver(&mut self, name: &Key, to: Option<&NodeInstance>) {
-        let Some(pile) = self.piles.get_mut(name) else { return };
-        if let Some(names) = pile.to.take().and_then(|before| self.peers.get_mut(&before)) {
+        let Some(queue) = self.queues.get_mut(name) else { return };
+        if let Some(names) = queue.to.take().and_then(|before| self.peers.get_mut(&before)) {
             names.remove(name);
         }
         if let Some(names) = to.and_then(|to| self.peers.get_mut(to)) {
             names.insert(name.clone());
-            pile.to = to.cloned();
+            queue.to = to.cloned();
         }
     }
 
-    /// The batches and thanks that are due.
+    /// The batches and acknowledgements that are due.
     pub(super) fn sends(&mut self, now: Duration) -> Vec<(NodeInstance, Bytes)> {
         let owed = self.owed.extract_if(.., |_, at| *at <= now);
-        let thanks = owed.filter_map(|(to, _)| {
+        let acks = owed.filter_map(|(to, _)| {
             // A sender that was lost sends its batch again.
             let (number, _) = self.senders.get(&to).filter(|_| self.peers.contains_key(&to))?;
-            Some((to, Batch::of(THANKS, Need::Required, number)))
+            Some((to, Batch::of(ACK, Need::Required, number)))
         });
-        let mut sends: Vec<_> = thanks.collect();
+        let mut sends: Vec<_> = acks.collect();
         if self.is_empty() {
             return sends;
         }
         let due = self.peers.keys().filter(|peer| self.due_at(peer).is_some_and(|at| at <= now));
         let due: Vec<_> = due.cloned().collect();
         let send = |peer: NodeInstance| {
-            let mut flight = self.flights.remove(&peer).unwrap_or_else(|| self.board(&peer));
-            flight.retry_at = now + pause(RETRY_MIN, flight.tries);
-            flight.tries += 1;
-            let bytes = Batch::of(VALUES, Need::Required, &flight.values);
-            self.flights.insert(peer.clone(), flight);
+            let mut batch = self.in_flight.remove(&peer).unwrap_or_else(|| self.next_batch(&peer));
+            batch.retry_at = now + pause(RETRY_MIN, batch.tries);
+            batch.tries += 1;
+            let bytes = Batch::of(VALUES, Need::Required, &batch.values);
+            self.in_flight.insert(peer.clone(), batch);
             (peer, bytes)
         };
         sends.extend(due.into_iter().map(send));
@@ -279,7 +279,7 @@ impl Handoffs {
     }
 
     /// The next batch for a node.
-    fn board(&mut self, peer: &NodeInstance) -> Flight {
+    fn next_batch(&mut self, peer: &NodeInstance) -> InFlight {
         let (mut by_name, mut bytes) = (BTreeMap::new(), 0);
         while bytes < BATCH_BYTES
             && let Some(name) = self.peers.get(peer).and_then(BTreeSet::first).cloned()
@@ -289,7 +289,7 @@ impl Handoffs {
             by_name.insert(name, values);
         }
         self.number += 1;
-        Flight {
+        InFlight {
             values: Values { number: self.number, by_name },
             retry_at: Duration::ZERO,
             tries: 0,
@@ -297,31 +297,31 @@ impl Handoffs {
     }
 
     pub(super) fn on_refused(&mut self, now: Duration, peer: &NodeInstance) {
-        if let Some(flight) = self.flights.get_mut(peer) {
-            flight.retry_at = flight.retry_at.min(now + pause(REFUSED_MIN, flight.tries));
+        if let Some(batch) = self.in_flight.get_mut(peer) {
+            batch.retry_at = batch.retry_at.min(now + pause(REFUSED_MIN, batch.tries));
         }
     }
 
     /// Gives the names whose values have arrived.
-    pub(super) fn on_thanks(&mut self, from: &NodeInstance, number: u64) -> Vec<Key> {
-        if self.flights.get(from).is_none_or(|flight| flight.values.number != number) {
+    pub(super) fn on_ack(&mut self, from: &NodeInstance, number: u64) -> Vec<Key> {
+        if self.in_flight.get(from).is_none_or(|batch| batch.values.number != number) {
             return Vec::new();
         }
-        self.thanked += 1;
-        let flight = self.flights.remove(from).into_iter();
-        flight.flat_map(|flight| flight.values.by_name.into_keys()).collect()
+        self.acknowledged += 1;
+        let batch = self.in_flight.remove(from).into_iter();
+        batch.flat_map(|batch| batch.values.by_name.into_keys()).collect()
     }
 
     /// How many batches have arrived.
-    pub(super) const fn thanked(&self) -> u64 {
-        self.thanked
+    pub(super) const fn acknowledged(&self) -> u64 {
+        self.acknowledged
     }
 
-    /// Whether a connected node is still to get values, or thanks. Values that were received wait for an owner: they
+    /// Whether a connected node is still to get values, or an acknowledgement. Values that were received wait for an owner: they
     /// may have come after the shutdown has waited for successors, and their sender has dropped them.
     pub(super) fn is_sending(&self) -> bool {
         self.deadline().is_some()
-            || !self.peers.is_empty() && self.piles.values().any(|pile| pile.is_received)
+            || !self.peers.is_empty() && self.queues.values().any(|queue| queue.is_received)
     }
 
     pub(super) fn deadline(&self) -> Option<Duration> {
@@ -331,7 +331,7 @@ impl Handoffs {
 
     fn due_at(&self, peer: &NodeInstance) -> Option<Duration> {
         let has_next = || self.peers.get(peer).is_some_and(|names| !names.is_empty());
-        let retry_at = self.flights.get(peer).map(|flight| flight.retry_at);
+        let retry_at = self.in_flight.get(peer).map(|batch| batch.retry_at);
         retry_at.or_else(|| has_next().then_some(Duration::ZERO))
     }
 }
@@ -358,7 +358,7 @@ impl Handoffs {
         if self.is_leaving {
             return BTreeMap::new();
         }
-        let wait = if by_name.keys().all(is_own) { Duration::ZERO } else { THANKS_WAIT };
+        let wait = if by_name.keys().all(is_own) { Duration::ZERO } else { ACK_WAIT };
         self.owed.insert(from.clone(), now + wait);
         self.senders.insert(from.clone(), (number, now));
         if self.senders.len() > SENDERS_MAX {
@@ -370,7 +370,7 @@ impl Handoffs {
     }
 
     pub(super) fn note_received(&mut self, name: &Key) {
-        self.piles.entry(name.clone()).and_modify(|pile| pile.is_received = true);
+        self.queues.entry(name.clone()).and_modify(|queue| queue.is_received = true);
     }
 
     pub(super) fn note_left(&mut self, on: &Arc<Home>, name: &Key, has_values: bool) {
@@ -379,14 +379,14 @@ impl Handoffs {
 
     /// When the last batch came from a node on which values for a name wait, or zero; `None` if there is no such node.
     ///
-    /// A batch without thanks counts too: the name may have come back here, and its values follow it.
+    /// An unacknowledged batch counts too: the name may have come back here, and its values follow it.
     pub(super) fn expected(&self, name: &Key) -> Option<Duration> {
         let heard_at = |node| self.senders.get(node).map_or(Duration::ZERO, |(_, at)| *at);
         self.left
             .of(name)
             .map(heard_at)
             .max()
-            .or_else(|| self.is_flying(name).then_some(Duration::ZERO))
+            .or_else(|| self.is_in_flight(name).then_some(Duration::ZERO))
     }
 }
 

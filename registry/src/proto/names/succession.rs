@@ -6,7 +6,7 @@ use starlings_replication::proto::{Input, Output};
 use starlings_runtime::{AnyPid, DeadLetterReason, NodeInstance};
 
 use super::handoffs::{BACKLOGS_SINCE, HANDING_ON_SINCE};
-use super::wire::{THANKS, VALUES, Value};
+use super::wire::{ACK, VALUES, Value};
 use super::{Claims, Fact, LEFT_BY, Outbox, State};
 use crate::key::Key;
 
@@ -43,7 +43,7 @@ impl State {
     /// no node sees the name free and nothing left.
     pub fn hand_on(&mut self, name: &Key, values: Vec<Value>) {
         self.hand_on_unbounded(name, values);
-        while let Some(oldest) = self.handoffs.surplus() {
+        while let Some(oldest) = self.handoffs.oldest_over_limit() {
             self.drop_values(&oldest, "too many handoff states are waiting for a successor");
         }
     }
@@ -159,9 +159,9 @@ impl State {
         match input {
             Input::Up { home, version } => {
                 // As for the facts, the latest life of a node counts.
-                let lives = self.handoffs.lives_of(home.node());
-                if lives.iter().all(|life| life <= home.instance()) {
-                    let earlier = lives.iter().filter(|life| *life < home.instance());
+                let incarnations = self.handoffs.incarnations_of(home.node());
+                if incarnations.iter().all(|life| life <= home.instance()) {
+                    let earlier = incarnations.iter().filter(|life| *life < home.instance());
                     earlier.for_each(|life| self.on_peer_down(life));
                     if *version >= HANDING_ON_SINCE {
                         self.handoffs.on_up(home.instance());
@@ -200,9 +200,9 @@ impl State {
                 }
                 return true;
             }
-            Input::Received { from, message } if message.number == THANKS => {
+            Input::Received { from, message } if message.number == ACK => {
                 let number = message.read().map(|(number, _)| number);
-                let names = number.map(|number| self.handoffs.on_thanks(from, number));
+                let names = number.map(|number| self.handoffs.on_ack(from, number));
                 for name in names.into_iter().flatten() {
                     self.publish_left(&name);
                     self.news.push(News::Values(name));

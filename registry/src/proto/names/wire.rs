@@ -78,7 +78,7 @@ pub struct Marks(pub(super) Vec<u64>);
 
 /// The numbers of the messages, behind those of the feed.
 pub(super) const VALUES: u32 = 3;
-pub(super) const THANKS: u32 = 4;
+pub(super) const ACK: u32 = 4;
 
 /// What a life has handed on. Its fields are sent.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

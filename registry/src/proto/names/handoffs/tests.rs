@@ -7,7 +7,7 @@ use starlings_runtime::{AnyPid, Encoded, Incarnation, NodeInstance, encode_kept}
 
 use super::super::{Fact, LEFT_BY, MISSED_BY, News, SIGHTED_BY, State};
 use super::{
-    BATCH_BYTES, Handoffs, RETRY_MIN, SENDERS_MAX, THANKS_WAIT, VALUE_BYTES, Value, Values,
+    ACK_WAIT, BATCH_BYTES, Handoffs, RETRY_MIN, SENDERS_MAX, VALUE_BYTES, Value, Values,
     WAITING_BYTES_MAX,
 };
 use crate::key::Key;
@@ -84,7 +84,7 @@ fn the_sender_that_was_silent_longest_is_forgotten() {
 }
 
 #[test]
-fn a_batch_is_sent_again_until_the_thanks_for_that_very_one_have_come() {
+fn a_batch_is_sent_again_until_that_very_one_is_acknowledged() {
     let mut handoffs = sender(vec![value(vec![0; BATCH_BYTES]), value("next")]);
     let number = |sends: &[(NodeInstance, Bytes)]| {
         batch::read(&sends[0].1).unwrap()[0].read::<Values>().unwrap().0.number
@@ -92,11 +92,11 @@ fn a_batch_is_sent_again_until_the_thanks_for_that_very_one_have_come() {
     let first = handoffs.sends(NOW);
     assert_eq!((handoffs.sends(NOW).len(), handoffs.deadline()), (0, Some(RETRY_MIN)));
     assert!(handoffs.sends(RETRY_MIN) == first);
-    handoffs.on_thanks(&instance(1), number(&first));
+    handoffs.on_ack(&instance(1), number(&first));
     let second = handoffs.sends(RETRY_MIN);
-    handoffs.on_thanks(&instance(1), number(&first));
+    handoffs.on_ack(&instance(1), number(&first));
     assert!(handoffs.has(&Key::of("n")));
-    handoffs.on_thanks(&instance(1), number(&second));
+    handoffs.on_ack(&instance(1), number(&second));
     assert!(handoffs.is_empty());
 }
 
@@ -121,23 +121,23 @@ fn values_are_awaited_while_they_are_on_their_way_to_an_earlier_owner() {
 }
 
 #[test]
-fn thanks_for_values_that_go_on_are_held_back_also_from_a_repeated_batch() {
+fn the_ack_for_forwarded_values_is_delayed_even_for_a_repeated_batch() {
     let mut handoffs = sender(Vec::new());
     for is_new in [true, false] {
         assert_eq!(!handoffs.on_values(NOW, &instance(1), values(1), |_| false).is_empty(), is_new);
-        assert_eq!(handoffs.deadline(), Some(THANKS_WAIT));
+        assert_eq!(handoffs.deadline(), Some(ACK_WAIT));
     }
-    assert_eq!((handoffs.sends(NOW).len(), handoffs.sends(THANKS_WAIT).len()), (0, 1));
+    assert_eq!((handoffs.sends(NOW).len(), handoffs.sends(ACK_WAIT).len()), (0, 1));
 }
 
 #[test]
-fn a_node_that_leaves_takes_no_values_and_thanks_for_those_that_it_has_taken() {
+fn a_node_that_leaves_takes_no_values_and_acknowledges_those_that_it_has_taken() {
     let mut handoffs = sender(Vec::new());
     handoffs.on_values(NOW, &instance(1), values(1), |_| true);
     handoffs.sends(NOW);
     handoffs.set_leaving(true);
-    for (number, thanks) in [(2, 0), (1, 1)] {
+    for (number, acks) in [(2, 0), (1, 1)] {
         assert!(handoffs.on_values(NOW, &instance(1), values(number), |_| true).is_empty());
-        assert_eq!(handoffs.sends(NOW).len(), thanks);
+        assert_eq!(handoffs.sends(NOW).len(), acks);
     }
 }

@@ -8,8 +8,8 @@ use std::time::Duration;
 
 use starlings_runtime::{AnyPid, NodeId, NodeInstance, Turns};
 
-use super::{Course, Phase, Slots, Surroundings};
-use crate::proto::{Slot, balance};
+use super::{Context, Phase, Shards, Status};
+use crate::proto::{Shard, balance};
 
 /// How many shards a node moves at a time. With 1,024 shards, calls to 3 % of the keys wait.
 const MOVES_MAX: usize = 32;
@@ -18,20 +18,20 @@ const MOVES_MAX: usize = 32;
 const COUNT_AFTER: Duration = Duration::from_millis(50);
 
 #[derive(Debug)]
-pub(super) struct SlotOffer {
+pub(super) struct ShardOffer {
     taker: NodeInstance,
     /// The position of the offer among this node's facts.
     position: u64,
 }
 
-impl Slots {
+impl Shards {
     pub(in crate::proto) const fn quiet_at(&self) -> Duration {
         self.quiet_at
     }
 
-    pub(in crate::proto) fn spread(&mut self, around: &mut Surroundings<'_>) {
-        self.quiet_at = around.now;
-        self.count_soon(around.now);
+    pub(in crate::proto) fn spread(&mut self, cx: &mut Context<'_>) {
+        self.quiet_at = cx.now;
+        self.count_soon(cx.now);
     }
 
     pub(in crate::proto) fn has_offers(&self) -> bool {
@@ -39,25 +39,25 @@ impl Slots {
     }
 
     /// Closes the shards whose takers have acknowledged the offer.
-    pub(in crate::proto) fn close_accepted(&mut self, around: &mut Surroundings<'_>) {
-        let feed = around.names.facts().own();
-        let is_accepted = |_: &Slot, offer: &mut SlotOffer| {
+    pub(in crate::proto) fn close_accepted(&mut self, cx: &mut Context<'_>) {
+        let feed = cx.names.facts().own();
+        let is_accepted = |_: &Shard, offer: &mut ShardOffer| {
             let knows = |lacking| feed.position().saturating_sub(lacking) >= offer.position;
             feed.lacking().any(|(peer, lacking)| *peer == offer.taker && knows(lacking))
         };
-        for (slot, offer) in self.offers.extract_if(.., is_accepted).collect::<Vec<_>>() {
-            self.close(around, slot, Some(offer.taker.node));
+        for (shard, offer) in self.offers.extract_if(.., is_accepted).collect::<Vec<_>>() {
+            self.close(cx, shard, Some(offer.taker.node));
         }
     }
 
-    pub(super) fn retract_offers(&mut self, around: &mut Surroundings<'_>) {
-        for slot in std::mem::take(&mut self.offers).into_keys() {
-            self.set_next(around, slot, None);
+    pub(super) fn retract_offers(&mut self, cx: &mut Context<'_>) {
+        for shard in std::mem::take(&mut self.offers).into_keys() {
+            self.set_next(cx, shard, None);
         }
     }
 
     pub(super) fn count_soon(&mut self, now: Duration) {
-        if self.course == Course::Stays {
+        if self.status == Status::Active {
             let soon = self.count_at.unwrap_or(Duration::MAX).min(now + COUNT_AFTER);
             self.count_at = Some(soon.max(self.quiet_at));
         }
@@ -65,15 +65,15 @@ impl Slots {
 
     /// Offers the shards that this node has above its share. Nodes that see different candidates would count differently,
     /// and give each other the same shards forever, so they do nothing.
-    pub(super) fn rebalance(&mut self, around: &mut Surroundings<'_>) {
-        let (candidates, me) = (around.candidates, self.host.node().clone());
+    pub(super) fn rebalance(&mut self, cx: &mut Context<'_>) {
+        let (candidates, me) = (cx.candidates, self.host.node().clone());
         if !candidates.see_each_other() || candidates.admit(&me, &self.shape).is_err() {
             return;
         }
         let mut counts: BTreeMap<_, _> = candidates.staying().map(|it| (it.node(), 0)).collect();
         let mut moving = BTreeMap::<NodeId, usize>::new();
         for entry in &self.all {
-            let owner = around.names.whereis(&entry.name).map(|owner| owner.pid.node());
+            let owner = cx.names.whereis(&entry.name).map(|owner| owner.pid.node());
             let next = entry.next.as_ref().filter(|next| counts.contains_key(next));
             // Where a shard ends up is not known yet. Its next change causes another count.
             let Some(count) = next.or(owner).and_then(|it| counts.get_mut(it)) else { return };
@@ -92,28 +92,28 @@ impl Slots {
             let taker = candidates.staying().find(|host| host.node() == to);
             if let Some(taker) = taker.filter(|_| *count < limit) {
                 *count += 1;
-                self.offer_one(around, taker);
+                self.offer_one(cx, taker);
             }
         }
     }
 
     /// Offers the shard that the taker would most likely get by its hash, so that the same keys do not move each time.
-    fn offer_one(&mut self, around: &mut Surroundings<'_>, taker: &AnyPid) {
+    fn offer_one(&mut self, cx: &mut Context<'_>, taker: &AnyPid) {
         let all = (0..).zip(&self.all);
         let open =
-            all.filter(|(slot, it)| it.phase == Phase::Open && !self.offers.contains_key(slot));
+            all.filter(|(shard, it)| it.phase == Phase::Open && !self.offers.contains_key(shard));
         let best = open.max_by_key(|(_, entry)| Turns::weights(entry.name.as_str())(taker, 0));
-        if let Some((slot, _)) = best {
-            self.set_next(around, slot, Some(taker.node().clone()));
-            let position = around.names.facts().own().position();
-            self.offers.insert(slot, SlotOffer { taker: taker.instance().clone(), position });
+        if let Some((shard, _)) = best {
+            self.set_next(cx, shard, Some(taker.node().clone()));
+            let position = cx.names.facts().own().position();
+            self.offers.insert(shard, ShardOffer { taker: taker.instance().clone(), position });
         }
     }
 
-    fn set_next(&mut self, around: &mut Surroundings<'_>, slot: Slot, next: Option<NodeId>) {
-        if let Some(entry) = self.all.get_mut(usize::from(slot)) {
+    fn set_next(&mut self, cx: &mut Context<'_>, shard: Shard, next: Option<NodeId>) {
+        if let Some(entry) = self.all.get_mut(usize::from(shard)) {
             entry.next = next;
-            self.publish(around, slot);
+            self.publish(cx, shard);
         }
     }
 }

@@ -1,0 +1,423 @@
+//! The shards of one kind, on a node that has declared it.
+//!
+//! ```text
+//!   standby ── its turn ──▶ opening ── the values are here ──▶ open
+//!      ▲                       │                                │ it moves, the host stops,
+//!      │                       │ the name is lost               │ or the name is lost
+//!      ├───────────────────────┘                                ▼
+//!      └── the values are left ── draining ◀── callers know ── closing
+//! ```
+//!
+//! The standbys of a shard take [turns](Turns) as those of a child do. The node that its last owner has named comes first.
+
+mod rebalancing;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use starlings_registry::Key;
+use starlings_registry::proto::names::{self, NameError, Value};
+use starlings_replication::proto::Output;
+use starlings_runtime::{AnyPid, NodeId, NodeInstance, Sight, Standing, Turns};
+
+use super::candidates::{Candidates, Shape};
+use super::wire::{Mark, Name, Offer, Shard, Stage, metadata};
+use super::{Event, Order, Outbox};
+use rebalancing::ShardOffer;
+
+/// How long the actors of a shard run on after it has closed, while a node of an earlier release is connected. Such a node
+/// does not take back casts that arrive too late. 500 ms: longer than it takes to hear of the close.
+const CLOSING: Duration = Duration::from_millis(500);
+
+/// How long a shard waits for a node that has values for it, and sends nothing. 8 s: a node that is silent for so long
+/// is lost. A value that comes later is an event.
+const OPENING_MAX: Duration = Duration::from_secs(8);
+
+/// How long no candidate has come or gone before shards are evened out. 10 s: in a rolling restart, the next node has gone
+/// by then.
+const QUIET: Duration = Duration::from_secs(10);
+
+/// How long a host looks at another declaration of its kind before it gives way to it, or looks again. 1 s: until it
+/// knows how long that one has stood.
+const MISMATCH_CHECK_AFTER: Duration = Duration::from_secs(1);
+
+/// What the shards read and change beside themselves.
+pub(super) struct Context<'a> {
+    pub(super) now: Duration,
+    pub(super) names: &'a mut names::State,
+    pub(super) candidates: &'a Candidates,
+    /// Whether no other node is connected.
+    pub(super) is_alone: bool,
+    pub(super) changes: &'a mut names::Outbox,
+    pub(super) outbox: &'a mut Outbox,
+}
+
+#[derive(Debug)]
+pub(super) struct Shards {
+    kind: Key,
+    shape: Shape,
+    host: AnyPid,
+    status: Status,
+    all: Vec<Entry>,
+    turns: Turns<Shard>,
+    /// When shards that open or close are to be looked at.
+    timers: BTreeSet<(Duration, Shard)>,
+    /// How many shards are no standbys.
+    held: usize,
+    versions: u64,
+    /// When shards may be evened out, and when they are counted for that.
+    quiet_at: Duration,
+    count_at: Option<Duration>,
+    /// Set while a candidate has declared the kind differently.
+    mismatch_check_at: Option<Duration>,
+    /// The open shards that move as soon as their takers know of it.
+    offers: BTreeMap<Shard, ShardOffer>,
+    /// Whether the host closes its shards one by one, with [`Shards::close_next`].
+    is_paced: bool,
+}
+
+/// How long the host will be there.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Status {
+    Active,
+    /// It takes no more shards, and closes those that it has once another host would take them.
+    Withdrawn,
+    /// It closes those that it has.
+    Stopping,
+}
+
+#[derive(Debug)]
+struct Entry {
+    name: Key,
+    phase: Phase,
+    /// The node of the last owner that was seen, and the node to which it said that the shard moves.
+    last: Option<NodeInstance>,
+    next: Option<NodeId>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Phase {
+    Standby,
+    Opening { since: Duration },
+    Open,
+    Closing { until: Duration },
+    Draining,
+}
+
+/// The host.
+impl Shards {
+    pub(super) fn new(now: Duration, (kind, shape): (Key, Shape), host: AnyPid) -> Self {
+        let mut turns = Turns::default();
+        let entry = |shard| {
+            turns.enter(now, shard);
+            Entry {
+                name: Name::of_shard(&kind, shard),
+                phase: Phase::Standby,
+                last: None,
+                next: None,
+            }
+        };
+        let all = (0..shape.slots).map(entry).collect();
+        let (status, timers, quiet_at) = (Status::Active, BTreeSet::new(), now + QUIET);
+        Self {
+            kind,
+            shape,
+            host,
+            status,
+            all,
+            turns,
+            timers,
+            held: 0,
+            versions: 0,
+            quiet_at,
+            count_at: None,
+            mismatch_check_at: None,
+            offers: BTreeMap::new(),
+            is_paced: false,
+        }
+    }
+
+    /// Publishes that this node is a candidate.
+    pub(super) fn publish_candidacy(
+        &self,
+        now: Duration,
+        names: &mut names::State,
+        changes: &mut names::Outbox,
+    ) -> Result<(), NameError> {
+        let offer = Offer { shape: self.shape.clone(), stays: true, view: 0 };
+        names.register(now, self.own_name(), &self.host, metadata(&offer), changes)
+    }
+
+    /// Takes the first look at all shards. A node that is alone has no turn to wait for.
+    pub(super) fn begin(&mut self, cx: &mut Context<'_>) {
+        for shard in 0..self.shape.slots {
+            if cx.is_alone {
+                self.claim(cx, shard);
+            }
+            self.reconcile(cx, shard);
+        }
+    }
+
+    pub(super) fn withdraw(&mut self, cx: &mut Context<'_>) {
+        if self.status == Status::Active {
+            (self.status, self.turns, self.count_at) = (Status::Withdrawn, Turns::default(), None);
+            self.offer(cx);
+        }
+    }
+
+    /// Like [`Shards::withdraw`], but the shards stay open until [`Shards::close_next`] closes them.
+    pub(super) fn retire(&mut self, cx: &mut Context<'_>) {
+        self.is_paced = true;
+        self.withdraw(cx);
+    }
+
+    /// Closes one shard. Returns `None` if none is left, or if no other node would take it and the host is not stopping.
+    pub(super) fn close_next(&mut self, cx: &mut Context<'_>, is_stopping: bool) -> Option<Shard> {
+        let may_close = is_stopping || cx.candidates.staying().next().is_some();
+        let is_held = |entry: &Entry| matches!(entry.phase, Phase::Open | Phase::Opening { .. });
+        let next = (0..).zip(&self.all).find(|(_, entry)| is_held(entry)).map(|(shard, _)| shard);
+        let next = next.filter(|_| may_close && self.status != Status::Active);
+        self.is_paced = next.is_some();
+        next.inspect(|shard| self.close(cx, *shard, None))
+    }
+
+    /// Undoes [`Shards::withdraw`].
+    pub(super) fn rejoin(&mut self, cx: &mut Context<'_>) {
+        if self.status == Status::Withdrawn {
+            (self.status, self.is_paced) = (Status::Active, false);
+            (0..self.shape.slots).for_each(|shard| self.turns.enter(cx.now, shard));
+            self.offer(cx);
+            (0..self.shape.slots).for_each(|shard| self.reconcile(cx, shard));
+        }
+    }
+
+    /// Whether this node has withdrawn, and still has shards.
+    pub(super) fn is_leaving(&self) -> bool {
+        self.status != Status::Active && self.held > 0
+    }
+
+    pub(super) fn host(&self) -> &AnyPid {
+        &self.host
+    }
+
+    pub(super) fn stop(&mut self, cx: &mut Context<'_>) {
+        self.withdraw(cx);
+        self.status = Status::Stopping;
+        (0..self.shape.slots).for_each(|shard| self.close(cx, shard, None));
+    }
+
+    pub(super) fn abandon(&mut self, cx: &mut Context<'_>, left: Vec<(Shard, Vec<Value>)>) {
+        self.withdraw(cx);
+        self.status = Status::Stopping;
+        left.into_iter().for_each(|(shard, values)| self.release(cx, shard, values));
+        (0..self.shape.slots).for_each(|shard| self.release(cx, shard, Vec::new()));
+    }
+
+    /// Ends the candidacy of a host that stops and has no shards any more.
+    pub(super) fn end_if_done(&self, cx: &mut Context<'_>) -> bool {
+        let is_done = self.status == Status::Stopping && self.held == 0;
+        if is_done {
+            let _ = cx.names.unregister(cx.now, &self.own_name(), cx.changes);
+            self.order(cx, Order::End);
+        }
+        is_done
+    }
+
+    /// The offer of a candidate is new, different or gone.
+    pub(super) fn on_candidates(&mut self, cx: &mut Context<'_>, have_changed: bool) {
+        if have_changed {
+            self.quiet_at = cx.now + QUIET;
+            self.retract_offers(cx);
+            self.offer(cx);
+        }
+        if cx.candidates.admit(self.host.node(), &self.shape).is_err() {
+            self.mismatch_check_at.get_or_insert(cx.now + MISMATCH_CHECK_AFTER);
+        }
+        // Its own withdrawal is such a change too.
+        if have_changed
+            && self.status == Status::Withdrawn
+            && !self.is_paced
+            && cx.candidates.staying().next().is_some()
+        {
+            (0..self.shape.slots).for_each(|shard| self.close(cx, shard, None));
+        }
+        self.count_soon(cx.now);
+    }
+
+    pub(super) fn on_elapsed(&mut self, cx: &mut Context<'_>) {
+        let now = cx.now;
+        let expired: Vec<_> = self.timers.extract_if(..=(now, Shard::MAX), |_| true).collect();
+        let due = expired.into_iter().map(|(_, shard)| shard).chain(self.turns.due(now));
+        due.for_each(|shard| self.reconcile(cx, shard));
+        if self.count_at.take_if(|at| *at <= now).is_some() {
+            self.rebalance(cx);
+        }
+        if self.mismatch_check_at.take_if(|at| *at <= now).is_some() {
+            match cx.candidates.senior(cx.names) {
+                Some(senior) if *senior != self.shape => self.stop(cx),
+                Some(_) | None => self.on_candidates(cx, false),
+            }
+        }
+    }
+
+    pub(super) fn deadline(&self) -> Option<Duration> {
+        let timer = self.timers.first().map(|(at, _)| *at);
+        [timer, self.turns.deadline(), self.count_at, self.mismatch_check_at]
+            .into_iter()
+            .flatten()
+            .min()
+    }
+
+    fn own_name(&self) -> Key {
+        Name::of_candidate(&self.kind, self.host.instance())
+    }
+
+    fn offer(&self, cx: &mut Context<'_>) {
+        let (shape, stays) = (self.shape.clone(), self.status == Status::Active);
+        let offer = metadata(&Offer { shape, stays, view: cx.candidates.view() });
+        let _ = cx.names.set_metadata(cx.now, &self.own_name(), offer, cx.changes);
+    }
+
+    fn order(&self, cx: &mut Context<'_>, order: Order) {
+        cx.outbox.push(Output::Event(Event::Host(self.host.clone(), order)));
+    }
+}
+
+/// One shard.
+impl Shards {
+    /// The name of a shard that the host was told to open, and has not reported as drained. The host may not have heard
+    /// yet that it closes.
+    pub(super) fn name_if_open(&self, shard: Shard) -> Option<&Key> {
+        let entry = self.all.get(usize::from(shard))?;
+        (!matches!(entry.phase, Phase::Standby | Phase::Opening { .. })).then_some(&entry.name)
+    }
+
+    /// Something has happened to the claim to a shard, or only to its values.
+    pub(super) fn on_changed(&mut self, cx: &mut Context<'_>, shard: Shard, is_claim: bool) {
+        if is_claim {
+            self.turns.note_changed(shard);
+            self.count_soon(cx.now);
+        }
+        self.reconcile(cx, shard);
+    }
+
+    /// Gives up a shard whose actors have ended.
+    pub(super) fn release(&mut self, cx: &mut Context<'_>, shard: Shard, values: Vec<Value>) {
+        let Some(entry) = self.all.get_mut(usize::from(shard)) else { return };
+        if std::mem::replace(&mut entry.phase, Phase::Standby) == Phase::Standby {
+            return;
+        }
+        self.held -= 1;
+        self.offers.remove(&shard);
+        cx.names.hand_on_unbounded(&entry.name, values);
+        let _ = cx.names.unregister(cx.now, &entry.name, cx.changes);
+        self.on_changed(cx, shard, true);
+    }
+
+    /// Publishes the phase of a shard, which voids the pids that callers have of it.
+    pub(super) fn publish(&mut self, cx: &mut Context<'_>, shard: Shard) {
+        let Some(Entry { name, phase, next, .. }) = self.all.get(usize::from(shard)) else {
+            return;
+        };
+        let stage = match phase {
+            Phase::Standby | Phase::Draining => return,
+            Phase::Opening { .. } => Stage::Opening,
+            Phase::Open => Stage::Open,
+            Phase::Closing { .. } => Stage::Closing,
+        };
+        self.versions += 1;
+        let mark = metadata(&Mark { stage, edition: self.versions, next: next.clone() });
+        let _ = cx.names.set_metadata(cx.now, name, mark, cx.changes);
+    }
+
+    /// Does what is to be done about a shard at this moment.
+    fn reconcile(&mut self, cx: &mut Context<'_>, shard: Shard) {
+        let Some(entry) = self.all.get_mut(usize::from(shard)) else { return };
+        let owner = cx.names.whereis(&entry.name);
+        if let Some(owner) = owner {
+            entry.last = Some(owner.pid.instance().clone());
+            entry.next = Mark::of(owner).and_then(|mark| mark.next);
+        }
+        let (now, is_own) = (cx.now, owner.is_some_and(|owner| owner.pid == self.host));
+        match entry.phase {
+            Phase::Standby => {
+                let sight = if owner.is_some() { Sight::Taken } else { self.sight(cx, shard) };
+                if self.turns.look(now, shard, sight) {
+                    self.claim(cx, shard);
+                }
+            }
+            Phase::Opening { .. } | Phase::Open if !is_own => self.close(cx, shard, None),
+            Phase::Opening { since } => {
+                let heard_at = cx.names.expected(&entry.name);
+                let until = heard_at.map(|at| at.max(since) + OPENING_MAX);
+                if let Some(until) = until.filter(|until| now < *until) {
+                    self.timers.insert((until, shard));
+                } else {
+                    entry.phase = Phase::Open;
+                    self.order(cx, Order::Open(shard));
+                    self.publish(cx, shard);
+                }
+            }
+            Phase::Open if cx.names.has_values(&entry.name) => {
+                self.order(cx, Order::Take(shard));
+            }
+            Phase::Closing { until } if until <= now => {
+                entry.phase = Phase::Draining;
+                self.order(cx, Order::Drain(shard));
+            }
+            Phase::Open | Phase::Closing { .. } | Phase::Draining => {}
+        }
+    }
+
+    /// What this node sees of a shard that has no owner.
+    fn sight(&self, cx: &mut Context<'_>, shard: Shard) -> Sight {
+        let Some(Entry { name, last, next, .. }) = self.all.get(usize::from(shard)) else {
+            return Sight::Taken;
+        };
+        let (candidates, me) = (cx.candidates, self.host.instance());
+        let last = last.as_ref().filter(|last| *last != me && self.status == Status::Active);
+        if last.is_some_and(|last| cx.names.is_in_doubt(cx.now, last, candidates.staying()))
+            || candidates.admit(&me.node, &self.shape).is_err()
+        {
+            return Sight::InDoubt;
+        }
+        let is_lost = last.is_some_and(|last| cx.names.facts().home(last).is_none());
+        let weights = Turns::weights(name.as_str());
+        let weight = |host: &AnyPid| {
+            let is_next = next.as_ref() == Some(host.node());
+            weights(host, if is_next { Standing::Holder } else { Standing::Ready } as u8)
+        };
+        let own = weight(&self.host);
+        let before = candidates.staying().filter(|host| weight(host) > own).count();
+        Sight::Free { rank: u32::try_from(before).unwrap_or(u32::MAX), is_lost }
+    }
+
+    fn claim(&mut self, cx: &mut Context<'_>, shard: Shard) {
+        let Some(entry) = self.all.get_mut(usize::from(shard)) else { return };
+        let (name, mark) =
+            (entry.name.clone(), Mark { stage: Stage::Opening, edition: 0, next: None });
+        if cx.names.register(cx.now, name, &self.host, metadata(&mark), cx.changes).is_ok() {
+            entry.phase = Phase::Opening { since: cx.now };
+            self.held += 1;
+            self.turns.look(cx.now, shard, Sight::Own);
+        }
+    }
+
+    /// Begins to give up a shard, if this node has it.
+    fn close(&mut self, cx: &mut Context<'_>, shard: Shard, next: Option<NodeId>) {
+        let Some(entry) = self.all.get_mut(usize::from(shard)) else { return };
+        self.offers.remove(&shard);
+        match entry.phase {
+            Phase::Opening { .. } => self.release(cx, shard, Vec::new()),
+            Phase::Open => {
+                let wait = if cx.names.has_earlier_peers() { CLOSING } else { Duration::ZERO };
+                let until = cx.now + wait;
+                (entry.phase, entry.next) = (Phase::Closing { until }, next);
+                self.timers.insert((until, shard));
+                self.publish(cx, shard);
+                self.order(cx, Order::Shut(shard));
+            }
+            Phase::Standby | Phase::Closing { .. } | Phase::Draining => {}
+        }
+    }
+}
