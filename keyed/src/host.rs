@@ -7,6 +7,7 @@
 //! | `table` | the state of the keys |
 //! | `starting`, `stopping` | the start and the exit of one instance |
 //! | `sweeping` | the passivation of idle actors |
+//! | `keeping` | the keys whose actors always run |
 //! | `moving` | the handoff of one shard |
 //! | `leaving` | the handoff of all shards |
 //! | `troubles` | counts and warnings |
@@ -14,6 +15,7 @@
 //! A host that is asked to stop first closes its shards, and keeps serving meanwhile. If it exits in any other way, its
 //! actors are killed, and what they have handed on by then is left for other nodes.
 
+mod keeping;
 mod leaving;
 mod moving;
 mod starting;
@@ -22,10 +24,8 @@ mod sweeping;
 mod table;
 mod troubles;
 
-use std::time::Duration;
-
 use serde::{Deserialize, Serialize};
-use starlings_cache::{Cache, CacheChanged, CacheLagged, Confirm, OpenCaches, Snapshot};
+use starlings_cache::{CacheChanged, CacheLagged, OpenCaches};
 use starlings_registry::Key;
 use starlings_replication::proto::batch::encode;
 use starlings_runtime::{
@@ -39,6 +39,7 @@ use crate::proto::window::TICK;
 use crate::proto::{Order, Shard, kind_of, shard_of};
 use crate::service::{self, Keying};
 use crate::spec::Rules;
+use keeping::{Keeping, RecordsChanged, RecordsWritten};
 pub(crate) use leaving::Leave;
 use leaving::{Leaving, Stop};
 use moving::{NotesExpired, Overdue};
@@ -47,9 +48,6 @@ use stopping::Checks;
 use sweeping::Sweep;
 use table::{Counts, Stage, Table};
 use troubles::{Trouble, Troubles};
-
-/// How long `keep` and `release` wait for a second node. 4 s: less than a call waits.
-const CONFIRM_MAX: Duration = Duration::from_secs(4);
 
 /// A shard is reported as skewed when it has this many actors or more, and nine tenths of those of a host that has at least
 /// [`SKEW_SHARDS_MIN`] shards.
@@ -97,8 +95,7 @@ pub(crate) struct Host {
     rules: Rules,
     service: Keying,
     table: Table,
-    /// Has the kept keys of the kind.
-    kept: Cache,
+    keeping: Keeping,
     starts: Starts,
     checks: Checks,
     troubles: Troubles,
@@ -142,6 +139,7 @@ impl Host {
             starts: Starts::new(rules.concurrency),
             checks: Checks::new(),
             troubles: Troubles::new(kind.clone()),
+            keeping: Keeping::new(&kind, kept, cx),
             leaving: None,
             evacuations: Vec::new(),
             stop: None,
@@ -150,9 +148,8 @@ impl Host {
             kind,
             rules,
             service,
-            kept,
         };
-        host.set_kept(&keys, cx);
+        host.refresh_all_kept(&keys, cx);
         cx.node().at_stop(cx.pid().any(), move |reason| {
             node.notify(&me, Stop { reason: reason.clone(), asked_at: Instant::now() });
         });
@@ -165,7 +162,7 @@ impl Host {
         self.answer(&key, Need::Started, reply, cx);
     }
 
-    /// Has the actor of a key always run, or not any more.
+    /// Keeps the actor of a key running, or releases it.
     #[call]
     fn keep(
         &mut self,
@@ -174,23 +171,13 @@ impl Host {
         reply: Reply<Result<(), Refusal>>,
         cx: &mut Cx<Self>,
     ) {
-        let Some(shard) = self.open_shard_of(&key) else { return reply.send(Err(Refusal::Later)) };
-        let has_room = self.has_room_for(shard, &key);
-        if !keeps {
-            self.kept.remove(&key);
-        } else if !has_room || self.kept.put(&key, &()).is_err() {
-            return reply.send(Err(Refusal::Full));
+        match self.open_shard_of(&key) {
+            Some(_) => self.set_kept(&key, keeps, reply, cx),
+            None => reply.send(Err(Refusal::Later)),
         }
-        self.note_kept(&key, keeps, cx);
-        let nodes = self.service.read(|state| state.hosts(&self.kind).len()).min(2);
-        let kept = self.kept.clone();
-        cx.task(async move {
-            let confirmed = kept.confirm(Confirm::Nodes(nodes), CONFIRM_MAX).await;
-            reply.send(confirmed.map_err(|_| Refusal::Unconfirmed));
-        });
     }
 
-    /// Evens out at once.
+    /// Rebalances at once.
     #[call]
     fn spread(&self) {
         self.service.apply(|state, now, outbox| state.spread(now, &self.kind, outbox));
@@ -315,14 +302,23 @@ impl Host {
     #[info]
     fn kept_changed(&mut self, changed: CacheChanged, cx: &mut Cx<Self>) {
         if let Ok(key) = str::from_utf8(&changed.key) {
-            // The event may be older than a `keep` that was handled since.
-            self.note_kept(key, self.kept.contains(key), cx);
+            self.on_cache_changed(key, cx);
         }
     }
 
     #[info]
     fn kept_lagged(&mut self, lagged: CacheLagged, cx: &mut Cx<Self>) {
-        self.set_kept(&lagged.entries, cx);
+        self.refresh_all_kept(&lagged.entries, cx);
+    }
+
+    #[info]
+    fn records_changed(&mut self, changed: RecordsChanged, cx: &mut Cx<Self>) {
+        changed.0.iter().for_each(|key| self.refresh_kept(key, cx));
+    }
+
+    #[info]
+    fn records_written(&mut self, _: RecordsWritten, cx: &mut Cx<Self>) {
+        self.on_records_written(cx);
     }
 
     #[info]
@@ -368,19 +364,6 @@ impl Host {
         {
             let why = "only the part of a key before its first slash chooses the shard: write `user-1` instead of `user/1`";
             self.troubles.note(Trouble::Skew, 1, (Some(key), &why), node);
-        }
-    }
-
-    fn set_kept(&mut self, keys: &Snapshot, cx: &Cx<Self>) {
-        self.table.clear_kept();
-        let keys = keys.iter().filter_map(|(key, _)| str::from_utf8(key).ok());
-        keys.for_each(|key| self.note_kept(key, true, cx));
-    }
-
-    fn note_kept(&mut self, key: &str, is_kept: bool, cx: &Cx<Self>) {
-        self.table.set_kept(self.shard_of(key), key, is_kept);
-        if let Some(shard) = self.open_shard_of(key).filter(|_| is_kept) {
-            self.continue_key(shard, key, cx);
         }
     }
 }

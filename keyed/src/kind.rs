@@ -133,6 +133,9 @@ impl<A: Remote> Kind<A> {
     /// The set of kept keys is replicated in memory to all nodes that host the kind. When this returns, two of those
     /// nodes have recorded the key, or one if there is only one. The actor may still be starting.
     ///
+    /// On nodes with tables, the key is also recorded there, so with stored tables it survives a restart of all nodes.
+    /// While the tables have no leader, this method does not wait for one, and the key is recorded within 30 s after they have one again.
+    ///
     /// # Errors
     /// Any [`KeyedError`] except `Start`, `Call` and `Cast`. After `Unavailable` or `Unconfirmed`, it is unknown
     /// whether the key is kept.

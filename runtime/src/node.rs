@@ -6,6 +6,7 @@ pub(crate) mod counters;
 pub(crate) mod followers;
 pub(crate) mod inspect;
 pub(crate) mod journal;
+pub(crate) mod kept_store;
 mod leaving;
 pub(crate) mod membership;
 pub(crate) mod names;

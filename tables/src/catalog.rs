@@ -19,6 +19,9 @@ pub(crate) const NAMES: &str = "starlings.names";
 pub(crate) const LIVES: &str = "starlings.lives";
 pub(crate) const STATES: &str = "starlings.states";
 
+/// By kind and key, without a value: the keyed actors that are kept running.
+pub(crate) const KEPT: &str = "starlings.kept";
+
 /// Tables of the program. Count. Each snapshot begins with the list of all.
 pub(crate) const TABLES_MAX: usize = 4096;
 

@@ -12,6 +12,7 @@ use starlings_runtime::{Node, NodeInstance, Topic};
 use tokio::sync::{OwnedSemaphorePermit, oneshot};
 
 use crate::index::Declared;
+use crate::kept::KeptSubscribers;
 use crate::lock::Holders;
 use crate::proto::{Answer, Event, State, View};
 use crate::waiters::Waiters;
@@ -44,6 +45,7 @@ pub(crate) struct Shared {
     /// The callers of fresh reads, by their tickets, in order.
     pub(crate) readers: Mutex<std::collections::VecDeque<(u64, oneshot::Sender<bool>)>>,
     pub(crate) watches: Watches,
+    pub(crate) kept: KeptSubscribers,
     pub(crate) holders: Holders,
     pub(crate) waiters: Waiters,
     pub(crate) indexes: Declared,
@@ -58,7 +60,9 @@ impl Effects<State> for Shared {
         match event {
             Event::View(view) => {
                 let view = Arc::new(view);
-                match self.watches.publish(node, &self.view, &view) {
+                let before = self.watches.publish(node, &self.view, &view);
+                self.kept.on_view(node, before.as_deref(), &view);
+                match before {
                     Some(before) => self.waiters.on_view(&before, &view),
                     None => self.waiters.wake_all(),
                 }

@@ -26,6 +26,7 @@ mod fair_queue;
 #[cfg(feature = "durable")]
 mod file;
 mod index;
+mod kept;
 mod lock;
 mod read_set;
 mod reform;

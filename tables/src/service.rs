@@ -6,7 +6,7 @@ use std::time::Duration;
 use bytes::Bytes;
 
 use starlings_replication::Driver;
-use starlings_runtime::{ChildSpec, Node, NodeId};
+use starlings_runtime::{ChildSpec, KeptStore, Node, NodeId};
 use tokio::sync::{OnceCell, oneshot};
 use tokio::task::coop::consume_budget;
 use tokio::time::timeout;
@@ -14,6 +14,7 @@ use tokio::time::timeout;
 use crate::config::TablesConfig;
 use crate::effects::{Reply, Shared, Writer};
 use crate::error::{TableError, Unsettled};
+use crate::kept::KeptKeys;
 use crate::lock::Holder;
 use crate::proto::wire::{Group, Outcome};
 use crate::proto::{Answer, Setup, Sizes, State, View, WAIT_MAX};
@@ -77,6 +78,7 @@ pub async fn children(node: &Node, config: TablesConfig) -> Result<Vec<ChildSpec
     let configured = |storage| {
         let tables = Tables::new(node, list.clone(), storage);
         let _ = tables.0.is_started.set(());
+        node.extension::<Arc<dyn KeptStore>>(|| Arc::new(KeptKeys(tables.clone())));
         if config.forbids_bootstrap {
             tables.driver().apply(|state, _, _| state.forbid_bootstrap());
         }

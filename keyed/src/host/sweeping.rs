@@ -37,6 +37,7 @@ impl Host {
         for shard in (step..self.rules.shape.slots).step_by(STEPS.into()) {
             if self.table.stage(shard) == Stage::Open {
                 self.sweep_shard(shard, cx);
+                self.record_missing(shard, cx);
             }
         }
         let count = self.table.evict_values(self.rules.idle_bytes_max, self.rules.idle);

@@ -383,8 +383,4 @@ impl Table {
             None => {}
         }
     }
-
-    pub(super) fn clear_kept(&mut self) {
-        self.shards.iter_mut().for_each(|keys| keys.kept.clear());
-    }
 }

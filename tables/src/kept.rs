@@ -1,0 +1,92 @@
+//! The record of the keys that `Kind::keep` keeps running, from which they are started after a restart of all nodes.
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::sync::Arc;
+
+use parking_lot::Mutex;
+use starlings_runtime::{BoxFuture, KeptStore, Node, OnKeptChanged};
+
+use crate::catalog::KEPT;
+use crate::proto::View;
+use crate::proto::keys::{bytes_of, key_of};
+use crate::proto::row::Row;
+use crate::proto::rows::Rows;
+use crate::proto::tree::Item as _;
+use crate::service::Tables;
+use crate::transaction::Encoded;
+
+/// The hosts of keyed actors on this node, by kind.
+#[derive(Default)]
+pub(crate) struct KeptSubscribers(Mutex<BTreeMap<String, OnKeptChanged>>);
+
+/// Implements the interface, so that it is no part of the API of [`Tables`].
+pub(crate) struct KeptKeys(pub(crate) Tables);
+
+impl KeptSubscribers {
+    /// Reports how the replica's new rows differ from those before.
+    pub(crate) fn on_view(&self, node: &Node, before: Option<&View>, view: &View) {
+        let none = Rows::default();
+        match before {
+            Some(before) if before.group == view.group => {
+                self.report(node, &before.rows, &view.rows)
+            }
+            // The versions of two groups do not compare.
+            _ => {
+                before.inspect(|before| self.report(node, &before.rows, &none));
+                self.report(node, &none, &view.rows);
+            }
+        }
+    }
+
+    fn report(&self, node: &Node, before: &Rows, after: &Rows) {
+        let mut by_kind = BTreeMap::<String, Vec<String>>::new();
+        after.changes_in(KEPT, before, |row: &Row, _| {
+            if let Some((kind, key)) = key_of::<(String, String)>(row.key()) {
+                by_kind.entry(kind).or_default().push(key);
+            }
+        });
+        for (kind, keys) in by_kind {
+            if let Some(on_changed) = self.0.lock().get(&kind) {
+                on_changed(node, keys);
+            }
+        }
+    }
+}
+
+impl KeptStore for KeptKeys {
+    fn subscribe(&self, kind: &str, on_changed: OnKeptChanged) {
+        let shared = self.0.shared();
+        shared.kept.0.lock().insert(kind.to_owned(), on_changed);
+        shared.view.load_full().inspect(|view| shared.kept.on_view(self.0.node(), None, view));
+    }
+
+    fn contains(&self, kind: &str, key: &str) -> bool {
+        let view = self.0.shared().view.load();
+        view.as_ref().is_some_and(|view| view.rows.get(KEPT, &bytes_of(&(kind, key))).is_some())
+    }
+
+    fn is_writable(&self) -> bool {
+        self.0.voters().leader.is_some()
+    }
+
+    fn write(&self, kind: &str, changes: BTreeMap<Arc<str>, bool>) -> BoxFuture<'static, bool> {
+        let (tables, kind) = (self.0.clone(), kind.to_owned());
+        Box::pin(async move {
+            let written = tables.transaction(|tx| {
+                for (key, is_kept) in &changes {
+                    let key = bytes_of(&(kind.as_str(), &**key));
+                    tx.write(&KEPT.into(), key, is_kept.then(Encoded::default));
+                }
+                Ok(())
+            });
+            written.await.is_ok()
+        })
+    }
+}
+
+impl fmt::Debug for KeptSubscribers {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_list().entries(self.0.lock().keys()).finish()
+    }
+}
