@@ -80,10 +80,21 @@ impl Keeper {
         cx.task(async move { reply.send(saving.await.ok().map(|()| position)) });
     }
 
+    /// The same, but the runtime holds the reply until the state is saved.
+    #[call]
+    fn deposit_persisted(&mut self, id: RequestId, cx: &mut Cx<Self>) -> Option<usize> {
+        self.entries.push(id);
+        cx.persist(&self.entries).unwrap();
+        Some(self.entries.len() - 1)
+    }
+
     #[cast]
-    fn notice(&mut self, id: RequestId) {
+    fn notice(&mut self, id: RequestId, cx: &mut Cx<Self>) {
         let is_first = self.args.company.history.records().accounts.casts_handled.insert(id);
         assert!(is_first, "the cast of request {id} was handled twice");
+        if id.is_multiple_of(4) && self.args.book != Book::Ledger {
+            cx.passivate();
+        }
     }
 
     #[call]
@@ -94,14 +105,23 @@ impl Keeper {
 
 impl Keeper {
     async fn tell_others(&self, number: u32, id: RequestId, node: &Node) {
-        if id.is_multiple_of(5) {
-            // Pairs of accounts cast to each other.
-            let partner = node.keyed::<Self>(KIND).via((number ^ 1).to_string());
-            if partner.cast(|partner| partner.notice(id)).await.is_ok() {
-                self.args.company.history.records().accounts.casts_accepted.insert(id);
+        // Pairs of accounts cast to each other.
+        let partner = Book::Account(number ^ 1);
+        let is_accepted = match id % 7 {
+            0 => {
+                let partner = node.keyed::<Self>(KIND).via((number ^ 1).to_string());
+                partner.cast(|partner| partner.notice(id)).await.is_ok()
             }
-        } else if id.is_multiple_of(7) {
-            let _ = node.names().via::<Self>(LEDGER).call(|ledger| ledger.entries()).await;
+            1 => address(node, partner).notice(id).is_ok(),
+            2 => address(node, Book::Ledger).notice(id).is_ok(),
+            3 => {
+                let _ = address(node, Book::Ledger).entries().await;
+                false
+            }
+            _ => false,
+        };
+        if is_accepted {
+            self.args.company.history.records().accounts.casts_accepted.insert(id);
         }
     }
 }
@@ -122,6 +142,14 @@ pub(crate) fn ledger(company: &Company) -> ChildSpec {
         .backoff(backoff)
 }
 
+fn address(node: &Node, book: Book) -> Ref<Keeper> {
+    match book {
+        Book::Account(number) => node.keyed(KIND).get(number.to_string()),
+        Book::Ledger => node.names().get(LEDGER),
+    }
+}
+
+/// Calls through the closure forms.
 async fn call<R: Send + 'static>(
     node: &Node,
     book: Book,
@@ -136,13 +164,14 @@ async fn call<R: Send + 'static>(
 }
 
 pub(crate) async fn deposit(node: &Node, history: &History, id: RequestId, book: Book) -> Answer {
-    let is_batched = id.is_multiple_of(3);
-    match call(
-        node,
-        book,
-        |keeper| if is_batched { keeper.deposit_batched(id) } else { keeper.deposit(id) },
-    )
-    .await
+    let outcome = match id % 5 {
+        0 => call(node, book, |it| it.deposit_batched(id)).await.map_err(|it| it.is_retry_safe()),
+        1 => call(node, book, |it| it.deposit(id)).await.map_err(|it| it.is_retry_safe()),
+        2 => address(node, book).deposit_persisted(id).await.map_err(|it| it.is_retry_safe()),
+        _ => address(node, book).deposit(id).await.map_err(|it| it.is_retry_safe()),
+    };
+    match outcome
+        .map_err(|is_retry_safe| if is_retry_safe { Answer::NotDone } else { Answer::Unknown })
     {
         Ok(Some(position)) => {
             let other =
@@ -153,8 +182,8 @@ pub(crate) async fn deposit(node: &Node, history: &History, id: RequestId, book:
             );
             Answer::Done
         }
-        Err(error) if error.is_retry_safe() => Answer::NotDone,
-        Ok(None) | Err(_) => Answer::Unknown,
+        Ok(None) => Answer::Unknown,
+        Err(answer) => answer,
     }
 }
 

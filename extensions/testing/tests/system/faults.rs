@@ -61,18 +61,19 @@ impl Faults {
     }
 
     async fn inject(&mut self, node: Node, others: &[Node]) -> Fallible<()> {
-        match self.world.random(if self.is_gentle { 0..3 } else { 0..18 }) {
+        match self.world.random(if self.is_gentle { 0..4 } else { 0..19 }) {
             0 => self.rolling_restart().await?,
             1 => self.scale_out().await?,
             2 => self.scale_in(&node).await?,
-            3 => self.replace_disk(node.name()).await?,
-            4..6 => self.crash(node).await?,
-            6..8 => self.pause(node),
-            8 => self.world.slow_disk(&node, Duration::ZERO..=self.up_to(3)),
-            9..11 => self.world.heal(),
+            3 => self.evacuate(node),
+            4 => self.replace_disk(node.name()).await?,
+            5..7 => self.crash(node).await?,
+            7..9 => self.pause(node),
+            9 => self.world.slow_disk(&node, Duration::ZERO..=self.up_to(3)),
+            10..12 => self.world.heal(),
             _ if others.is_empty() => {}
-            11 => self.flap(node.name()).await?,
-            12 => self.rolling_restart().await?,
+            12 => self.flap(node.name()).await?,
+            13 => self.rolling_restart().await?,
             _ => self.break_network(&node, others),
         }
         Ok(())
@@ -117,6 +118,17 @@ impl Faults {
             world.resume(&node);
             Ok(())
         }));
+    }
+
+    /// Empties a node of keyed actors for a while.
+    fn evacuate(&self, node: Node) {
+        self.world.note(format_args!("evacuate {}", node.name()));
+        let time = self.up_to(10);
+        node.clone().task(async move {
+            let _ = timeout(time, node.evacuate_keys()).await;
+            sleep(time).await;
+            node.resume_keys();
+        });
     }
 
     async fn crash(&mut self, mut node: Node) -> Fallible<()> {

@@ -88,6 +88,7 @@ impl<P: Placer> Invariant<Node<P>> for ValuesKept {
                 | Event::Dropped(..)
                 | Event::Stranded(_)
                 | Event::Sent(_)
+                | Event::Returned(_)
                 | Event::Counted(_) => {}
             }
         }

@@ -13,7 +13,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use starlings_registry::Key;
-use starlings_registry::proto::names::{self, HANDING_ON_SINCE};
+use starlings_registry::proto::names::{self, BACKLOGS_SINCE, HANDING_ON_SINCE};
 use starlings_replication::proto::{Input as KitInput, Output as KitOutput, batch};
 use starlings_runtime::{AnyPid, NodeId, NodeInstance};
 
@@ -57,6 +57,8 @@ pub struct Setup {
     pub drain: Duration,
     /// The nodes of a build that knows no values.
     pub earlier: Vec<NodeId>,
+    /// Whether the other nodes return casts that reach a closed mailbox, so that shards close without a delay.
+    pub returns_casts: bool,
 }
 
 /// What the user of a node does.
@@ -103,6 +105,8 @@ pub enum Event {
     Stranded(u16),
     /// A cast is on its way.
     Sent(u16),
+    /// A cast has missed its actor, and goes back to its router. The runtime's model of a router covers the rest.
+    Returned(u16),
     /// The child has counted one.
     Counted(u16),
 }
@@ -230,7 +234,11 @@ impl Cx {
     }
 
     fn version_of(&self, node: &NodeId) -> u32 {
-        HANDING_ON_SINCE - u32::from(self.setup.earlier.contains(node))
+        match (self.setup.earlier.contains(node), self.setup.returns_casts) {
+            (true, _) => HANDING_ON_SINCE - 1,
+            (false, false) => HANDING_ON_SINCE,
+            (false, true) => BACKLOGS_SINCE,
+        }
     }
 
     /// Performs the output of a service; gives it back if it is an event.

@@ -220,7 +220,11 @@ impl Placer for Slots {
             }
             Talk::Cast(slot, pid) => {
                 let life = self.slots.get_mut(&slot).filter(|(_, life)| life.pid == pid);
-                life.into_iter().for_each(|(_, life)| life.cast(cx));
+                match life.filter(|(_, life)| life.runs()) {
+                    Some((_, life)) => life.cast(cx),
+                    None if cx.setup.returns_casts => cx.say(Event::Returned(slot)),
+                    None => {}
+                }
             }
         }
     }

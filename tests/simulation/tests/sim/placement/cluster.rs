@@ -87,7 +87,8 @@ impl<P: Placer> Cluster<P> {
         world.check(ValuesKept::new(faults > Faults::None, is_slow));
         world.check(Counting(Rc::clone(&tally)));
         let [work_max, lag_max] = [150, 100].map(|most| Duration::from_millis(random.below(most)));
-        let setup = Setup { children, work_max, lag_max, ..Setup::default() };
+        let returns_casts = random.below(3) > 0;
+        let setup = Setup { children, work_max, lag_max, returns_casts, ..Setup::default() };
         let (booting, began_at) = Default::default();
         let mut cluster = Self { world, random, setup, booting, began_at, tally };
         (0..cluster.world.len()).for_each(|node| cluster.boot(node));
@@ -248,6 +249,7 @@ impl<P: Placer> Invariant<Node<P>> for Counting {
                 Event::Late(..) => tally.late += 1,
                 Event::Dropped(..) => tally.dropped += 1,
                 Event::Sent(_) => tally.sent += 1,
+                Event::Returned(_) => tally.sent -= 1,
                 Event::Counted(_) => tally.counted += 1,
                 Event::Left(..) | Event::Read(..) | Event::Stranded(_) => {}
             }
