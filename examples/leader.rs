@@ -26,7 +26,7 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
     }
     let client = start("client@localhost", &nodes).await?;
     while !nodes.is_empty() {
-        let leader = client.names().via::<Leader>("leader").call(Pid::whoami).await?;
+        let leader = client.names().get::<Leader>("leader").whoami().await?;
         println!("{leader} leads {} nodes", nodes.len());
         let end = client.monitor(&leader);
         let its_node = nodes.extract_if(.., |node| node.name() == leader.node()).next();

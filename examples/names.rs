@@ -29,14 +29,14 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
     println!("a second one is refused: {}", taken.err().ok_or("it was not")?);
 
     // A pid belongs to one actor. A name leads to whoever has it.
-    let leader = b.names().via::<Leader>("leader");
-    println!("the leader is {}", leader.call(Pid::whoami).await?);
+    let leader = b.names().get::<Leader>("leader");
+    println!("the leader is {}", leader.whoami().await?);
     let end = b.monitor(&first);
     a.kill(&first);
     end.await;
     // On a node that knows of the end, the name is free.
     b.names().register("leader", &second)?;
-    println!("the leader is {}", leader.call(Pid::whoami).await?);
+    println!("the leader is {}", leader.whoami().await?);
 
     // For what anybody may start, and only one shall run.
     let started = b.names().find_or_start("deputy", b.spawn::<Leader>(())).await?;

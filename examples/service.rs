@@ -46,12 +46,12 @@ async fn main() -> Result<(), Box<dyn Error>> {
     let child = spec::<Till>(()).cluster_name("till");
     let shop = Supervisor::one_for_one().child(child).start(&node).await?;
 
-    let till = node.names().via::<Till>("till");
+    let till = node.names().get::<Till>("till");
     let mut customers = tokio::time::interval(Duration::from_secs(1));
     let mut shop_ended = node.monitor(&shop);
     loop {
         tokio::select! {
-            _ = customers.tick() => match till.call(|till| till.sell()).await {
+            _ = customers.tick() => match till.sell().await {
                 Ok(ticket) => println!("{ticket}"),
                 Err(error) => println!("no ticket: {error}"),
             },

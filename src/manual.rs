@@ -18,6 +18,7 @@ pages! {
     NamesAndGroups "../docs/names-and-groups.md"
     Singletons "../docs/singletons.md"
     KeyedActors "../docs/keyed-actors.md"
+    Refs "../docs/refs.md"
     Caches "../docs/caches.md"
     Tables "../docs/tables.md"
     Locks "../docs/locks.md"
@@ -33,6 +34,7 @@ pages! {
 // The examples of types in crates below this one, whose own doc tests cannot use `Node::builder`.
 pages! {
     PidExample "../runtime/src/examples/pid.md"
+    RefExample "../runtime/src/examples/ref.md"
     SupervisorExample "../runtime/src/examples/supervisor.md"
     ActorMacroExample "../runtime/macros/src/examples/actor.md"
     KeyedExample "../keyed/src/examples/keyed.md"

@@ -3,17 +3,16 @@
 use std::convert::Infallible;
 use std::time::Duration;
 
-use starlings::KeyedError;
 use starlings::prelude::*;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, interval};
 
-use crate::shop::{Cart, CartMethods as _};
+use crate::shop::Cart;
 
 const CUSTOMERS: u64 = 500;
 
 /// An item that a cart has taken, and how long that took.
-pub(crate) type Bought = Result<(u64, Duration), KeyedError>;
+pub(crate) type Bought = Result<(u64, Duration), RefError>;
 
 /// Puts one item after the other into a cart, without waiting for the answers.
 pub(crate) async fn buy(client: &Node, calls: &mut JoinSet<Bought>) -> Infallible {
@@ -21,20 +20,20 @@ pub(crate) async fn buy(client: &Node, calls: &mut JoinSet<Bought>) -> Infallibl
     loop {
         ticks.tick().await;
         let (item, began) = (calls.len() as u64, Instant::now());
-        let cart = carts.via(format!("customer{}", item % CUSTOMERS));
+        let cart = carts.get(format!("customer{}", item % CUSTOMERS));
         calls.spawn(async move {
-            cart.call(|cart| cart.add(item)).await?;
+            cart.add(item).await?;
             Ok((item, began.elapsed()))
         });
     }
 }
 
 /// The items of all carts, in order.
-pub(crate) async fn all_carts(client: &Node) -> Result<Vec<u64>, KeyedError> {
+pub(crate) async fn all_carts(client: &Node) -> Result<Vec<u64>, RefError> {
     let (carts, mut calls) = (client.keyed::<Cart>("carts"), JoinSet::new());
     for customer in 0..CUSTOMERS {
-        let cart = carts.via(format!("customer{customer}"));
-        calls.spawn(async move { cart.call(|cart| cart.items()).await });
+        let cart = carts.get(format!("customer{customer}"));
+        calls.spawn(async move { cart.items().await });
     }
     let mut items = calls.join_all().await.into_iter().collect::<Result<Vec<_>, _>>()?.concat();
     items.sort_unstable();

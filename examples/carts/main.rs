@@ -7,7 +7,7 @@ mod customers;
 mod restarts;
 mod shop;
 
-use starlings::{CallError, KeyedError};
+use starlings::{CallError, RefError};
 use tokio::task::JoinSet;
 
 use restarts::Shop;
@@ -38,7 +38,7 @@ async fn roll(rounds: u32, kills: bool) -> Outcome {
     let longest = answers.iter().flatten().map(|(_, time)| *time).max().unwrap_or_default();
     println!("{} calls, {} failed; the longest took {longest:.2?}", answers.len(), failed.len());
     // A call that is under way when its node is killed may or may not have been carried out.
-    let is_cut = |error: &KeyedError| matches!(error, KeyedError::Call(CallError::NoConnection(_)));
+    let is_cut = |error: &RefError| matches!(error, RefError::Call(CallError::NoConnection(_)));
     if let Some(error) = failed.into_iter().find(|error| !(kills && is_cut(error))) {
         return Err(error.clone().into());
     }
