@@ -27,7 +27,7 @@ pub(crate) struct Journal {
     numbers: Numbers,
 }
 
-#[actor(name = "test.journal", capacity = 4096)]
+#[actor(name = "test.journal", spawnable = false, capacity = 4096)]
 impl Journal {
     async fn init(progress: Progress, cx: &mut Cx<Self>) -> Result<Self, TableError> {
         let numbers = cx.node().open_table("numbers").await?;
