@@ -34,6 +34,7 @@ programs! {
     observer
     paused_clock
     persist
+    refs
     remote_spawn
     saved_state
     scopes

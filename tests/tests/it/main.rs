@@ -49,6 +49,7 @@ mod placed;
 mod released;
 mod reports;
 mod rolling;
+mod routing;
 mod schemas;
 mod scopes;
 mod scripts;

@@ -1,0 +1,17 @@
+//! Delivery to keyed actors and cluster singletons, in virtual time.
+//!
+//! `worker` is the actor of all these tests, and `cluster` starts their nodes.
+
+mod bad_input;
+mod cluster;
+mod dead_letters;
+mod drains;
+mod evacuation;
+mod exits;
+mod first_calls;
+mod moves;
+mod passivation;
+mod refs;
+mod skew;
+mod starts;
+mod worker;

@@ -1,0 +1,107 @@
+//! Emptying a node of its keyed actors without stopping it.
+
+use starlings::keyed::{Evening, KeyedError};
+use starlings::prelude::*;
+use starlings::until;
+use starlings_tests::simulate;
+use tokio::time::sleep;
+
+use super::cluster::{
+    DEADLINE, KIND, Load, SHARDS, host, host_all, host_singleton, keys, keys_on, ms, rebalance,
+    secs, simulate_races, start, stats, workers,
+};
+use super::worker::{Setup, Worker};
+
+const KEYS: usize = 12;
+
+fn shards_on(node: &Node) -> usize {
+    node.kinds()[0].nodes.get(node.name()).copied().unwrap_or_default()
+}
+
+#[test]
+fn an_evacuation_loses_no_message_and_no_state() {
+    simulate_races(async |world| {
+        let [a, b] = start(&world, ["a", "b"]).await;
+        let setup = Setup { terminate_time: ms(50), ..Setup::default() };
+        host_all(&world, &[&a, &b], setup.keyed()).await;
+        let mut load = Load::default();
+        for (key, sender) in keys(KEYS).zip([&a, &b].into_iter().cycle()) {
+            let worker = workers(sender).get(key);
+            load.add(&world, async move |round| {
+                worker.note(2 * round).unwrap();
+                assert_eq!(worker.work(2 * round + 1, ms(20)).await, Ok(2 * round + 2));
+            });
+        }
+        sleep(ms(100)).await;
+        assert_eq!(a.evacuate_keys().await, Ok(()));
+        assert_eq!((stats(&a).await.actors, shards_on(&a)), (0, 0));
+        for (key, rounds) in keys(KEYS).zip(load.stop().await) {
+            setup.journal.expect_notes(&key, 2 * rounds).await;
+        }
+        assert_eq!(keys_on(&b, KEYS).await, KEYS);
+    });
+}
+
+#[test]
+fn an_evacuated_node_keeps_its_singletons_and_takes_no_shards_until_it_resumes() {
+    simulate(async |world| {
+        let ([a, b], setup) = (start(&world, ["a", "b"]).await, Setup::default());
+        host_singleton(&world, &[&a, &b], &setup, "billing").await;
+        host_all(&world, &[&a, &b], setup.keyed()).await;
+        keys(KEYS).for_each(|key| workers(&a).get(key).note(0).unwrap());
+        a.evacuate_keys().await.unwrap();
+        b.spread(KIND).await;
+        sleep(secs(30)).await;
+        assert_eq!(shards_on(&a), 0);
+        assert_eq!(b.names().get::<Worker>("billing").home().await.as_ref(), Ok(a.name()));
+        assert_eq!(a.evacuate_keys().await, Ok(()), "a second evacuation has nothing to do");
+
+        a.resume_keys();
+        until(DEADLINE, async || shards_on(&a) == usize::from(SHARDS / 2)).await.unwrap();
+        assert!(keys_on(&a, KEYS).await > 0);
+        for key in keys(KEYS) {
+            assert_eq!(workers(&a).get(key).count().await, Ok(1));
+        }
+    });
+}
+
+#[test]
+fn shards_count_as_balanced_after_an_evacuation() {
+    simulate(async |world| {
+        let [a, b] = start(&world, ["a", "b"]).await;
+        host_all(&world, &[&a, &b], Setup::default().keyed()).await;
+        a.evacuate_keys().await.unwrap();
+        sleep(secs(15)).await;
+        assert_eq!(b.kinds()[0].evening, Evening::Even);
+    });
+}
+
+#[test]
+fn the_only_host_cannot_be_evacuated_and_keeps_serving() {
+    simulate(async |world| {
+        let ([a, client], setup) = (start(&world, ["a", "client"]).await, Setup::default());
+        host(&world, &a, setup.keyed()).await;
+        assert_eq!(workers(&client).get("x").work(0, ms(0)).await, Ok(1));
+        assert_eq!(a.evacuate_keys().await, Err(KeyedError::Unavailable(KIND.to_owned())));
+        assert_eq!(client.evacuate_keys().await, Ok(()));
+        assert_eq!(workers(&client).get("x").count().await, Ok(1));
+        assert_eq!(setup.journal.starts(), 1);
+    });
+}
+
+#[test]
+fn keys_stay_available_when_all_hosts_are_evacuated_at_once() {
+    simulate_races(async |world| {
+        let ([a, b], setup) = (start(&world, ["a", "b"]).await, Setup::default());
+        host_all(&world, &[&a, &b], setup.keyed()).await;
+        rebalance(&b).await;
+        for key in keys(KEYS) {
+            workers(&a).get(key).work(0, ms(0)).await.unwrap();
+        }
+        let outcomes = tokio::join!(a.evacuate_keys(), b.evacuate_keys());
+        for key in keys(KEYS) {
+            assert_eq!(workers(&a).get(&key).count().await, Ok(1), "{key} after {outcomes:?}");
+        }
+        assert!(outcomes.0.is_err() || outcomes.1.is_err(), "one host must keep the keys");
+    });
+}

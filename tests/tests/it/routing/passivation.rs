@@ -1,0 +1,125 @@
+//! Passivation of keyed actors: on request, and when they are idle.
+
+use starlings::keyed::KeyedError;
+use starlings::until;
+use starlings_tests::simulate;
+use tokio::time::sleep;
+
+use super::cluster::{DEADLINE, Load, host, ms, secs, simulate_races, start, stats, workers};
+use super::worker::{End, Entry, Setup};
+
+fn idle() -> Entry {
+    Entry::Exit("Idle".to_owned())
+}
+
+#[test]
+fn a_passivated_actor_finishes_its_mailbox_and_the_next_message_restarts_it() {
+    simulate(async |world| {
+        let ([a, b], setup) = (start(&world, ["a", "b"]).await, Setup::default());
+        host(&world, &a, setup.keyed()).await;
+        for (key, kind) in [("local", workers(&a)), ("remote", workers(&b))] {
+            assert_eq!(kind.passivate(key).await, Ok(false));
+            assert_eq!(setup.journal.entries(key), []);
+            kind.get(key).pid().await.unwrap();
+            (0..2).for_each(|number| kind.get(key).note_slowly(number, ms(100)).unwrap());
+            sleep(ms(50)).await;
+            assert_eq!(kind.passivate(key).await, Ok(true));
+            sleep(secs(1)).await;
+            let expected = [Entry::Init, Entry::Note(0), Entry::Note(1), idle()];
+            assert_eq!(setup.journal.entries(key), expected);
+            assert_eq!(kind.passivate(key).await, Ok(false));
+            assert_eq!(kind.get(key).count().await, Ok(2));
+        }
+    });
+}
+
+#[test]
+fn casts_keep_their_order_while_their_key_is_passivated_repeatedly() {
+    simulate_races(async |world| {
+        let [a, b] = start(&world, ["a", "b"]).await;
+        let setup = Setup { init_time: ms(5), terminate_time: ms(5), ..Setup::default() };
+        host(&world, &a, setup.keyed()).await;
+        let mut load = Load::default();
+        for worker in [workers(&a).get("local"), workers(&b).get("remote")] {
+            load.add(&world, async move |number| {
+                worker.note(number).unwrap();
+                sleep(ms(2)).await;
+            });
+        }
+        for key in ["local", "remote"].repeat(6) {
+            sleep(world.random(ms(0)..ms(30))).await;
+            workers(&a).passivate(key).await.unwrap();
+        }
+        for (key, count) in ["local", "remote"].into_iter().zip(load.stop().await) {
+            setup.journal.expect_notes(key, count).await;
+            assert_eq!(workers(&a).get(key).count().await, Ok(count));
+            assert!(setup.journal.count(key, &idle()) > 0);
+        }
+    });
+}
+
+#[test]
+fn a_kept_key_restarts_after_a_passivation() {
+    simulate(async |world| {
+        let ([a], setup) = (start(&world, ["a"]).await, Setup::default());
+        host(&world, &a, setup.keyed()).await;
+        workers(&a).keep("x").await.unwrap();
+        workers(&a).get("x").pid().await.unwrap();
+        assert_eq!(workers(&a).passivate("x").await, Ok(true));
+        sleep(ms(100)).await;
+        assert_eq!(setup.journal.entries("x"), [Entry::Init, idle(), Entry::Init]);
+    });
+}
+
+#[test]
+fn passivate_fails_for_an_invalid_key_and_without_a_host() {
+    simulate(async |world| {
+        let [a] = start(&world, ["a"]).await;
+        assert!(matches!(workers(&a).passivate("").await, Err(KeyedError::BadKey(_))));
+        assert!(matches!(workers(&a).passivate("x").await, Err(KeyedError::Unavailable(_))));
+    });
+}
+
+#[test]
+fn an_actor_that_passivates_itself_replies_and_stays_stopped_until_the_next_message() {
+    simulate(async |world| {
+        let ([a, b], setup) = (start(&world, ["a", "b"]).await, Setup::default());
+        host(&world, &a, setup.keyed()).await;
+        let worker = workers(&b).get("x");
+        worker.note(0).unwrap();
+        assert_eq!(worker.end_in_call(End::Passivate).await, Ok(()));
+        until(DEADLINE, async || stats(&a).await.actors == 0).await.unwrap();
+        sleep(secs(5)).await;
+        assert_eq!(
+            setup.journal.entries("x"),
+            [Entry::Init, Entry::Note(0), Entry::Ending, idle()]
+        );
+        assert_eq!(stats(&a).await.crashes, 0);
+        assert_eq!(worker.count().await, Ok(1));
+    });
+}
+
+#[test]
+fn an_actor_is_not_idle_until_its_timer_has_fired_and_its_task_has_finished() {
+    simulate(async |world| {
+        let ([a], setup) = (start(&world, ["a"]).await, Setup::default());
+        host(&world, &a, setup.keyed().idle(secs(1))).await;
+        workers(&a).get("timer").note_by_timer(0, secs(3)).await.unwrap();
+        workers(&a).get("task").note_by_task(0, secs(3)).await.unwrap();
+        for key in ["timer", "task"] {
+            setup.journal.until_has(key, idle()).await;
+            assert_eq!(setup.journal.entries(key), [Entry::Init, Entry::Note(0), idle()], "{key}");
+        }
+    });
+}
+
+#[test]
+fn a_periodic_timer_does_not_prevent_passivation() {
+    simulate(async |world| {
+        let ([a], setup) = (start(&world, ["a"]).await, Setup::default());
+        host(&world, &a, setup.keyed().idle(secs(1))).await;
+        workers(&a).get("x").note_periodically(0, ms(300)).await.unwrap();
+        sleep(secs(2)).await;
+        assert_eq!(setup.journal.entries("x").last(), Some(&idle()));
+    });
+}
