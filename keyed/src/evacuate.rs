@@ -11,7 +11,7 @@ pub trait Evacuate {
     /// Moves all keyed actors of this node to other nodes, and waits until the last one has exited.
     ///
     /// No message is lost, as in any other move. The node takes no shards until [`Evacuate::resume_keys`] is called, or
-    /// until its `Keyed` child is restarted. It can still send to keys, and its singletons stay where they are.
+    /// until its `Keyed` child is restarted, or until no other node hosts the keyed actor type. It can still send to keys, and its singletons stay where they are.
     ///
     /// # Errors
     /// `Unavailable` if no other node hosts one of the keyed actor types. The actors of that type stay here, and those of

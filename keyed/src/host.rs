@@ -200,7 +200,10 @@ impl Host {
     /// Passes a call to the instance of a key, which answers it in the host's place.
     #[call]
     fn relay(&mut self, key: String, call: RelayedCall, reply: Reply<()>, cx: &mut Cx<Self>) {
-        match self.instance_for(&key, cx).ok().and_then(|current| current.instance.pid.as_ref()) {
+        // The caller asks again after a refusal, which is counted then.
+        let current =
+            self.has_room_for(self.shard_of(&key), &key).then(|| self.instance_for(&key, cx).ok());
+        match current.flatten().and_then(|current| current.instance.pid.as_ref()) {
             Some(pid) => call.deliver(cx.node(), pid, reply),
             None => reply.fail(CallError::NoProc),
         }

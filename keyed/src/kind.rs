@@ -127,7 +127,7 @@ impl<A: Remote> Kind<A> {
 
     /// Keeps the actor of a key running permanently.
     ///
-    /// The actor is started now, and is never passivated. It is restarted whenever it exits, and on any node that takes
+    /// The actor is started now, and is not passivated when it is idle. It is restarted whenever it exits, and on any node that takes
     /// over its key.
     ///
     /// The set of kept keys is replicated in memory to all nodes that host the kind. When this returns, two of those

@@ -36,6 +36,6 @@ pub use kind::{HostStats, KeyedActors, Kind};
 pub use locator::locator;
 pub use proto::{Evening, KindInfo, Move, MoveCause};
 #[doc(hidden)]
-pub use service::{child, count_values, is_handing_on, is_leaving_shards, withdraw};
+pub use service::{child, count_values, drop_backlogs, is_handing_on, is_leaving_shards, withdraw};
 pub use spec::Keyed;
 pub use via::ViaKey;

@@ -194,6 +194,32 @@ impl State {
         closed
     }
 
+    /// After [`State::retire`]: makes this node take shards again as soon as no other node does.
+    pub fn note_evacuated(&mut self, now: Duration, kind: &Key, outbox: &mut Outbox) {
+        self.with_shards(now, kind, outbox, |shards, _| shards.note_evacuated());
+    }
+
+    /// Whether this node takes shards of a kind.
+    #[must_use]
+    pub fn is_active(&self, kind: &Key) -> bool {
+        self.kinds.get(kind).and_then(|kind| kind.shards.as_ref()).is_some_and(Shards::is_active)
+    }
+
+    /// Whether all shards of a kind are open on other nodes.
+    #[must_use]
+    pub fn is_open_elsewhere(&self, kind: &Key, shards: u16) -> bool {
+        let me = self.names.facts().me().instance();
+        (0..shards).all(|shard| {
+            matches!(self.route(&Name::of_shard(kind, shard)), Route::Open(host) if host.instance() != me)
+        })
+    }
+
+    /// Reports all casts that wait on this node as dead letters.
+    pub fn drop_backlogs(&mut self, now: Duration, outbox: &mut Outbox) {
+        self.names.drop_backlogs();
+        self.settle(now, Vec::new(), outbox);
+    }
+
     /// Takes shards of a kind again after [`State::retire`].
     pub fn rejoin(&mut self, now: Duration, kind: &Key, outbox: &mut Outbox) {
         self.with_shards(now, kind, outbox, Shards::rejoin);

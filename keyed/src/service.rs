@@ -97,3 +97,8 @@ pub fn count_values(node: &Node) -> usize {
 pub fn is_handing_on(node: &Node) -> bool {
     of(node).read(State::is_handing_on)
 }
+
+/// Reports the casts that wait on a node for the hosts of their shards as dead letters.
+pub fn drop_backlogs(node: &Node) {
+    of(node).apply(State::drop_backlogs);
+}

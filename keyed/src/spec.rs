@@ -114,8 +114,9 @@ impl<A: Remote> Keyed<A> {
         self
     }
 
-    /// Limits how many actors of this keyed actor type run on this node. At the limit, a message that would start another
-    /// actor fails with `Full`. The default is 1,048,576.
+    /// Limits how many actors of this keyed actor type run on this node. At the limit, a call that would start another
+    /// actor fails with `Full`, and a cast through a `Ref` waits for room for 30 s. A key that arrives from another node with
+    /// accepted casts is started even above the limit. The default is 1,048,576.
     #[must_use]
     pub const fn max_actors(mut self, count: usize) -> Self {
         self.rules.actors_max = count;
@@ -155,7 +156,7 @@ impl<A: Remote> Keyed<A> {
     /// Limits how long an actor goes on with its queued messages when it moves or is passivated. The default is 5 s.
     ///
     /// After that time, the actor stops after its current message, and the remaining messages go to its next instance. It is
-    /// killed if its `terminate` takes longer than this time too.
+    /// killed if its `terminate` is still running after this time again; the host may notice that one period late.
     ///
     /// A move never interrupts a handler. A handler is killed only when the `Keyed` child is stopped, after twice this time;
     /// under `shutdown_within`, it may run until this much time is left.

@@ -239,6 +239,11 @@ impl Supervisor {
     }
 
     #[info]
+    fn child_excused(&mut self, excused: Excused, cx: &mut Cx<Self>) {
+        self.decide(Input::Excused { pid: excused.0 }, cx);
+    }
+
+    #[info]
     fn reported(&mut self, _reported: Reported, cx: &mut Cx<Self>) {
         self.reports.note_read();
         self.take_reports(cx);
@@ -303,6 +308,19 @@ impl Pid<Supervisor> {
 /// A linked actor is drained.
 #[derive(Debug)]
 struct Drained(AnyPid);
+
+/// A linked actor exits while it handles the casts that it has inherited.
+#[derive(Debug)]
+struct Excused(AnyPid);
+
+/// Tells a supervisor of this node not to count the next restart of its child.
+pub(crate) fn tell_excused(parent: &AnyPid, child: AnyPid) {
+    if let Some(cell) =
+        parent.home().local_cell(parent.serial()).filter(|it| is_supervisor(it.core()))
+    {
+        cell.push_info(Info::new(Excused(child)));
+    }
+}
 
 /// Tells the parent of a drained actor not to restart it, if that is a supervisor of this node.
 pub(crate) fn tell_drained(parent: &AnyPid, child: AnyPid) {

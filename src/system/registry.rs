@@ -113,6 +113,11 @@ impl RegistryPort for NodeRegistry {
         node.names().count_values() + starlings_keyed::count_values(node)
     }
 
+    fn drop_backlogs(&self, node: &Node) {
+        node.names().drop_backlogs();
+        starlings_keyed::drop_backlogs(node);
+    }
+
     fn is_handing_on(&self, node: &Node) -> bool {
         node.names().is_handing_on() || starlings_keyed::is_handing_on(node)
     }

@@ -91,7 +91,8 @@ pub trait SaveState {
     /// Only replies are held: casts, calls and other effects of the handler take place at once. Holding applies to actors
     /// that are written with `#[actor]`, and to the calls that they begin after [`saved`](SaveState::saved).
     ///
-    /// If the state cannot be stored, the instance exits after its current handler and writes nothing more. The calls
+    /// While there is no quorum, the write is repeated until there is one, or until the node stops its actors.
+    /// If the state cannot be stored for another reason, the instance exits after its current handler and writes nothing more. The calls
     /// whose replies waited for the state fail with `Down`. The exit reason has the kind `"PersistFailed"`, or
     /// [`REPLACED`](starlings_runtime::ExitReason::REPLACED) if the instance has lost its ownership.
     ///

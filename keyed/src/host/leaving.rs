@@ -94,6 +94,9 @@ impl Host {
         self.evacuations.retain(|earlier| !earlier.is_given_up());
         self.evacuations.push(done);
         self.leave(cx);
+        if self.stop.is_none() && !cx.node().is_leaving() {
+            self.service.apply(|state, now, outbox| state.note_evacuated(now, &self.kind, outbox));
+        }
     }
 
     /// Answers those who wait for an evacuation, if it is complete or can no longer be completed.
@@ -101,10 +104,13 @@ impl Host {
         if self.evacuations.is_empty() || self.leaving.is_some() {
             return;
         }
-        let (has_shards, has_takers) =
-            self.service.read(|state| (state.is_leaving(&self.kind), state.has_takers(&self.kind)));
-        let is_empty = !has_shards && self.table.counts().actors == 0;
-        if is_empty || !has_takers {
+        let (kind, shards) = (&self.kind, self.rules.shape.slots);
+        let has_failed =
+            self.service.read(|state| state.is_active(kind) || !state.has_takers(kind));
+        let is_empty = !has_failed
+            && self.table.counts().actors == 0
+            && self.service.read(|state| state.is_open_elsewhere(kind, shards));
+        if is_empty || has_failed {
             self.evacuations.drain(..).for_each(|done| done.send(is_empty));
         }
     }

@@ -12,7 +12,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use starlings_registry::proto::names::Value;
 use starlings_replication::proto::batch::encode;
-use starlings_runtime::{Cx, Encoded, Node, NodeInstance};
+use starlings_runtime::{Cx, Encoded, NodeInstance};
 use tokio::time::Instant;
 
 use super::Host;
@@ -21,6 +21,9 @@ use crate::proto::Shard;
 
 /// How long a shard waits for the ends of its actors. 250 ms: most end within it, and all its keys wait meanwhile.
 const DRAIN_WAIT_MAX: Duration = Duration::from_millis(250);
+
+/// How long a disconnected node may take to come back before its late actors count as lost.
+const RECONNECT_WAIT: Duration = Duration::from_secs(2);
 
 /// A shard has waited long enough for its actors.
 #[derive(Debug)]
@@ -123,7 +126,7 @@ impl Host {
                 values.push(Note::of(key, me, Some(within)));
             }
         }
-        for (key, Awaited { on, until }) in self.table.take_awaited(shard) {
+        for (key, Awaited { on, until, .. }) in self.table.take_awaited(shard) {
             values.push(Note::of(&key, &on, Some(until.saturating_duration_since(now))));
         }
         values.extend(self.table.take_all_values(shard));
@@ -168,7 +171,7 @@ impl Host {
         for Note { key, on, ends_within_ms } in notes {
             if let Some(ms) = ends_within_ms {
                 let until = Instant::now() + Duration::from_millis(ms.into());
-                self.table.await_exit(shard, &key, Awaited { on, until });
+                self.table.await_exit(shard, &key, Awaited { on, until, disconnected_at: None });
             } else if self.table.awaited(shard, &key).is_some_and(|awaited| awaited.on == on) {
                 self.table.stop_awaiting(shard, &key);
                 affected.insert(key);
@@ -190,9 +193,17 @@ impl Host {
 }
 
 impl Awaited {
-    /// Whether the late actor may still be running, on a node that is connected.
-    pub(super) fn may_be_running(&self, node: &Node) -> bool {
-        let is_connected = || node.connected_instance(&self.on.node).as_ref() == Some(&self.on);
-        Instant::now() < self.until && (self.on == *node.instance() || is_connected())
+    /// Whether the late actor may still be running, on a node that is connected or may be about to reconnect.
+    pub(super) fn may_be_running(&mut self, shard: Shard, cx: &Cx<Host>) -> bool {
+        let (node, now) = (cx.node(), Instant::now());
+        if self.on == *node.instance()
+            || node.connected_instance(&self.on.node).as_ref() == Some(&self.on)
+        {
+            self.disconnected_at = None;
+        } else if self.disconnected_at.is_none() {
+            self.disconnected_at = Some(now);
+            cx.send_after(RECONNECT_WAIT, NotesExpired(shard));
+        }
+        now < self.until && self.disconnected_at.is_none_or(|at| now < at + RECONNECT_WAIT)
     }
 }

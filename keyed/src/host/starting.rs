@@ -148,10 +148,10 @@ impl Host {
 
     /// Creates the current instance of a key, unless it has one or the node is full.
     fn ensure_instance(&mut self, shard: Shard, key: &str, cx: &Cx<Self>) {
-        if !self.has_room_for(shard, key) {
+        // Accepted casts are not dropped for lack of room.
+        if !self.has_room_for(shard, key) && !self.table.has_backlog(shard, key) {
             let why = "this keyed actor type has reached `max_actors` on this node: add nodes, shorten `idle`, or raise the limit";
             self.troubles.note(Trouble::NoRoom, 1, (Some(key), &why), cx.node());
-            self.drop_backlog(shard, key, why);
         } else if self.table.current(shard, key).is_none() {
             self.create(shard, key.into(), cx);
             self.check_skew(shard, key, cx.node());
@@ -194,7 +194,7 @@ impl Host {
     fn is_blocked(&mut self, shard: Shard, key: &str, cx: &Cx<Self>) -> bool {
         self.table.stopping(shard, key).is_some()
             || self.table.pause(shard, key).is_some()
-            || self.table.awaited(shard, key).is_some_and(|it| it.may_be_running(cx.node()))
+            || self.table.awaited_mut(shard, key).is_some_and(|it| it.may_be_running(shard, cx))
     }
 
     fn may_start(&mut self, shard: Shard, key: &str, cx: &Cx<Self>) -> bool {

@@ -133,6 +133,8 @@ impl Host {
         let Instance { id, pid, handoff } = &stopping.instance;
         if handoff.is_terminating() {
             stopping.terminating_since.get_or_insert(now);
+        } else {
+            stopping.terminating_since = None;
         }
         let is_stuck = stopping.terminating_since.is_some_and(|since| since + shutdown <= now)
             || host_stopped_at.is_some_and(|at| at.max(stopping.since) + 2 * shutdown <= now);

@@ -125,6 +125,8 @@ pub(super) struct Pause {
 pub(super) struct Awaited {
     pub(super) on: NodeInstance,
     pub(super) until: Instant,
+    /// Since when that node has been seen disconnected.
+    pub(super) disconnected_at: Option<Instant>,
 }
 
 struct Resting {
@@ -343,6 +345,10 @@ pub(super) fn with_key(key: &str, values: Vec<Encoded>) -> impl Iterator<Item = 
 impl Table {
     pub(super) fn awaited(&self, shard: Shard, key: &str) -> Option<&Awaited> {
         self.keys(shard)?.awaited.get(key)
+    }
+
+    pub(super) fn awaited_mut(&mut self, shard: Shard, key: &str) -> Option<&mut Awaited> {
+        self.keys_mut(shard)?.awaited.get_mut(key)
     }
 
     pub(super) fn awaited_keys(&self, shard: Shard) -> Vec<Arc<str>> {

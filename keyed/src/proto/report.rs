@@ -93,7 +93,15 @@ pub(super) fn of(now: Duration, names: &names::State, name: &Key, kind: &Kind) -
         info.moves.extend(cause.map(|cause| Move { slot: shard, on, cause }));
     }
     let quiet_in = kind.shards.as_ref().and_then(|shards| shards.quiet_at().checked_sub(now));
-    let spread = info.nodes.values().max().zip(info.nodes.values().min());
+    // A node that has withdrawn and is empty has no share.
+    let takes_shards = |node| kind.candidates.staying().any(|host| host.node() == node);
+    let counts = || {
+        info.nodes
+            .iter()
+            .filter(|(node, count)| **count > 0 || takes_shards(*node))
+            .map(|(_, count)| *count)
+    };
+    let spread = counts().max().zip(counts().min());
     let is_still = info.free == 0 && info.moves.is_empty();
     info.evening = if !kind.candidates.see_each_other() {
         Evening::Parted

@@ -74,6 +74,8 @@ pub(super) struct Shards {
     offers: BTreeMap<Shard, ShardOffer>,
     /// Whether the host closes its shards one by one, with [`Shards::close_next`].
     is_paced: bool,
+    /// Whether it has withdrawn only for as long as another node takes shards.
+    is_evacuated: bool,
 }
 
 /// How long the host will be there.
@@ -134,6 +136,7 @@ impl Shards {
             mismatch_check_at: None,
             offers: BTreeMap::new(),
             is_paced: false,
+            is_evacuated: false,
         }
     }
 
@@ -167,8 +170,16 @@ impl Shards {
 
     /// Like [`Shards::withdraw`], but the shards stay open until [`Shards::close_next`] closes them.
     pub(super) fn retire(&mut self, cx: &mut Context<'_>) {
-        self.is_paced = true;
+        (self.is_paced, self.is_evacuated) = (true, false);
         self.withdraw(cx);
+    }
+
+    pub(super) const fn note_evacuated(&mut self) {
+        self.is_evacuated = true;
+    }
+
+    pub(super) fn is_active(&self) -> bool {
+        self.status == Status::Active
     }
 
     /// Closes one shard. Returns `None` if none is left, or if no other node would take it and the host is not stopping.
@@ -184,7 +195,7 @@ impl Shards {
     /// Undoes [`Shards::withdraw`].
     pub(super) fn rejoin(&mut self, cx: &mut Context<'_>) {
         if self.status == Status::Withdrawn {
-            (self.status, self.is_paced) = (Status::Active, false);
+            (self.status, self.is_paced, self.is_evacuated) = (Status::Active, false, false);
             (0..self.shape.slots).for_each(|shard| self.turns.enter(cx.now, shard));
             self.offer(cx);
             (0..self.shape.slots).for_each(|shard| self.reconcile(cx, shard));
@@ -225,6 +236,9 @@ impl Shards {
 
     /// The offer of a candidate is new, different or gone.
     pub(super) fn on_candidates(&mut self, cx: &mut Context<'_>, have_changed: bool) {
+        if self.is_evacuated && cx.candidates.staying().next().is_none() {
+            self.rejoin(cx);
+        }
         if have_changed {
             self.quiet_at = cx.now + QUIET;
             self.retract_offers(cx);

@@ -98,6 +98,12 @@ impl Names {
         self.0.read(State::count_values)
     }
 
+    /// Reports the casts that wait on this node as dead letters.
+    #[doc(hidden)]
+    pub fn drop_backlogs(&self) {
+        self.0.apply(|state, _, _| state.drop_backlogs());
+    }
+
     /// Whether values wait here for an owner on another node, or for one of the candidates there.
     #[doc(hidden)]
     #[must_use]

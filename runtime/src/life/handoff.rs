@@ -152,6 +152,8 @@ enum Progress {
     Started,
     /// It handles no more messages.
     Terminating,
+    /// It waits until its state is saved.
+    Flushing,
     /// The service has taken what the instance has left.
     Collected,
 }
@@ -304,6 +306,10 @@ impl Handoff {
 
     pub(crate) fn note_terminating(&self) {
         self.advance(Progress::Started, Progress::Terminating);
+    }
+
+    pub(crate) fn note_flushing(&self) {
+        self.advance(Progress::Terminating, Progress::Flushing);
     }
 
     fn advance(&self, from: Progress, to: Progress) {

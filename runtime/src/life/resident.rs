@@ -122,6 +122,7 @@ impl<A: Actor> Resident<A> {
             let finishing = async {
                 let terminated = caught(async { actor.terminate(&reason, cx).await }).await;
                 if cx.has_gate() {
+                    cx.handoff().inspect(|handoff| handoff.note_flushing());
                     on_gate(cx, Gate::close).await;
                 }
                 terminated
@@ -266,7 +267,20 @@ impl<A: Actor> Drop for InHand<'_, A> {
             let cell = self.cx.cell();
             if let Some(handoff) = cell.core().handoff() {
                 handoff.note_terminating();
-                backlog::leave(&cell, &handoff, Part::Taken, &mut || self.take_oldest());
+                // The marker follows the inherited casts of a chunk.
+                let mut was_inheriting = false;
+                backlog::leave(&cell, &handoff, Part::Taken, &mut || {
+                    let item = self.take_oldest();
+                    was_inheriting |=
+                        matches!(&item, Some(Item::Info(info)) if info.is::<Inherit>());
+                    item
+                });
+                if let Some(parent) = cell.core().parent()
+                    && was_inheriting
+                    && cell.mailbox.handled() > 0
+                {
+                    crate::supervisor::tell_excused(parent, cell.core().pid().clone());
+                }
             }
         }
     }

@@ -121,6 +121,11 @@ pub trait RegistryPort: Send + Sync + fmt::Debug + 'static {
         0
     }
 
+    /// Reports the casts that wait on this node for a next instance as dead letters, because the node shuts down.
+    fn drop_backlogs(&self, node: &Node) {
+        let _ = node;
+    }
+
     /// Whether values that actors of this node have handed on wait for a successor that is to be expected.
     fn is_handing_on(&self, node: &Node) -> bool {
         let _ = node;

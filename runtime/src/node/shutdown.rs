@@ -175,6 +175,7 @@ impl Node {
     pub(super) fn let_go(&self) {
         self.0.stage.advance(Stage::Released);
         self.close_routers();
+        self.registry().filter(|it| it.count_values(self) > 0).inspect(|it| it.drop_backlogs(self));
         if let count @ 1.. = self.registry().map_or(0, |registry| registry.count_values(self)) {
             let why = "this node shut down before another node took over";
             tracing::warn!(node = %self.name(), count, why, "an actor's handoff state was lost before a successor received it");

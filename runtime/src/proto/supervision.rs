@@ -90,6 +90,10 @@ pub(crate) enum Input {
     Drained {
         pid: AnyPid,
     },
+    /// A linked actor was handling a cast that it had inherited. This comes before its exit.
+    Excused {
+        pid: AnyPid,
+    },
     /// The cluster name of a child is free, and it is this supervisor's turn.
     Freed {
         key: ChildKey,
@@ -205,6 +209,7 @@ impl State {
             Input::Exited { pid, reason } => self.on_exited(now, pid, reason, outbox),
             Input::Stopped { key, pid } => self.on_stopped(now, key, &pid, outbox),
             Input::Drained { pid } => self.on_drained(&pid),
+            Input::Excused { pid } => self.on_excused(&pid),
             Input::Freed { key } => self.on_freed(now, key, outbox),
             Input::Elapsed => self.on_elapsed(now, outbox),
             Input::End(reason) => self.end(reason, EndCause::Asked, outbox),
@@ -234,7 +239,9 @@ impl State {
             | Input::StartFailed { key, .. }
             | Input::Freed { key }
             | Input::Stopped { key, .. } => Some(*key),
-            Input::Exited { pid, .. } | Input::Drained { pid } => self.children.by_pid(pid),
+            Input::Exited { pid, .. } | Input::Drained { pid } | Input::Excused { pid } => {
+                self.children.by_pid(pid)
+            }
             Input::Asked(_, Request::Terminate(whom)) => self.find(whom),
             Input::Begin(_) | Input::Asked(..) | Input::Elapsed | Input::End(_) => None,
         }

@@ -5,9 +5,12 @@ use std::sync::Arc;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
-/// The limit for all routers of a namespace. It equals that of a mailbox. One router may use half of it, so that a key
-/// that is stuck does not block the others.
+/// The limit for all routers of a namespace. It equals that of a mailbox. Routers with long queues may use only
+/// half of it together, so that keys that are stuck do not block the others.
 const LIMIT: Usage = Usage { casts: 65_536, bytes: 64 << 20 };
+
+/// A queue is long from this fraction of the limit on: 256 casts, or 256 KiB.
+const LONG_DIVISOR: usize = 256;
 
 /// An amount of queued casts.
 #[derive(Debug, Clone, Copy, Default)]
@@ -60,8 +63,17 @@ impl Share {
     }
 
     pub(super) fn has_room(&self) -> bool {
-        let has_own_room = self.used.lock().has_room(2);
-        has_own_room && self.budget.used.lock().has_room(1)
+        let divisor = if self.is_short() { 1 } else { 2 };
+        self.budget.used.lock().has_room(divisor)
+    }
+
+    /// Whether a sender that waits for room may add a cast. It has no use for a long queue.
+    fn has_room_for_waiter(&self) -> bool {
+        self.is_short() && self.has_room()
+    }
+
+    fn is_short(&self) -> bool {
+        self.used.lock().has_room(LONG_DIVISOR)
     }
 
     /// Takes room for a cast, even above the limit.
@@ -71,10 +83,16 @@ impl Share {
         Room { share: Arc::clone(self), bytes }
     }
 
+    pub(super) async fn wait_for_room_if_long(&self) {
+        if !self.is_short() {
+            self.wait_for_room().await;
+        }
+    }
+
     pub(super) async fn wait_for_room(&self) {
         loop {
             let freed = self.budget.freed.notified();
-            if self.has_room() {
+            if self.has_room_for_waiter() {
                 return;
             }
             freed.await;

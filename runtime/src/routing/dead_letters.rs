@@ -39,7 +39,8 @@ pub enum DeadLetterReason {
     NoOwner,
     /// The keyed actor could not be started. The text says why.
     CannotStart(String),
-    /// The cast could not be passed to the actor's next instance. The text says why.
+    /// The cast could not be passed to the actor's next instance. The text says why. If it was sent to a node
+    /// that did not confirm it, that node may still have handled it.
     CannotHandOff(String),
     /// The cast does not match the actor that has the key or name. The text says why.
     BadMessage(String),

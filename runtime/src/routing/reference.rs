@@ -36,6 +36,9 @@ use crate::remote::decoding::decoding_node;
 /// not begun to handle go to the next instance. Casts are lost if the node that holds them is lost, or if the connection
 /// that carries them breaks.
 ///
+/// A sender is one task, or one instance of an actor. If a partition or a long pause lets a second instance start, the casts
+/// that the first one still held are handled late, possibly after newer messages.
+///
 /// If the actor has a method named `pid`, `bind` or `cast_wait`, call it as `(*cart).pid()`.
 ///
 /// # Examples

@@ -265,6 +265,7 @@ impl<A: Actor> Router<A> {
     ) -> Result<(), CastError> {
         loop {
             tokio::task::coop::consume_budget().await;
+            self.casting().share.wait_for_room_if_long().await;
             // A cast that finds the mailbox full waits in the router's queue, so there is one thing to wait for.
             let unsent = match self.try_cast(message) {
                 Err(Unsent::Full(message)) => self.enqueue(message),

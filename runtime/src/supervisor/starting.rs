@@ -155,6 +155,7 @@ impl Supervisor {
             | Input::Exited { .. }
             | Input::Stopped { .. }
             | Input::Drained { .. }
+            | Input::Excused { .. }
             | Input::Freed { .. }
             | Input::Elapsed
             | Input::End(_) => {}

@@ -244,8 +244,17 @@ async fn the_greeting_of_a_node_has_golden_bytes() {
         0xd72f_4873_59ac_2af5,
     ];
     let keys = keys.map(u64::to_be_bytes).concat();
-    let marks =
-        [&[4, 8], &b".notices"[..], &[16], b".traced-requests", &[12], b".wide-traces"].concat();
+    let marks = [
+        &[5, 8],
+        &b".notices"[..],
+        &[16],
+        b".traced-requests",
+        &[12],
+        b".wide-traces",
+        &[8],
+        b".returns",
+    ]
+    .concat();
     let types = [&marks[..], &[12], b"fuzz.counter"].concat();
     assert_eq!(greeting, [&types, &[4][..], &keys].concat());
     assert_eq!(ingress.greeting_with_checks(), [&greeting[..], &[4, 0, 0, 0, 0]].concat());

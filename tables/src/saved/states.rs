@@ -97,17 +97,13 @@ impl<T: DeserializeOwned> SavedStates<T> {
     /// A removal that is dropped may still be committed.
     pub async fn remove(&self, key: &str) -> Result<bool, TableError> {
         let key = row_key(self.stored_kind()?, key);
+        let was_there = self.tables.fresh_view().await?.rows.get(STATES, &key).is_some();
+        // Reads nothing, so that the saves of a busy actor cannot make it conflict.
         let removal = self.tables.transaction(|tx| {
-            let mut remove_from = |table: Arc<str>| {
-                let is_there = tx.row(&table, key.clone()).is_some();
-                if is_there {
-                    tx.write(&table, key.clone(), None);
-                }
-                is_there
-            };
             // Even without a state, the owner may have its first save in flight.
-            remove_from(LIVES.into());
-            Ok(remove_from(STATES.into()))
+            tx.write(&LIVES.into(), key.clone(), None);
+            tx.write(&STATES.into(), key.clone(), None);
+            Ok(was_there)
         });
         removal.await
     }

@@ -157,10 +157,33 @@ impl Instance {
                 Ok(room) => self.write(room, &change).await,
                 Err(error) => Err(error),
             };
+            if self.must_retry(persisted, &outcome) {
+                self.put_back(Waiting { change, callers, persisted });
+                continue;
+            }
             self.finish_persists(persisted, &outcome);
             self.answer(callers, outcome);
         }
         self.changed.notify_waiters();
+    }
+
+    /// A persisted state outlasts an outage, because it may reflect casts, whose senders cannot learn of its loss.
+    fn must_retry(&self, persisted: u64, outcome: &Result<(), TableError>) -> bool {
+        matches!(
+            outcome,
+            Err(TableError::NoQuorum(_) | TableError::Unknown(_) | TableError::Forgotten)
+        ) && !self.state.lock().output.is_durable(persisted)
+            && !self.tables.node().is_closing()
+    }
+
+    /// Queues a change again, unless a newer one stands for it.
+    fn put_back(&self, mut failed: Waiting) {
+        let waiting = &mut self.state.lock().writer.waiting;
+        if let Some(Waiting { change, callers, persisted }) = waiting.take() {
+            failed.callers.extend(callers);
+            (failed.change, failed.persisted) = (change, persisted);
+        }
+        *waiting = Some(failed);
     }
 
     /// The size of the waiting change. If there is none, the writer has stopped running.

@@ -167,6 +167,13 @@ impl Handoffs {
         backlog
     }
 
+    /// The same for those that were sent, and are not acknowledged.
+    pub(super) fn take_unacknowledged_backlog(&mut self, name: &Key) -> Vec<Value> {
+        let sent =
+            self.in_flight.values_mut().filter_map(|batch| batch.values.by_name.get_mut(name));
+        sent.flat_map(|values| values.extract_if(.., |value| value.encoded.is_backlog())).collect()
+    }
+
     /// How many values wait here, or are not acknowledged yet.
     pub(super) fn count(&self) -> usize {
         let sent = self.in_flight.values().flat_map(|batch| batch.values.by_name.values());

@@ -78,6 +78,19 @@ impl State {
         }
     }
 
+    /// Drops all casts that wait on this node, which shuts down.
+    pub fn drop_backlogs(&mut self) {
+        for name in self.handoffs.names().cloned().collect::<Vec<_>>() {
+            self.drop_backlog(&name, DeadLetterReason::Shutdown);
+            let backlog = self.handoffs.take_unacknowledged_backlog(&name);
+            if !backlog.is_empty() {
+                let why = "the node to which it was sent has not confirmed it, and may or may not handle it";
+                let reason = DeadLetterReason::CannotHandOff(why.to_owned());
+                self.news.push(News::DeadLetters { name, backlog, reason });
+            }
+        }
+    }
+
     /// Whether a connected node runs a version before [`BACKLOGS_SINCE`].
     #[must_use]
     pub fn has_earlier_peers(&self) -> bool {

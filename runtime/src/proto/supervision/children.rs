@@ -32,6 +32,8 @@ pub(crate) struct Child {
     pub(super) pauses: u32,
     /// Whether its latest life was drained.
     pub(super) is_drained: bool,
+    /// Whether its next restart does not count towards the intensity.
+    pub(super) is_excused: bool,
 }
 
 impl Child {
@@ -150,6 +152,7 @@ impl Children {
             lost_with: None,
             pauses: 0,
             is_drained: false,
+            is_excused: false,
         };
         self.table.insert(key, child);
     }
