@@ -247,7 +247,7 @@ impl Host {
             Order::Open(shard) => {
                 self.table.set_stage(shard, Stage::Open);
                 self.unpack(shard, cx);
-                self.table.kept(shard).iter().for_each(|key| self.continue_key(shard, key, cx));
+                self.refresh_kept_of(shard, cx);
             }
             Order::Take(shard) => self.unpack(shard, cx),
             Order::Shut(shard) => self.table.set_stage(shard, Stage::Closed),
@@ -320,8 +320,8 @@ impl Host {
     }
 
     #[info]
-    fn records_written(&mut self, _: RecordsWritten, cx: &mut Cx<Self>) {
-        self.on_records_written(cx);
+    fn records_written(&mut self, written: RecordsWritten, cx: &mut Cx<Self>) {
+        self.on_records_written(&written, cx);
     }
 
     #[info]

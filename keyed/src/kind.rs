@@ -133,7 +133,7 @@ impl<A: Remote> Kind<A> {
     /// The set of kept keys is replicated in memory to all nodes that host the kind. When this returns, two of those
     /// nodes have recorded the key, or one if there is only one. The actor may still be starting.
     ///
-    /// On nodes with tables, the key is also recorded there, so with stored tables it survives a restart of all nodes.
+    /// If all hosts of the kind have a replica of the tables, the key is also recorded there, so with stored tables it survives a restart of all nodes.
     /// While the tables have no leader, this method does not wait for one, and the key is recorded within 30 s after they have one again.
     ///
     /// # Errors

@@ -5,14 +5,15 @@ use std::fmt;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
-use starlings_runtime::{BoxFuture, KeptStore, Node, OnKeptChanged};
+use starlings_runtime::{AnyPid, BoxFuture, KeptStore, Node, OnKeptChanged};
 
 use crate::catalog::KEPT;
-use crate::proto::View;
+use crate::error::TableError;
 use crate::proto::keys::{bytes_of, key_of};
 use crate::proto::row::Row;
 use crate::proto::rows::Rows;
 use crate::proto::tree::Item as _;
+use crate::proto::{Cause, View};
 use crate::service::Tables;
 use crate::transaction::Encoded;
 
@@ -64,6 +65,21 @@ impl KeptStore for KeptKeys {
     fn contains(&self, kind: &str, key: &str) -> bool {
         let view = self.0.shared().view.load();
         view.as_ref().is_some_and(|view| view.rows.get(KEPT, &bytes_of(&(kind, key))).is_some())
+    }
+
+    fn group(&self) -> Option<u64> {
+        self.0.shared().view.load().as_ref().map(|view| view.group.salt)
+    }
+
+    fn awaits_rows(&self) -> bool {
+        matches!(self.0.view(), Err(TableError::NoQuorum(cause)) if cause != Cause::NoCopy)
+    }
+
+    fn is_replicated_on(&self, nodes: &[AnyPid]) -> bool {
+        let members = self.0.voters().members;
+        let is_member =
+            |pid: &AnyPid| members.iter().any(|it| it.node.as_ref() == Some(pid.node()));
+        nodes.iter().all(|pid| pid.node() == self.0.node().name() || is_member(pid))
     }
 
     fn is_writable(&self) -> bool {

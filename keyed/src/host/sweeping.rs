@@ -37,7 +37,7 @@ impl Host {
         for shard in (step..self.rules.shape.slots).step_by(STEPS.into()) {
             if self.table.stage(shard) == Stage::Open {
                 self.sweep_shard(shard, cx);
-                self.record_missing(shard, cx);
+                self.refresh_kept_of(shard, cx);
             }
         }
         let count = self.table.evict_values(self.rules.idle_bytes_max, self.rules.idle);
@@ -47,9 +47,8 @@ impl Host {
 
     fn sweep_shard(&mut self, shard: Shard, cx: &Cx<Self>) {
         let (now, idle) = (Instant::now(), self.rules.idle);
-        let (mut kept_len, mut idle_keys) = (0, Vec::new());
+        let mut idle_keys = Vec::new();
         for (key, current, is_kept) in self.table.all_current(shard) {
-            kept_len += usize::from(is_kept);
             let Phase::Running(usage) = &mut current.phase else { continue };
             let handled = current.instance.handoff.handled_at_rest();
             if is_kept || handled != Some(usage.handled) {
@@ -60,8 +59,5 @@ impl Host {
         }
         // Their leases have expired, so no sender needs to be told.
         idle_keys.iter().for_each(|key| _ = self.passivate_key(shard, key, cx));
-        if kept_len < self.table.kept_len(shard) {
-            self.table.kept(shard).iter().for_each(|key| self.continue_key(shard, key, cx));
-        }
     }
 }

@@ -374,10 +374,6 @@ impl Table {
         self.keys(shard).into_iter().flat_map(|keys| &keys.kept).cloned().collect()
     }
 
-    pub(super) fn kept_len(&self, shard: Shard) -> usize {
-        self.keys(shard).map_or(0, |keys| keys.kept.len())
-    }
-
     pub(super) fn is_kept(&self, shard: Shard, key: &str) -> bool {
         self.keys(shard).is_some_and(|keys| keys.kept.contains(key))
     }

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use crate::node::Node;
+use crate::pid::AnyPid;
 use crate::remote::carrier::BoxFuture;
 
 /// Receives keys whose record may have changed. It must not block.
@@ -16,6 +17,15 @@ pub trait KeptStore: Send + Sync {
 
     /// Whether this node's replica has the key.
     fn contains(&self, kind: &str, key: &str) -> bool;
+
+    /// Identifies the Raft group whose rows this node's replica has, if it has any.
+    fn group(&self) -> Option<u64>;
+
+    /// Whether this node has no rows yet, and will get them.
+    fn awaits_rows(&self) -> bool;
+
+    /// Whether all these nodes have a replica.
+    fn is_replicated_on(&self, nodes: &[AnyPid]) -> bool;
 
     /// Whether a write can be expected to succeed now.
     fn is_writable(&self) -> bool;

@@ -19,6 +19,24 @@ use crate::remote::pause::ReceiverKey;
 /// The pause after a host has refused to start an instance. The host refuses for as long after a failed start.
 const START_PAUSE: Duration = Duration::from_secs(1);
 
+/// Refusals of the host that follow each other within a few pauses. Between them, casts may reach an instance that then
+/// fails to start and returns them, so their own age does not show how long they have waited.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Refusals {
+    first_at: Instant,
+    last_at: Instant,
+}
+
+impl Refusals {
+    /// Adds a refusal, and returns for how long the series has lasted.
+    fn note(series: &mut Option<Self>, now: Instant) -> Duration {
+        let earlier = series.filter(|it| now < it.last_at + 10 * START_PAUSE);
+        let first_at = earlier.map_or(now, |it| it.first_at);
+        *series = Some(Self { first_at, last_at: now });
+        now - first_at
+    }
+}
+
 struct Driver<A: Actor> {
     router: Arc<Router<A>>,
     retry: Retry,
@@ -77,6 +95,11 @@ impl<A: Actor> Driver<A> {
             Ok(Err(error)) => {
                 let callers = router.route.lock().take_callers();
                 callers.into_iter().for_each(|caller| drop(caller.send(Err(error.clone()))));
+                if Refusals::note(&mut router.refusals.lock(), Instant::now()) >= CAST_WAIT_MAX {
+                    let casts = router.route.lock().expire(|_| true);
+                    router.drop_casts(casts, &DeadLetterReason::CannotStart(error.to_string()));
+                    *router.refusals.lock() = None;
+                }
                 self.refusal = Some(error);
                 sleep(START_PAUSE).await;
             }

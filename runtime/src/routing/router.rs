@@ -12,6 +12,7 @@ use tokio::time::Instant;
 use super::address::Context;
 use super::budget::{Room, Share};
 use super::dead_letters::DeadLetterReason;
+use super::driver::Refusals;
 use super::error::RefError;
 use super::locator::{Location, Need, Retry};
 use super::relay::{HostRequest, RelayedCall};
@@ -39,6 +40,7 @@ pub(super) struct Router<A: Actor> {
     /// Set by the first cast. A router that only serves calls does without.
     casting: OnceLock<Casting>,
     has_relayed: AtomicBool,
+    pub(super) refusals: Mutex<Option<Refusals>>,
 }
 
 pub(super) type TypedRoute<A> = Route<Arc<Binding<A>>, Receipt, Queued<A>, Caller<A>>;
@@ -114,6 +116,7 @@ impl<A: Actor> Router<A> {
             route: Mutex::default(),
             casting: OnceLock::new(),
             has_relayed: false.into(),
+            refusals: Mutex::default(),
         }
     }
 
