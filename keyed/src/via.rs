@@ -162,6 +162,7 @@ impl<A: Remote> ViaKey<A> {
         deadline: &mut Deadline,
     ) -> Result<T, KeyedError> {
         let (locator, key) = (self.kind.locator(), self.address.key());
+        consume_budget().await;
         locator.check_key(key)?;
         let (mut work, mut unowned) =
             (pin!(work), pin!(locator.is_unowned_for(key, OWNER_WAIT_MAX)));

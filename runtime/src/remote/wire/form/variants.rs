@@ -42,6 +42,9 @@ const MOVES_MAX: usize = 256;
 /// The least `n` of a tolerant form. Its value has fewer variants than that.
 const TOLERANT: u64 = 128;
 
+/// Marks a tolerant form that has the full digest of a strict one, and no hashes. It is only read.
+const FULL_TOLERANT: u64 = 2;
+
 /// The bits of a tolerant form that hold its digest.
 const TOLERANT_DIGEST: u64 = 0x7f_ffe0_0000;
 
@@ -98,7 +101,7 @@ impl Written {
     #[inline]
     fn has_form(&self, form: Form) -> bool {
         match number_of(form) {
-            0 => form == self.strict_bits(),
+            0 => form & !FULL_TOLERANT == self.strict_bits(),
             1..TOLERANT => form == self.lenient_bits(),
             _ => form == self.tolerant_bits(),
         }
@@ -238,6 +241,14 @@ fn check(
     let names_of = |variant: &Found| Names::of(variant, type_name, read);
     match number_of(form) {
         0 if form == 0 => Ok(()),
+        0 if form & FULL_TOLERANT != 0 => {
+            let Some(greatest) = found.iter().max_by_key(|it| it.place.index) else {
+                return Ok(());
+            };
+            let matches = |sum| digest(sum) | FULL_TOLERANT == form;
+            let has_moved = || sums_after_moves(&found, greatest).into_iter().any(matches);
+            check_digest(&found, &names_of, &matches, &has_moved)
+        }
         0 => check_digest(&found, &names_of, &|sum| digest(sum) == form, &|| true),
         number if number < TOLERANT || count >= TOLERANT => {
             let Some(greatest) = found.iter().find(|it| it.number == number) else { return Ok(()) };
@@ -465,7 +476,7 @@ fn term(weight: u64, name: &str) -> u64 {
 
 /// The 32 bits of a strict form. They are never 0.
 const fn digest(sum: u64) -> u64 {
-    (sum >> 32 | 1) & !2
+    (sum >> 32 | 1) & !FULL_TOLERANT
 }
 
 /// The 18 bits of a tolerant form's digest, in their place.
