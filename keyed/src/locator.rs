@@ -76,7 +76,7 @@ impl KeyLocator {
                 Ok(Err(Refusal::Start(why))) => return Err(RefError::Start(why.into_error())),
                 Err(CallError::BadMessage(why)) => return Err(RefError::Mismatch(why)),
                 Ok(Err(Refusal::Later | Refusal::Unconfirmed)) | Err(_) => {
-                    retry.wait(changed).await
+                    retry.wait(changed).await;
                 }
             }
         }

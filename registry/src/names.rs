@@ -132,6 +132,7 @@ impl Effects<State> for NamesEffects {
             }
             Event::Conflict { name, loser, winner } => {
                 let policy = self.policies.lock().remove(&name).unwrap_or_default();
+                self.successors.note_superseded(&name, &loser);
                 policy.apply(node, name, loser, node.bind(&winner));
             }
             Event::Moved { name, from, to } => {

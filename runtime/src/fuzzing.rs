@@ -125,6 +125,7 @@ pub fn envelopes(
         Header::Returned { back, method: MethodKey([1; 8]) },
         Header::Flush { call },
         Header::Farewell { call },
+        Header::Stopping { has_actors: true },
         Header::TracedWide(Trace { trace: 1, span: 2, parent: 3 }.into()),
     ];
     let mut envelopes = Vec::new();

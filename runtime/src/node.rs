@@ -15,6 +15,7 @@ mod others;
 pub(crate) mod parts;
 pub(crate) mod registry;
 mod shutdown;
+mod stopping;
 pub(crate) mod timers;
 pub(crate) mod types;
 

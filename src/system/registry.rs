@@ -91,6 +91,10 @@ impl RegistryPort for NodeRegistry {
         starlings_keyed::is_leaving_shards(node)
     }
 
+    fn is_voter(&self, node: &Node) -> bool {
+        Tables::is_voter(node)
+    }
+
     fn stand(
         &self,
         node: &Node,

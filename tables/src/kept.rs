@@ -30,7 +30,7 @@ impl KeptSubscribers {
         let none = Rows::default();
         match before {
             Some(before) if before.group == view.group => {
-                self.report(node, &before.rows, &view.rows)
+                self.report(node, &before.rows, &view.rows);
             }
             // The versions of two groups do not compare.
             _ => {

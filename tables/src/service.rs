@@ -106,6 +106,17 @@ impl Tables {
         kept.as_deref().cloned().unwrap_or_else(alone)
     }
 
+    /// Whether a node has a vote in tables that it shares with others.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_voter(node: &Node) -> bool {
+        let votes = |state: &State| {
+            let status = state.status();
+            !state.list().is_empty() && status.config.is_voter(status.id)
+        };
+        node.find_extension::<Self>().is_some_and(|tables| tables.driver().read(votes))
+    }
+
     fn new(node: &Node, list: Vec<NodeId>, storage: Storage) -> Self {
         let (shared, file) = match storage {
             Storage::Memory => (Shared::default(), None),

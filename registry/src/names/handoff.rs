@@ -44,6 +44,11 @@ impl Successors {
         }
     }
 
+    /// An actor has lost its name in a conflict.
+    pub(super) fn note_superseded(&self, name: &Key, loser: &AnyPid) {
+        self.0.lock().get(&(name.clone(), loser.serial())).inspect(|it| it.note_superseded());
+    }
+
     /// Gives the values for a name to its owner, if that is one of these actors.
     fn serve(&self, node: &Node, state: &mut State, name: Key) {
         let Some(owner) = state.whereis(&name).filter(|owner| owner.pid.is_local()) else { return };

@@ -15,6 +15,7 @@ use crate::remote::fingerprint::Checks;
 use crate::remote::pause::ReceiverKey;
 use crate::remote::peer::Peer;
 use crate::remote::wire::{Check, MethodKey};
+use crate::routing::dead_letters::DeadLetterReason;
 
 /// An encoded message: its method and its arguments.
 #[derive(Clone, Copy)]
@@ -95,6 +96,10 @@ impl<A: Actor> ActorCell<A> {
             Ok(Err(CallError::NoProc)) => None,
             Ok(Err(error)) | Err(error) => {
                 self.note_refused(source, &error);
+                if let (CallError::BadMessage(why), Some(handoff)) = (error, self.core().handoff())
+                {
+                    handoff.report_dead_letter(source.node, "", &DeadLetterReason::BadMessage(why));
+                }
                 Some(Verdict::Go)
             }
         }

@@ -15,7 +15,7 @@ use crate::actor::info::Info;
 use crate::error::CallError;
 use crate::life::arrival::{Cast, decode_cast};
 use crate::life::cell::ActorCell;
-use crate::life::handoff::{Encoded, HAND_ON_BYTES_MAX, Handoff};
+use crate::life::handoff::{Busy, Encoded, HAND_ON_BYTES_MAX, Handoff};
 use crate::message::mailbox::Item;
 use crate::message::queue::Queue;
 use crate::message::sending::method;
@@ -39,6 +39,19 @@ const CHUNK_BYTES: usize = 1 << 20;
 /// Marks the place of the backlog among an actor's messages.
 #[derive(Debug)]
 pub(crate) struct Inherit;
+
+/// Marks the place among an actor's messages at which its node lost a session.
+///
+/// The senders on the lost node may have gone on to another instance, which has then handled their later messages. So if
+/// this instance turns out to be superseded, the casts before the marker become dead letters. Handling them after the later
+/// messages could undo an acknowledged write.
+#[derive(Debug)]
+pub(crate) struct SessionLost {
+    pub(super) _count: Busy,
+}
+
+const OUTDATED: &str =
+    "another instance took over while a connection was lost, and may have handled later messages";
 
 /// One cast in a chunk. A chunk is the number of its casts as a `u16`, followed by their entries.
 #[derive(Serialize, Deserialize)]
@@ -81,6 +94,15 @@ impl Encoded {
 }
 
 impl Node {
+    /// Puts a [`SessionLost`] behind the messages of every keyed or named actor that has any.
+    pub(crate) fn mark_lost_session(&self) {
+        for cell in self.cells(|cell| cell.is_actor()) {
+            if let Some(handoff) = cell.core().handoff().filter(|_| !cell.fill().is_waiting) {
+                cell.push_info(Info::new(handoff.mark_lost_session()));
+            }
+        }
+    }
+
     /// Reports the casts in a chunk as dead letters.
     #[doc(hidden)]
     pub fn drop_backlog(&self, to: Recipient<'_>, chunk: &Encoded, reason: &DeadLetterReason) {
@@ -132,12 +154,15 @@ pub(super) fn leave<A: Actor>(
     items: &mut dyn FnMut() -> Option<Item<A::Message>>,
 ) {
     let (mut writer, node) = (ChunkWriter::default(), cell.core().pid().home().owner());
+    if let Some(node) = node.as_ref().filter(|_| handoff.is_next_cast_outdated()) {
+        handoff.drop_backlog(node, OUTDATED);
+    }
     for item in std::iter::from_fn(items) {
         if !item.is_message() {
             discard(item);
         } else if let Some(message) = item.into_message() {
             if !A::is_call(&message)
-                && let Err(why) = append::<A>(&mut writer, &message)
+                && let Err(why) = append::<A>(handoff, &mut writer, &message)
                 && let Some(node) = &node
             {
                 let method = A::wire().and_then(|wire| wire.method_name(&message));
@@ -153,7 +178,14 @@ pub(super) fn leave<A: Actor>(
     }
 }
 
-fn append<A: Actor>(writer: &mut ChunkWriter, message: &A::Message) -> Result<(), String> {
+fn append<A: Actor>(
+    handoff: &Handoff,
+    writer: &mut ChunkWriter,
+    message: &A::Message,
+) -> Result<(), String> {
+    if handoff.is_next_cast_outdated() {
+        return Err(OUTDATED.to_owned());
+    }
     if !A::HANDS_OFF_CASTS {
         return Err("the actor type does not set `HANDS_OFF_CASTS`".to_owned());
     }

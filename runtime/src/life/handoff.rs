@@ -18,7 +18,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::actor::info::Info;
 use crate::error::SpawnError;
-use crate::life::backlog::{FROM_STARTED, Inherit, Part};
+use crate::life::backlog::{FROM_STARTED, Inherit, Part, SessionLost};
 use crate::life::cell::AnyCell;
 use crate::node::Node;
 use crate::plain::Plain;
@@ -141,6 +141,10 @@ struct Values {
     /// Chunks of casts, in the order in which they are to be handled.
     backlog: VecDeque<Encoded>,
     progress: Progress,
+    /// The markers of lost sessions that are still among its messages.
+    lost_sessions: BusyCount,
+    /// Whether another instance has run at the same time, and has prevailed.
+    is_superseded: bool,
 }
 
 /// How far the instance has come.
@@ -158,7 +162,8 @@ enum Progress {
     Collected,
 }
 
-/// Keeps a keyed actor from being passivated while it exists.
+/// Counts while it exists, for example to keep a keyed actor from being passivated.
+#[derive(Debug)]
 pub(crate) struct Busy(#[expect(dead_code, reason = "its drop counts")] Arc<()>);
 
 /// Counts values of [`Busy`].
@@ -265,6 +270,11 @@ impl Handoff {
     pub fn exit_reason(&self) -> Option<ExitReason> {
         let actor = self.0.lock().actor.as_ref()?.upgrade();
         actor?.core().ended()
+    }
+
+    /// Records that another instance has run at the same time as this one, and has prevailed.
+    pub fn note_superseded(&self) {
+        self.0.lock().is_superseded = true;
     }
 
     /// Has a drain end the actor with the reason `Idle`.
@@ -390,6 +400,28 @@ impl Handoff {
         self.0.lock().backlog.pop_front()
     }
 
+    pub(super) fn mark_lost_session(&self) -> SessionLost {
+        SessionLost { _count: self.0.lock().lost_sessions.add() }
+    }
+
+    /// Whether the oldest remaining cast must not go to another instance: see [`SessionLost`].
+    pub(super) fn is_next_cast_outdated(&self) -> bool {
+        let values = self.0.lock();
+        values.is_superseded && !values.lost_sessions.is_zero()
+    }
+
+    pub(super) fn drop_backlog(&self, node: &Node, why: &str) {
+        let chunks = std::mem::take(&mut self.0.lock().backlog);
+        self.drop_chunks(node, chunks, why);
+    }
+
+    fn drop_chunks(&self, node: &Node, chunks: impl IntoIterator<Item = Encoded>, why: &str) {
+        let reason = DeadLetterReason::CannotHandOff(why.to_owned());
+        self.with_recipient(|to| {
+            chunks.into_iter().for_each(|chunk| node.drop_backlog(to, &chunk, &reason));
+        });
+    }
+
     pub(super) fn leave_backlog(&self, node: &Node, part: Part, mut chunks: Vec<Encoded>) {
         if chunks.is_empty() {
             return;
@@ -413,8 +445,7 @@ impl Handoff {
             "the casts that wait for the actor exceed 256 MiB"
         };
         drop(values);
-        let reason = DeadLetterReason::CannotHandOff(why.to_owned());
-        self.with_recipient(|to| chunks.iter().for_each(|it| node.drop_backlog(to, it, &reason)));
+        self.drop_chunks(node, chunks, why);
     }
 
     pub(super) fn report_dead_letter(&self, node: &Node, method: &str, reason: &DeadLetterReason) {

@@ -10,7 +10,7 @@ use crate::actor::context::Cx;
 use crate::actor::info::{Exit, Info};
 use crate::actor::{Actor, Result};
 use crate::error::{CallError, SpawnError};
-use crate::life::backlog::{self, Inherit, Part};
+use crate::life::backlog::{self, Inherit, Part, SessionLost};
 use crate::life::cell::{ActorCell, AnyCell};
 use crate::life::draining::{Mark, MayEnd};
 use crate::life::ending::{Ending, FailedStart};
@@ -267,6 +267,9 @@ impl<A: Actor> Drop for InHand<'_, A> {
             let cell = self.cx.cell();
             if let Some(handoff) = cell.core().handoff() {
                 handoff.note_terminating();
+                if self.cx.any_gate().is_some_and(|gate| gate.is_replaced()) {
+                    handoff.note_superseded();
+                }
                 // The marker follows the inherited casts of a chunk.
                 let mut was_inheriting = false;
                 backlog::leave(&cell, &handoff, Part::Taken, &mut || {
@@ -389,7 +392,7 @@ fn admission<A: Actor>(
 ) -> Admission {
     let Some(gate) = cx.any_gate() else { return Admission::Open };
     let is_mark = |item: &Item<A::Message>| match item {
-        Item::Info(info) => info.is::<Mark>() || info.is::<MayEnd>(),
+        Item::Info(info) => info.is::<Mark>() || info.is::<MayEnd>() || info.is::<SessionLost>(),
         Item::Message(_) | Item::Traced(_) => false,
     };
     let has_work = batch.front().is_some_and(|item| !is_mark(item))
@@ -411,6 +414,7 @@ fn in_turn<A: Actor>(
             cx.handoff().inspect(|handoff| backlog::inherit(cx.node(), cell, handoff, batch));
             Next::Nothing
         }
+        Some(Item::Info(info)) if info.is::<SessionLost>() => Next::Nothing,
         Some(Item::Info(info)) => wanted(cx, cell, info),
         Some(item) => {
             cell.mailbox.note_handled();

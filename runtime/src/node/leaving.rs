@@ -48,9 +48,9 @@ const KNOWN_WAIT_MAX: Duration = Duration::from_secs(1);
 /// machine.
 const LINGER: Duration = Duration::from_millis(100);
 
-/// How long the node waits until successors have the values that its actors have handed on. 10 s: the turns of five
-/// standbys.
-const HAND_ON_WAIT_MAX: Duration = Duration::from_secs(10);
+/// How long the node waits until successors have the values that its actors have handed on. 15 s: the turns of five
+/// standbys, or a pause of 10 s and a reconnection.
+const HAND_ON_WAIT_MAX: Duration = Duration::from_secs(15);
 
 /// How long it waits with values that no node is seen to want. 2 s: a session that was reset is back by then, and a
 /// standby that has just started is known.
@@ -65,6 +65,8 @@ pub(super) enum Stage {
     Leaving = 1,
     Refusing,
     Closing,
+    /// The program's actors have stopped.
+    Stopped,
     /// The node has dropped its services and its transport.
     Released,
 }
@@ -79,7 +81,7 @@ impl Progress {
         self.0.fetch_max(stage as u8, Ordering::AcqRel) < stage as u8
     }
 
-    fn has_reached(&self, stage: Stage) -> bool {
+    pub(super) fn has_reached(&self, stage: Stage) -> bool {
         self.0.load(Ordering::Acquire) >= stage as u8
     }
 }
@@ -211,14 +213,15 @@ impl Node {
         self.timeout(LINGER, pending::<()>()).await;
     }
 
-    /// Waits until the successors of the actors that have ended have their values.
-    pub(super) async fn handed_on(&self) {
+    /// Waits until the successors of the actors that have ended have their values. A node that has fallen silent during
+    /// the shutdown may be a successor that is only paused.
+    pub(super) async fn handed_on(&self, sessions_ended_before: u64) {
         let Some(registry) = self.registry() else { return };
         let (began, has_had_peers) = (Instant::now(), self.has_had_peers());
         let mut wanted_at = began;
         while has_had_peers && registry.count_values(self) > 0 && began.elapsed() < HAND_ON_WAIT_MAX
         {
-            if registry.is_handing_on(self) {
+            if registry.is_handing_on(self) || self.misses_node_since(sessions_ended_before) {
                 wanted_at = Instant::now();
             } else if wanted_at.elapsed() >= SUCCESSOR_WAIT_MAX {
                 return;
@@ -227,7 +230,7 @@ impl Node {
         }
     }
 
-    async fn wait_until(&self, within: Duration, holds: impl Fn() -> bool) {
+    pub(super) async fn wait_until(&self, within: Duration, holds: impl Fn() -> bool) {
         let end = Instant::now() + within;
         while !holds() && Instant::now() < end {
             self.timeout(LOOK, pending::<()>()).await;

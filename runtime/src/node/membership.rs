@@ -6,6 +6,7 @@
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use tokio::sync::broadcast;
 
@@ -101,6 +102,11 @@ impl Membership {
     }
 }
 
+/// Whether a session has ended although both nodes wanted to keep it.
+const fn is_failure(reason: &DownReason) -> bool {
+    !matches!(reason, DownReason::Idle | DownReason::Shutdown)
+}
+
 impl Node {
     /// Returns the sorted names of the connected nodes, except hidden ones.
     #[must_use]
@@ -176,6 +182,17 @@ impl Node {
         membership.up.values().any(|up| !up.hidden) || !membership.last.is_empty()
     }
 
+    /// How many sessions have ended so far.
+    pub(super) fn count_ended_sessions(&self) -> u64 {
+        self.membership().lock().gone
+    }
+
+    /// Whether a node has fallen silent after [`Node::count_ended_sessions`] returned `count`, and is not back.
+    pub(super) fn misses_node_since(&self, count: u64) -> bool {
+        let is_missed = |it: &Gone| it.moment > count && it.reason == DownReason::HeartbeatTimeout;
+        self.membership().lock().last.values().any(is_missed)
+    }
+
     /// Whether this life of a node is out of reach, and is not known to have shut down.
     pub(crate) fn has_lost(&self, instance: &NodeInstance) -> bool {
         let (membership, node) = (self.membership().lock(), &instance.node);
@@ -220,12 +237,16 @@ impl Node {
         membership.publish(self, &event, u64::MAX);
         drop(membership);
         self.tell_leaving(peer);
+        self.tell_stopping(peer);
         self.tell_followers(|follower| follower.on_node(&event));
     }
 
     pub(crate) fn session_down(&self, peer: &Arc<Peer>, hidden: bool, reason: DownReason) {
         let moment = self.membership().lock().remove(peer, &reason);
         let (is_routine, why) = (reason == DownReason::Idle, reason.clone());
+        if is_failure(&reason) && self.0.has_routed_actors.load(Ordering::Relaxed) {
+            self.mark_lost_session();
+        }
         let event = NodeEvent::Down { peer: peer.instance().clone(), hidden, reason };
         self.tell_followers(|follower| follower.on_node(&event));
         peer.lost(self, &why);

@@ -64,6 +64,13 @@ pub trait RegistryPort: Send + Sync + fmt::Debug + 'static {
         false
     }
 
+    /// Whether this node is a voter of replicated tables.
+    #[doc(hidden)]
+    fn is_voter(&self, node: &Node) -> bool {
+        let _ = node;
+        false
+    }
+
     /// As [`RegistryPort::register`], with a choice of what a lost conflict does.
     ///
     /// # Errors

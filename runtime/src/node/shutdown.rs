@@ -139,22 +139,27 @@ impl Node {
     }
 
     async fn shut_down_in_order(&self, drain_time: Duration) {
+        let sessions_ended_before = self.count_ended_sessions();
+        self.announce_stopping();
         if !drain_time.is_zero() {
             self.finish_work(drain_time).await;
             self.0.stage.advance(Stage::Closing);
         }
         let is_system = |cell: &Arc<dyn AnyCell>| self.0.system.get() == Some(cell.core().pid());
         self.stop_all(|cell| !cell.core().is_supervised() && !is_system(cell)).await;
+        self.0.stage.advance(Stage::Stopped);
+        self.announce_stopping();
         self.flush_routers().await;
         if self.is_draining() {
             // A call that meets the end of its session is not safe to repeat.
             self.peers_know().await;
         }
-        self.handed_on().await;
+        self.handed_on(sessions_ended_before).await;
         if self.0.has_routed_actors.load(Ordering::Relaxed) {
             self.say_farewell_to_routers().await;
         }
         self.close_routers();
+        self.stay_for_stopping_peers().await;
         self.stop_all(is_system).await;
         self.end_sessions().await;
         let steps = self.find_extension::<LastSteps>().map(|steps| steps.0.lock().clone());

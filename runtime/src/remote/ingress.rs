@@ -208,6 +208,7 @@ impl SessionIngress {
             Header::WhereIs { call, name } => self.on_where_is(call, &name),
             Header::Run(request) => registered::on_run(self.source(), request, check, tail),
             Header::RunFailed { call, error } => self.on_run_failed(call, error),
+            Header::Stopping { has_actors } => self.peer.on_stopping(has_actors),
             Header::Leaving => self.node.on_leaving(&self.peer),
             Header::Drained { from, to } => {
                 tell_drained(&self.node.own_pid(to), AnyPid::new(Arc::clone(&self.peer), from));
@@ -310,6 +311,7 @@ impl SessionIngress {
             | Header::Returned { .. }
             | Header::Flush { .. }
             | Header::Farewell { .. }
+            | Header::Stopping { .. }
             | Header::Traced(_)
             | Header::TracedWide(_) => return,
         };

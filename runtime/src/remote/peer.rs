@@ -66,6 +66,8 @@ pub(crate) struct Peer {
     pub(super) room: Room,
     /// Whether this life of the node has said that it drains.
     pub(crate) is_leaving: AtomicBool,
+    /// Whether it has said that it shuts down, and not yet that its actors have stopped.
+    pub(crate) is_stopping_actors: AtomicBool,
     /// The serial of one actor on its service thread, whose pid has a type that does not say so.
     pub(crate) apart: AtomicU64,
     /// Held while actors are notified that no session could be established: the next session waits for
@@ -97,6 +99,7 @@ impl Peer {
             breaks: AtomicU64::new(0),
             room: Room::default(),
             is_leaving: AtomicBool::new(false),
+            is_stopping_actors: AtomicBool::new(false),
             apart: AtomicU64::new(u64::MAX),
             telling: Mutex::default(),
             used: AtomicBool::new(false),

@@ -163,7 +163,7 @@ pub(crate) enum Header {
     /// Tail: a [`Check`] as bytes, then the envelope that it belongs to. Only for peers that take it. It is written
     /// and read by [`Check::put`] and [`Check::split`].
     Checked,
-    /// Like `Cast`, but comes back as `Returned` if the mailbox is closed. This header and the next three are only for
+    /// Like `Cast`, but comes back as `Returned` if the mailbox is closed. This header and the next four are only for
     /// peers that return casts: see `routing/returns.rs`.
     RoutedCast {
         to: u64,
@@ -182,6 +182,10 @@ pub(crate) enum Header {
     /// The sending node is about to close the session. The empty `Reply` says that no `RoutedCast` is in flight to it.
     Farewell {
         call: CallRef,
+    },
+    /// The sending node shuts down. It sends this again when the actors of its program have stopped.
+    Stopping {
+        has_actors: bool,
     },
 }
 

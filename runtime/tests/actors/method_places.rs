@@ -247,12 +247,12 @@ async fn the_greeting_of_a_node_has_golden_bytes() {
     let marks = [
         &[5, 8],
         &b".notices"[..],
+        &[8],
+        b".returns",
         &[16],
         b".traced-requests",
         &[12],
         b".wide-traces",
-        &[8],
-        b".returns",
     ]
     .concat();
     let types = [&marks[..], &[12], b"fuzz.counter"].concat();

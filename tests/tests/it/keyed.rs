@@ -341,7 +341,8 @@ fn an_actor_with_more_work_than_its_time_allows_still_hands_on() {
         }
         declare(&b, carts_of_a_slot).await.unwrap();
         a.shutdown_within(Duration::from_secs(10)).await;
-        assert!((1..10).contains(&items(&b, "busy").await.len()));
+        let all = carts(&b).get("busy").items().timeout(Duration::from_secs(30));
+        assert_eq!(all.await.unwrap(), Vec::from_iter(0..10));
     });
 }
 

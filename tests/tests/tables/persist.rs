@@ -298,3 +298,18 @@ fn no_caller_sees_a_state_that_a_crash_loses() {
         Ok(())
     });
 }
+
+/// Sequence: two of the three voters have no work, and would leave while the third one still persists.
+#[test]
+fn voters_that_shut_down_together_keep_their_quorum_until_all_actors_have_stopped() {
+    simulate(async |world| {
+        let config = TablesConfig::voters(LIST).stored_in("tables");
+        let nodes = three_voters_with(&world, config.clone()).await;
+        let (journal, _) = start(&nodes[1]).await;
+        let _call = journal.add_slowly(1).send();
+        sleep(SECOND / 10).await;
+        spawn_all(&world, nodes.map(|node| async move { node.shutdown().await })).await;
+        let [node, ..] = three_voters_with(&world, config).await;
+        assert_eq!(stored(&node).await, [1]);
+    });
+}

@@ -290,6 +290,39 @@ fn casts_to_a_replaced_keyed_actor_start_its_successor() {
     });
 }
 
+/// Sequence: the sender loses the node that holds its casts, and goes on to a new instance. Then that node returns.
+// promise: state.owner
+#[test]
+fn the_casts_of_a_replaced_instance_do_not_follow_later_messages_of_their_sender() {
+    for is_keyed in [true, false] {
+        simulate(async |world| {
+            let [main, sender, old] = three_voters(&world).await;
+            let (child, ledger) = if is_keyed {
+                let strict = Keyed::<Ledger>::by(|_| Some(Duration::ZERO)).into_child("ledgers");
+                (strict, sender.keyed::<Ledger>("ledgers").get("key"))
+            } else {
+                let strict = spec::<Ledger>(Some(Duration::ZERO)).cluster_name("ledger");
+                (strict, sender.names().get("ledger"))
+            };
+            supervise(&old, child.clone()).await;
+            ledger.add(1).await.unwrap().unwrap();
+            supervise(&main, child).await;
+            sleep(SECOND).await;
+            let mut letters = old.dead_letters();
+            ledger.nap().unwrap();
+            ledger.push(2).unwrap();
+            sleep(SECOND / 2).await;
+            world.pause(&old);
+            sleep(30 * SECOND).await;
+            ledger.add(3).await.unwrap().unwrap();
+            world.resume(&old);
+            sleep(30 * SECOND).await;
+            assert_eq!(ledger.entries().await.unwrap(), [1, 3]);
+            assert_eq!(letters.try_recv().unwrap().method, "push");
+        });
+    }
+}
+
 #[tokio::test(start_paused = true)]
 async fn casts_without_a_successor_are_counted() {
     let node = alone().await;

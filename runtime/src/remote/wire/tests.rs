@@ -89,6 +89,7 @@ fn header_of_a_long_trace_id_has_golden_bytes() {
     has_bytes(returned, &[29, 5, 6, 7, 7, 7, 7, 7, 7, 7, 7]);
     has_bytes(Header::Flush { call: CallRef(4) }, &[30, 4]);
     has_bytes(Header::Farewell { call: CallRef(4) }, &[31, 4]);
+    has_bytes(Header::Stopping { has_actors: true }, &[32, 1]);
 }
 
 #[test]

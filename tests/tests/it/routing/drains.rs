@@ -104,3 +104,23 @@ fn a_node_delivers_its_queued_casts_before_it_shuts_down() {
         }
     });
 }
+
+/// Sequence: the only other host is paused for so long that the leaving node loses its session with it.
+#[test]
+fn a_leaving_node_waits_for_a_successor_that_is_paused_for_10_s() {
+    simulate(async |world| {
+        let ([a, b], setup) = (start(&world, ["a", "b"]).await, Setup::default());
+        host_all(&world, &[&a, &b], setup.keyed()).await;
+        let worker = workers(&a).get("x");
+        worker.work(0, ms(1)).await.unwrap();
+        (1..4).for_each(|number| worker.note_when_open(number).unwrap());
+        world.pause(&b);
+        let leaving = world.spawn(async move { a.shutdown().await });
+        sleep(secs(10)).await;
+        world.resume(&b);
+        leaving.await.unwrap();
+        workers(&b).get("x").open().unwrap();
+        setup.journal.expect_notes("x", 4).await;
+        assert_eq!(workers(&b).get("x").count().await, Ok(4));
+    });
+}
