@@ -76,7 +76,8 @@
 //!
 //! A [`Supervisor`] restarts actors that crash. Start the same supervisor on several nodes, and its children also
 //! survive the loss of a node. A child with a cluster name is a singleton, which runs on one node at a time. [`Keyed`]
-//! spreads one actor for each key over all the nodes:
+//! spreads one actor for each key over all the nodes. Address both through a [`Ref`], which has the actor's
+//! methods, and stays valid when the actor restarts or moves:
 //!
 //! ```
 //! # use starlings::prelude::*;
@@ -99,8 +100,8 @@
 //! let pages = Keyed::<Counter>::by(|_page| 0).into_child("pages");
 //! Supervisor::one_for_one().child(total).child(pages).start(&node).await?;
 //!
-//! node.names().via::<Counter>("total").call(|counter| counter.add(1)).await?;
-//! node.keyed::<Counter>("pages").via("home").call(|counter| counter.add(1)).await?;
+//! node.names().get::<Counter>("total").add(1).await?;
+//! node.keyed::<Counter>("pages").get("home").add(1).await?;
 //! # Ok(()) }
 //! ```
 //!

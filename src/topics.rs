@@ -262,8 +262,9 @@ pub mod discovery {
 
 /// The cluster's registry, in which a name identifies one actor on any node.
 ///
-/// [`Names`] registers and looks up names. A [`Via`] sends each message to the current owner of a name, so it keeps
-/// working when the actor restarts or moves.
+/// [`Names`] registers and looks up names. [`Names::get`] returns a [`Ref`], which sends each message to the
+/// current owner of a name, so it keeps working when the actor restarts or moves. For an actor type that has no `name`
+/// or is written by hand, use a [`Via`] instead.
 ///
 /// The registry stays available in a network partition, so each side can have an owner (split brain). When the sides
 /// meet, one owner loses the name; see [`OnConflict`]. [`ChildSpec::strong_name`] prevents two owners.
@@ -290,8 +291,8 @@ pub mod discovery {
 /// let node = Node::builder("shop@localhost").start().await?;
 /// node.spawn::<Counter>(40).cluster_name("visits").await?;
 ///
-/// let visits = node.names().via::<Counter>("visits");
-/// assert_eq!(visits.call(|counter| counter.add(2)).await?, 42);
+/// let visits = node.names().get::<Counter>("visits");
+/// assert_eq!(visits.add(2).await?, 42);
 /// # Ok(()) }
 /// ```
 #[doc(alias("registry", "global"))]
@@ -311,7 +312,8 @@ pub mod names {
 ///
 /// The first message to a key starts its actor on one of the nodes, and an idle actor is stopped (passivated). Declare
 /// the actors with [`Keyed`] on each node that should run them, and reach them from any node through
-/// [`KeyedActors::keyed`].
+/// [`KeyedActors::keyed`]. [`Kind::get`] returns a [`Ref`] to the actor of one key, which
+/// stays valid when that actor is passivated, restarts or moves.
 ///
 /// `Counter` is the actor from the [crate's first example](crate).
 ///
@@ -337,8 +339,8 @@ pub mod names {
 /// Supervisor::one_for_one().child(counters).start(&node).await?;
 ///
 /// let visits = node.keyed::<Counter>("visits");
-/// assert_eq!(visits.via("home").call(|counter| counter.add(2)).await?, 2);
-/// assert_eq!(visits.via("about").call(|counter| counter.add(1)).await?, 1);
+/// assert_eq!(visits.get("home").add(2).await?, 2);
+/// assert_eq!(visits.get("about").add(1).await?, 1);
 /// # Ok(()) }
 /// ```
 #[doc(alias("sharding", "virtual actor"))]
