@@ -46,6 +46,18 @@ pub(super) async fn start_patient<const N: usize>(world: &World, names: [&str; N
     start_with(world, names, |builder| builder.heartbeat(secs(10), 30)).await
 }
 
+/// Starts connected nodes with stored tables, in which `a`, `b` and `c` vote, and waits until the tables are ready.
+pub(super) async fn start_voters<const N: usize>(world: &World, names: [&str; N]) -> [Node; N] {
+    let nodes = start_with(world, names, |builder| {
+        builder.tables(TablesConfig::voters(["a@test", "b@test", "c@test"]).stored_in("tables"))
+    })
+    .await;
+    for node in &nodes {
+        node.tables().ready().await.unwrap();
+    }
+    nodes
+}
+
 pub(super) async fn start_with<const N: usize>(
     world: &World,
     names: [&str; N],

@@ -105,3 +105,41 @@ fn keys_stay_available_when_all_hosts_are_evacuated_at_once() {
         assert!(outcomes.0.is_err() || outcomes.1.is_err(), "one host must keep the keys");
     });
 }
+
+#[test]
+fn keys_stay_available_when_the_only_taker_leaves_during_an_evacuation() {
+    for is_killed in [false, true] {
+        simulate(async |world| {
+            let ([a, b], setup) = (start(&world, ["a", "b"]).await, Setup::default());
+            host_all(&world, &[&a, &b], setup.keyed()).await;
+            for key in keys(KEYS) {
+                workers(&a).get(key).work(0, ms(0)).await.unwrap();
+            }
+            let leave = async { if is_killed { world.kill(&b) } else { _ = b.shutdown().await } };
+            let (outcome, ()) = tokio::join!(a.evacuate_keys(), leave);
+            assert_eq!(outcome, Err(KeyedError::Unavailable(KIND.to_owned())));
+            assert_eq!(keys_on(&a, KEYS).await, KEYS);
+        });
+    }
+}
+
+/// Each key has 10 s of work queued, which is twice its `shutdown` time.
+#[test]
+fn keys_with_a_backlog_are_started_on_a_taker_that_is_full() {
+    simulate(async |world| {
+        let ([a, b], setup) = (start(&world, ["a", "b"]).await, Setup::default());
+        host(&world, &a, setup.keyed()).await;
+        host(&world, &b, setup.keyed().max_actors(1)).await;
+        for key in keys(KEYS) {
+            let worker = workers(&b).get(key);
+            worker.count().await.unwrap();
+            (0..20).for_each(|number| worker.note_slowly(number, ms(500)).unwrap());
+        }
+        sleep(ms(100)).await;
+        assert_eq!(a.evacuate_keys().await, Ok(()));
+        for key in keys(KEYS) {
+            setup.journal.expect_notes(&key, 20).await;
+        }
+        assert_eq!(stats(&b).await.actors, KEYS as u64);
+    });
+}

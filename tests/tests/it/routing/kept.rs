@@ -1,0 +1,150 @@
+//! The tables' record of kept keys survives a restart of all nodes, and does not bring released keys back.
+
+use starlings::prelude::*;
+use starlings::until;
+use starlings_testing::World;
+use starlings_tests::simulate;
+use tokio::time::sleep;
+
+use super::cluster::{
+    DEADLINE, KIND, host, host_all, keys, rebalance, secs, start, start_voters, start_with, stats,
+    supervise, workers,
+};
+use super::worker::{Setup, Worker};
+
+const KEYS: usize = 12;
+
+/// Workers that are soon passivated unless they are kept.
+fn short_lived() -> Keyed<Worker> {
+    Setup::default().keyed().idle(secs(1))
+}
+
+/// Starts three voters that host the workers, and keeps the keys.
+async fn voters_with_kept_keys(world: &World) -> [Node; 3] {
+    let nodes = start_voters(world, ["a", "b", "c"]).await;
+    host_all(world, &nodes.each_ref(), short_lived()).await;
+    keep_all(&nodes[0]).await;
+    // The followers learn of the last commit.
+    sleep(secs(1)).await;
+    nodes
+}
+
+async fn restart_host(world: &World, node: &Node) -> Node {
+    let node = world.restart(node).await.unwrap();
+    supervise(&node, short_lived().into_child(KIND)).await;
+    node
+}
+
+async fn keep_all(node: &Node) {
+    for key in keys(KEYS) {
+        workers(node).keep(&key).await.unwrap();
+    }
+}
+
+async fn release_all(node: &Node) {
+    for key in keys(KEYS) {
+        workers(node).release(&key).await.unwrap();
+    }
+}
+
+/// Asserts that this many actors come to run on all hosts together, and that this lasts for longer than the idle time.
+async fn expect_running(node: &Node, count: usize) {
+    let running = async || {
+        let all = node.kind_stats(KIND).await.into_iter();
+        all.map(|(_, stats)| stats.unwrap().actors).sum::<u64>()
+    };
+    let _ = until(DEADLINE, async || running().await == count as u64).await;
+    for _ in 0..5 {
+        assert_eq!(running().await, count as u64);
+        sleep(secs(1)).await;
+    }
+}
+
+#[test]
+fn kept_keys_survive_a_restart_of_all_nodes() {
+    simulate(async |world| {
+        let [a, b, c] = voters_with_kept_keys(&world).await;
+        workers(&a).release("0").await.unwrap();
+        world.nodes().iter().for_each(|node| world.kill(node));
+        let restart = |node| restart_host(&world, node);
+        let (a, ..) = tokio::join!(restart(&a), restart(&b), restart(&c));
+        expect_running(&a, KEYS - 1).await;
+    });
+}
+
+#[test]
+fn a_release_fails_while_the_tables_have_not_recovered_from_a_full_restart() {
+    simulate(async |world| {
+        let [a, b, _] = voters_with_kept_keys(&world).await;
+        world.nodes().iter().for_each(|node| world.kill(node));
+        let a = restart_host(&world, &a).await;
+        workers(&a).get("0").count().timeout(DEADLINE).await.unwrap();
+        assert_eq!(workers(&a).release("0").await.map_err(|it| it.kind()), Err("Unconfirmed"));
+
+        restart_host(&world, &b).await;
+        a.tables().ready().await.unwrap();
+        release_all(&a).await;
+        expect_running(&a, 0).await;
+    });
+}
+
+/// Only the cache of `c` has the keys from before the restart of `a` and `b`.
+#[test]
+fn released_keys_do_not_return_with_a_node_that_was_cut_off() {
+    simulate(async |world| {
+        let [a, b, c] = voters_with_kept_keys(&world).await;
+        world.partition(&[&c], &[&a, &b]);
+        world.kill(&a);
+        world.kill(&b);
+        let (a, _) = tokio::join!(restart_host(&world, &a), restart_host(&world, &b));
+        expect_running(&a, KEYS).await;
+        release_all(&a).await;
+        world.heal();
+        until(DEADLINE, async || a.kinds()[0].nodes.len() == 3).await.unwrap();
+        expect_running(&a, 0).await;
+    });
+}
+
+#[test]
+fn released_keys_do_not_return_with_a_host_that_has_its_own_tables() {
+    simulate(async |world| {
+        let [a, b] =
+            start_with(&world, ["a", "b"], |it| it.tables(TablesConfig::alone().stored_in("t")))
+                .await;
+        a.tables().ready().await.unwrap();
+        host(&world, &a, short_lived()).await;
+        keep_all(&a).await;
+        host(&world, &b, short_lived()).await;
+        a.evacuate_keys().await.unwrap();
+        release_all(&a).await;
+        a.resume_keys();
+        b.shutdown().await;
+        expect_running(&a, 0).await;
+    });
+}
+
+#[test]
+fn recorded_keys_run_and_can_be_released_on_a_host_without_tables() {
+    simulate(async |world| {
+        let [a] = start_with(&world, ["a"], |it| {
+            it.tables(TablesConfig::voters(["a@test"]).stored_in("t"))
+        })
+        .await;
+        a.tables().ready().await.unwrap();
+        host(&world, &a, short_lived()).await;
+        keep_all(&a).await;
+        a.shutdown().await;
+        let a = restart_host(&world, &a).await;
+        expect_running(&a, KEYS).await;
+
+        let [b] = start(&world, ["b"]).await;
+        host(&world, &b, short_lived()).await;
+        rebalance(&b).await;
+        expect_running(&a, KEYS).await;
+        assert!(stats(&b).await.actors > 0);
+
+        release_all(&a).await;
+        b.shutdown().await;
+        expect_running(&a, 0).await;
+    });
+}

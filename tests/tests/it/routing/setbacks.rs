@@ -1,0 +1,135 @@
+//! Bad casts, slow keys, broken links and shutdowns cost no more than they must.
+
+use starlings::prelude::*;
+use starlings_testing::World;
+use starlings_tests::simulate;
+use tokio::time::sleep;
+
+use super::cluster::{
+    KIND, host, host_all, host_singleton, keys, ms, secs, start, start_with, supervise, workers,
+};
+use super::worker::{End, Entry, Setup, Worker, WorkerMessage};
+
+/// Twelve restarts would exhaust the supervisors of all three nodes, if each of them counted.
+#[test]
+fn a_burst_of_casts_that_panic_does_not_exhaust_the_supervisor_of_a_singleton() {
+    World::seeds(1).allow_actor_panics().allow_nondeterminism().run(async |world| {
+        let ([a, b, c], setup) = (start(&world, ["a", "b", "c"]).await, Setup::default());
+        host_singleton(&world, &[&a, &b, &c], &setup, "billing").await;
+        let worker = c.names().get::<Worker>("billing");
+        worker.count().await?;
+        (0..12).for_each(|_| worker.end(End::Panic).unwrap());
+        worker.note(0)?;
+        setup.journal.expect_notes("billing", 1).await;
+        assert_eq!(setup.journal.count("billing", &Entry::Ending), 12);
+        assert_eq!(worker.home().await.as_ref(), Ok(a.name()));
+        Ok(())
+    });
+}
+
+/// The actor has 20 s of work queued, and no other node can take it.
+#[test]
+fn each_cast_is_handled_or_reported_when_the_last_host_shuts_down() {
+    for name in ["key", "singleton"] {
+        simulate(async |world| {
+            let [a, sender] =
+                start_with(&world, ["a", "sender"], |it| it.drain_within(secs(3))).await;
+            let setup = Setup::default();
+            let worker = if name == "key" {
+                host(&world, &a, setup.keyed()).await;
+                workers(&sender).get(name)
+            } else {
+                host_singleton(&world, &[&a], &setup, name).await;
+                sender.names().get(name)
+            };
+            let letters = a.dead_letters();
+            worker.count().await.unwrap();
+            (0..200).for_each(|number| worker.note_slowly(number, ms(100)).unwrap());
+            sleep(ms(100)).await;
+            a.shutdown().await;
+            let handled = setup.journal.notes(name).len();
+            assert!(handled < 200, "the {name} has left no backlog");
+            assert_eq!(handled + letters.len(), 200, "the {name} has handled {handled}");
+        });
+    }
+}
+
+#[test]
+fn two_slow_keys_leave_room_for_casts_to_other_keys() {
+    simulate(async |world| {
+        let ([a], setup) = (start(&world, ["a"]).await, Setup::default());
+        host(&world, &a, setup.keyed()).await;
+        for key in ["slow-1", "slow-2"] {
+            let worker = workers(&a).get(key);
+            worker.count().await.unwrap();
+            world.spawn(async move {
+                let cast = || WorkerMessage::NoteSlowly { number: 0, time: secs(1) };
+                while worker.cast_wait(cast()).await.is_ok() {}
+            });
+        }
+        sleep(ms(500)).await;
+        for key in keys(10) {
+            assert_eq!(workers(&a).get(&key).note(0), Ok(()));
+            setup.journal.expect_notes(&key, 1).await;
+        }
+    });
+}
+
+/// The shard has moved when the link is reset, but the old instance is still working on its mailbox.
+#[test]
+fn a_link_reset_during_a_move_does_not_start_a_second_instance() {
+    simulate(async |world| {
+        let [a, b, sender] =
+            start_with(&world, ["a", "b", "sender"], |it| it.drain_within(secs(3))).await;
+        let setup = Setup::default();
+        host_all(&world, &[&a, &b], setup.keyed()).await;
+        let worker = workers(&sender).get("x");
+        assert_eq!(worker.home().await.as_ref(), Ok(a.name()));
+        (0..100).for_each(|number| worker.note_slowly(number, ms(100)).unwrap());
+        sleep(ms(50)).await;
+        tokio::join!(a.shutdown(), async {
+            sleep(ms(2500)).await;
+            (100..110).for_each(|number| worker.note(number).unwrap());
+            sleep(ms(100)).await;
+            world.reset(&a, &b);
+        });
+        setup.journal.expect_notes("x", 110).await;
+        assert_eq!(worker.count().await, Ok(110));
+    });
+}
+
+/// Counts its calls, and fails each as if it passed on the error of a helper that has exited.
+struct Payer(u64);
+
+#[actor(name = "test.routing.payer")]
+impl Payer {
+    fn init() -> Self {
+        Self(0)
+    }
+
+    #[call]
+    fn pay(&mut self, reply: Reply<()>) {
+        self.0 += 1;
+        reply.fail(CallError::NoProc);
+    }
+
+    #[call]
+    fn payments(&self) -> u64 {
+        self.0
+    }
+}
+
+#[test]
+fn a_call_that_its_handler_fails_with_no_proc_is_not_repeated() {
+    simulate(async |world| {
+        let [a, b] = start(&world, ["a", "b"]).await;
+        supervise(&a, Keyed::<Payer>::by(|_| ()).slots(4).into_child(KIND)).await;
+        for (key, sender) in [("local", &a), ("remote", &b)] {
+            let payer = sender.keyed::<Payer>(KIND).get(key);
+            let error = payer.pay().await.unwrap_err();
+            assert_eq!(error, RefError::Call(CallError::Down(ExitReason::NoProc)));
+            assert!(!error.is_retry_safe());
+            assert_eq!(payer.payments().await, Ok(1));
+        }
+    });
+}
