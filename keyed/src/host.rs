@@ -275,10 +275,8 @@ impl Host {
     }
 
     #[info]
-    fn node_changed(&mut self, event: NodeEvent, cx: &mut Cx<Self>) {
-        if matches!(event, NodeEvent::Down { .. }) {
-            (0..self.rules.shape.slots).for_each(|shard| self.recheck_awaited(shard, cx));
-        }
+    fn node_changed(&mut self, _: NodeEvent, cx: &mut Cx<Self>) {
+        (0..self.rules.shape.slots).for_each(|shard| self.recheck_awaited(shard, cx));
     }
 
     #[info]
@@ -292,7 +290,7 @@ impl Host {
         self.starts.window.tick(self.starts.has_queue());
         self.leaving.iter_mut().for_each(|leaving| leaving.window.tick(true));
         self.check_stopping(cx.node());
-        self.report_evacuation();
+        self.report_evacuation(cx);
         self.start_queued(cx);
         self.close_shards(cx);
     }

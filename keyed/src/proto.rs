@@ -194,7 +194,7 @@ impl State {
         closed
     }
 
-    /// After [`State::retire`]: makes this node take shards again as soon as no other node does.
+    /// Marks a retirement as an evacuation, which ends by itself when all other hosts withdraw too.
     pub fn note_evacuated(&mut self, now: Duration, kind: &Key, outbox: &mut Outbox) {
         self.with_shards(now, kind, outbox, |shards, _| shards.note_evacuated());
     }

@@ -5,7 +5,7 @@ use std::fmt;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
-use starlings_runtime::{AnyPid, BoxFuture, KeptStore, Node, OnKeptChanged};
+use starlings_runtime::{AnyPid, BoxFuture, KeptMark, KeptStore, Node, OnKeptChanged};
 
 use crate::catalog::KEPT;
 use crate::error::TableError;
@@ -13,7 +13,7 @@ use crate::proto::keys::{bytes_of, key_of};
 use crate::proto::row::Row;
 use crate::proto::rows::Rows;
 use crate::proto::tree::Item as _;
-use crate::proto::{Cause, View};
+use crate::proto::{Cause, Group, View};
 use crate::service::Tables;
 use crate::transaction::Encoded;
 
@@ -67,8 +67,22 @@ impl KeptStore for KeptKeys {
         view.as_ref().is_some_and(|view| view.rows.get(KEPT, &bytes_of(&(kind, key))).is_some())
     }
 
-    fn group(&self) -> Option<u64> {
-        self.0.shared().view.load().as_ref().map(|view| view.group.salt)
+    fn mark(&self) -> Option<Vec<u8>> {
+        let view = self.0.shared().view.load_full()?;
+        postcard::to_allocvec(&(view.group, view.index)).ok()
+    }
+
+    fn compare(&self, mark: &[u8]) -> KeptMark {
+        match (postcard::from_bytes::<(Group, u64)>(mark), self.0.shared().view.load_full()) {
+            (Ok((group, version)), Some(view)) if group == view.group => {
+                if version <= view.index {
+                    KeptMark::Reached
+                } else {
+                    KeptMark::Ahead
+                }
+            }
+            _ => KeptMark::Unrelated,
+        }
     }
 
     fn awaits_rows(&self) -> bool {

@@ -1,26 +1,29 @@
 //! The keys whose actors always run.
 //!
 //! Kept keys are in a cache that the hosts of the kind share, and in the tables' record. The cache needs no quorum, and the
-//! record survives a restart of all nodes. Once a key is recorded, its entry in the cache is marked with the Raft group. A
-//! host with a replica of that group ignores such an entry, so an outdated one cannot undo a release.
+//! record survives a restart of all nodes. Once a key is recorded, its entry in the cache is marked with the version of the
+//! tables. A host whose replica has reached that version consults only the table, so an outdated entry cannot undo a release.
 //!
 //! Only the host of a key's shard records it, one batch at a time, so its writes are ordered.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 use starlings_cache::{Cache, Confirm, Snapshot};
 use starlings_registry::Key;
-use starlings_runtime::{AnyPid, Cx, KeptStore, Reply};
+use starlings_runtime::{AnyPid, Cx, KeptMark, KeptStore, Reply};
 use tokio::sync::oneshot;
-use tokio::time::timeout;
+use tokio::time::{Instant, sleep, timeout_at};
 
 use super::{Host, Refusal};
 use crate::proto::Shard;
 
 /// How long `keep` and `release` wait for a second node and for the tables. It is less than the timeout of their call.
 const CONFIRM_MAX: Duration = Duration::from_secs(4);
+
+/// The pause after a failed write.
+const RETRY_PAUSE: Duration = Duration::from_secs(1);
 
 /// The most keys in one transaction.
 const BATCH_MAX: usize = 1024;
@@ -31,7 +34,8 @@ pub(super) struct Keeping {
     store: Option<Arc<dyn KeptStore>>,
     /// The changes that wait for the write in flight.
     unwritten: BTreeMap<Arc<str>, Change>,
-    in_flight: BTreeSet<Arc<str>>,
+    /// The keys of that write, each with whether it is kept.
+    in_flight: BTreeMap<Arc<str>, bool>,
 }
 
 #[derive(Default)]
@@ -61,7 +65,7 @@ impl Keeping {
                 Box::new(move |node, keys| _ = node.notify(&host, RecordsChanged(keys))),
             );
         }
-        Self { cache, store, unwritten: BTreeMap::new(), in_flight: BTreeSet::new() }
+        Self { cache, store, unwritten: BTreeMap::new(), in_flight: BTreeMap::new() }
     }
 }
 
@@ -81,49 +85,46 @@ impl Host {
         {
             return reply.send(Err(Refusal::Full));
         }
-        let must_record = if is_kept { self.may_record() } else { self.may_be_recorded(key) };
-        let recorded = must_record.then(|| {
-            let (waiter, recorded) = oneshot::channel();
-            self.queue_record(key, is_kept).waiters.push(waiter);
-            recorded
-        });
+        let must_record = if is_kept {
+            self.may_record() || self.pending_record(key).is_some()
+        } else {
+            self.may_be_recorded(key)
+        };
+        let (waiter, recorded) = oneshot::channel();
+        let waiter = self.may_record().then_some(waiter);
+        if must_record {
+            self.queue_record(key, is_kept).waiters.extend(waiter);
+        }
         self.refresh_kept(key, cx);
         self.write_records(cx);
         let nodes = self.service.read(|state| state.hosts(&self.kind).len()).min(2);
         let cache = self.keeping.cache.clone();
         cx.task(async move {
-            let confirmed = timeout(CONFIRM_MAX, async {
-                cache.confirm(Confirm::Nodes(nodes), CONFIRM_MAX).await.ok()?;
-                match recorded {
-                    Some(recorded) => recorded.await.ok(),
-                    None => Some(()),
-                }
-            });
-            reply.send(confirmed.await.ok().flatten().ok_or(Refusal::Unconfirmed));
+            // The answer does not depend on the tables, so that it needs no quorum.
+            let until = Instant::now() + CONFIRM_MAX;
+            let confirmed = cache.confirm(Confirm::Nodes(nodes), CONFIRM_MAX).await;
+            let _ = timeout_at(until, recorded).await;
+            reply.send(confirmed.map_err(|_| Refusal::Unconfirmed));
         });
     }
 
     /// Looks up whether a key is kept, and starts its actor if that is due.
     pub(super) fn refresh_kept(&mut self, key: &str, cx: &Cx<Self>) {
-        let (is_recorded, is_unmarked) = (self.is_recorded(key), self.is_cached_without_mark(key));
-        self.table.set_kept(self.shard_of(key), key, is_recorded || is_unmarked);
-        let Some(shard) = self.open_shard_of(key).filter(|_| is_recorded || is_unmarked) else {
-            return;
-        };
+        let (pending, entry) = (self.pending_record(key), self.cache_entry(key));
+        let is_recorded = pending != Some(false) && self.is_recorded(key);
+        let is_kept = is_recorded || entry.is_some_and(|mark| mark != KeptMark::Reached);
+        self.table.set_kept(self.shard_of(key), key, is_kept);
+        let Some(shard) = self.open_shard_of(key).filter(|_| is_kept) else { return };
         self.continue_key(shard, key, cx);
-        if self.is_being_written(key) {
-            return;
-        }
-        if !is_recorded {
-            if self.may_record() {
+        match entry {
+            _ if pending.is_some() => {}
+            Some(KeptMark::Unrelated) if self.may_record() => {
                 self.queue_record(key, true);
                 self.write_records(cx);
             }
-        } else if let Some(mark) = self.mark()
-            && (is_unmarked || !self.keeping.cache.contains(key))
-        {
-            // After a restart of all nodes, this also tells the hosts that have no replica.
-            let _ = self.keeping.cache.put_bytes(key.as_bytes(), &mark, None);
+            // After a restart of all nodes, this tells the hosts that have no replica.
+            None => self.put_mark(key),
+            Some(_) => {}
         }
     }
 
@@ -155,24 +156,39 @@ impl Host {
 
     pub(super) fn on_records_written(&mut self, written: &RecordsWritten, cx: &Cx<Self>) {
         let keys = std::mem::take(&mut self.keeping.in_flight);
-        // After a failure, the next sweep tries again.
-        if written.is_committed {
-            keys.iter().for_each(|key| self.refresh_kept(key, cx));
+        for (key, is_kept) in keys {
+            if self.keeping.unwritten.contains_key(&key) {
+                continue;
+            }
+            if written.is_committed {
+                if is_kept && self.keeping.cache.contains(&*key) && self.is_recorded(&key) {
+                    self.put_mark(&key);
+                }
+                self.refresh_kept(&key, cx);
+            } else if !is_kept && self.cache_entry(&key) != Some(KeptMark::Unrelated) {
+                // A kept key is recorded by the next sweep, but nothing else remembers a release.
+                self.queue_record(&key, false);
+            }
         }
         self.write_records(cx);
     }
 
-    fn mark(&self) -> Option<[u8; 8]> {
-        self.keeping.store.as_ref()?.group().map(u64::to_le_bytes)
+    fn put_mark(&self, key: &str) {
+        if let Some(mark) = self.keeping.store.as_ref().and_then(|store| store.mark()) {
+            let _ = self.keeping.cache.put_bytes(key.as_bytes(), &mark, None);
+        }
     }
 
-    fn is_cached_without_mark(&self, key: &str) -> bool {
-        let entry = self.keeping.cache.get_bytes(key.as_bytes());
-        entry.is_some_and(|value| self.mark().is_none_or(|mark| *value != mark))
+    /// The mark of a key that is in the cache.
+    fn cache_entry(&self, key: &str) -> Option<KeptMark> {
+        let mark = self.keeping.cache.get_bytes(key.as_bytes())?;
+        Some(self.keeping.store.as_ref().map_or(KeptMark::Unrelated, |it| it.compare(&mark)))
     }
 
-    fn is_being_written(&self, key: &str) -> bool {
-        self.keeping.unwritten.contains_key(key) || self.keeping.in_flight.contains(key)
+    /// Whether the latest change that has not been committed keeps the key.
+    fn pending_record(&self, key: &str) -> Option<bool> {
+        let unwritten = self.keeping.unwritten.get(key).map(|change| change.is_kept);
+        unwritten.or_else(|| self.keeping.in_flight.get(key).copied())
     }
 
     fn is_recorded(&self, key: &str) -> bool {
@@ -193,7 +209,7 @@ impl Host {
     }
 
     fn may_be_recorded(&self, key: &str) -> bool {
-        self.is_being_written(key)
+        self.pending_record(key).is_some()
             || self.is_recorded(key)
             || self.may_record()
             || self.keeping.store.as_ref().is_some_and(|store| store.awaits_rows())
@@ -216,7 +232,7 @@ impl Host {
         }
         let (mut batch, mut waiters) = (BTreeMap::new(), Vec::new());
         for (key, change) in std::iter::from_fn(|| unwritten.pop_first()).take(BATCH_MAX) {
-            in_flight.insert(Arc::clone(&key));
+            in_flight.insert(Arc::clone(&key), change.is_kept);
             batch.insert(key, change.is_kept);
             waiters.extend(change.waiters);
         }
@@ -226,6 +242,9 @@ impl Host {
             let is_committed = written.await;
             if is_committed {
                 waiters.into_iter().for_each(|waiter| _ = waiter.send(()));
+            } else {
+                drop(waiters);
+                sleep(RETRY_PAUSE).await;
             }
             node.notify(&host, RecordsWritten { is_committed });
         });

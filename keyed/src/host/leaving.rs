@@ -1,6 +1,6 @@
 //! A host that gives up all its shards: because it is stopped, because its node drains, or because it is evacuated.
 //!
-//! Shards close one after another, while the window has room for their actors to stop. The others keep serving meanwhile.
+//! Shards close one after another, while the concurrency limit ([`Window`]) leaves room for their actors to stop. The others keep serving meanwhile.
 
 use std::collections::BTreeMap;
 
@@ -100,7 +100,7 @@ impl Host {
     }
 
     /// Answers those who wait for an evacuation, if it is complete or can no longer be completed.
-    pub(super) fn report_evacuation(&mut self) {
+    pub(super) fn report_evacuation(&mut self, cx: &Cx<Self>) {
         if self.evacuations.is_empty() || self.leaving.is_some() {
             return;
         }
@@ -112,6 +112,9 @@ impl Host {
             && self.service.read(|state| state.is_open_elsewhere(kind, shards));
         if is_empty || has_failed {
             self.evacuations.drain(..).for_each(|done| done.send(is_empty));
+        }
+        if has_failed {
+            self.rejoin(cx);
         }
     }
 

@@ -236,7 +236,11 @@ impl Shards {
 
     /// The offer of a candidate is new, different or gone.
     pub(super) fn on_candidates(&mut self, cx: &mut Context<'_>, have_changed: bool) {
-        if self.is_evacuated && cx.candidates.staying().next().is_none() {
+        // Hosts that are merely out of reach may still be serving, so only a withdrawal ends an evacuation.
+        if self.is_evacuated
+            && cx.candidates.staying().next().is_none()
+            && cx.candidates.hosts().any(|host| host != self.host)
+        {
             self.rejoin(cx);
         }
         if have_changed {

@@ -32,9 +32,16 @@ pub(super) const FROM_STARTED: Form = 2;
 /// the predecessor's chunks do, but is handled after them.
 const FROM_WAITING: Form = 3;
 
-/// The size at which a chunk is complete. An instance that crashes encodes at most one inherited chunk again.
+/// A chunk is complete at this size. This bounds the casts that a crashed instance has to encode again.
 const CHUNK_CASTS: usize = 256;
 const CHUNK_BYTES: usize = 1 << 20;
+
+const HEADER_BYTES: usize = 3;
+
+/// How many instances of a supervised singleton in a row may crash on inherited casts. These crashes do not count towards
+/// the restart limit, so the backlog is dropped after so many. Otherwise, an actor that cannot work on its node would never
+/// fail over.
+pub(super) const INHERITED_CRASHES_MAX: u8 = 16;
 
 /// Marks the place of the backlog among an actor's messages.
 #[derive(Debug)]
@@ -50,10 +57,7 @@ pub(crate) struct SessionLost {
     pub(super) _count: Busy,
 }
 
-const OUTDATED: &str =
-    "another instance took over while a connection was lost, and may have handled later messages";
-
-/// One cast in a chunk. A chunk is the number of its casts as a `u16`, followed by their entries.
+/// One cast in a chunk. A chunk is the number of its casts as a `u16`, one byte for [`Encoded::crashes`], and the entries.
 #[derive(Serialize, Deserialize)]
 struct Entry<'a> {
     method: &'a str,
@@ -82,9 +86,22 @@ impl Encoded {
         self.bytes.first_chunk().map_or(0, |count| u16::from_le_bytes(*count).into())
     }
 
+    /// In the first chunk of a backlog: how many instances in a row have crashed on inherited casts.
+    pub(super) fn crashes(&self) -> u8 {
+        self.bytes.get(HEADER_BYTES - 1).copied().unwrap_or_default()
+    }
+
+    pub(super) fn set_crashes(&mut self, count: u8) {
+        if self.crashes() != count {
+            let mut bytes = self.bytes.to_vec();
+            bytes.get_mut(HEADER_BYTES - 1).into_iter().for_each(|byte| *byte = count);
+            self.bytes = bytes.into();
+        }
+    }
+
     /// Yields `count_casts` items. The bytes may come from another node, so an entry may be missing.
     fn entries(&self) -> impl Iterator<Item = Option<Entry<'_>>> {
-        let mut rest = self.bytes.get(size_of::<u16>()..).unwrap_or_default();
+        let mut rest = self.bytes.get(HEADER_BYTES..).unwrap_or_default();
         (0..self.count_casts()).map(move |_| {
             let (entry, after) = postcard::take_from_bytes(rest).ok()?;
             rest = after;
@@ -126,7 +143,7 @@ impl ChunkWriter {
             return Err(format!("it has {bytes} bytes, but the limit is {HAND_ON_BYTES_MAX}"));
         }
         if self.count == 0 {
-            self.bytes.extend(0_u16.to_le_bytes());
+            self.bytes.extend([0; HEADER_BYTES]);
         }
         wire::append(entry, &mut self.bytes).map_err(|error| error.to_string())?;
         self.count += 1;
@@ -154,9 +171,7 @@ pub(super) fn leave<A: Actor>(
     items: &mut dyn FnMut() -> Option<Item<A::Message>>,
 ) {
     let (mut writer, node) = (ChunkWriter::default(), cell.core().pid().home().owner());
-    if let Some(node) = node.as_ref().filter(|_| handoff.is_next_cast_outdated()) {
-        handoff.drop_backlog(node, OUTDATED);
-    }
+    node.iter().for_each(|node| handoff.drop_barred_backlog(node));
     for item in std::iter::from_fn(items) {
         if !item.is_message() {
             discard(item);
@@ -183,8 +198,8 @@ fn append<A: Actor>(
     writer: &mut ChunkWriter,
     message: &A::Message,
 ) -> Result<(), String> {
-    if handoff.is_next_cast_outdated() {
-        return Err(OUTDATED.to_owned());
+    if let Some(why) = handoff.why_barred() {
+        return Err(why.to_owned());
     }
     if !A::HANDS_OFF_CASTS {
         return Err("the actor type does not set `HANDS_OFF_CASTS`".to_owned());

@@ -18,7 +18,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::actor::info::Info;
 use crate::error::SpawnError;
-use crate::life::backlog::{FROM_STARTED, Inherit, Part, SessionLost};
+use crate::life::backlog::{FROM_STARTED, INHERITED_CRASHES_MAX, Inherit, Part, SessionLost};
 use crate::life::cell::AnyCell;
 use crate::node::Node;
 use crate::plain::Plain;
@@ -145,6 +145,9 @@ struct Values {
     lost_sessions: BusyCount,
     /// Whether another instance has run at the same time, and has prevailed.
     is_superseded: bool,
+    /// How many instances in a row have crashed on inherited casts: before this one, and including it.
+    earlier_crashes: u8,
+    crashes: u8,
 }
 
 /// How far the instance has come.
@@ -222,6 +225,7 @@ impl Handoff {
         let mut values = self.0.lock();
         let casts = value.is_backlog().then(|| value.count_casts());
         if casts.is_some() {
+            values.earlier_crashes = values.earlier_crashes.max(value.crashes());
             let place = values.backlog.iter().rposition(|chunk| chunk.form <= value.form);
             values.backlog.insert(place.map_or(0, |before| before + 1), value);
         } else {
@@ -287,12 +291,13 @@ impl Handoff {
     pub fn take_left(&self) -> Vec<Encoded> {
         let mut values = self.0.lock();
         let (name, progress) = (values.name.clone(), Progress::Collected);
-        let Values { given, read, left, actor, mut backlog, progress, .. } =
+        let Values { given, read, left, actor, mut backlog, progress, crashes, .. } =
             std::mem::replace(&mut *values, Values { name, progress, ..Values::default() });
         drop(values);
         if progress != Progress::Waiting {
             backlog.iter_mut().for_each(|chunk| chunk.form = FROM_STARTED);
         }
+        backlog.front_mut().into_iter().for_each(|first| first.set_crashes(crashes));
         let left = left.filter(|_| actor.is_some());
         left.into_iter().chain(read).chain(given).chain(backlog).collect()
     }
@@ -404,15 +409,29 @@ impl Handoff {
         SessionLost { _count: self.0.lock().lost_sessions.add() }
     }
 
-    /// Whether the oldest remaining cast must not go to another instance: see [`SessionLost`].
-    pub(super) fn is_next_cast_outdated(&self) -> bool {
+    /// Why the oldest remaining cast must not go to another instance, if that is so.
+    pub(super) fn why_barred(&self) -> Option<&'static str> {
         let values = self.0.lock();
-        values.is_superseded && !values.lost_sessions.is_zero()
+        if values.is_superseded && !values.lost_sessions.is_zero() {
+            return Some(
+                "another instance took over while a connection was lost, and may have handled later messages",
+            );
+        }
+        (values.crashes >= INHERITED_CRASHES_MAX)
+            .then_some("the actor keeps crashing on the casts that it inherits")
     }
 
-    pub(super) fn drop_backlog(&self, node: &Node, why: &str) {
-        let chunks = std::mem::take(&mut self.0.lock().backlog);
-        self.drop_chunks(node, chunks, why);
+    pub(super) fn drop_barred_backlog(&self, node: &Node) {
+        if let Some(why) = self.why_barred() {
+            let chunks = std::mem::take(&mut self.0.lock().backlog);
+            self.drop_chunks(node, chunks, why);
+        }
+    }
+
+    /// Records that the instance has crashed on an inherited cast.
+    pub(super) fn note_inherited_crash(&self) {
+        let mut values = self.0.lock();
+        values.crashes = values.earlier_crashes.saturating_add(1);
     }
 
     fn drop_chunks(&self, node: &Node, chunks: impl IntoIterator<Item = Encoded>, why: &str) {
@@ -428,7 +447,7 @@ impl Handoff {
         }
         let mut values = self.0.lock();
         let why = if values.progress == Progress::Collected {
-            "the actor was killed together with its host"
+            "the actor was killed together with its `Keyed` child"
         } else {
             let backlog = &mut values.backlog;
             match part {

@@ -270,7 +270,7 @@ impl<A: Actor> Drop for InHand<'_, A> {
                 if self.cx.any_gate().is_some_and(|gate| gate.is_replaced()) {
                     handoff.note_superseded();
                 }
-                // The marker follows the inherited casts of a chunk.
+                // An `Inherit` marker follows each inherited chunk, so finding one means that the actor exits within a chunk.
                 let mut was_inheriting = false;
                 backlog::leave(&cell, &handoff, Part::Taken, &mut || {
                     let item = self.take_oldest();
@@ -282,7 +282,13 @@ impl<A: Actor> Drop for InHand<'_, A> {
                     && was_inheriting
                     && cell.mailbox.handled() > 0
                 {
-                    crate::supervisor::tell_excused(parent, cell.core().pid().clone());
+                    if !cell.mailbox.is_stopping() {
+                        handoff.note_inherited_crash();
+                        handoff.drop_barred_backlog(self.cx.node());
+                    }
+                    if handoff.why_barred().is_none() {
+                        crate::supervisor::tell_excused(parent, cell.core().pid().clone());
+                    }
                 }
             }
         }

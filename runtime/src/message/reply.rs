@@ -53,8 +53,7 @@ enum To<R> {
 
 struct Owed<R> {
     reply: Reply<R>,
-    /// Set for a keyed or named actor.
-    busy: Option<Busy>,
+    _busy: Option<Busy>,
     _debt: Arc<Debt>,
 }
 
@@ -75,10 +74,6 @@ impl<R> Reply<R> {
                 remote.send(&mut |out| encode(&value, out));
             }
             (Some(To::Remote(there)), Err(error)) => there.0.fail(error),
-            // `NoProc` would make the caller's router send the call again, although its handler has begun.
-            (Some(To::Owed(owed)), Err(CallError::NoProc)) if owed.busy.is_some() => {
-                owed.reply.answer(Err(CallError::Down(crate::reason::ExitReason::NoProc)));
-            }
             (Some(To::Owed(owed)), answer) => owed.reply.answer(answer),
             (Some(To::Returnable(returnable)), answer) => returnable.0.answer(answer),
             (Some(To::Held(held)), answer) => (held.pass)(*held, answer),
@@ -119,14 +114,14 @@ impl<R> Reply<R> {
 
     pub(crate) fn set_debt(&mut self, debt: Arc<Debt>, busy: Option<Busy>) {
         let reply = Self { to: self.to.take() };
-        self.to = Some(To::Owed(Box::new(Owed { reply, busy, _debt: debt })));
+        self.to = Some(To::Owed(Box::new(Owed { reply, _busy: busy, _debt: debt })));
     }
 }
 
 impl<R> Reply<R> {
     /// Makes the call fail with `error`, instead of replying with a value.
     ///
-    /// From a keyed or named actor, `NoProc` arrives as `Down(NoProc)`, because `NoProc` says that no handler has begun.
+    /// `NoProc` tells the caller that the call had no effect, so a [`Ref`](crate::Ref) may send it again.
     pub fn fail(self, error: CallError) {
         self.answer(Err(error));
     }

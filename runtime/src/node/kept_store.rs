@@ -18,8 +18,11 @@ pub trait KeptStore: Send + Sync {
     /// Whether this node's replica has the key.
     fn contains(&self, kind: &str, key: &str) -> bool;
 
-    /// Identifies the Raft group whose rows this node's replica has, if it has any.
-    fn group(&self) -> Option<u64>;
+    /// Identifies the Raft group and the version of this node's replica, if it has rows.
+    fn mark(&self) -> Option<Vec<u8>>;
+
+    /// Compares the result of [`KeptStore::mark`] on any node with this node's replica.
+    fn compare(&self, mark: &[u8]) -> KeptMark;
 
     /// Whether this node has no rows yet, and will get them.
     fn awaits_rows(&self) -> bool;
@@ -32,4 +35,15 @@ pub trait KeptStore: Send + Sync {
 
     /// Records for each key whether it is kept. Returns `false` if that has failed, or if the outcome is unknown.
     fn write(&self, kind: &str, changes: BTreeMap<Arc<str>, bool>) -> BoxFuture<'static, bool>;
+}
+
+/// How a mark relates to this node's replica.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum KeptMark {
+    /// It is empty, or belongs to another Raft group.
+    Unrelated,
+    /// The replica is older.
+    Ahead,
+    /// The replica is at least as recent.
+    Reached,
 }

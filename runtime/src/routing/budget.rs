@@ -5,11 +5,11 @@ use std::sync::Arc;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
-/// The limit for all routers of a namespace. It equals that of a mailbox. Routers with long queues may use only
-/// half of it together, so that keys that are stuck do not block the others.
+/// The limit for all routers of a namespace. It equals that of a mailbox. A long queue may grow only while it is smaller
+/// than the room that is left, so stuck keys do not block the others.
 const LIMIT: Usage = Usage { casts: 65_536, bytes: 64 << 20 };
 
-/// A queue is long from this fraction of the limit on: 256 casts, or 256 KiB.
+/// A queue counts as long once it holds 1/256 of the limit: 256 casts, or 256 KiB.
 const LONG_DIVISOR: usize = 256;
 
 /// An amount of queued casts.
@@ -63,11 +63,15 @@ impl Share {
     }
 
     pub(super) fn has_room(&self) -> bool {
-        let divisor = if self.is_short() { 1 } else { 2 };
-        self.budget.used.lock().has_room(divisor)
+        let own = *self.used.lock();
+        let all = *self.budget.used.lock();
+        if own.has_room(LONG_DIVISOR) {
+            return all.has_room(1);
+        }
+        Usage { casts: all.casts + own.casts, bytes: all.bytes + own.bytes }.has_room(1)
     }
 
-    /// Whether a sender that waits for room may add a cast. It has no use for a long queue.
+    /// Whether `cast_wait` may add a cast. It waits as soon as the queue is long, to leave room for senders that cannot wait.
     fn has_room_for_waiter(&self) -> bool {
         self.is_short() && self.has_room()
     }

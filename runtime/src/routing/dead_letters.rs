@@ -17,7 +17,7 @@ const UNREAD_MAX: usize = 4096;
 /// The shortest time between two warnings.
 const WARNING_PAUSE: Duration = Duration::from_secs(10);
 
-/// A cast to a key or cluster name that was accepted, but that no actor will handle: see [`Node::dead_letters`].
+/// A cast to a key or cluster name that was accepted, but could not be delivered: see [`Node::dead_letters`].
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct DeadLetter {
@@ -115,7 +115,9 @@ impl fmt::Display for DeadLetterReason {
                 write!(f, "cannot pass the cast to the actor's next instance: {}", Plain(why))
             }
             Self::BadMessage(why) => write!(f, "bad message: {}", Plain(why)),
-            Self::Shutdown => f.write_str("the node shut down before an actor accepted the cast"),
+            Self::Shutdown => {
+                f.write_str("the node shut down before an actor could handle the cast")
+            }
         }
     }
 }

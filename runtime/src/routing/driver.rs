@@ -16,11 +16,12 @@ use crate::pid::{Pid, Place};
 use crate::proto::routing::Step;
 use crate::remote::pause::ReceiverKey;
 
-/// The pause after a host has refused to start an instance. The host refuses for as long after a failed start.
+/// The pause after a host has refused to start an instance. It equals the time for which the host refuses after a
+/// failed start.
 const START_PAUSE: Duration = Duration::from_secs(1);
 
-/// Refusals of the host that follow each other within a few pauses. Between them, casts may reach an instance that then
-/// fails to start and returns them, so their own age does not show how long they have waited.
+/// A series of refusals by the host, less than 10 s apart. The age of a returned cast cannot measure its wait, because an
+/// instance that fails to start returns the cast, which is then queued anew.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Refusals {
     first_at: Instant,
@@ -96,9 +97,8 @@ impl<A: Actor> Driver<A> {
                 let callers = router.route.lock().take_callers();
                 callers.into_iter().for_each(|caller| drop(caller.send(Err(error.clone()))));
                 if Refusals::note(&mut router.refusals.lock(), Instant::now()) >= CAST_WAIT_MAX {
-                    let casts = router.route.lock().expire(|_| true);
+                    let casts = router.route.lock().expire(|cast| cast.sender.was_returned);
                     router.drop_casts(casts, &DeadLetterReason::CannotStart(error.to_string()));
-                    *router.refusals.lock() = None;
                 }
                 self.refusal = Some(error);
                 sleep(START_PAUSE).await;

@@ -71,6 +71,7 @@ pub(super) struct Sender {
     pub(super) lane: LaneKey,
     pub(super) trace: Chain,
     pub(super) queued_at: Instant,
+    pub(super) was_returned: bool,
     _room: Room,
 }
 
@@ -93,14 +94,14 @@ enum Access<A: Actor> {
     Wait(oneshot::Receiver<Result<Arc<Binding<A>>, RefError>>),
 }
 
-/// A router whatever its actor type.
+/// A router with its actor type erased.
 pub(super) trait AnyRouter: Any + Send + Sync {
     fn on_returned(self: Arc<Self>, by: &Arc<Peer>, lane: LaneKey, key: MethodKey, payload: &[u8]);
 
     /// Whether the router can be dropped without losing a cast.
     fn is_settled(&self) -> bool;
 
-    /// How many casts wait for an instance that can be expected.
+    /// How many casts are queued for an address that some node can host.
     fn deliverable(&self) -> usize;
 
     /// Drops the queued casts, because the node shuts down.
@@ -362,7 +363,13 @@ impl<A: Actor> Router<A> {
 
     fn sender(self: &Arc<Self>, lane: LaneKey, bytes: usize) -> Sender {
         let _room = self.casting().share.take(bytes);
-        Sender { lane, trace: Chain::current(), queued_at: Instant::now(), _room }
+        Sender {
+            lane,
+            trace: Chain::current(),
+            queued_at: Instant::now(),
+            was_returned: false,
+            _room,
+        }
     }
 
     fn casting(self: &Arc<Self>) -> &Casting {
@@ -404,7 +411,8 @@ impl<A: Actor> AnyRouter for Router<A> {
                 return self.context.report_dead_letter(&self.key, "", &reason);
             }
         };
-        let cast = Queued { message, sender: self.sender(lane, payload.len()) };
+        let sender = Sender { was_returned: true, ..self.sender(lane, payload.len()) };
+        let cast = Queued { message, sender };
         let mut route = self.route.lock();
         if !route.in_flight().is_some_and(|receipt| Arc::ptr_eq(&receipt.peer, by)) {
             drop(route);

@@ -94,8 +94,9 @@ fn a_transaction_is_not_sent_after_the_persist_before_it_has_failed() {
         cut_off(&world, &node).await;
         let lost = journal.add(1).timeout(DEADLINE).send();
         let booking = journal.book(2).timeout(DEADLINE).send();
-        assert_fails!(lost.await, CallError::Down(_));
+        start(&leader).await;
         heal(&world).await;
+        assert_fails!(lost.await, CallError::Down(_));
         assert_fails!(booking.await, CallError::Down(_));
         until(DEADLINE, async || !node.is_alive(journal.any())).await.unwrap();
         assert_eq!((stored(&leader).await, agreed(&leader).await), (vec![], vec![]));

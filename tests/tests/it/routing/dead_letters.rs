@@ -190,3 +190,17 @@ fn a_subscriber_that_falls_behind_is_told_how_many_dead_letters_it_has_missed() 
         assert_eq!(a.counters().read().undeliverable, 4100);
     });
 }
+
+#[test]
+fn casts_to_a_full_host_each_wait_for_30_s() {
+    simulate(async |world| {
+        let [a] = start(&world, ["a"]).await;
+        host(&world, &a, Setup::default().keyed().max_actors(1)).await;
+        workers(&a).get("x").count().await.unwrap();
+        for number in 0..35 {
+            workers(&a).get("y").note(number).unwrap();
+            sleep(secs(1)).await;
+        }
+        assert!((4..=6).contains(&a.counters().read().undeliverable));
+    });
+}

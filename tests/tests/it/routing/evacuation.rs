@@ -143,3 +143,17 @@ fn keys_with_a_backlog_are_started_on_a_taker_that_is_full() {
         assert_eq!(stats(&b).await.actors, KEYS as u64);
     });
 }
+
+#[test]
+fn a_node_stays_evacuated_through_a_partition() {
+    simulate(async |world| {
+        let [a, b] = start(&world, ["a", "b"]).await;
+        host_all(&world, &[&a, &b], Setup::default().keyed()).await;
+        a.evacuate_keys().await.unwrap();
+        world.partition(&[&a], &[&b]);
+        sleep(ms(15_000)).await;
+        world.heal();
+        sleep(ms(30_000)).await;
+        assert_eq!(keys_on(&a, KEYS).await, 0);
+    });
+}

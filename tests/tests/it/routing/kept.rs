@@ -73,17 +73,17 @@ fn kept_keys_survive_a_restart_of_all_nodes() {
 }
 
 #[test]
-fn a_release_fails_while_the_tables_have_not_recovered_from_a_full_restart() {
+fn a_release_is_recorded_once_the_tables_have_recovered_from_a_full_restart() {
     simulate(async |world| {
         let [a, b, _] = voters_with_kept_keys(&world).await;
         world.nodes().iter().for_each(|node| world.kill(node));
         let a = restart_host(&world, &a).await;
         workers(&a).get("0").count().timeout(DEADLINE).await.unwrap();
-        assert_eq!(workers(&a).release("0").await.map_err(|it| it.kind()), Err("Unconfirmed"));
+        release_all(&a).await;
 
         restart_host(&world, &b).await;
         a.tables().ready().await.unwrap();
-        release_all(&a).await;
+        sleep(secs(15)).await;
         expect_running(&a, 0).await;
     });
 }
@@ -146,5 +146,34 @@ fn recorded_keys_run_and_can_be_released_on_a_host_without_tables() {
         release_all(&a).await;
         b.shutdown().await;
         expect_running(&a, 0).await;
+    });
+}
+
+#[test]
+fn kept_keys_run_on_a_second_host_that_has_its_own_tables() {
+    simulate(async |world| {
+        let [a, b] = start_with(&world, ["a", "b"], |it| it.tables(TablesConfig::alone())).await;
+        host(&world, &a, short_lived()).await;
+        keep_all(&a).await;
+        host(&world, &b, short_lived()).await;
+        rebalance(&b).await;
+        expect_running(&a, KEYS).await;
+    });
+}
+
+#[test]
+fn keys_that_are_released_and_kept_again_without_a_quorum_stay_kept() {
+    simulate(async |world| {
+        let [a, b, c] = start_voters(&world, ["a", "b", "c"]).await;
+        host(&world, &a, short_lived()).await;
+        keep_all(&a).await;
+        world.partition(&[&a], &[&b, &c]);
+        sleep(secs(10)).await;
+        release_all(&a).await;
+        expect_running(&a, 0).await;
+        keep_all(&a).await;
+        world.heal();
+        sleep(secs(20)).await;
+        expect_running(&a, KEYS).await;
     });
 }

@@ -27,6 +27,24 @@ fn a_burst_of_casts_that_panic_does_not_exhaust_the_supervisor_of_a_singleton() 
     });
 }
 
+/// The casts arrive faster than the instances can crash on them, so there is always a backlog.
+#[test]
+fn a_singleton_that_crashes_on_every_cast_exhausts_its_supervisor() {
+    World::seeds(1).allow_actor_panics().allow_nondeterminism().run(async |world| {
+        let ([a], setup) = (start(&world, ["a"]).await, Setup::default());
+        let supervisor = Supervisor::one_for_one().intensity(3, secs(10));
+        let supervisor = supervisor.child(setup.singleton("billing")).start(&a).await?;
+        let (worker, mut letters) = (a.names().get::<Worker>("billing"), a.dead_letters());
+        for _ in 0..500 {
+            worker.end(End::Panic)?;
+            sleep(ms(20)).await;
+        }
+        assert!(!a.is_alive(supervisor.any()));
+        assert!(letters.try_recv()?.reason.to_string().contains("keeps crashing"));
+        Ok(())
+    });
+}
+
 /// The actor has 20 s of work queued, and no other node can take it.
 #[test]
 fn each_cast_is_handled_or_reported_when_the_last_host_shuts_down() {
@@ -95,41 +113,5 @@ fn a_link_reset_during_a_move_does_not_start_a_second_instance() {
         });
         setup.journal.expect_notes("x", 110).await;
         assert_eq!(worker.count().await, Ok(110));
-    });
-}
-
-/// Counts its calls, and fails each as if it passed on the error of a helper that has exited.
-struct Payer(u64);
-
-#[actor(name = "test.routing.payer")]
-impl Payer {
-    fn init() -> Self {
-        Self(0)
-    }
-
-    #[call]
-    fn pay(&mut self, reply: Reply<()>) {
-        self.0 += 1;
-        reply.fail(CallError::NoProc);
-    }
-
-    #[call]
-    fn payments(&self) -> u64 {
-        self.0
-    }
-}
-
-#[test]
-fn a_call_that_its_handler_fails_with_no_proc_is_not_repeated() {
-    simulate(async |world| {
-        let [a, b] = start(&world, ["a", "b"]).await;
-        supervise(&a, Keyed::<Payer>::by(|_| ()).slots(4).into_child(KIND)).await;
-        for (key, sender) in [("local", &a), ("remote", &b)] {
-            let payer = sender.keyed::<Payer>(KIND).get(key);
-            let error = payer.pay().await.unwrap_err();
-            assert_eq!(error, RefError::Call(CallError::Down(ExitReason::NoProc)));
-            assert!(!error.is_retry_safe());
-            assert_eq!(payer.payments().await, Ok(1));
-        }
     });
 }

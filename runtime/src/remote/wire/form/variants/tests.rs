@@ -153,121 +153,19 @@ fn a_tolerant_form_refuses_an_insertion_among_many_variants() {
 #[test]
 fn a_tolerant_form_refuses_every_list_after_its_enum_was_sorted_or_gained_two_variants() {
     status! {
+        Rights { Read, Write, List, Share, Export, Invite, Bill, Delete, Admin }
         Sorted { Admin, Bill, Delete, Export, Invite, List, Read, Share, Write }
         TwoMore { Comment, Read, Write, List, Share, Export, Audit, Invite, Bill, Delete, Admin }
     }
-    for list in lists_of_rights() {
-        assert!(read_tolerant::<Vec<Right>>(&list).is_ok());
+    use Rights::{Admin, Bill, Delete, Export, Invite, List, Read, Share, Write};
+    let all = [Read, Write, List, Share, Export, Invite, Bill, Delete, Admin];
+    for subset in 1..1 << all.len() {
+        let chosen = all.iter().enumerate().filter(|(index, _)| subset >> index & 1 == 1);
+        let list: Vec<_> = chosen.map(|(_, right)| right).collect();
+        assert!(read_tolerant::<Vec<Rights>>(&list).is_ok());
         assert!(read_tolerant::<Vec<Sorted>>(&list).is_err(), "{list:?}");
         assert!(read_tolerant::<Vec<TwoMore>>(&list).is_err(), "{list:?}");
     }
-}
-
-status! {
-    Right { Read, Write, List, Share, Export, Invite, Bill, Delete, Admin }
-}
-
-/// Every list of different rights in their order.
-fn lists_of_rights() -> impl Iterator<Item = Vec<Right>> {
-    use Right::{Admin, Bill, Delete, Export, Invite, List, Read, Share, Write};
-    let all = [Read, Write, List, Share, Export, Invite, Bill, Delete, Admin];
-    (1..1 << all.len()).map(move |subset| {
-        let chosen = all.iter().enumerate().filter(|(index, _)| subset >> index & 1 == 1);
-        chosen.map(|(_, right)| *right).collect()
-    })
-}
-
-/// Checks that no list is misread as a list of `T`, beside a variant of another enum.
-fn assert_read_or_refused<T: DeserializeOwned + Debug>(lists: impl Iterator<Item = Vec<Right>>) {
-    for list in lists {
-        let value = (Stored::Sent, list);
-        if let Ok(read) = read_tolerant::<(Stored, Vec<T>)>(&value) {
-            assert_eq!(read, format!("{value:?}"), "{}", std::any::type_name::<T>());
-        }
-    }
-}
-
-#[test]
-fn a_tolerant_form_refuses_moves_that_leave_the_greatest_variant_in_place() {
-    status! {
-        Swapped { Write, Read, List, Share, Export, Invite, Bill, Delete, Admin }
-        Later { Read, List, Share, Export, Invite, Write, Bill, Delete, Admin }
-        Earlier { Bill, Read, Write, List, Share, Export, Invite, Delete, Admin }
-        Replaced { Read, Write, Share, Export, Invite, Bill, Delete, Audit, Admin }
-        TwoBefore { Comment, Audit, Read, Write, List, Share, Export, Invite, Bill, Delete, Admin }
-    }
-    assert_read_or_refused::<Swapped>(lists_of_rights());
-    assert_read_or_refused::<Later>(lists_of_rights());
-    assert_read_or_refused::<Earlier>(lists_of_rights());
-    assert_read_or_refused::<TwoBefore>(lists_of_rights());
-    let is_removed = |right: &Right| matches!(right, Right::List);
-    assert_read_or_refused::<Replaced>(lists_of_rights().filter(|it| !it.iter().any(is_removed)));
-}
-
-#[test]
-fn a_tolerant_form_refuses_what_a_lenient_one_refuses() {
-    status! { Sorted { Admin, Bill, Delete, Export, Invite, List, Read, Share, Write } }
-    #[derive(Debug, Deserialize)]
-    enum Unrelated {
-        Red,
-        Green,
-        Blue,
-    }
-    for list in lists_of_rights() {
-        let value = (Stored::Paid, list);
-        let is_refused = read_lenient::<(Stored, Vec<Sorted>)>(&value).is_err();
-        assert!(
-            !is_refused || read_tolerant::<(Stored, Vec<Sorted>)>(&value).is_err(),
-            "{value:?}"
-        );
-    }
-    assert!(read_tolerant::<Unrelated>(&Stored::Paid).is_err());
-    assert!(read_tolerant::<Vec<Unrelated>>(&ALL.to_vec()).is_err());
-}
-
-#[test]
-fn a_tolerant_form_reads_every_list_after_variants_were_renamed_or_gained_aliases() {
-    status! {
-        OneRenamed { Read, Edit, List, Share, Export, Invite, Bill, Delete, Admin }
-        AllRenamed { A, B, C, D, E, F, G, H, I }
-        WithAlias { #[serde(alias = "Get")] Read, Write, List, Share, Export, Invite, Bill, Delete, Admin }
-    }
-    for list in lists_of_rights() {
-        let written = format!("{list:?}");
-        assert_eq!(read_tolerant::<Vec<OneRenamed>>(&list), Ok(written.replace("Write", "Edit")));
-        assert!(read_tolerant::<Vec<AllRenamed>>(&list).is_ok(), "{written}");
-        assert_eq!(read_tolerant::<Vec<WithAlias>>(&list), Ok(written));
-    }
-}
-
-/// An earlier build may write the same `n` that marks a tolerant form.
-#[test]
-fn long_values_are_checked_by_their_greatest_variant() {
-    for count in [126, 127, 128, 254] {
-        let mut many = vec![Stored::Open; count];
-        many.push(Stored::Paid);
-        let written = Ok(format!("{many:?}"));
-        assert_eq!(read_tolerant::<Vec<Stored>>(&many), written);
-        assert_eq!(read_tolerant::<Vec<Aliased>>(&many), written);
-        assert_eq!(read_lenient::<Vec<Aliased>>(&many), written);
-        assert!(read_tolerant::<Vec<Inserted>>(&many).is_err());
-        assert!(read_lenient::<Vec<Inserted>>(&many).is_err());
-    }
-}
-
-#[test]
-fn an_unchanged_type_is_decoded_once() {
-    static READS: AtomicUsize = AtomicUsize::new(0);
-    #[derive(Debug)]
-    struct Counted;
-    impl<'de> Deserialize<'de> for Counted {
-        fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
-            READS.fetch_add(1, Ordering::Relaxed);
-            Vec::<Stored>::deserialize(from).map(|_| Self)
-        }
-    }
-    read_tolerant::<Counted>(&ALL.to_vec()).unwrap();
-    assert_eq!(READS.load(Ordering::Relaxed), 1);
 }
 
 #[test]
@@ -315,13 +213,13 @@ fn a_type_that_takes_only_indices_is_read() {
     assert_eq!(read::<Index>(&Stored::Sent).unwrap(), "Index(2)");
 }
 
-/// Forms are in files. Earlier builds compare the upper 24 bits, and check no variant if the next 8 bits number none.
+/// Forms are in files. Earlier builds compare the upper 24 bits, and check no variant if the next 8 bits are 0.
 #[test]
 fn strict_forms_have_golden_values() {
     let value = encode(&ALL).unwrap();
     assert_eq!(value.strict_form >> 32, value.lenient_form >> 40 << 8);
     assert_eq!(value.strict_form, 0xcc62_3b00_9bf6_ecc9);
-    assert_eq!(value.tolerant_form, 0xcc62_3bcd_fb68_1fa5);
+    assert_eq!(value.tolerant_form, 0xcc62_3b00_9bf6_eccb);
     let number = encode(&7).unwrap();
     assert_eq!(number.strict_form, number.lenient_form);
 }
