@@ -35,10 +35,10 @@ pub enum KeyedError {
     /// tries to start it again.
     #[error("the keyed actor did not start: {0}")]
     Start(SpawnError),
-    /// `keep` or `release` took effect on the node that hosts the key, but a second node or the tables did not confirm the
-    /// change in time. It may still reach them later, and it is safe to repeat.
+    /// `keep` or `release` took effect on the node that hosts the key, but no other node confirmed the change in time.
+    /// Other nodes may still receive it later.
     #[error(
-        "`keep` or `release` took effect on the node that hosts the key, but a second node or the tables did not confirm the change in time: repeat it, or it may be lost"
+        "`keep` or `release` took effect on the node that hosts the key, but no other node confirmed the change in time: the change may be lost if the hosting node fails"
     )]
     Unconfirmed,
     /// The call has failed.

@@ -7,15 +7,17 @@ use crate::host::{Host, HostMethods as _};
 use crate::service;
 
 /// Adds methods to `Node` that empty it of keyed actors without stopping it, for example before maintenance.
+#[doc(alias("cordon", "decommission"))]
 pub trait Evacuate {
-    /// Moves all keyed actors of this node to other nodes, and waits until the last one has exited.
+    /// Moves all keyed actors of this node to other nodes, and waits until the last one has exited and other nodes serve all
+    /// shards. No message is lost, as in any other move.
     ///
-    /// No message is lost, as in any other move. The node takes no shards until [`Evacuate::resume_keys`] is called, or
-    /// until its `Keyed` child is restarted, or until no other node hosts the keyed actor type. It can still send to keys, and its singletons stay where they are.
+    /// The node takes shards again when [`Evacuate::resume_keys`] is called, when its `Keyed` child restarts, or when all
+    /// other hosts withdraw too. An evacuated node can still send to keys, and its singletons stay where they are.
     ///
     /// # Errors
     /// `Unavailable` if no other node hosts one of the keyed actor types. The actors of that type stay here, and those of
-    /// the other types move.
+    /// the other types move. Also `Unavailable` if `resume_keys` is called before the evacuation is complete.
     ///
     /// # Cancel safety
     /// Once polled, the evacuation continues even if the future is dropped.

@@ -127,18 +127,19 @@ impl<A: Remote> Kind<A> {
 
     /// Keeps the actor of a key running permanently.
     ///
-    /// The actor is started now, and is not passivated when it is idle. It is restarted whenever it exits, and on any node that takes
-    /// over its key.
+    /// The actor starts now, and has no idle timeout. It is restarted after every exit, and moves with its key to other nodes.
     ///
     /// The set of kept keys is replicated in memory to all nodes that host the kind. When this returns, two of those
     /// nodes have recorded the key, or one if there is only one. The actor may still be starting.
     ///
-    /// If all hosts of the kind have a replica of the tables, the key is also recorded there, so with stored tables it survives a restart of all nodes.
-    /// While the tables have no leader, this method does not wait for one, and the key is recorded within 30 s after they have one again.
+    /// If every node that hosts the kind has a replica of the tables, the key is also recorded in the tables. It then survives
+    /// a restart of all nodes, provided that the tables are stored on disk. Neither this method nor [`Kind::release`] needs a
+    /// quorum: without one, the change is recorded later.
     ///
     /// # Errors
     /// Any [`KeyedError`] except `Start`, `Call` and `Cast`. After `Unavailable` or `Unconfirmed`, it is unknown
     /// whether the key is kept.
+    #[doc(alias = "remember entities")]
     pub async fn keep(&self, key: &str) -> Result<(), KeyedError> {
         self.via(key).set_kept(true).await
     }

@@ -13,7 +13,8 @@ use crate::proto::keys::{bytes_of, key_of};
 use crate::proto::row::Row;
 use crate::proto::rows::Rows;
 use crate::proto::tree::Item as _;
-use crate::proto::{Cause, Group, View};
+use crate::proto::wire::Group;
+use crate::proto::{Cause, View};
 use crate::service::Tables;
 use crate::transaction::Encoded;
 

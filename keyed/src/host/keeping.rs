@@ -161,7 +161,7 @@ impl Host {
                 continue;
             }
             if written.is_committed {
-                if is_kept && self.keeping.cache.contains(&*key) && self.is_recorded(&key) {
+                if is_kept && self.keeping.cache.contains(&key) && self.is_recorded(&key) {
                     self.put_mark(&key);
                 }
                 self.refresh_kept(&key, cx);

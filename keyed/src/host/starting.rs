@@ -17,7 +17,7 @@ use super::{Failure, Found, Host, Refusal};
 use crate::proto::Shard;
 use crate::proto::window::Window;
 
-/// How long no instance starts for a key whose start has failed, or whose kept actor has run for less than this. Callers
+/// The delay before the next start, after a failed start or after a kept actor has exited within this time. Callers
 /// get the error at once meanwhile, and a broken key costs one `init` per second.
 pub(super) const PAUSE: Duration = Duration::from_secs(1);
 

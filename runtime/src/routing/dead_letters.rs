@@ -37,7 +37,7 @@ pub struct DeadLetter {
 pub enum DeadLetterReason {
     /// No actor had the key or name for 30 s.
     NoOwner,
-    /// The keyed actor could not be started. The text says why.
+    /// For about 30 s, the keyed actor failed to start, or its node was at `max_actors`. The text says why.
     CannotStart(String),
     /// The cast could not be passed to the actor's next instance. The text says why. If it was sent to a node
     /// that did not confirm it, that node may still have handled it.
@@ -70,6 +70,7 @@ impl Node {
     /// also counted in [`Counts::undeliverable`](crate::Counts), and at most one is logged every 10 s. Casts that are lost
     /// with a node or a connection are not reported. A receiver that falls 4,096 dead letters behind gets `Lagged` with the
     /// number that it has missed.
+    #[doc(alias("DLQ", "undeliverable"))]
     #[must_use]
     pub fn dead_letters(&self) -> broadcast::Receiver<DeadLetter> {
         let all = self.extension(DeadLetters::default);

@@ -36,8 +36,8 @@ use crate::remote::decoding::decoding_node;
 /// not begun to handle go to the next instance. Casts are lost if the node that holds them is lost, or if the connection
 /// that carries them breaks.
 ///
-/// A sender is one task, or one instance of an actor. If a partition or a long pause lets a second instance start, the casts
-/// that the first one still held are handled late, possibly after newer messages.
+/// A sender is one task, or one instance of an actor. If a partition or a long pause lets a second instance take over, the
+/// casts that the first one held when the connection was lost become dead letters.
 ///
 /// If the actor has a method named `pid`, `bind` or `cast_wait`, call it as `(*cart).pid()`.
 ///

@@ -12,7 +12,7 @@ use crate::remote::carrier::LaneKey;
 use crate::remote::peer::Peer;
 use crate::remote::wire::Header;
 
-/// How long a shutdown waits for a peer that does not answer, and for queued casts of which none is delivered.
+/// How long a shutdown waits for a peer's answer, or for the next queued cast to be delivered.
 const PATIENCE: Duration = Duration::from_secs(3);
 
 /// The time between two counts of the queued casts.

@@ -176,7 +176,7 @@ impl Instance {
             && !self.tables.node().is_closing()
     }
 
-    /// Queues a change again, unless a newer one stands for it.
+    /// Queues a failed change again, or merges it into a newer waiting change.
     fn put_back(&self, mut failed: Waiting) {
         let waiting = &mut self.state.lock().writer.waiting;
         if let Some(Waiting { change, callers, persisted }) = waiting.take() {
