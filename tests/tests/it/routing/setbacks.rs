@@ -5,9 +5,7 @@ use starlings_testing::World;
 use starlings_tests::simulate;
 use tokio::time::sleep;
 
-use super::cluster::{
-    KIND, host, host_all, host_singleton, keys, ms, secs, start, start_with, supervise, workers,
-};
+use super::cluster::{host, host_all, host_singleton, keys, ms, secs, start, start_with, workers};
 use super::worker::{End, Entry, Setup, Worker, WorkerMessage};
 
 /// Twelve restarts would exhaust the supervisors of all three nodes, if each of them counted.
