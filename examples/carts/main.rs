@@ -1,11 +1,14 @@
 //! Carts by key on three processes, which are restarted in turn under load: no call fails, and no item is lost.
 //!
 //! `carts 20` restarts each process 20 times. `carts 20 kill` kills them instead: their items are lost, and their
-//! carts answer again on other nodes. `shop.rs` is what a program writes; the other files try it.
+//! carts answer again on other nodes. `carts from PROGRAM` begins with processes of an earlier build of this example, so
+//! the restarts upgrade them. `shop.rs` is what a program writes; the other files try it.
 
 mod customers;
 mod restarts;
 mod shop;
+
+use std::path::Path;
 
 use starlings::{CallError, RefError};
 use tokio::task::JoinSet;
@@ -17,18 +20,20 @@ type Outcome<T = ()> = Result<T, Box<dyn std::error::Error>>;
 #[tokio::main]
 async fn main() -> Outcome {
     let args: Vec<String> = std::env::args().skip(1).collect();
+    let own = std::env::current_exe()?;
     match &args[..] {
         [node, name, peers @ ..] if node == "node" => shop::serve(name, peers).await,
-        [] => roll(1, false).await,
-        [rounds] => roll(rounds.parse()?, false).await,
-        [rounds, kill] if kill == "kill" => roll(rounds.parse()?, true).await,
-        _ => Err("usage: carts [ROUNDS [kill]]".into()),
+        [] => roll(&own, 1, false).await,
+        [from, program] if from == "from" => roll(program.as_ref(), 1, false).await,
+        [rounds] => roll(&own, rounds.parse()?, false).await,
+        [rounds, kill] if kill == "kill" => roll(&own, rounds.parse()?, true).await,
+        _ => Err("usage: carts [ROUNDS [kill] | from PROGRAM]".into()),
     }
 }
 
-async fn roll(rounds: u32, kills: bool) -> Outcome {
+async fn roll(first_program: &Path, rounds: u32, kills: bool) -> Outcome {
     let client = shop::builder("client@localhost").start().await?;
-    let (mut shop, mut calls) = (Shop::open(&client).await?, JoinSet::new());
+    let (mut shop, mut calls) = (Shop::open(&client, first_program).await?, JoinSet::new());
     tokio::select! {
         restarted = restart_in_turn(&mut shop, rounds, kills) => restarted?,
         never = customers::buy(&client, &mut calls) => match never {},

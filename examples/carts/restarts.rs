@@ -1,5 +1,7 @@
 //! The three processes of the shop, and their restarts.
 
+use std::env::current_exe;
+use std::path::Path;
 use std::process::Stdio;
 use std::time::Duration;
 
@@ -21,10 +23,10 @@ pub(crate) struct Shop {
 }
 
 impl Shop {
-    pub(crate) async fn open(client: &Node) -> Outcome<Self> {
+    pub(crate) async fn open(client: &Node, program: &Path) -> Outcome<Self> {
         let mut shop = Self { client: client.clone(), nodes: Vec::new() };
         for name in ["a@localhost", "b@localhost", "c@localhost"] {
-            shop.start(name.to_owned()).await?;
+            shop.start(program, name.to_owned()).await?;
         }
         shop.even_out(true).await?;
         Ok(shop)
@@ -37,7 +39,7 @@ impl Shop {
         if !process.wait().await?.success() {
             return Err(format!("{name} has failed").into());
         }
-        self.start(name).await
+        self.start(&current_exe()?, name).await
     }
 
     /// Kills the oldest node, and starts it again. Gives the time until all carts answered.
@@ -47,7 +49,7 @@ impl Shop {
         process.kill().await?;
         until(PATIENCE, async || all_carts(&self.client).await.is_ok()).await?;
         let gap = killed_at.elapsed();
-        self.start(name).await?;
+        self.start(&current_exe()?, name).await?;
         self.even_out(true).await?;
         Ok(gap)
     }
@@ -61,10 +63,10 @@ impl Shop {
         Ok(self.kind().into_iter().flat_map(|kind| kind.nodes.into_values()).collect())
     }
 
-    async fn start(&mut self, name: String) -> Outcome {
+    async fn start(&mut self, program: &Path, name: String) -> Outcome {
         let len = self.nodes.len();
         until(PATIENCE, async || self.client.nodes().len() == len).await?;
-        let mut command = Command::new(std::env::current_exe()?);
+        let mut command = Command::new(program);
         command.args(["node", &name, self.client.name().as_str()]).args(self.client.address());
         command.args(self.nodes.iter().flat_map(|(_, peer)| peer));
         let mut process =
