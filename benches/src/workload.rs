@@ -255,7 +255,7 @@ const GLOBAL_DIVISOR: u64 = 10;
 const LOCAL: &[Subject] = &[Starlings, Tokio, Ractor, Kameo, Erlang];
 const REMOTE: &[Subject] = &[Starlings, Tokio, RactorCluster, KameoRemote, Erlang];
 
-pub static WORKLOADS: [Workload; 53] = [
+pub static WORKLOADS: [Workload; 55] = [
     Workload {
         bench: Bench::LocalCast,
         name: "local_cast",
