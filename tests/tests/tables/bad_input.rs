@@ -166,8 +166,19 @@ fn nodes_without_a_list_keep_their_own_tables() {
 #[tokio::test(start_paused = true)]
 async fn a_voter_that_is_started_twice_votes_once() {
     let network = MemoryNetwork::default();
-    let nodes = in_process::three_voters(&network, |_| LIST.into()).await;
-    let [leader, other, first] = leader_first(nodes.to_vec());
+    // Handshakes on another thread would run in real time, and the paused clock would outrun them.
+    let builder =
+        |name: &str| in_process::builder(&network, name).without_own_threads().tables(LIST);
+    let mut nodes = Vec::new();
+    for name in ["a", "b", "c"] {
+        let node = builder(name).start().await.unwrap();
+        for peer in &nodes {
+            connect(&node, peer).await;
+        }
+        nodes.push(node);
+    }
+    crate::common::until_whole(&nodes).await;
+    let [leader, other, first] = leader_first(nodes);
     let [of_leader, of_other, of_first] =
         [&leader, &other, &first].map(|node| node.name().as_str().trim_end_matches("@h"));
     put(&leader, 1, 1).await;
@@ -176,9 +187,8 @@ async fn a_voter_that_is_started_twice_votes_once() {
     let is_alone =
         async || [&leader, &first].iter().all(|it| other.connected_instance(it.name()).is_none());
     until(DEADLINE, is_alone).await.unwrap();
-    let twin =
-        in_process::builder(&network, of_first).listen("memory:twin").pipe(network.pipe("twin"));
-    let twin = twin.tables(LIST).start().await.unwrap();
+    let twin = builder(of_first).listen("memory:twin").pipe(network.pipe("twin"));
+    let twin = twin.start().await.unwrap();
     connect(&twin, &other).await;
     for node in [&twin, &other, &twin, &other] {
         assert_fails!(numbers(node).await.put(&1, &3).await, TableError::NoQuorum(_));
