@@ -155,7 +155,8 @@ impl Node {
             self.peers_know().await;
         }
         self.handed_on(sessions_ended_before).await;
-        if self.0.has_routed_actors.load(Ordering::Relaxed) {
+        // The answers also show a voter which of its peers have begun to shut down at the same moment.
+        if self.0.has_routed_actors.load(Ordering::Relaxed) || self.is_voter() {
             self.say_farewell_to_routers().await;
         }
         self.close_routers();

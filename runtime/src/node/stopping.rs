@@ -35,12 +35,16 @@ impl Node {
     pub(super) async fn stay_for_stopping_peers(&self) {
         let has_stopped = |peer: Arc<Peer>| !peer.is_stopping_actors.load(Ordering::Acquire);
         let have_stopped = || self.visible_peers().all(has_stopped);
-        if !have_stopped() && self.registry().is_some_and(|registry| registry.is_voter(self)) {
+        if !have_stopped() && self.is_voter() {
             tracing::info!(node = %self.name(), "this voter stays until the other nodes that are shutting down have stopped their actors");
             let is_due = |left: Duration| left <= OWN_TIME;
             let has_no_time = || self.time_to_kill().is_some_and(is_due);
             self.wait_until(STAY_MAX, || have_stopped() || has_no_time()).await;
         }
+    }
+
+    pub(super) fn is_voter(&self) -> bool {
+        self.registry().is_some_and(|registry| registry.is_voter(self))
     }
 
     fn visible_peers(&self) -> impl Iterator<Item = Arc<Peer>> {

@@ -307,10 +307,7 @@ fn voters_that_shut_down_together_keep_their_quorum_until_all_actors_have_stoppe
         let (journal, _) = start(&nodes[1]).await;
         let _call = journal.add_slowly(1).send();
         sleep(SECOND / 10).await;
-        let [first, busy, last] = nodes;
-        let stopping = world.spawn(async move { busy.shutdown().await });
-        sleep(SECOND / 10).await;
-        tokio::join!(first.shutdown(), last.shutdown(), stopping).2.unwrap();
+        spawn_all(&world, nodes.map(|node| async move { node.shutdown().await })).await;
         let [node, ..] = three_voters_with(&world, config).await;
         assert_eq!(stored(&node).await, [1]);
     });
