@@ -239,6 +239,8 @@ pub(crate) async fn check(nodes: &[Node], history: &History) -> Fallible<()> {
             assert_eq!(answer, Answer::Done, "{book:?} takes no deposit from {}", node.name());
         }
     }
+    // These deposits send casts too, whose receivers may still have to start.
+    let _ = starlings::until(Duration::from_secs(10), async || check_casts(history).is_ok()).await;
     check_casts(history)
 }
 
