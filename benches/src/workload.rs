@@ -64,6 +64,8 @@ pub enum Bench {
     KeyedFind,
     /// Calls to one key on another node, one after the other.
     KeyedCall,
+    /// A graceful shutdown that hands so many keyed actors, with their state, to another process.
+    KeyedHandoff,
     /// Rows put into the table of one node, each by a write of its own.
     TablePut,
     /// Rows read from a table of so many.
@@ -163,6 +165,7 @@ impl Bench {
                 | Self::RemoteSpawn64
                 | Self::KeyedFind
                 | Self::KeyedCall
+                | Self::KeyedHandoff
                 | Self::LatencyUnderBulk
                 | Self::MonitorStorm
         )
@@ -255,7 +258,7 @@ const GLOBAL_DIVISOR: u64 = 10;
 const LOCAL: &[Subject] = &[Starlings, Tokio, Ractor, Kameo, Erlang];
 const REMOTE: &[Subject] = &[Starlings, Tokio, RactorCluster, KameoRemote, Erlang];
 
-pub static WORKLOADS: [Workload; 55] = [
+pub static WORKLOADS: [Workload; 57] = [
     Workload {
         bench: Bench::LocalCast,
         name: "local_cast",
@@ -558,6 +561,24 @@ pub static WORKLOADS: [Workload; 55] = [
         row: "keyed",
         unit: Unit::PerSecond,
         count: 20_000,
+        subjects: &[Starlings],
+        targets: &[],
+    },
+    Workload {
+        bench: Bench::KeyedHandoff,
+        name: "keyed_handoff",
+        row: "keyed",
+        unit: Unit::Seconds,
+        count: 512_000,
+        subjects: &[Starlings],
+        targets: &[Target::AtMost(20.0)],
+    },
+    Workload {
+        bench: Bench::KeyedHandoff,
+        name: "keyed_handoff_1m",
+        row: "keyed",
+        unit: Unit::Seconds,
+        count: 1_024_000,
         subjects: &[Starlings],
         targets: &[],
     },

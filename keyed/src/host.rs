@@ -302,9 +302,7 @@ impl Host {
 
     #[info]
     fn kept_changed(&mut self, changed: CacheChanged, cx: &mut Cx<Self>) {
-        if let Ok(key) = str::from_utf8(&changed.key) {
-            self.on_cache_changed(key, cx);
-        }
+        self.on_cache_changed(&changed.key, cx);
     }
 
     #[info]

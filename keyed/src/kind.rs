@@ -121,6 +121,7 @@ impl<A: Remote> Kind<A> {
     ///
     /// # Errors
     /// `BadKind`, `BadKey`, `Unavailable` or `Mismatch`.
+    #[doc(alias("deactivate", "DeactivateOnIdle"))]
     pub async fn passivate(&self, key: &str) -> Result<bool, KeyedError> {
         self.via(key).passivate().await
     }

@@ -205,12 +205,16 @@ impl State {
         self.kinds.get(kind).and_then(|kind| kind.shards.as_ref()).is_some_and(Shards::is_active)
     }
 
-    /// Whether all shards of a kind are open on other nodes.
+    /// Whether all shards of a kind are open on other nodes. While the hosts do not all see each other, a shard without a
+    /// known owner may be open on a host that is out of reach, and counts as such unless this node still has values for it.
     #[must_use]
     pub fn is_open_elsewhere(&self, kind: &Key, shards: u16) -> bool {
         let me = self.names.facts().me().instance();
-        (0..shards).all(|shard| {
-            matches!(self.route(&Name::of_shard(kind, shard)), Route::Open(host) if host.instance() != me)
+        let is_parted = self.kinds.get(kind).is_some_and(|it| !it.candidates.see_each_other());
+        (0..shards).map(|shard| Name::of_shard(kind, shard)).all(|name| match self.route(&name) {
+            Route::Open(host) => host.instance() != me,
+            Route::Free => is_parted && !self.names.has_values(&name),
+            Route::Moving => false,
         })
     }
 
@@ -414,7 +418,7 @@ impl State {
             Name::Candidate => {
                 let known = self.kinds.entry(key.clone()).or_default();
                 let before = known.candidates.shape();
-                let has_changed = known.candidates.set(name, self.names.whereis(name));
+                let changed = known.candidates.set(name, self.names.whereis(name));
                 let shape = known.candidates.shape();
                 if shape.is_none() && known.shards.is_none() {
                     self.kinds.remove(kind);
@@ -431,7 +435,7 @@ impl State {
                     outbox.push(Output::Event(Event::Shaped(key, shape)));
                 }
                 self.act(now, kind, (changes, outbox), |shards, cx| {
-                    shards.on_candidates(cx, has_changed);
+                    shards.on_candidates(cx, changed.as_ref());
                 });
             }
         }

@@ -115,8 +115,8 @@ impl<A: Remote> Keyed<A> {
     }
 
     /// Limits how many actors of this keyed actor type run on this node. At the limit, a call that would start another
-    /// actor fails with `Full`, and a cast through a `Ref` waits for room for 30 s. A key that arrives from another node with
-    /// accepted casts is started even above the limit. The default is 1,048,576.
+    /// actor fails with `Full`, and a cast through a `Ref` waits up to 30 s for room before it becomes a dead letter. A key
+    /// that has inherited casts from its previous instance is started even above the limit. The default is 1,048,576.
     #[must_use]
     pub const fn max_actors(mut self, count: usize) -> Self {
         self.rules.actors_max = count;
@@ -139,6 +139,7 @@ impl<A: Remote> Keyed<A> {
     /// The limit keeps a burst of new keys from overloading what `init` uses, such as a database. Messages wait in the
     /// mailboxes of the queued actors. An `init` that calls another keyed actor no longer counts. If no `init` finishes for
     /// a second, the limit is raised until one does, so that actors which depend on each other cannot deadlock.
+    #[doc(alias = "thundering herd")]
     #[must_use]
     pub const fn concurrency(mut self, count: usize) -> Self {
         self.rules.concurrency = count;
@@ -153,13 +154,14 @@ impl<A: Remote> Keyed<A> {
         self
     }
 
-    /// Limits how long an actor goes on with its queued messages when it moves or is passivated. The default is 5 s.
+    /// Limits how long an actor keeps handling its queued messages when it moves or is passivated. The default is 5 s.
     ///
-    /// After that time, the actor stops after its current message, and the remaining messages go to its next instance. It is
-    /// killed if its `terminate` is still running after this time again; the host may notice that one period late.
+    /// After that time, the actor stops after its current message, and the remaining messages go to its next instance. The
+    /// actor is killed if its `terminate` runs for longer than `time`. This is checked once per `time`, so the kill can come
+    /// that much later.
     ///
-    /// A move never interrupts a handler. A handler is killed only when the `Keyed` child is stopped, after twice this time;
-    /// under `shutdown_within`, it may run until this much time is left.
+    /// A move never interrupts a handler. A handler is killed only when the `Keyed` child is stopped, after twice `time`. If
+    /// the node shuts down with `shutdown_within`, the handler may run until `time` before that deadline.
     #[must_use]
     pub fn shutdown(mut self, time: Duration) -> Self {
         self.rules.shutdown = time.min(TIME_MAX);

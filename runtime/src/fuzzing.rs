@@ -92,7 +92,11 @@ pub fn envelopes(
         group: Some((None, "group".to_owned())),
     };
     let run = RunRequest { call, name: name.clone(), key: args };
-    let back = crate::routing::returns::ReturnAddress { router: 1, lane: 2 };
+    let back = crate::routing::returns::ReturnAddress {
+        router: 1,
+        lane: 2,
+        accepted_at: crate::routing::wait_clock::Stamp::default(),
+    };
     let headers = [
         Header::Cast { to, method },
         Header::Cast { to, method: MethodRef::Keyed(args) },

@@ -31,3 +31,4 @@ pub(crate) mod relay;
 pub(crate) mod returns;
 pub(crate) mod router;
 mod shutdown;
+pub(crate) mod wait_clock;

@@ -239,8 +239,8 @@ impl Supervisor {
     }
 
     #[info]
-    fn child_excused(&mut self, excused: Excused, cx: &mut Cx<Self>) {
-        self.decide(Input::Excused { pid: excused.0 }, cx);
+    fn child_crashed_on_inherited_cast(&mut self, crash: InheritedCrash, cx: &mut Cx<Self>) {
+        self.decide(Input::InheritedCrash { pid: crash.0 }, cx);
     }
 
     #[info]
@@ -311,14 +311,14 @@ struct Drained(AnyPid);
 
 /// A linked actor exits while it handles the casts that it has inherited.
 #[derive(Debug)]
-struct Excused(AnyPid);
+struct InheritedCrash(AnyPid);
 
 /// Tells a supervisor of this node not to count the next restart of its child.
-pub(crate) fn tell_excused(parent: &AnyPid, child: AnyPid) {
+pub(crate) fn report_inherited_crash(parent: &AnyPid, child: AnyPid) {
     if let Some(cell) =
         parent.home().local_cell(parent.serial()).filter(|it| is_supervisor(it.core()))
     {
-        cell.push_info(Info::new(Excused(child)));
+        cell.push_info(Info::new(InheritedCrash(child)));
     }
 }
 

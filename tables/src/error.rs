@@ -19,7 +19,7 @@ use crate::proto::{Answer, Cause, Halt, ReformError, WAIT_MAX};
 /// # As the reply to a call
 ///
 /// The error implements `Serialize` and `Deserialize`, so a `#[call]` method can return it to another node. Its schema
-/// stays the same when a release adds variants. Three variants lose something on the way:
+/// stays the same when a release adds variants. Three variants lose information when they are serialized:
 ///
 /// - `Unknown` arrives as `Forgotten`, because only the process that made a write can settle it.
 /// - `Aborted` keeps the text of its error, but not the type.

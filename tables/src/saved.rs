@@ -78,7 +78,8 @@ pub trait SaveState {
     /// `named_values`, a state of another type than those is saved anyway, with a warning.
     /// `NotTakenOver` before [`SaveState::saved`], and `PersistFailed` after a failed [`SaveState::persist`]. Otherwise the
     /// errors of a transaction. An unknown outcome is settled internally, so `Unknown` and `Forgotten` mean that the outage
-    /// has lasted for 15 s; it is safe to save again.
+    /// has lasted for 15 s; it is safe to save again. A save that follows a `persist` waits for as long as that `persist` is
+    /// retried.
     fn save<T: Serialize + ?Sized>(&self, state: &T) -> BoxFuture<'static, Result<(), TableError>>;
 
     /// Saves the state in the background, and holds all later replies of this instance until the state is durable.
@@ -88,12 +89,14 @@ pub trait SaveState {
     /// While 1,024 replies are held, the actor begins no further message. The state is encoded and queued as by
     /// [`save`](SaveState::save), and the actor's exit waits for it in the same way.
     ///
-    /// Only replies are held: casts, calls and other effects of the handler take place at once. Holding applies to actors
-    /// that are written with `#[actor]`, and to the calls that they begin after [`saved`](SaveState::saved).
+    /// Only replies are held: casts, calls and other effects of the handler take place at once. Replies are held only in
+    /// actors that are written with `#[actor]`, and only for calls that begin after [`saved`](SaveState::saved).
     ///
-    /// While there is no quorum, the write is repeated until there is one, or until the node stops its actors.
-    /// If the state cannot be stored for another reason, the instance exits after its current handler and writes nothing more. The calls
-    /// whose replies waited for the state fail with `Down`. The exit reason has the kind `"PersistFailed"`, or
+    /// While the tables have no quorum, the write is retried until it succeeds or the node stops its actors. Calls time out
+    /// meanwhile, and later saves and the actor's exit wait too.
+    ///
+    /// If the state cannot be stored for another reason, the instance exits after its current handler and writes nothing
+    /// more. The calls whose replies waited for the state fail with `Down`. The exit reason has the kind `"PersistFailed"`, or
     /// [`REPLACED`](starlings_runtime::ExitReason::REPLACED) if the instance has lost its ownership.
     ///
     /// # Errors

@@ -127,8 +127,16 @@ impl Tables {
         };
         let me = node.instance().clone();
         let seed = node.platform().random();
-        let state =
+        let is_only_voter = list == [node.name().clone()];
+        let mut state =
             State::new(Duration::ZERO, Setup { me, list, file, seed, sizes: Sizes::default() });
+        // A test may move a paused clock in one jump, which would end the lease before it could be renewed.
+        if is_only_voter
+            && node.platform().has_paused_clock()
+            && node.platform().simulator().is_none()
+        {
+            state.assume_alone();
+        }
         let driver = Driver::new(node, TABLES.to_owned(), 1, state, shared);
         Self(Arc::new(Inner { driver, is_started: OnceCell::new() }))
     }

@@ -1,6 +1,7 @@
 //! Starlings, through its facade.
 
 pub mod cache;
+mod handoff;
 mod keyed;
 mod mesh;
 mod monitors;

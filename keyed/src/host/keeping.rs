@@ -4,9 +4,10 @@
 //! record survives a restart of all nodes. Once a key is recorded, its entry in the cache is marked with the version of the
 //! tables. A host whose replica has reached that version consults only the table, so an outdated entry cannot undo a release.
 //!
-//! Only the host of a key's shard records it, one batch at a time, so its writes are ordered.
+//! Only the host of a key's shard records it, one batch at a time, so its writes are ordered. A release that is not yet
+//! recorded has a tombstone in the cache, so the shard's next host can complete it.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -28,10 +29,15 @@ const RETRY_PAUSE: Duration = Duration::from_secs(1);
 /// The most keys in one transaction.
 const BATCH_MAX: usize = 1024;
 
+/// Precedes a key to form the cache key of its tombstone. It is not valid UTF-8, so hosts of 0.1.2 ignore such entries.
+const TOMBSTONE_PREFIX: &[u8] = &[0xf8];
+
 pub(super) struct Keeping {
     cache: Cache,
     /// `None` on a node without tables.
     store: Option<Arc<dyn KeptStore>>,
+    /// The keys that have a tombstone, by shard.
+    released: BTreeMap<Shard, BTreeSet<Arc<str>>>,
     /// The changes that wait for the write in flight.
     unwritten: BTreeMap<Arc<str>, Change>,
     /// The keys of that write, each with whether it is kept.
@@ -65,7 +71,13 @@ impl Keeping {
                 Box::new(move |node, keys| _ = node.notify(&host, RecordsChanged(keys))),
             );
         }
-        Self { cache, store, unwritten: BTreeMap::new(), in_flight: BTreeMap::new() }
+        Self {
+            cache,
+            store,
+            released: BTreeMap::new(),
+            unwritten: BTreeMap::new(),
+            in_flight: BTreeMap::new(),
+        }
     }
 }
 
@@ -78,29 +90,35 @@ impl Host {
         reply: Reply<Result<(), Refusal>>,
         cx: &Cx<Self>,
     ) {
-        if !is_kept {
-            self.keeping.cache.remove(key);
-        } else if !self.has_room_for(self.shard_of(key), key)
-            || self.keeping.cache.put(key, &()).is_err()
-        {
-            return reply.send(Err(Refusal::Full));
-        }
         let must_record = if is_kept {
+            if !self.has_room_for(self.shard_of(key), key)
+                || self.keeping.cache.put(key, &()).is_err()
+            {
+                return reply.send(Err(Refusal::Full));
+            }
+            self.keeping.cache.remove_bytes(&tombstone(key));
             self.may_record() || self.pending_record(key).is_some()
         } else {
-            self.may_be_recorded(key)
+            let must_record = self.may_be_recorded(key);
+            if must_record {
+                let _ = self.keeping.cache.put_bytes(&tombstone(key), &[], None);
+            }
+            self.keeping.cache.remove(key);
+            must_record
         };
         let (waiter, recorded) = oneshot::channel();
-        let waiter = self.may_record().then_some(waiter);
         if must_record {
+            let waiter = self.may_record().then_some(waiter);
             self.queue_record(key, is_kept).waiters.extend(waiter);
+        } else {
+            drop(waiter);
         }
         self.refresh_kept(key, cx);
         self.write_records(cx);
         let nodes = self.service.read(|state| state.hosts(&self.kind).len()).min(2);
         let cache = self.keeping.cache.clone();
         cx.task(async move {
-            // The answer does not depend on the tables, so that it needs no quorum.
+            // The answer waits for the tables for a while, but does not depend on them, so that it needs no quorum.
             let until = Instant::now() + CONFIRM_MAX;
             let confirmed = cache.confirm(Confirm::Nodes(nodes), CONFIRM_MAX).await;
             let _ = timeout_at(until, recorded).await;
@@ -111,10 +129,18 @@ impl Host {
     /// Looks up whether a key is kept, and starts its actor if that is due.
     pub(super) fn refresh_kept(&mut self, key: &str, cx: &Cx<Self>) {
         let (pending, entry) = (self.pending_record(key), self.cache_entry(key));
-        let is_recorded = pending != Some(false) && self.is_recorded(key);
+        let is_released = self.refresh_released(key) || pending == Some(false);
+        let is_recorded = !is_released && self.is_recorded(key);
         let is_kept = is_recorded || entry.is_some_and(|mark| mark != KeptMark::Reached);
         self.table.set_kept(self.shard_of(key), key, is_kept);
-        let Some(shard) = self.open_shard_of(key).filter(|_| is_kept) else { return };
+        let Some(shard) = self.open_shard_of(key) else { return };
+        if !is_kept {
+            if is_released && pending.is_none() && self.may_be_recorded(key) {
+                self.queue_record(key, false);
+                self.write_records(cx);
+            }
+            return;
+        }
         self.continue_key(shard, key, cx);
         match entry {
             _ if pending.is_some() => {}
@@ -128,16 +154,29 @@ impl Host {
         }
     }
 
-    /// The same for all keys that were kept, and for those in a snapshot of the cache.
+    /// Returns whether a key has a tombstone, and notes that for the sweeps of its shard.
+    fn refresh_released(&mut self, key: &str) -> bool {
+        let is_released = self.keeping.cache.get_bytes(&tombstone(key)).is_some();
+        let shard = self.shard_of(key);
+        if is_released {
+            self.keeping.released.entry(shard).or_default().insert(key.into());
+        } else if let Some(released) = self.keeping.released.get_mut(&shard) {
+            released.remove(key);
+        }
+        is_released
+    }
+
+    /// Refreshes all keys that were kept, and those in a snapshot of the cache.
     pub(super) fn refresh_all_kept(&mut self, cached: &Snapshot, cx: &Cx<Self>) {
         let known: Vec<_> =
             (0..self.rules.shape.slots).flat_map(|it| self.table.kept(it)).collect();
-        let cached = cached.iter().filter_map(|(key, _)| str::from_utf8(key).ok());
+        let cached = cached.iter().filter_map(|(key, _)| key_of_entry(key));
         known.iter().map(|key| &**key).chain(cached).for_each(|key| self.refresh_kept(key, cx));
     }
 
-    /// A key was put into the cache or removed from it. The event may be older than a `keep` that was handled since.
-    pub(super) fn on_cache_changed(&mut self, key: &str, cx: &Cx<Self>) {
+    /// An entry was put into the cache or removed from it. The event may be older than a `keep` that was handled since.
+    pub(super) fn on_cache_changed(&mut self, entry: &[u8], cx: &Cx<Self>) {
+        let Some(key) = key_of_entry(entry) else { return };
         // The host that has released the key may not have reached these tables. If the hosts do not all share the tables,
         // none of them records keys, so any of them may remove the record.
         if !self.keeping.cache.contains(key)
@@ -151,7 +190,10 @@ impl Host {
     }
 
     pub(super) fn refresh_kept_of(&mut self, shard: Shard, cx: &Cx<Self>) {
-        self.table.kept(shard).iter().for_each(|key| self.refresh_kept(key, cx));
+        let released = self.keeping.released.remove(&shard).unwrap_or_default();
+        for key in self.table.kept(shard).into_iter().chain(released) {
+            self.refresh_kept(&key, cx);
+        }
     }
 
     pub(super) fn on_records_written(&mut self, written: &RecordsWritten, cx: &Cx<Self>) {
@@ -161,12 +203,13 @@ impl Host {
                 continue;
             }
             if written.is_committed {
+                self.keeping.cache.remove_bytes(&tombstone(&key));
                 if is_kept && self.keeping.cache.contains(&key) && self.is_recorded(&key) {
                     self.put_mark(&key);
                 }
                 self.refresh_kept(&key, cx);
             } else if !is_kept && self.cache_entry(&key) != Some(KeptMark::Unrelated) {
-                // A kept key is recorded by the next sweep, but nothing else remembers a release.
+                // The next sweep finds a kept key or a tombstone, but a host without tables leaves no tombstone.
                 self.queue_record(&key, false);
             }
         }
@@ -230,13 +273,12 @@ impl Host {
         if unwritten.is_empty() || !in_flight.is_empty() {
             return;
         }
-        let (mut batch, mut waiters) = (BTreeMap::new(), Vec::new());
+        let mut waiters = Vec::new();
         for (key, change) in std::iter::from_fn(|| unwritten.pop_first()).take(BATCH_MAX) {
-            in_flight.insert(Arc::clone(&key), change.is_kept);
-            batch.insert(key, change.is_kept);
+            in_flight.insert(key, change.is_kept);
             waiters.extend(change.waiters);
         }
-        let written = store.write(self.kind.as_str(), batch);
+        let written = store.write(self.kind.as_str(), in_flight.clone());
         let (node, host) = (cx.node().clone(), AnyPid::from(cx.pid()));
         cx.task(async move {
             let is_committed = written.await;
@@ -249,4 +291,13 @@ impl Host {
             node.notify(&host, RecordsWritten { is_committed });
         });
     }
+}
+
+fn tombstone(key: &str) -> Vec<u8> {
+    [TOMBSTONE_PREFIX, key.as_bytes()].concat()
+}
+
+/// The key that an entry of the cache keeps or releases.
+fn key_of_entry(entry: &[u8]) -> Option<&str> {
+    str::from_utf8(entry.strip_prefix(TOMBSTONE_PREFIX).unwrap_or(entry)).ok()
 }

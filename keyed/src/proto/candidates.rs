@@ -30,15 +30,16 @@ pub struct Mismatch(Box<[(NodeId, Shape); 2]>);
 pub(super) struct Candidates(BTreeMap<Key, (AnyPid, Offer)>);
 
 impl Candidates {
-    /// Notes the owner of the name of a candidate. Gives whether other candidates stay than before.
-    pub(super) fn set(&mut self, name: &Key, owner: Option<&Owner>) -> bool {
+    /// Notes the owner of the name of a candidate. Returns the candidate if it has begun or ceased to take shards.
+    pub(super) fn set(&mut self, name: &Key, owner: Option<&Owner>) -> Option<AnyPid> {
+        let if_staying = |(host, offer): &(AnyPid, Offer)| offer.stays.then(|| host.clone());
         let after = owner.and_then(|owner| Some((owner.pid.clone(), Offer::of(owner)?)));
-        let stays = after.as_ref().is_some_and(|(_, offer)| offer.stays);
+        let stays = after.as_ref().and_then(if_staying);
         let before = match after {
             Some(after) => self.0.insert(name.clone(), after),
             None => self.0.remove(name),
         };
-        stays != before.is_some_and(|(_, offer)| offer.stays)
+        stays.xor(before.as_ref().and_then(if_staying))
     }
 
     pub(super) fn hosts(&self) -> impl Iterator<Item = AnyPid> {

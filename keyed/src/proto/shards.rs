@@ -234,12 +234,15 @@ impl Shards {
         is_done
     }
 
-    /// The offer of a candidate is new, different or gone.
-    pub(super) fn on_candidates(&mut self, cx: &mut Context<'_>, have_changed: bool) {
-        // Hosts that are merely out of reach may still be serving, so only a withdrawal ends an evacuation.
+    /// The offer of a candidate is new, different or gone. `changed` is that candidate if it has begun or ceased to take
+    /// shards.
+    pub(super) fn on_candidates(&mut self, cx: &mut Context<'_>, changed: Option<&AnyPid>) {
+        let have_changed = changed.is_some();
+        // A host that is merely out of reach may still be serving, so only a withdrawal ends an evacuation.
+        let is_connected = |host: &AnyPid| cx.names.facts().home(host.instance()).is_some();
         if self.is_evacuated
             && cx.candidates.staying().next().is_none()
-            && cx.candidates.hosts().any(|host| host != self.host)
+            && changed.is_some_and(|host| *host != self.host && is_connected(host))
         {
             self.rejoin(cx);
         }
@@ -273,7 +276,7 @@ impl Shards {
         if self.mismatch_check_at.take_if(|at| *at <= now).is_some() {
             match cx.candidates.senior(cx.names) {
                 Some(senior) if *senior != self.shape => self.stop(cx),
-                Some(_) | None => self.on_candidates(cx, false),
+                Some(_) | None => self.on_candidates(cx, None),
             }
         }
     }

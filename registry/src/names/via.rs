@@ -42,8 +42,8 @@ impl<A: Actor> Via<A> {
 
     /// Sends a cast to the name's current owner, without waiting.
     ///
-    /// While a singleton restarts or moves, the cast is queued on this node for up to 30 s, and `cast` receives the pid of
-    /// no actor. Casts that an instance has not begun when it exits go to the next instance.
+    /// While a singleton restarts or moves, the cast is queued on this node for up to 30 s, and the closure `cast` receives a
+    /// placeholder pid, which belongs to no actor. Casts that an instance has not begun when it exits go to the next instance.
     ///
     /// # Errors
     /// `NoProc` if the name has neither an owner nor a standby, and any error that `cast` returns.

@@ -18,7 +18,7 @@
 //! - **Loss.** What is not acknowledged is sent again, after [`RETRY_MIN`](super::readers::RETRY_MIN) at first.
 //! - **Reordering, duplication.** A reader applies only what continues its copy.
 //! - **Removals** are kept until all readers have them. A reader that missed one which was forgotten sees that
-//!   by `floor`, and starts over.
+//!   by `floor`, and starts over. Removals that precede all batches of its copy do not concern it.
 
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, VecDeque};

@@ -21,6 +21,9 @@ pub struct Reading {
     change: u64,
     /// The last change of the other node when its first batch left.
     goal: Option<u64>,
+    /// The other node's last change when the oldest batch in the copy left. The copy never had a fact that was removed up to
+    /// this change, so it needs no such removal.
+    as_of: Option<u64>,
     is_whole: bool,
     unacked_bytes: usize,
     ack_at: Option<Duration>,
@@ -55,7 +58,7 @@ impl Reading {
         let mut rest = message.body;
         let (span, _) = postcard::take_from_bytes::<Span>(take_bytes(&mut rest)?).ok()?;
         let mut changes = Changes { starts_over: false, items: Vec::new(), skipped: 0 };
-        let starts_over = self.change > 0 && self.change < span.floor;
+        let starts_over = self.as_of.is_some_and(|as_of| self.change.max(as_of) < span.floor);
         let change = if starts_over { 0 } else { self.change };
         if span.from > change {
             // Said once, until the changes that are missing have come.
@@ -92,10 +95,11 @@ impl Reading {
             self.ack_at = Some(now);
         }
         changes.starts_over = starts_over;
-        if span.from <= change {
-            self.change = change.max(span.to);
-        } else {
-            self.change = change;
+        self.change = change;
+        self.as_of = self.as_of.filter(|_| !starts_over);
+        if span.from <= change && change < span.to {
+            self.change = span.to;
+            self.as_of = Some(self.as_of.map_or(span.last, |as_of| as_of.min(span.last)));
         }
         let goal = *self.goal.get_or_insert(span.last);
         self.is_whole |= span.from <= change && self.change >= goal;

@@ -112,6 +112,7 @@ impl<A: Actor> Cx<A> {
     /// `terminate` runs.
     ///
     /// Messages that it has not begun go to the key's next instance, which starts at once if there are any.
+    #[doc(alias("deactivate", "DeactivateOnIdle"))]
     pub fn passivate(&self) {
         self.stop(handoff::passivated());
     }

@@ -16,7 +16,7 @@ use crate::error::CallError;
 use crate::life::arrival::{Cast, decode_cast};
 use crate::life::cell::ActorCell;
 use crate::life::handoff::{Busy, Encoded, HAND_ON_BYTES_MAX, Handoff};
-use crate::message::mailbox::Item;
+use crate::message::mailbox::{Fill, Item};
 use crate::message::queue::Queue;
 use crate::message::sending::method;
 use crate::node::Node;
@@ -38,7 +38,7 @@ const CHUNK_BYTES: usize = 1 << 20;
 
 const HEADER_BYTES: usize = 3;
 
-/// How many instances of a supervised singleton in a row may crash on inherited casts. These crashes do not count towards
+/// How many inherited casts in a row may crash a supervised singleton. These crashes do not count towards
 /// the restart limit, so the backlog is dropped after so many. Otherwise, an actor that cannot work on its node would never
 /// fail over.
 pub(super) const INHERITED_CRASHES_MAX: u8 = 16;
@@ -114,7 +114,8 @@ impl Node {
     /// Puts a [`SessionLost`] behind the messages of every keyed or named actor that has any.
     pub(crate) fn mark_lost_session(&self) {
         for cell in self.cells(|cell| cell.is_actor()) {
-            if let Some(handoff) = cell.core().handoff().filter(|_| !cell.fill().is_waiting) {
+            let has_messages = |fill: Fill| !fill.is_waiting || fill.postponed > 0;
+            if let Some(handoff) = cell.core().handoff().filter(|_| has_messages(cell.fill())) {
                 cell.push_info(Info::new(handoff.mark_lost_session()));
             }
         }
@@ -164,7 +165,7 @@ impl ChunkWriter {
 
 /// Adds the casts among `items` to the backlog of an exiting instance, and refuses the calls.
 #[cold]
-pub(super) fn leave<A: Actor>(
+pub(super) fn hand_off_unhandled<A: Actor>(
     cell: &ActorCell<A>,
     handoff: &Handoff,
     part: Part,

@@ -391,7 +391,9 @@ impl<A: Actor> AnyCell for ActorCell<A> {
     fn close_mailbox(&self) {
         self.mailbox.close_with(|mut queue| {
             if let Some(handoff) = (!queue.is_empty()).then(|| self.core.handoff()).flatten() {
-                backlog::leave(self, &handoff, Part::Queued, &mut || queue.pop_front());
+                backlog::hand_off_unhandled(self, &handoff, Part::Queued, &mut || {
+                    queue.pop_front()
+                });
             }
         });
     }

@@ -428,10 +428,11 @@ impl Handoff {
         }
     }
 
-    /// Records that the instance has crashed on an inherited cast.
-    pub(super) fn note_inherited_crash(&self) {
+    /// Records that the instance has crashed on an inherited cast, which was the last of the `taken` messages. If it has
+    /// handled any other message, the series of crashes begins anew.
+    pub(super) fn note_inherited_crash(&self, taken: u64) {
         let mut values = self.0.lock();
-        values.crashes = values.earlier_crashes.saturating_add(1);
+        values.crashes = if taken > 1 { 1 } else { values.earlier_crashes.saturating_add(1) };
     }
 
     fn drop_chunks(&self, node: &Node, chunks: impl IntoIterator<Item = Encoded>, why: &str) {

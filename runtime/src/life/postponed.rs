@@ -1,6 +1,7 @@
 //! Messages that wait, in their order, until their guard holds.
 
 use crate::actor::Actor;
+use crate::life::backlog::SessionLost;
 use crate::message::mailbox::{Item, Mailbox, Overflow, REMOTE_BYTES_MAX};
 use crate::message::queue::Queue;
 
@@ -23,6 +24,8 @@ pub(crate) struct Postponed<M> {
     bytes: u64,
     /// Whether the mailbox was told that a method is full.
     is_told: bool,
+    /// The latest marker that has come behind postponed messages, with the `count` of that time.
+    marker: Option<(u64, SessionLost)>,
 }
 
 #[derive(Debug)]
@@ -34,7 +37,7 @@ struct PutOff<M> {
 
 impl<M> Default for Postponed<M> {
     fn default() -> Self {
-        Self { by_method: Vec::new(), count: 0, len: 0, bytes: 0, is_told: false }
+        Self { by_method: Vec::new(), count: 0, len: 0, bytes: 0, is_told: false, marker: None }
     }
 }
 
@@ -85,6 +88,17 @@ impl<M> Postponed<M> {
         dropped
     }
 
+    /// Keeps a marker for as long as any message that is postponed now still waits.
+    pub(super) fn keep_marker(&mut self, marker: SessionLost) {
+        self.marker = Some((self.count, marker));
+        self.drop_passed_marker();
+    }
+
+    fn drop_passed_marker(&mut self) {
+        let firsts = self.by_method.iter().filter_map(|(_, waiting)| waiting.front());
+        self.marker.take_if(|(count, _)| firsts.map(|it| it.number).all(|number| number > *count));
+    }
+
     /// The oldest message whose guard holds.
     pub(super) fn take_ready<A: Actor<Message = M>>(
         &mut self,
@@ -92,6 +106,7 @@ impl<M> Postponed<M> {
         mailbox: &Mailbox<M>,
     ) -> Option<Item<M>> {
         let (method, message) = self.take_first(&|method| actor.admits(method))?;
+        self.drop_passed_marker();
         mailbox.note_postponed(self.len);
         if self.is_told && self.has_room(mailbox.capacity() / 2 + 1, REMOTE_BYTES_MAX as u64 / 2) {
             self.is_told = false;
@@ -103,8 +118,9 @@ impl<M> Postponed<M> {
         Some(message)
     }
 
-    /// The oldest message, whatever its guard says.
+    /// The oldest message, whatever its guard says. A marker behind it is still kept when this returns.
     pub(super) fn take_oldest(&mut self) -> Option<Item<M>> {
+        self.drop_passed_marker();
         self.take_first(&|_| true).map(|(_, message)| message)
     }
 

@@ -272,7 +272,7 @@ impl<A: Actor> Drop for InHand<'_, A> {
                 }
                 // An `Inherit` marker follows each inherited chunk, so finding one means that the actor exits within a chunk.
                 let mut was_inheriting = false;
-                backlog::leave(&cell, &handoff, Part::Taken, &mut || {
+                backlog::hand_off_unhandled(&cell, &handoff, Part::Taken, &mut || {
                     let item = self.take_oldest();
                     was_inheriting |=
                         matches!(&item, Some(Item::Info(info)) if info.is::<Inherit>());
@@ -283,11 +283,14 @@ impl<A: Actor> Drop for InHand<'_, A> {
                     && cell.mailbox.handled() > 0
                 {
                     if !cell.mailbox.is_stopping() {
-                        handoff.note_inherited_crash();
+                        handoff.note_inherited_crash(cell.mailbox.handled());
                         handoff.drop_barred_backlog(self.cx.node());
                     }
                     if handoff.why_barred().is_none() {
-                        crate::supervisor::tell_excused(parent, cell.core().pid().clone());
+                        crate::supervisor::report_inherited_crash(
+                            parent,
+                            cell.core().pid().clone(),
+                        );
                     }
                 }
             }
@@ -420,7 +423,14 @@ fn in_turn<A: Actor>(
             cx.handoff().inspect(|handoff| backlog::inherit(cx.node(), cell, handoff, batch));
             Next::Nothing
         }
-        Some(Item::Info(info)) if info.is::<SessionLost>() => Next::Nothing,
+        Some(Item::Info(info)) if info.is::<SessionLost>() => {
+            if let Some(postponed) = postponed
+                && let Ok(marker) = info.downcast()
+            {
+                postponed.keep_marker(marker);
+            }
+            Next::Nothing
+        }
         Some(Item::Info(info)) => wanted(cx, cell, info),
         Some(item) => {
             cell.mailbox.note_handled();

@@ -16,8 +16,8 @@ use crate::remote::wire::Header;
 /// The longest wait of a voter. Kubernetes kills a process 30 s after it has asked it to stop.
 const STAY_MAX: Duration = Duration::from_secs(20);
 
-/// The time that a voter keeps for its own services if its shutdown has a deadline.
-const OWN_TIME: Duration = Duration::from_secs(4);
+/// If the shutdown has a deadline, a voter keeps one part in this many of the remaining time for its own services.
+const OWN_TIME_DIVISOR: u32 = 8;
 
 impl Node {
     /// Tells all peers how far the shutdown has come.
@@ -37,9 +37,11 @@ impl Node {
         let have_stopped = || self.visible_peers().all(has_stopped);
         if !have_stopped() && self.is_voter() {
             tracing::info!(node = %self.name(), "this voter stays until the other nodes that are shutting down have stopped their actors");
-            let is_due = |left: Duration| left <= OWN_TIME;
-            let has_no_time = || self.time_to_kill().is_some_and(is_due);
-            self.wait_until(STAY_MAX, || have_stopped() || has_no_time()).await;
+            let time_left = self.time_to_kill().map(|left| left - left / OWN_TIME_DIVISOR);
+            self.wait_until(time_left.map_or(STAY_MAX, |it| it.min(STAY_MAX)), have_stopped).await;
+            if !have_stopped() {
+                tracing::warn!(node = %self.name(), "this voter is stopping before the actors of other nodes have stopped, which may keep them from saving their state: allow more time for the shutdown");
+            }
         }
     }
 

@@ -91,7 +91,7 @@ pub(crate) enum Input {
         pid: AnyPid,
     },
     /// A linked actor was handling a cast that it had inherited. This comes before its exit.
-    Excused {
+    InheritedCrash {
         pid: AnyPid,
     },
     /// The cluster name of a child is free, and it is this supervisor's turn.
@@ -209,7 +209,7 @@ impl State {
             Input::Exited { pid, reason } => self.on_exited(now, pid, reason, outbox),
             Input::Stopped { key, pid } => self.on_stopped(now, key, &pid, outbox),
             Input::Drained { pid } => self.on_drained(&pid),
-            Input::Excused { pid } => self.on_excused(&pid),
+            Input::InheritedCrash { pid } => self.on_inherited_crash(&pid),
             Input::Freed { key } => self.on_freed(now, key, outbox),
             Input::Elapsed => self.on_elapsed(now, outbox),
             Input::End(reason) => self.end(reason, EndCause::Asked, outbox),
@@ -239,7 +239,7 @@ impl State {
             | Input::StartFailed { key, .. }
             | Input::Freed { key }
             | Input::Stopped { key, .. } => Some(*key),
-            Input::Exited { pid, .. } | Input::Drained { pid } | Input::Excused { pid } => {
+            Input::Exited { pid, .. } | Input::Drained { pid } | Input::InheritedCrash { pid } => {
                 self.children.by_pid(pid)
             }
             Input::Asked(_, Request::Terminate(whom)) => self.find(whom),

@@ -5,12 +5,15 @@ use std::sync::Arc;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
-/// The limit for all routers of a namespace. It equals that of a mailbox. A long queue may grow only while it is smaller
-/// than the room that is left, so stuck keys do not block the others.
+/// The limit for all routers of a namespace. It equals that of a mailbox.
 const LIMIT: Usage = Usage { casts: 65_536, bytes: 64 << 20 };
 
 /// A queue counts as long once it holds 1/256 of the limit: 256 casts, or 256 KiB.
 const LONG_DIVISOR: usize = 256;
+
+/// The last quarter of the limit is reserved for short queues. A long queue may grow only while it is smaller than the rest
+/// of the room that is left. So stuck keys block neither single casts nor bursts to other keys.
+const RESERVED: Usage = Usage { casts: LIMIT.casts / 4, bytes: LIMIT.bytes / 4 };
 
 /// An amount of queued casts.
 #[derive(Debug, Clone, Copy, Default)]
@@ -23,6 +26,10 @@ impl Usage {
     /// Whether one more cast fits into this fraction of the limit. A single cast always fits.
     const fn has_room(self, divisor: usize) -> bool {
         self.casts < LIMIT.casts / divisor && self.bytes < LIMIT.bytes / divisor
+    }
+
+    const fn plus(self, other: Self) -> Self {
+        Self { casts: self.casts + other.casts, bytes: self.bytes + other.bytes }
     }
 
     const fn add(&mut self, bytes: usize) {
@@ -68,7 +75,7 @@ impl Share {
         if own.has_room(LONG_DIVISOR) {
             return all.has_room(1);
         }
-        Usage { casts: all.casts + own.casts, bytes: all.bytes + own.bytes }.has_room(1)
+        all.plus(own).plus(RESERVED).has_room(1)
     }
 
     /// Whether `cast_wait` may add a cast. It waits as soon as the queue is long, to leave room for senders that cannot wait.

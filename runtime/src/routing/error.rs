@@ -6,7 +6,8 @@ use crate::error::{CallError, SpawnError};
 use crate::identity::NodeId;
 use crate::plain::Plain;
 
-/// Why a call through a [`Ref`](crate::Ref) returned no reply. Except with `Call`, the actor has not handled the call.
+/// Why a call through a [`Ref`](crate::Ref) returned no reply. Every variant except `Call` means that the actor has not handled
+/// the call.
 ///
 /// The error is serializable, so an actor can pass it on as the reply to its own caller.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]

@@ -32,11 +32,12 @@ use crate::remote::decoding::decoding_node;
 /// - A **cast** never waits. While there is no instance, it is queued on this node for up to 30 s, and then becomes a
 ///   [dead letter](Node::dead_letters).
 ///
-/// Casts and awaited calls of one sender are handled in the order sent, and at most once. Messages that an instance has
+/// Casts and awaited calls of one sender are handled in the order sent, and at most once. A sender is one task, or one
+/// instance of an actor. Messages that an instance has
 /// not begun to handle go to the next instance. Casts are lost if the node that holds them is lost, or if the connection
 /// that carries them breaks.
 ///
-/// A sender is one task, or one instance of an actor. If a partition or a long pause lets a second instance take over, the
+/// If a partition or a long pause lets a second instance take over, the
 /// casts that the first one held when the connection was lost become dead letters.
 ///
 /// If the actor has a method named `pid`, `bind` or `cast_wait`, call it as `(*cart).pid()`.
@@ -140,13 +141,15 @@ impl<A: Addressable> Ref<A> {
         found.await.unwrap_or_else(|| Err(RefError::Unavailable(self.to_string())))
     }
 
-    /// Sends a cast, and waits for room instead of failing with `Overloaded` (backpressure).
+    /// Sends a cast, and waits for room instead of failing with `Overloaded` (backpressure). It waits while 256 casts or
+    /// 256 KiB are queued for this address on this node.
     ///
     /// # Errors
     /// `BadMessage` or `TooLarge`, or `NoProc` if this node has shut down; the message was not sent.
     ///
     /// # Cancel safety
     /// If the future is dropped early, the message is not sent.
+    #[doc(alias = "backpressure")]
     pub async fn cast_wait(&self, message: A::Message) -> Result<(), CastError> {
         let router = self.target().router::<A>().map_err(|error| bad_address(&error))?;
         router.cast_wait(message).await

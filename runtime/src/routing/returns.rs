@@ -20,6 +20,7 @@ use serde::{Deserialize, Serialize};
 use tokio::sync::oneshot;
 
 use super::address::Routing;
+use super::wait_clock::Stamp;
 use crate::error::{CallError, CastError};
 use crate::life::arrival::Cast;
 use crate::node::Node;
@@ -37,6 +38,7 @@ pub(crate) struct ReturnAddress {
     pub(crate) router: u64,
     /// The sender's [`LaneKey`], on which the router sends the cast again.
     pub(crate) lane: u64,
+    pub(crate) accepted_at: Stamp,
 }
 
 /// The state of the flushes of one peer. Flushes are numbered from 1.
@@ -169,7 +171,7 @@ impl Peer {
     ) {
         let router = node.find_extension::<Routing>().and_then(|all| all.router(back.router));
         match router {
-            Some(router) => router.on_returned(self, LaneKey(back.lane), method, payload),
+            Some(router) => router.on_returned(self, back, method, payload),
             None => node.counters().note_undeliverable(),
         }
     }

@@ -7,16 +7,15 @@ use std::sync::{Arc, OnceLock};
 
 use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::oneshot;
-use tokio::time::Instant;
 
 use super::address::Context;
 use super::budget::{Room, Share};
 use super::dead_letters::DeadLetterReason;
-use super::driver::Refusals;
 use super::error::RefError;
 use super::locator::{Location, Need, Retry};
 use super::relay::{HostRequest, RelayedCall};
 use super::returns::{Receipt, ReturnAddress};
+use super::wait_clock::{Stamp, WaitClock};
 use crate::actor::Actor;
 use crate::error::CastError;
 use crate::life::arrival::{Cast, decode_cast};
@@ -40,7 +39,6 @@ pub(super) struct Router<A: Actor> {
     /// Set by the first cast. A router that only serves calls does without.
     casting: OnceLock<Casting>,
     has_relayed: AtomicBool,
-    pub(super) refusals: Mutex<Option<Refusals>>,
 }
 
 pub(super) type TypedRoute<A> = Route<Arc<Binding<A>>, Receipt, Queued<A>, Caller<A>>;
@@ -48,10 +46,11 @@ pub(super) type TypedRoute<A> = Route<Arc<Binding<A>>, Receipt, Queued<A>, Calle
 /// A caller that waits behind queued casts. If this is dropped, the caller tries again.
 pub(super) type Caller<A> = oneshot::Sender<Result<Arc<Binding<A>>, RefError>>;
 
-struct Casting {
+pub(super) struct Casting {
     /// Identifies the router in a [`ReturnAddress`].
     id: u64,
     share: Arc<Share>,
+    pub(super) clock: Mutex<WaitClock>,
 }
 
 /// The instance to which a router sends.
@@ -63,15 +62,14 @@ pub(super) struct Binding<A: Actor> {
 /// A cast that waits for an instance.
 pub(super) struct Queued<A: Actor> {
     pub(super) message: A::Message,
-    pub(super) sender: Sender,
+    pub(super) metadata: CastMetadata,
 }
 
 /// What a queued cast keeps beside its message.
-pub(super) struct Sender {
+pub(super) struct CastMetadata {
     pub(super) lane: LaneKey,
     pub(super) trace: Chain,
-    pub(super) queued_at: Instant,
-    pub(super) was_returned: bool,
+    pub(super) accepted_at: Stamp,
     _room: Room,
 }
 
@@ -96,7 +94,13 @@ enum Access<A: Actor> {
 
 /// A router with its actor type erased.
 pub(super) trait AnyRouter: Any + Send + Sync {
-    fn on_returned(self: Arc<Self>, by: &Arc<Peer>, lane: LaneKey, key: MethodKey, payload: &[u8]);
+    fn on_returned(
+        self: Arc<Self>,
+        by: &Arc<Peer>,
+        back: ReturnAddress,
+        key: MethodKey,
+        payload: &[u8],
+    );
 
     /// Whether the router can be dropped without losing a cast.
     fn is_settled(&self) -> bool;
@@ -117,7 +121,6 @@ impl<A: Actor> Router<A> {
             route: Mutex::default(),
             casting: OnceLock::new(),
             has_relayed: false.into(),
-            refusals: Mutex::default(),
         }
     }
 
@@ -291,7 +294,7 @@ impl<A: Actor> Router<A> {
             drop(route);
             return self.enqueue(message);
         };
-        match self.send(route, &bound.pid, message, LaneKey::of_sender().to::<A>()) {
+        match self.send(route, &bound.pid, message, LaneKey::of_sender().to::<A>(), None) {
             Err(Unsent::Closed(message)) => {
                 self.unbind(bound.pid.any());
                 self.enqueue(message)
@@ -300,7 +303,7 @@ impl<A: Actor> Router<A> {
         }
     }
 
-    /// Sends a cast to an instance, and unlocks the route.
+    /// Sends a cast to an instance, and unlocks the route. `accepted_at` is `None` if the cast has not been queued.
     ///
     /// A cast to another node is sent under the lock, so that its receipt is recorded before the cast can be returned, and
     /// before the router can change instances.
@@ -310,6 +313,7 @@ impl<A: Actor> Router<A> {
         to: &Pid<A>,
         message: A::Message,
         lane: LaneKey,
+        accepted_at: Option<Stamp>,
     ) -> Result<(), Unsent<A::Message>> {
         let any = match to.place() {
             Place::Local(cell) => {
@@ -327,7 +331,8 @@ impl<A: Actor> Router<A> {
             }
             Place::Remote(_) => return Err(Unsent::Closed(message)),
         };
-        let back = ReturnAddress { router: self.casting().id, lane: lane.0 };
+        let accepted_at = accepted_at.unwrap_or_else(|| self.casting().clock.lock().now());
+        let back = ReturnAddress { router: self.casting().id, lane: lane.0, accepted_at };
         let sent = method::<A>(&message).and_then(|(wire, method)| {
             let mut payload = |out: &mut Envelope| (wire.encode)(&message, out);
             any.home().send_routed(any.serial(), method, back, &mut payload)
@@ -350,32 +355,28 @@ impl<A: Actor> Router<A> {
             Ok(bytes) => bytes,
             Err(error) => return Err(Unsent::Invalid(message, error)),
         };
-        let sender = self.sender(LaneKey::of_sender().to::<A>(), bytes);
+        let metadata = self.metadata(LaneKey::of_sender().to::<A>(), bytes);
         let mut route = self.route.lock();
         // Under the lock, so that a shutdown finds every cast that was accepted.
         if self.context.is_closed() {
             return Err(Unsent::Closed(message));
         }
-        route.enqueue(Queued { message, sender });
+        route.enqueue(Queued { message, metadata });
         self.drive(route);
         Ok(())
     }
 
-    fn sender(self: &Arc<Self>, lane: LaneKey, bytes: usize) -> Sender {
-        let _room = self.casting().share.take(bytes);
-        Sender {
-            lane,
-            trace: Chain::current(),
-            queued_at: Instant::now(),
-            was_returned: false,
-            _room,
-        }
+    fn metadata(self: &Arc<Self>, lane: LaneKey, bytes: usize) -> CastMetadata {
+        let Casting { share, clock, .. } = self.casting();
+        let accepted_at = clock.lock().now();
+        CastMetadata { lane, trace: Chain::current(), accepted_at, _room: share.take(bytes) }
     }
 
-    fn casting(self: &Arc<Self>) -> &Casting {
+    pub(super) fn casting(self: &Arc<Self>) -> &Casting {
         self.casting.get_or_init(|| Casting {
             id: self.context.register(Arc::downgrade(self) as _),
             share: Share::of(&self.context.budget),
+            clock: Mutex::default(),
         })
     }
 
@@ -402,7 +403,13 @@ impl<A: Actor> Redirect<A::Message> for Router<A> {
 }
 
 impl<A: Actor> AnyRouter for Router<A> {
-    fn on_returned(self: Arc<Self>, by: &Arc<Peer>, lane: LaneKey, key: MethodKey, payload: &[u8]) {
+    fn on_returned(
+        self: Arc<Self>,
+        by: &Arc<Peer>,
+        back: ReturnAddress,
+        key: MethodKey,
+        payload: &[u8],
+    ) {
         let (node, cast) = (&self.context.node, Cast { key, check: Check::default(), payload });
         let message = match decode_cast::<A>(node, node.own_peer(), cast) {
             Ok(message) => message,
@@ -411,8 +418,9 @@ impl<A: Actor> AnyRouter for Router<A> {
                 return self.context.report_dead_letter(&self.key, "", &reason);
             }
         };
-        let sender = Sender { was_returned: true, ..self.sender(lane, payload.len()) };
-        let cast = Queued { message, sender };
+        let mut metadata = self.metadata(LaneKey(back.lane), payload.len());
+        metadata.accepted_at = metadata.accepted_at.min(back.accepted_at);
+        let cast = Queued { message, metadata };
         let mut route = self.route.lock();
         if !route.in_flight().is_some_and(|receipt| Arc::ptr_eq(&receipt.peer, by)) {
             drop(route);

@@ -13,7 +13,7 @@ use crate::remote::peer::Peer;
 use crate::remote::wire::Header;
 
 /// How long a shutdown waits for a peer's answer, or for the next queued cast to be delivered.
-const PATIENCE: Duration = Duration::from_secs(3);
+const STALL_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// The time between two counts of the queued casts.
 const COUNT_PAUSE: Duration = Duration::from_millis(5);
@@ -26,7 +26,7 @@ impl Node {
             let (receipt, node) = (Receipt::for_all(peer), self.clone());
             if !receipt.is_confirmed() {
                 let flush = self.run(async move { receipt.confirm(&node).await });
-                let _ = timeout(PATIENCE, flush).await;
+                let _ = timeout(STALL_TIMEOUT, flush).await;
             }
         }
     }
@@ -36,7 +36,7 @@ impl Node {
         let Some(routing) = self.find_extension::<Routing>() else { return };
         let queued = || routing.casting_routers().iter().map(|it| it.deliverable()).sum::<usize>();
         let (mut fewest, mut progress_at) = (usize::MAX, Instant::now());
-        while progress_at.elapsed() < PATIENCE {
+        while progress_at.elapsed() < STALL_TIMEOUT {
             let before = queued();
             self.flush_peers().await;
             match queued() {
@@ -57,7 +57,7 @@ impl Node {
                 let _ = answer.await;
             }
         };
-        let _ = timeout(PATIENCE, all).await;
+        let _ = timeout(STALL_TIMEOUT, all).await;
     }
 
     /// Turns the casts that are still queued into dead letters, and refuses to queue more.

@@ -155,7 +155,7 @@ impl Supervisor {
             | Input::Exited { .. }
             | Input::Stopped { .. }
             | Input::Drained { .. }
-            | Input::Excused { .. }
+            | Input::InheritedCrash { .. }
             | Input::Freed { .. }
             | Input::Elapsed
             | Input::End(_) => {}

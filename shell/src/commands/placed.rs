@@ -200,3 +200,23 @@ fn unknown(method: &str) -> Failure {
         format!("a counter has no method {method:?}; its methods are: add N, get"),
     )
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_causes_of_moves_keep_their_texts_in_json() {
+        let rebalanced = MoveCause::EvenedOutTo("b@localhost".parse().unwrap());
+        assert_eq!(
+            [rebalanced, MoveCause::HostStops, MoveCause::AwaitsValues]
+                .each_ref()
+                .map(cause_in_json),
+            [
+                "it is evened out to b@localhost",
+                "the kind stops on its node",
+                "it waits for the values of its actors"
+            ]
+        );
+    }
+}

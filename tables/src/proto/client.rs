@@ -45,6 +45,10 @@ impl Client {
         Self { requests, reads, holders, lease, leader: None, is_alone, is_leaving: false, random }
     }
 
+    pub(super) const fn assume_alone(&mut self) {
+        self.is_alone = true;
+    }
+
     pub(super) const fn token(&self) -> u64 {
         self.requests.token()
     }

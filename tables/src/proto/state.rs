@@ -489,6 +489,11 @@ impl State {
         }
     }
 
+    /// Assumes that no other node will ever end this node's session, so that its lease never expires.
+    pub const fn assume_alone(&mut self) {
+        self.client.assume_alone();
+    }
+
     /// Does what follows from the commands since the last step.
     pub fn step(&mut self, now: Duration, outbox: &mut Outbox) {
         self.step_with(now, Outgoing::new(), outbox);

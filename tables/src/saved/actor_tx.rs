@@ -31,7 +31,7 @@ impl ActorTx<'_, '_> {
     ///
     /// # Errors
     /// `TooLarge`, or `BadValue` if the state could not be read back as a type that this instance has passed to `saved`.
-    /// The transaction is then as it was.
+    /// An error leaves the transaction unchanged.
     pub fn save<T: Serialize + DeserializeOwned>(&mut self, state: &T) -> Result<(), TableError> {
         self.instance.rows.save(self.tx, &self.instance.encode_strictly(state)?)
     }

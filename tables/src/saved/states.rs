@@ -18,7 +18,7 @@ use crate::service::Tables;
 
 /// The saved states of the keyed actors of one kind, or of the cluster singletons. It is cheap to clone.
 ///
-/// Use it for listings, exports and deletions, since it starts no actor and takes no state over. `saved` on a kind
+/// Use it for listings, exports and deletions, since it neither starts an actor nor takes ownership of a state. `saved` on a kind
 /// returns this handle, as do [`Tables::keyed_states`] and [`Tables::singleton_states`]. `T` is the type that the actors
 /// pass to [`saved`](crate::SaveState::saved).
 ///
@@ -97,9 +97,11 @@ impl<T: DeserializeOwned> SavedStates<T> {
     /// A removal that is dropped may still be committed.
     pub async fn remove(&self, key: &str) -> Result<bool, TableError> {
         let key = row_key(self.stored_kind()?, key);
-        let was_there = self.tables.fresh_view().await?.rows.get(STATES, &key).is_some();
-        // Reads nothing, so that the saves of a busy actor cannot make it conflict.
+        self.tables.fresh_view().await?;
         let removal = self.tables.transaction(|tx| {
+            // Depends only on the owner row, so that it conflicts with another removal but not with the saves of a busy actor.
+            tx.row(&LIVES.into(), key.clone());
+            let was_there = tx.view.rows.get(STATES, &key).is_some();
             // Even without a state, the owner may have its first save in flight.
             tx.write(&LIVES.into(), key.clone(), None);
             tx.write(&STATES.into(), key.clone(), None);

@@ -57,7 +57,7 @@ fn the_shell_shows_a_leader_with_its_standbys_and_the_next_one_has_its_count() {
 }
 
 #[test]
-fn the_shell_counts_by_key_and_says_what_moves_and_why() {
+fn the_shell_counts_by_key_and_shows_a_rebalancing() {
     let (mut a, mut b) = Shell::pair();
     a.ok("keyed open visits");
     a.ok("keyed open visits");
@@ -69,8 +69,6 @@ fn the_shell_counts_by_key_and_says_what_moves_and_why() {
     let kind = |placed: &Value| placed["kinds"]["visits"].clone();
     placed(&mut b, "visits", |it| kind(it)["evening"].to_string().contains("slots move in"));
     assert_eq!(b.ok("spread"), json!(["visits"]));
-    let evened = |it: &Value| it["why"] == "it is evened out to b@localhost";
-    placed(&mut b, "visits", |it| kind(it)["moves"].as_array().unwrap().iter().any(evened));
     let even = kind(&placed(&mut b, "visits", |it| kind(it)["evening"] == "even"));
     assert_eq!(even["nodes"]["b@localhost"]["slots"], 512);
     a.quit();

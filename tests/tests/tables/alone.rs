@@ -49,6 +49,15 @@ async fn a_lock_of_a_node_on_its_own_is_kept_for_a_day() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn the_only_listed_voter_keeps_its_lock_when_a_paused_clock_jumps() {
+    let node = Node::builder("a@test").tables(["a@test"]).start().await.unwrap();
+    let lock = node.lock(["door"]).await.unwrap();
+    tokio::time::advance(Duration::from_secs(60)).await;
+    sleep(Duration::from_secs(1)).await;
+    assert!(lock.is_held());
+}
+
+#[tokio::test(start_paused = true)]
 async fn ranges_and_prefixes_are_in_the_order_of_keys() {
     let node = alone().await;
     let table = node.open_table::<(String, i32), ()>("pairs").await.unwrap();

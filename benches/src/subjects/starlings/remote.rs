@@ -8,7 +8,7 @@ use bytes::Bytes;
 use starlings::prelude::*;
 use starlings::{CallError, CastError, NodeId};
 
-use super::{PATIENCE, cache, keyed, monitors, persist, registry};
+use super::{PATIENCE, cache, handoff, keyed, monitors, persist, registry};
 use crate::child::{
     self, CALLERS, LARGE_BYTES, PAGE_BYTES, SMALL_BYTES, Server, by_all, check, payload, rate,
     serve_at, weight,
@@ -53,6 +53,7 @@ pub async fn node(name: &str) -> child::Result<Node> {
             .spawnable::<monitors::Host>()
             .spawnable::<registry::Observer>()
             .spawnable::<cache::Filler>()
+            .function(handoff::declare)
             .function(keyed::declare)
             .function(persist::declare)
             .start()
@@ -90,6 +91,10 @@ pub fn measure(bench: Bench, count: u64) -> child::Result<Figure> {
             Bench::RemoteSpawn64 => pair.spawn_64(count).await,
             Bench::KeyedFind => Ok(keyed::find(&pair.node, &pair.place, count).await?.into()),
             Bench::KeyedCall => keyed::call(&pair.node, &pair.place, count).await,
+            Bench::KeyedHandoff => {
+                let address = pair.server.address();
+                handoff::shut_down(&pair.node, &pair.place, address, count).await
+            }
             Bench::LatencyUnderBulk => bulk::latency(&pair, count).await,
             Bench::MonitorStorm => {
                 let Pair {

@@ -55,6 +55,7 @@ impl Copy {
 fn settle(feed: &mut Feed<u32, u32>, copy: &mut Copy, now: Duration) -> usize {
     let mut count = 0;
     loop {
+        assert!(count < 1000, "the copy is never complete");
         let sends = feed.sends(now);
         if sends.is_empty() && copy.reading.deadline().is_none_or(|at| at > now) {
             let same = feed.range(..).map(|(key, value)| (*key, *value)).eq(copy.facts.clone());
@@ -208,6 +209,38 @@ fn a_reader_behind_forgotten_removals_starts_over() {
     feed.add_reader(peer("b"));
     settle(&mut feed, &mut copy, ACK_WAIT);
     assert_eq!(copy.facts.len(), 1);
+}
+
+/// Returns a feed of several batches, which has forgotten the removal of a fact in its second batch before `b` begins to read.
+fn feed_with_a_forgotten_removal(
+    before_removal: impl FnOnce(&mut Feed<u32, u32>),
+) -> Feed<u32, u32> {
+    let mut feed = feed(0..20_000);
+    before_removal(&mut feed);
+    feed.remove_reader(&peer("b"));
+    feed.put(10_000, None);
+    feed.add_reader(peer("b"));
+    feed
+}
+
+#[test]
+fn a_first_copy_of_several_batches_is_not_disturbed_by_an_earlier_removal() {
+    let (mut feed, mut copy) = (feed_with_a_forgotten_removal(|_| {}), Copy::default());
+    let batches = settle(&mut feed, &mut copy, NOW);
+    assert!((2..10).contains(&batches) && copy.reading.is_whole(), "{batches} batches");
+}
+
+#[test]
+fn a_copy_that_takes_a_delayed_batch_with_a_removed_fact_starts_over() {
+    let mut delayed = Vec::new();
+    let mut feed = feed_with_a_forgotten_removal(|feed| {
+        delayed = (0..2).flat_map(|_| feed.sends(NOW)).collect();
+    });
+    let mut copy = Copy::default();
+    copy.take(NOW, &feed.sends(NOW)[0].1);
+    copy.take(NOW, &delayed[1].1);
+    assert!(copy.facts.contains_key(&10_000));
+    settle(&mut feed, &mut copy, NOW);
 }
 
 #[test]

@@ -33,7 +33,7 @@ pub(crate) struct Child {
     /// Whether its latest life was drained.
     pub(super) is_drained: bool,
     /// Whether its next restart does not count towards the intensity.
-    pub(super) is_excused: bool,
+    pub(super) is_exempt_from_intensity: bool,
 }
 
 impl Child {
@@ -152,7 +152,7 @@ impl Children {
             lost_with: None,
             pauses: 0,
             is_drained: false,
-            is_excused: false,
+            is_exempt_from_intensity: false,
         };
         self.table.insert(key, child);
     }

@@ -95,18 +95,20 @@ impl State {
         }
     }
 
-    /// One burst of bad casts counts as one failure. Each of these restarts uses up a cast, so they end.
-    pub(super) fn on_excused(&mut self, pid: &AnyPid) {
+    /// One burst of bad casts counts as one failure. Each of these restarts consumes a cast, so they cannot go on forever.
+    pub(super) fn on_inherited_crash(&mut self, pid: &AnyPid) {
         if let Some(child) = self.children.by_pid(pid).and_then(|key| self.children.get_mut(key)) {
-            child.is_excused = true;
+            child.is_exempt_from_intensity = true;
         }
     }
 
     fn restart(&mut self, now: Duration, key: ChildKey, sign: Option<Sign>, outbox: &mut Outbox) {
-        let is_excused = |child: &mut Child| {
-            std::mem::take(&mut child.is_excused) || child.is_standby() || child.lacks_node
+        let is_exempt_from_intensity = |child: &mut Child| {
+            std::mem::take(&mut child.is_exempt_from_intensity)
+                || child.is_standby()
+                || child.lacks_node
         };
-        if !self.children.get_mut(key).is_some_and(is_excused)
+        if !self.children.get_mut(key).is_some_and(is_exempt_from_intensity)
             && !self.is_within_intensity(now, sign)
         {
             self.settle(key, outbox);

@@ -1,4 +1,5 @@
 use super::*;
+use crate::routing::wait_clock::Stamp;
 
 mod golden;
 
@@ -83,10 +84,13 @@ fn header_of_a_long_trace_id_has_golden_bytes() {
     has_bytes(Header::TracedWide(context.parse().unwrap()), &[24, 5, 1, 172, 2, 0]);
     has_bytes(Header::Drained { from: 7, to: 9 }, &[25, 7, 9]);
     has_bytes(Header::Leaving, &[26]);
-    let back = ReturnAddress { router: 5, lane: 6 };
-    has_bytes(Header::RoutedCast { to: 1, method: MethodRef::Listed(0), back }, &[28, 1, 1, 5, 6]);
+    let back = ReturnAddress { router: 5, lane: 6, accepted_at: Stamp::default() };
+    has_bytes(
+        Header::RoutedCast { to: 1, method: MethodRef::Listed(0), back },
+        &[28, 1, 1, 5, 6, 0],
+    );
     let returned = Header::Returned { back, method: MethodKey([7; 8]) };
-    has_bytes(returned, &[29, 5, 6, 7, 7, 7, 7, 7, 7, 7, 7]);
+    has_bytes(returned, &[29, 5, 6, 0, 7, 7, 7, 7, 7, 7, 7, 7]);
     has_bytes(Header::Flush { call: CallRef(4) }, &[30, 4]);
     has_bytes(Header::Farewell { call: CallRef(4) }, &[31, 4]);
     has_bytes(Header::Stopping { has_actors: true }, &[32, 1]);

@@ -204,3 +204,23 @@ fn casts_to_a_full_host_each_wait_for_30_s() {
         assert!((4..=6).contains(&a.counters().read().undeliverable));
     });
 }
+
+/// Each instance that fails to start returns the casts that reach it too late, so most casts are returned many times.
+// promise: ref.dead
+#[test]
+fn returned_casts_keep_their_age_while_their_key_fails_to_start() {
+    simulate(async |world| {
+        let [a, sender] = start(&world, ["a", "sender"]).await;
+        let setup = Setup { broken_until: Some(Instant::now() + secs(38)), ..Setup::default() };
+        host(&world, &a, setup.keyed()).await;
+        let (letters, worker) = (Subscription::new(&[&a, &sender]), workers(&sender).get("x"));
+        for number in 0..380 {
+            worker.note(number).unwrap();
+            sleep(ms(100)).await;
+        }
+        let (dead, notes) = (letters.collect().await.len(), setup.journal.notes("x"));
+        assert!((50..=100).contains(&dead), "{dead} dead letters for 8 s of casts");
+        assert_eq!(dead + notes.len(), 380);
+        assert!(notes.is_sorted());
+    });
+}

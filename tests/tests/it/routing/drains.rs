@@ -9,6 +9,7 @@ use super::cluster::{
 };
 use super::worker::{Setup, Worker, WorkerMethods as _};
 
+// promise: keyed.drain
 #[test]
 fn casts_to_a_singleton_are_handled_in_order_while_its_node_drains() {
     for uses_ref in [true, false] {
@@ -35,6 +36,7 @@ fn casts_to_a_singleton_are_handled_in_order_while_its_node_drains() {
 }
 
 /// Keys on both nodes call other keys, which call a singleton of the node that leaves.
+// promise: keyed.drain
 #[test]
 fn no_call_fails_when_keys_depend_on_a_singleton_of_the_draining_node() {
     simulate_races(async |world| {

@@ -4,11 +4,11 @@ use starlings::keyed::{Evening, KeyedError};
 use starlings::prelude::*;
 use starlings::until;
 use starlings_tests::simulate;
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 
 use super::cluster::{
     DEADLINE, KIND, Load, SHARDS, host, host_all, host_singleton, keys, keys_on, ms, rebalance,
-    secs, simulate_races, start, stats, workers,
+    secs, simulate_races, start, start_with, stats, workers,
 };
 use super::worker::{Setup, Worker};
 
@@ -18,6 +18,7 @@ fn shards_on(node: &Node) -> usize {
     node.kinds()[0].nodes.get(node.name()).copied().unwrap_or_default()
 }
 
+// promise: keyed.evacuate
 #[test]
 fn an_evacuation_loses_no_message_and_no_state() {
     simulate_races(async |world| {
@@ -155,5 +156,64 @@ fn a_node_stays_evacuated_through_a_partition() {
         world.heal();
         sleep(ms(30_000)).await;
         assert_eq!(keys_on(&a, KEYS).await, 0);
+    });
+}
+
+#[test]
+fn two_nodes_stay_evacuated_through_a_partition_from_the_last_host() {
+    simulate(async |world| {
+        let [a, b, c] = start(&world, ["a", "b", "c"]).await;
+        host_all(&world, &[&a, &b, &c], Setup::default().keyed()).await;
+        a.evacuate_keys().await.unwrap();
+        b.evacuate_keys().await.unwrap();
+        world.partition(&[&a, &b], &[&c]);
+        sleep(secs(15)).await;
+        world.heal();
+        sleep(secs(30)).await;
+        assert_eq!(keys_on(&c, KEYS).await, KEYS);
+    });
+}
+
+#[test]
+fn an_evacuated_node_takes_over_when_the_supervisor_of_the_last_host_is_killed() {
+    simulate_races(async |world| {
+        let ([a, b], setup) = (start(&world, ["a", "b"]).await, Setup::default());
+        host(&world, &a, setup.keyed()).await;
+        let supervisor = Supervisor::one_for_one().child(setup.keyed().into_child(KIND));
+        let supervisor = supervisor.start(&b).await.unwrap();
+        sleep(secs(1)).await;
+        a.evacuate_keys().await.unwrap();
+        b.kill(&supervisor);
+        sleep(secs(1)).await;
+        assert_eq!(keys_on(&a, KEYS).await, KEYS);
+    });
+}
+
+#[test]
+fn an_evacuated_node_takes_over_when_the_last_host_shuts_down_without_a_drain() {
+    simulate_races(async |world| {
+        let ([a, b], setup) = (start_with(&world, ["a", "b"], |it| it).await, Setup::default());
+        host_all(&world, &[&a, &b], setup.keyed()).await;
+        a.evacuate_keys().await.unwrap();
+        workers(&a).get("x").work(0, ms(0)).await.unwrap();
+        b.shutdown().await;
+        assert_eq!(workers(&a).get("x").count().await, Ok(1));
+    });
+}
+
+#[test]
+fn an_evacuation_completes_while_one_other_host_is_out_of_reach() {
+    simulate(async |world| {
+        let ([a, b, c], setup) = (start(&world, ["a", "b", "c"]).await, Setup::default());
+        host_all(&world, &[&a, &b, &c], setup.keyed()).await;
+        rebalance(&b).await;
+        keys(KEYS).for_each(|key| workers(&b).get(key).note(0).unwrap());
+        world.partition(&[&a], &[&c]);
+        sleep(secs(15)).await;
+        assert_eq!(timeout(DEADLINE, a.evacuate_keys()).await, Ok(Ok(())));
+        assert_eq!((stats(&a).await.actors, shards_on(&a)), (0, 0));
+        for key in keys(KEYS) {
+            assert_eq!(workers(&b).get(key).count().await, Ok(1));
+        }
     });
 }

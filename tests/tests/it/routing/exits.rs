@@ -66,16 +66,19 @@ fn queued_messages_survive_a_passivation() {
     queued_messages_survive(End::Passivate);
 }
 
+// promise: ref.backlog
 #[test]
 fn queued_messages_survive_a_panic() {
     queued_messages_survive(End::Panic);
 }
 
+// promise: ref.backlog
 #[test]
 fn queued_messages_survive_a_kill() {
     queued_messages_survive(End::Hang);
 }
 
+// promise: ref.backlog
 #[test]
 fn an_interrupted_call_fails_with_down_and_is_not_repeated() {
     for (end, kind) in [(End::Panic, "Panic"), (End::Hang, "Killed")] {
@@ -106,6 +109,7 @@ fn casts_that_were_sent_by_pid_go_to_the_next_instance() {
 }
 
 /// The second and third instance each exit in the middle of the backlog that they have inherited.
+// promise: ref.order
 #[test]
 fn a_backlog_keeps_its_order_over_several_exits() {
     for_each_route(async |setup, worker, name, _| {

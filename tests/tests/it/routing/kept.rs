@@ -60,6 +60,7 @@ async fn expect_running(node: &Node, count: usize) {
     }
 }
 
+// promise: keyed.keep
 #[test]
 fn kept_keys_survive_a_restart_of_all_nodes() {
     simulate(async |world| {
@@ -175,5 +176,27 @@ fn keys_that_are_released_and_kept_again_without_a_quorum_stay_kept() {
         world.heal();
         sleep(secs(20)).await;
         expect_running(&a, KEYS).await;
+    });
+}
+
+#[test]
+fn the_next_host_completes_a_release_that_was_accepted_without_a_quorum() {
+    simulate(async |world| {
+        let [a, b, c, first, next] = start_voters(&world, ["a", "b", "c", "first", "next"]).await;
+        host_all(&world, &[&first, &next], short_lived()).await;
+        keep_all(&first).await;
+        sleep(secs(1)).await;
+        world.partition(&[&a, &b, &c], &[&first, &next]);
+        sleep(secs(10)).await;
+        release_all(&first).await;
+        first.shutdown().await;
+        world.heal();
+        sleep(secs(40)).await;
+        expect_running(&next, 0).await;
+
+        // The cache is gone with its last host, so only the tables' record is left.
+        next.shutdown().await;
+        host(&world, &a, short_lived()).await;
+        expect_running(&a, 0).await;
     });
 }

@@ -1,10 +1,11 @@
 //! Keys that move to another node while they are busy.
 
+use starlings::keyed::MoveCause;
 use starlings::prelude::*;
 use starlings::until;
 use starlings_testing::World;
 use starlings_tests::simulate;
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout};
 
 use super::cluster::{
     DEADLINE, KIND, Load, host_all, join_all, keys, keys_on, ms, rebalance, secs, simulate_races,
@@ -179,5 +180,34 @@ fn a_paused_node_does_not_make_the_keys_of_other_nodes_restart_repeatedly() {
         let has_share = || a.kinds().iter().any(|it| it.name == KIND && it.nodes[c.name()] >= 2);
         until(DEADLINE, async || has_share()).await.unwrap();
         call_all().await;
+    });
+}
+
+/// The actors take a while to stop, so the shards stay closed for long enough to be seen.
+#[test]
+fn a_shard_that_is_being_rebalanced_is_reported_with_its_destination() {
+    simulate(async |world| {
+        let [a, b] = start(&world, ["a", "b"]).await;
+        let setup = Setup { terminate_time: ms(200), ..Setup::default() };
+        host_all(&world, &[&a, &b], setup.keyed()).await;
+        assert_eq!(keys_on(&a, KEYS).await, KEYS);
+        b.spread(KIND).await;
+        let cause = MoveCause::EvenedOutTo(b.name().clone());
+        let is_reported =
+            || b.kinds()[0].moves.iter().any(|it| it.on == *a.name() && it.cause == cause);
+        until(DEADLINE, async || is_reported()).await.unwrap();
+    });
+}
+
+/// The claims to 4,096 shards fill several messages, and the rebalancing removes some of them.
+#[test]
+fn a_node_that_joins_after_a_rebalancing_learns_of_thousands_of_shards() {
+    simulate(async |world| {
+        let [a, b] = start(&world, ["a", "b"]).await;
+        host_all(&world, &[&a, &b], Setup::default().keyed().slots(4096)).await;
+        rebalance(&b).await;
+        sleep(secs(1)).await;
+        let [late] = timeout(DEADLINE, start(&world, ["late"])).await.unwrap();
+        assert_eq!(workers(&late).get("x").count().await, Ok(0));
     });
 }

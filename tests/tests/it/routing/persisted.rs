@@ -1,12 +1,15 @@
 //! Keyed actors that persist their state in outages, in moves and under load.
 
+use std::time::Duration;
+
+use starlings::NodeBuilder;
 use starlings::keyed::Kind;
 use starlings::prelude::*;
 use starlings_testing::World;
 use starlings_tests::simulate;
 use tokio::time::sleep;
 
-use super::cluster::{DEADLINE, KIND, Load, ms, secs, start_voters, supervise};
+use super::cluster::{DEADLINE, KIND, Load, join_all, ms, secs, start_voters, supervise};
 
 struct Tally(u64);
 
@@ -20,6 +23,12 @@ impl Tally {
     fn bump(&mut self, cx: &mut Cx<Self>) {
         self.0 += 1;
         let _ = cx.persist(&self.0);
+    }
+
+    #[cast]
+    async fn bump_slowly(&mut self, time: Duration, cx: &mut Cx<Self>) {
+        sleep(time).await;
+        self.bump(cx);
     }
 
     #[call]
@@ -103,4 +112,106 @@ fn the_state_of_a_key_that_persists_all_the_time_can_be_removed() {
         assert!(tallies(&remover).saved::<u64>().remove("x").await.unwrap());
         load.stop().await;
     });
+}
+
+#[test]
+fn only_one_of_two_concurrent_removals_finds_the_state() {
+    simulate(async |world| {
+        let [a, b, c] = start_leader_first(&world, ["a", "b", "c"]).await;
+        host_tallies(&a).await;
+        let tally = tallies(&a).get("x");
+        tally.bump().unwrap();
+        tally.count().await.unwrap();
+        let [on_b, on_c] = [&b, &c].map(|node| tallies(node).saved::<u64>());
+        let (first, second) = tokio::join!(on_b.remove("x"), on_c.remove("x"));
+        assert_ne!(first.unwrap(), second.unwrap());
+    });
+}
+
+/// The drain of the busy node takes 4.6 s, which is more than half of the time of the shutdown.
+#[test]
+fn idle_voters_stay_for_a_draining_node_under_a_short_deadline() {
+    simulate(async |world| {
+        let start = async |builder: NodeBuilder| {
+            let tables = TablesConfig::voters(["a@test", "b@test", "c@test"]).stored_in("tables");
+            builder.tables(tables).drain_within(secs(5)).start().await
+        };
+        let nodes = world.start(["a", "b", "c"], start).await.unwrap();
+        nodes[2].tables().whole().await.unwrap();
+        host_tallies(&nodes[2]).await;
+        let tally = tallies(&nodes[2]).get("x");
+        tally.count().await.unwrap();
+        (0..46).for_each(|_| tally.bump_slowly(ms(100)).unwrap());
+        join_all(&world, nodes.map(|node| async move { node.shutdown_within(secs(8)).await }))
+            .await;
+        let [node, ..] = world.start(["a", "b", "c"], start).await.unwrap();
+        node.tables().ready().await.unwrap();
+        assert_eq!(tallies(&node).saved::<u64>().get("x").await.unwrap(), Some(46));
+    });
+}
+
+struct Register {
+    value: u64,
+    is_open: bool,
+}
+
+#[actor(name = "test.routing.register")]
+impl Register {
+    async fn init(is_open: bool, cx: &mut Cx<Self>) -> Result<Self, TableError> {
+        Ok(Self { value: cx.saved().await?.unwrap_or_default(), is_open })
+    }
+
+    fn is_open(&self) -> bool {
+        self.is_open
+    }
+
+    #[cast]
+    async fn nap(&self) {
+        sleep(secs(1)).await;
+    }
+
+    #[cast]
+    async fn set(&mut self, value: u64, cx: &mut Cx<Self>) -> Result<(), TableError> {
+        cx.save(&value).await?;
+        self.value = value;
+        Ok(())
+    }
+
+    #[cast(when = is_open)]
+    async fn set_when_open(&mut self, value: u64, cx: &mut Cx<Self>) -> Result<(), TableError> {
+        self.set(value, cx).await
+    }
+
+    #[call]
+    fn value(&self) -> u64 {
+        self.value
+    }
+}
+
+#[test]
+fn the_old_casts_of_a_replaced_instance_do_not_undo_a_later_write() {
+    for is_behind_guard in [false, true] {
+        simulate(async |world| {
+            let [sender, old, new] = start_leader_first(&world, ["a", "b", "c"]).await;
+            let child = |is_open| Keyed::<Register>::by(move |_| is_open).slots(1).into_child(KIND);
+            let register = sender.keyed::<Register>(KIND).get("x");
+            supervise(&old, child(false)).await;
+            register.value().await.unwrap();
+            supervise(&new, child(true)).await;
+            let letters = old.dead_letters();
+            if is_behind_guard {
+                register.set_when_open(1).unwrap();
+            } else {
+                register.nap().and_then(|()| register.set(1)).unwrap();
+            }
+            sleep(ms(500)).await;
+            world.pause(&old);
+            sleep(secs(30)).await;
+            register.set(2).unwrap();
+            assert_eq!(register.value().await, Ok(2));
+            world.resume(&old);
+            sleep(secs(30)).await;
+            assert_eq!((register.value().await, letters.len()), (Ok(2), 1));
+        });
+    }
 }

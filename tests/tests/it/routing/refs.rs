@@ -122,6 +122,7 @@ fn an_invalid_kind_key_or_name_is_refused_at_once() {
 }
 
 /// The call waits 1 s for a host, 1 s for `init` and 1 s for its handler, so no step alone exceeds the timeout.
+// promise: ref.deadline
 #[test]
 fn one_timeout_covers_the_queue_the_start_and_the_handler() {
     for sender in 0..2 {
@@ -161,6 +162,7 @@ fn the_timeout_does_not_begin_again_when_a_call_goes_to_the_next_instance() {
     });
 }
 
+// promise: ref.deadline
 #[test]
 fn a_call_that_no_actor_accepts_fails_with_unavailable_and_is_never_handled() {
     simulate(async |world| {
@@ -201,6 +203,7 @@ fn the_default_timeout_spans_a_failover() {
 }
 
 /// The casts are still queued in the sender's router when the call is made.
+// promise: ref.order
 #[test]
 fn a_call_does_not_overtake_earlier_casts() {
     simulate_races(async |world| {

@@ -1,5 +1,7 @@
 //! Bad casts, slow keys, broken links and shutdowns cost no more than they must.
 
+use std::time::Duration;
+
 use starlings::prelude::*;
 use starlings_testing::World;
 use starlings_tests::simulate;
@@ -25,6 +27,21 @@ fn a_burst_of_casts_that_panic_does_not_exhaust_the_supervisor_of_a_singleton() 
     });
 }
 
+#[test]
+fn good_casts_survive_any_number_of_crashes_between_them() {
+    World::seeds(1).allow_actor_panics().allow_nondeterminism().run(async |world| {
+        let ([a], setup) = (start(&world, ["a"]).await, Setup::default());
+        host_singleton(&world, &[&a], &setup, "billing").await;
+        let worker = a.names().get::<Worker>("billing");
+        for number in 0..40 {
+            worker.end(End::Panic)?;
+            worker.note(number)?;
+        }
+        setup.journal.expect_notes("billing", 40).await;
+        Ok(())
+    });
+}
+
 /// The casts arrive faster than the instances can crash on them, so there is always a backlog.
 #[test]
 fn a_singleton_that_crashes_on_every_cast_exhausts_its_supervisor() {
@@ -44,6 +61,7 @@ fn a_singleton_that_crashes_on_every_cast_exhausts_its_supervisor() {
 }
 
 /// The actor has 20 s of work queued, and no other node can take it.
+// promise: ref.dead
 #[test]
 fn each_cast_is_handled_or_reported_when_the_last_host_shuts_down() {
     for name in ["key", "singleton"] {
@@ -91,9 +109,41 @@ fn two_slow_keys_leave_room_for_casts_to_other_keys() {
     });
 }
 
-/// The shard has moved when the link is reset, but the old instance is still working on its mailbox.
+#[test]
+fn a_name_with_a_long_queue_leaves_other_names_room_for_a_burst() {
+    simulate(async |world| {
+        let [a] = start(&world, ["a"]).await;
+        let stuck = a.names().get::<Worker>("stuck");
+        while stuck.note(0).is_ok() {}
+        let other = a.names().get::<Worker>("other");
+        assert_eq!((0..1000).try_for_each(|number| other.note(number)), Ok(()));
+    });
+}
+
+#[test]
+fn a_dozen_names_with_full_queues_leave_room_for_a_cast_to_another_name() {
+    simulate(async |world| {
+        let [a] = start(&world, ["a"]).await;
+        for name in keys(12) {
+            while a.names().get::<Worker>(&name).swallow(vec![0; 100_000].into()).is_ok() {}
+        }
+        assert_eq!(a.names().get::<Worker>("other").note(0), Ok(()));
+    });
+}
+
 #[test]
 fn a_link_reset_during_a_move_does_not_start_a_second_instance() {
+    reset_during_a_move(&[ms(100)]);
+}
+
+/// The second reset comes just before the new host would give up waiting after the first one.
+#[test]
+fn two_link_resets_during_a_move_do_not_start_a_second_instance() {
+    reset_during_a_move(&[ms(100), ms(1990)]);
+}
+
+/// Resets the link after each pause. The shard has moved by then, but the old instance is still working on its mailbox.
+fn reset_during_a_move(pauses: &[Duration]) {
     simulate(async |world| {
         let [a, b, sender] =
             start_with(&world, ["a", "b", "sender"], |it| it.drain_within(secs(3))).await;
@@ -106,8 +156,10 @@ fn a_link_reset_during_a_move_does_not_start_a_second_instance() {
         tokio::join!(a.shutdown(), async {
             sleep(ms(2500)).await;
             (100..110).for_each(|number| worker.note(number).unwrap());
-            sleep(ms(100)).await;
-            world.reset(&a, &b);
+            for pause in pauses {
+                sleep(*pause).await;
+                world.reset(&a, &b);
+            }
         });
         setup.journal.expect_notes("x", 110).await;
         assert_eq!(worker.count().await, Ok(110));

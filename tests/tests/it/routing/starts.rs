@@ -46,6 +46,7 @@ fn calls_to_a_name_without_an_owner_are_answered_as_soon_as_it_has_one() {
     });
 }
 
+// promise: ref.cast
 #[test]
 fn keys_that_cast_to_each_other_in_init_both_start() {
     for greeting in [Greeting::Cast, Greeting::CastVia] {

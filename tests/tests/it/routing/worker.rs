@@ -9,7 +9,7 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use starlings::prelude::*;
 use starlings::{TaskDone, until};
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 
 use super::cluster::{DEADLINE, SHARDS, ms, workers};
 
@@ -110,6 +110,8 @@ pub(super) enum Greeting {
 pub(super) struct Setup {
     pub(super) journal: Journal,
     pub(super) init_time: Duration,
+    /// All keys fail to start before this moment.
+    pub(super) broken_until: Option<Instant>,
     pub(super) terminate_time: Duration,
     pub(super) greeting: Greeting,
 }
@@ -162,7 +164,7 @@ impl Worker {
         setup.journal.begin_start(&key);
         spend(setup.init_time).await;
         setup.journal.end_start();
-        if key.starts_with("broken") {
+        if key.starts_with("broken") || setup.broken_until.is_some_and(|it| Instant::now() < it) {
             return Err(ExitReason::error("no such customer"));
         }
         greet(cx.node(), &key, setup.greeting).await?;
