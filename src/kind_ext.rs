@@ -1,9 +1,15 @@
 //! The methods of a keyed actor type that need the tables, on which the keyed crate does not depend.
 
+use std::sync::Arc;
+use std::time::Duration;
+
 use serde::de::DeserializeOwned;
 use starlings_keyed::Kind;
-use starlings_runtime::Remote;
-use starlings_tables::{SavedStates, Tables};
+use starlings_runtime::{BoxFuture, Remote};
+use starlings_tables::{SavedStates, StateHosts, Tables};
+
+/// How long the removal of a state waits for the node that runs its actor.
+const PASSIVATION_WAIT_MAX: Duration = Duration::from_secs(5);
 
 /// Adds access to saved state to a [`Kind`]. It is in the prelude.
 pub trait KindExt {
@@ -17,6 +23,23 @@ pub trait KindExt {
 
 impl<A: Remote> KindExt for Kind<A> {
     fn saved<T: DeserializeOwned>(&self) -> SavedStates<T> {
-        Tables::of(self.node()).keyed_states(self.name())
+        Tables::of(self.node()).keyed_states(self.name()).with_hosts(Arc::new(Hosts(self.clone())))
+    }
+}
+
+struct Hosts<A>(Kind<A>);
+
+impl<A: Remote> StateHosts for Hosts<A> {
+    fn are_elsewhere(&self) -> bool {
+        let hosts = self.0.hosts();
+        !hosts.is_empty() && !hosts.contains(self.0.node().name())
+    }
+
+    fn passivate<'a>(&'a self, key: &'a str) -> BoxFuture<'a, ()> {
+        Box::pin(async move {
+            if !self.0.hosts().is_empty() {
+                let _ = tokio::time::timeout(PASSIVATION_WAIT_MAX, self.0.passivate(key)).await;
+            }
+        })
     }
 }

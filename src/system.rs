@@ -148,7 +148,7 @@ fn leave_before_stop(node: &Node, system: &Pid<Supervisor>) {
 /// Shuts a node down whose own services have ended for good: it could not keep its guarantees.
 async fn end_with(node: Node, system: Monitor) {
     let down = system.await;
-    if down.reason != ExitReason::Shutdown {
+    if down.reason != ExitReason::Shutdown && !node.is_leaving() {
         tracing::error!(node = %node.name(), reason = %down.reason, "shutting the node down: its system services have failed");
     }
     node.shutdown().await;

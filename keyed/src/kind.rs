@@ -88,6 +88,14 @@ impl<A> Kind<A> {
         self.shared.locator.node()
     }
 
+    /// The nodes that run actors of this keyed actor type: this one if it does, and those that are connected.
+    #[must_use]
+    pub fn hosts(&self) -> Vec<NodeId> {
+        let Some(kind) = kind_of(self.name()) else { return Vec::new() };
+        let hosts = service::of(self.node()).read(|state| state.hosts(&kind));
+        hosts.iter().map(|host| host.node().clone()).collect()
+    }
+
     pub(crate) fn locator(&self) -> &KeyLocator {
         &self.shared.locator
     }

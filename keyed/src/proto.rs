@@ -218,9 +218,15 @@ impl State {
         })
     }
 
-    /// Reports all casts that wait on this node as dead letters.
+    /// Reports all casts that wait on this node as dead letters, and drops the notes about late actors. What remains is the
+    /// state of actors.
     pub fn drop_backlogs(&mut self, now: Duration, outbox: &mut Outbox) {
         self.names.drop_backlogs();
+        for name in self.names.names_with_values().cloned().collect::<Vec<_>>() {
+            let mut values = self.names.take_values(&name);
+            values.retain(|value| !value.key.is_empty());
+            self.names.hand_on_unbounded(&name, values);
+        }
         self.settle(now, Vec::new(), outbox);
     }
 

@@ -119,7 +119,7 @@ pub enum TableError {
     /// [removed](crate::SavedStates::remove) from outside the actor.
     #[error("another instance of the actor has taken over its saved state: let this instance exit")]
     Replaced,
-    /// The list of voters is invalid.
+    /// The list of voters is invalid, or this node needs one to read the saved state of other nodes.
     #[error("invalid list of voters: {0}")]
     BadList(String),
     /// The tables file cannot be opened or written. A failed save is retried every second.

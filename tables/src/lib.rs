@@ -51,7 +51,7 @@ pub use proto::keys::{TableKey, TextKey, ToKey};
 pub use proto::{Cause, Halt, ReformError};
 #[doc(hidden)]
 pub use reform::RemoteReformError;
-pub use saved::{ActorTx, SaveState, SavedRows, SavedStates};
+pub use saved::{ActorTx, SaveState, SavedRows, SavedStates, StateHosts};
 pub use service::{Tables, children};
 pub use table::{Table, TableRows, TableSnapshot, TableStats};
 pub use transaction::{KEY_BYTES_MAX, TRANSACTION_BYTES_MAX, Tx, VALUE_BYTES_MAX, WRITES_MAX};

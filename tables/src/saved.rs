@@ -38,7 +38,7 @@ use starlings_runtime::{Actor, BoxFuture, Cx};
 use crate::error::TableError;
 pub use actor_tx::ActorTx;
 use instance::Instance;
-pub use states::{SavedRows, SavedStates};
+pub use states::{SavedRows, SavedStates, StateHosts};
 use writer::{Awaiter, Change};
 
 /// Keeps the state of an actor with a cluster name, a strong name or a key in the tables, where the next instance of the
@@ -46,7 +46,7 @@ use writer::{Awaiter, Change};
 ///
 /// The state has one owner: the instance that called [`saved`](SaveState::saved) last. After a partition or a pause, an
 /// older instance may still be running. It exits with the reason [`REPLACED`](starlings_runtime::ExitReason::REPLACED)
-/// before its next message. Calls that it has not begun fail with `NoProc`, so `via` repeats them at the successor, and
+/// before its next message. Calls that it has not begun fail with `NoProc`, so a `Ref` sends them to the successor, and
 /// casts that it has not begun are passed on to the successor.
 ///
 /// There are three ways to write the state. [`persist`](SaveState::persist) lets the actor continue, and holds its replies

@@ -74,7 +74,7 @@ impl Gate for Instance {
         }
         if self.is_replaced() {
             tracing::info!(node = %self.tables.node().name(), pid = %self.pid,
-                "stopping an actor because another instance has taken over its saved state");
+                "stopping an actor because its saved state was removed or taken over by another instance");
         }
         let cleanup = self.tables.node().run(Arc::clone(&self).remove_unused_owner_row());
         Box::pin(async move {

@@ -6,6 +6,7 @@ use std::ops::RangeBounds;
 use std::sync::Arc;
 
 use serde::de::DeserializeOwned;
+use starlings_runtime::BoxFuture;
 
 use super::rows::row_key;
 use crate::catalog::{LIVES, STATES};
@@ -23,6 +24,8 @@ use crate::service::Tables;
 /// pass to [`saved`](crate::SaveState::saved).
 ///
 /// Reads are linearizable: they see every state that was acknowledged on any node before the call, and need a quorum.
+/// They use this node's tables, so the node needs the same list of voters as the nodes that run the actors. On a node
+/// without any list, the methods of a kind's handle fail with `BadList` if only other nodes run the kind.
 ///
 /// # Examples
 ///
@@ -31,7 +34,18 @@ pub struct SavedStates<T> {
     tables: Tables,
     /// `None` for singletons.
     kind: Option<Arc<str>>,
+    hosts: Option<Arc<dyn StateHosts>>,
     state: PhantomData<fn() -> T>,
+}
+
+/// What a [`SavedStates`] needs from the nodes that run the actors.
+#[doc(hidden)]
+pub trait StateHosts: Send + Sync {
+    /// Whether other nodes run the actors, and this node does not.
+    fn are_elsewhere(&self) -> bool;
+
+    /// Makes later messages to a key go to a new instance, if the key's node can be reached.
+    fn passivate<'a>(&'a self, key: &'a str) -> BoxFuture<'a, ()>;
 }
 
 /// A double-ended iterator over saved states and their keys or names, in that order, from one snapshot.
@@ -47,17 +61,29 @@ impl Tables {
     /// Returns the saved states of the keyed actors of one kind, by key. The kind need not be declared on any node.
     #[must_use]
     pub fn keyed_states<T: DeserializeOwned>(&self, kind: &str) -> SavedStates<T> {
-        SavedStates { tables: self.clone(), kind: Some(kind.into()), state: PhantomData }
+        SavedStates {
+            tables: self.clone(),
+            kind: Some(kind.into()),
+            hosts: None,
+            state: PhantomData,
+        }
     }
 
     /// Returns the saved states of the actors with a cluster name or a strong name, by name.
     #[must_use]
     pub fn singleton_states<T: DeserializeOwned>(&self) -> SavedStates<T> {
-        SavedStates { tables: self.clone(), kind: None, state: PhantomData }
+        SavedStates { tables: self.clone(), kind: None, hosts: None, state: PhantomData }
     }
 }
 
 impl<T: DeserializeOwned> SavedStates<T> {
+    /// Connects the handle to the nodes that run the actors.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_hosts(self, hosts: Arc<dyn StateHosts>) -> Self {
+        Self { hosts: Some(hosts), ..self }
+    }
+
     /// Returns the saved state of a key or name.
     ///
     /// # Errors
@@ -85,10 +111,13 @@ impl<T: DeserializeOwned> SavedStates<T> {
 
     /// Removes the saved state of a key or name, whatever its type is. Returns `false` if there was none.
     ///
-    /// A running instance loses its ownership, as if another instance had taken the state over. It can never write its
-    /// old state back, and it exits with the reason [`REPLACED`](starlings_runtime::ExitReason::REPLACED) instead of
-    /// beginning another message. An instance on another node may still answer until the removal has reached that node:
-    /// [`max_staleness`](crate::SaveState::max_staleness) describes the bound. The next instance starts without a state.
+    /// A running instance loses its ownership, as if another instance had taken the state over, and can never write its old
+    /// state back. The next instance starts without a state.
+    ///
+    /// The handle that `saved` on a kind returns also passivates the key, so later messages go to a new instance. It waits
+    /// up to 5 s for the key's node. With other handles, an instance on another node may still handle messages until the
+    /// removal has reached that node, and their changes are discarded: [`max_staleness`](crate::SaveState::max_staleness)
+    /// describes the bound.
     ///
     /// # Errors
     /// `BadName` if the name of the kind is empty, and the errors of [`Tables::transaction`].
@@ -96,22 +125,33 @@ impl<T: DeserializeOwned> SavedStates<T> {
     /// # Cancel safety
     /// A removal that is dropped may still be committed.
     pub async fn remove(&self, key: &str) -> Result<bool, TableError> {
-        let key = row_key(self.stored_kind()?, key);
+        let row = row_key(self.stored_kind()?, key);
         self.tables.fresh_view().await?;
         let removal = self.tables.transaction(|tx| {
             // Depends only on the owner row, so that it conflicts with another removal but not with the saves of a busy actor.
-            tx.row(&LIVES.into(), key.clone());
-            let was_there = tx.view.rows.get(STATES, &key).is_some();
+            tx.row(&LIVES.into(), row.clone());
+            let was_there = tx.view.rows.get(STATES, &row).is_some();
             // Even without a state, the owner may have its first save in flight.
-            tx.write(&LIVES.into(), key.clone(), None);
-            tx.write(&STATES.into(), key.clone(), None);
+            tx.write(&LIVES.into(), row.clone(), None);
+            tx.write(&STATES.into(), row.clone(), None);
             Ok(was_there)
         });
-        removal.await
+        let was_there = removal.await?;
+        if let Some(hosts) = &self.hosts {
+            hosts.passivate(key).await;
+        }
+        Ok(was_there)
     }
 
-    /// The first part of the rows' keys. An empty kind is refused, because it would address the singletons.
+    /// The first part of the rows' keys. An empty kind is refused, because it would address the singletons, and so are
+    /// tables that the actors cannot be using.
     fn stored_kind(&self) -> Result<&str, TableError> {
+        if self.hosts.as_ref().is_some_and(|hosts| hosts.are_elsewhere())
+            && self.tables.driver().read(|state| state.list().is_empty())
+        {
+            let why = "this node has none, so its tables do not contain the state that other nodes save: call `.tables([..])` on all node builders with the same list";
+            return Err(TableError::BadList(why.to_owned()));
+        }
         match self.kind.as_deref() {
             Some("") => Err(TableError::BadName),
             kind => Ok(kind.unwrap_or_default()),
@@ -140,7 +180,12 @@ impl<T: DeserializeOwned> DoubleEndedIterator for SavedRows<T> {
 
 impl<T> Clone for SavedStates<T> {
     fn clone(&self) -> Self {
-        Self { tables: self.tables.clone(), kind: self.kind.clone(), state: PhantomData }
+        Self {
+            tables: self.tables.clone(),
+            kind: self.kind.clone(),
+            hosts: self.hosts.clone(),
+            state: PhantomData,
+        }
     }
 }
 

@@ -9,7 +9,7 @@ use starlings_testing::World;
 use starlings_tests::simulate;
 use tokio::time::sleep;
 
-use super::cluster::{DEADLINE, KIND, Load, join_all, ms, secs, start_voters, supervise};
+use super::cluster::{DEADLINE, KIND, Load, join_all, ms, secs, start, start_voters, supervise};
 
 struct Tally(u64);
 
@@ -132,11 +132,11 @@ fn only_one_of_two_concurrent_removals_finds_the_state() {
 #[test]
 fn idle_voters_stay_for_a_draining_node_under_a_short_deadline() {
     simulate(async |world| {
-        let start = async |builder: NodeBuilder| {
+        let startup = async |builder: NodeBuilder| {
             let tables = TablesConfig::voters(["a@test", "b@test", "c@test"]).stored_in("tables");
             builder.tables(tables).drain_within(secs(5)).start().await
         };
-        let nodes = world.start(["a", "b", "c"], start).await.unwrap();
+        let nodes = world.start(["a", "b", "c"], startup).await.unwrap();
         nodes[2].tables().whole().await.unwrap();
         host_tallies(&nodes[2]).await;
         let tally = tallies(&nodes[2]).get("x");
@@ -144,7 +144,7 @@ fn idle_voters_stay_for_a_draining_node_under_a_short_deadline() {
         (0..46).for_each(|_| tally.bump_slowly(ms(100)).unwrap());
         join_all(&world, nodes.map(|node| async move { node.shutdown_within(secs(8)).await }))
             .await;
-        let [node, ..] = world.start(["a", "b", "c"], start).await.unwrap();
+        let [node, ..] = world.start(["a", "b", "c"], startup).await.unwrap();
         node.tables().ready().await.unwrap();
         assert_eq!(tallies(&node).saved::<u64>().get("x").await.unwrap(), Some(46));
     });
@@ -214,4 +214,35 @@ fn the_old_casts_of_a_replaced_instance_do_not_undo_a_later_write() {
             assert_eq!((register.value().await, letters.len()), (Ok(2), 1));
         });
     }
+}
+
+/// The remover leads, so it learns of the commit long before the actor's node does.
+// promise: state.outside
+#[test]
+fn a_cast_that_follows_a_removal_goes_to_a_new_instance() {
+    simulate(async |world| {
+        let [remover, host, _] = start_leader_first(&world, ["a", "b", "c"]).await;
+        host_tallies(&host).await;
+        world.slow_disk(&host, ms(50)..=ms(50));
+        let (tally, saved) = (tallies(&remover).get("x"), tallies(&remover).saved::<u64>());
+        for _ in 0..5 {
+            tally.bump().unwrap();
+            assert_eq!(tally.count().await, Ok(1));
+            assert!(saved.remove("x").await.unwrap());
+        }
+    });
+}
+
+#[test]
+fn a_client_without_the_list_of_voters_cannot_read_or_remove_saved_state() {
+    simulate(async |world| {
+        let [host, ..] = start_leader_first(&world, ["a", "b", "c"]).await;
+        host_tallies(&host).await;
+        let [client] = start(&world, ["client"]).await;
+        assert_eq!(tallies(&client).get("x").count().await, Ok(0));
+        let saved = tallies(&client).saved::<u64>();
+        assert!(matches!(saved.get("x").await, Err(TableError::BadList(_))));
+        assert!(matches!(saved.range(..).await, Err(TableError::BadList(_))));
+        assert!(matches!(saved.remove("x").await, Err(TableError::BadList(_))));
+    });
 }
