@@ -3,6 +3,8 @@
 //! A voter without a file takes its vote and its rows with it, and its restarted node joins as a new member. Only a quorum
 //! can admit that member. So such a voter stays until the other voters are a quorum without it. It counts only voters
 //! that have acknowledged its departure, since any other may be leaving too, or may have failed.
+//!
+//! A lost connection says nothing about a voter, so it never ends the wait for a quorum.
 
 use super::membership::Membership;
 use super::raft_node::RaftNode;
@@ -91,21 +93,15 @@ impl Departure<'_> {
 
     /// Whether this is a shutdown of the whole cluster: each other voter is leaving or has left, and none has restarted.
     fn are_all_voters_leaving(&self) -> bool {
-        self.other_voters().all(|id| {
-            let latest = self.membership.replacement_of(id).unwrap_or(id);
-            self.membership.is_leaving(latest)
-        })
+        self.other_voters().all(|id| self.membership.has_announced_shutdown(id))
     }
 
     /// Whether the other voters can still become a quorum. Those that are gone for good must be replaced first, which takes a
-    /// quorum of the present configuration.
+    /// quorum of the present configuration. Only a restart under another id shows that a voter is gone: one that has
+    /// announced its shutdown may still be running, or may return with its file.
     fn may_quorum_return(&self) -> bool {
-        let is_gone = |id| {
-            // A voter that was waiting for others may only have lost its connection.
-            let has_left = self.membership.is_leaving(id) && !self.membership.must_stay(id);
-            !self.membership.is_present(id)
-                && (has_left || self.membership.replacement_of(id).is_some())
-        };
+        let is_gone =
+            |id| !self.membership.is_present(id) && self.membership.replacement_of(id).is_some();
         let me = self.raft.me();
         self.config().is_quorum(|id| id != me)
             && self.config().is_quorum(|id| id == me || !is_gone(id))

@@ -3,7 +3,7 @@
 //!
 //! Two nodes are *related* if their lists of voters share a name. Only related nodes can be in one group.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use starlings_runtime::{NodeId, NodeInstance};
 
@@ -42,8 +42,10 @@ pub(super) struct Membership {
     /// Those of them that are in this node's group or may join it, by their ids.
     present: BTreeMap<MemberId, NodeInstance>,
     marks: BTreeMap<MemberId, Mark>,
-    /// The tail of the last hello of each present node that sends one. That of a member is kept after it disconnects.
-    tails: BTreeMap<MemberId, HelloTail>,
+    /// The tail of the last hello of each connected node that sends one.
+    tails: BTreeMap<NodeInstance, HelloTail>,
+    /// The nodes of members whose latest incarnation has announced its shutdown, whether it is still connected or not.
+    shutdowns: BTreeSet<NodeInstance>,
 }
 
 impl Membership {
@@ -56,6 +58,7 @@ impl Membership {
             present: BTreeMap::new(),
             marks: BTreeMap::new(),
             tails: BTreeMap::new(),
+            shutdowns: BTreeSet::new(),
         }
     }
 
@@ -104,17 +107,22 @@ impl Membership {
         Some(&self.hello(self.node_of(id)?)?.list)
     }
 
-    pub(super) fn is_leaving(&self, id: MemberId) -> bool {
-        self.tails.get(&id).is_some_and(|tail| tail.is_leaving)
+    /// Whether the node of this member is shutting down or has shut down, and has not been seen to start again.
+    pub(super) fn has_announced_shutdown(&self, id: MemberId) -> bool {
+        self.shutdowns.iter().any(|peer| is_of(id, &peer.node))
     }
 
     pub(super) fn must_stay(&self, id: MemberId) -> bool {
-        self.tails.get(&id).is_some_and(|tail| tail.must_stay)
+        self.tail_of(id).is_some_and(|tail| tail.must_stay)
+    }
+
+    fn tail_of(&self, id: MemberId) -> Option<&HelloTail> {
+        self.tails.get(self.node_of(id)?)
     }
 
     /// The tails of the present nodes.
     fn present_tails(&self) -> impl Iterator<Item = (MemberId, &HelloTail)> {
-        self.tails.iter().map(|(id, tail)| (*id, tail)).filter(|(id, _)| self.is_present(*id))
+        self.present.iter().filter_map(|(id, peer)| Some((*id, self.tails.get(peer)?)))
     }
 
     /// The highest round of a present node.
@@ -128,10 +136,10 @@ impl Membership {
         open.map(|(id, tail)| (id, tail.round)).collect()
     }
 
-    /// Whether the last hello of a node was sent after it had heard of this round of `me`. A node of 0.1.2 cannot say so, and
+    /// Whether the last hello of a present node was sent after it had heard of this round of `me`. A node of 0.1.2 cannot say so, and
     /// is not waited for.
     pub(super) fn has_acknowledged(&self, id: MemberId, me: MemberId, round: u64) -> bool {
-        self.tails.get(&id).is_none_or(|tail| tail.acknowledged.contains(&(me, round)))
+        self.tail_of(id).is_none_or(|tail| tail.acknowledged.contains(&(me, round)))
     }
 
     /// A present node whose claim to reform the group wins over this round of `me`.
@@ -150,7 +158,7 @@ impl Membership {
 
     /// Whether a node is active, and not shutting down.
     pub(super) fn is_staying(&self, id: MemberId) -> bool {
-        self.is_active(id) && !self.is_leaving(id)
+        self.is_active(id) && self.tail_of(id).is_none_or(|tail| !tail.is_leaving)
     }
 
     /// The present member that has the name of this one and another id: its node has restarted without its rows.
@@ -173,12 +181,14 @@ impl Membership {
     }
 
     pub(super) fn on_up(&mut self, peer: NodeInstance) {
+        self.shutdowns.retain(|it| it.node != peer.node || *it == peer);
         self.peers.entry(peer).or_default();
     }
 
     /// Gives what the node had said.
     pub(super) fn on_down(&mut self, peer: &NodeInstance) -> Option<Hello> {
         let hello = self.peers.remove(peer).flatten();
+        self.tails.remove(peer);
         self.update_present();
         hello
     }
@@ -205,11 +215,16 @@ impl Membership {
             .for_each(|(id, mark)| self.note_mark(*id, *mark));
         self.marks.retain(|id, _| is_member(id));
         self.update_present();
+        let has_member =
+            |node: &NodeId| config.is_some_and(|it| it.members().any(|id| is_of(id, node)));
+        self.shutdowns.retain(|it| it.node != from.node && has_member(&it.node));
+        if tail.as_ref().is_some_and(|tail| tail.is_leaving) {
+            self.shutdowns.insert(from.clone());
+        }
         match tail {
-            Some(tail) => self.tails.insert(hello.standing.id, tail),
-            None => self.tails.remove(&hello.standing.id),
+            Some(tail) => self.tails.insert(from.clone(), tail),
+            None => self.tails.remove(from),
         };
-        self.tails.retain(|id, _| is_member(id) || self.present.contains_key(id));
         Some(before)
     }
 

@@ -146,6 +146,73 @@ fn voters_that_wait_to_leave_do_not_take_a_broken_connection_for_a_departure() {
     });
 }
 
+/// Sequence: two voters wait to shut down until the restarted third one votes, and both lose their connections to it.
+#[test]
+fn voters_that_wait_to_leave_remember_that_a_disconnected_voter_has_restarted() {
+    simulate(async |world| {
+        let list = ["a@h", "b@h", "c@h"];
+        let nodes = world.start(list, async move |it| it.tables(list).start().await).await.unwrap();
+        let [first, second, third] = &nodes;
+        first.tables().whole().await.unwrap();
+        put(first, 1, 1).await;
+        sleep(Duration::from_secs(2)).await;
+        first.shutdown().await;
+        let restart = |node: &Node| {
+            let (node, same_world) = (node.clone(), world.clone());
+            world.spawn(async move {
+                node.shutdown().await;
+                same_world.restart(&node).await.unwrap();
+            })
+        };
+        let second_restarts = restart(second);
+        sleep(Duration::from_secs(1)).await;
+        // With this delay, the restarted voter is not admitted before the resets.
+        let delay = Duration::from_millis(100);
+        for other in [second, third] {
+            world.delay(first, other, delay..=delay);
+        }
+        let first = world.restart(first).await.unwrap();
+        let knows_it = |node: &Node| node.tables().voters().members.len() > list.len();
+        until(DEADLINE, async || knows_it(second) && knows_it(third)).await.unwrap();
+        let third_restarts = restart(third);
+        sleep(delay / 2).await;
+        for other in [second, third] {
+            world.reset(&first, other);
+        }
+        second_restarts.await.unwrap();
+        third_restarts.await.unwrap();
+        assert_eq!(agreed(&first).await, [(1, 1)]);
+    });
+}
+
+/// Sequence: three of five voters have shut down, one of them with a file, when a fourth begins to shut down.
+#[test]
+fn a_voter_without_a_file_waits_for_one_that_has_shut_down_with_its_file() {
+    simulate(async |world| {
+        let list = ["a@h", "b@h", "c@h", "d@h", "e@h"];
+        let config = move || TablesConfig::voters(list).stored_in("tables");
+        let [with_file] =
+            world.start(["a@h"], async move |it| it.tables(config()).start().await).await.unwrap();
+        let names = ["b@h", "c@h", "d@h", "e@h"];
+        let nodes = world.start(names, async move |it| it.tables(list).start().await).await;
+        let [first, second, leaving, staying] = nodes.unwrap();
+        staying.tables().whole().await.unwrap();
+        put(&staying, 1, 1).await;
+        sleep(Duration::from_secs(2)).await;
+        for node in [&first, &second, &with_file] {
+            node.shutdown().await;
+        }
+        sleep(Duration::from_secs(1)).await;
+        let waiting = world.spawn(async move { leaving.shutdown().await });
+        sleep(Duration::from_secs(3)).await;
+        for node in [&with_file, &first, &second] {
+            world.restart(node).await.unwrap();
+        }
+        waiting.await.unwrap();
+        assert_eq!(agreed(&staying).await, [(1, 1)]);
+    });
+}
+
 #[test]
 fn readiness_waits_until_a_restarted_voter_votes_again() {
     simulate(async |world| {
