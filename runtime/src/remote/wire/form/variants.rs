@@ -11,7 +11,8 @@
 //! | `n` | two hashes | *lenient*: of the enum and the name of the `n`th variant, the one with the greatest index |
 //!
 //! A digest shows only that some name differs, so the reader of a tolerant form has to search for the names that were
-//! written. A value with too many variants of one enum for that search gets a lenient form instead.
+//! written. A value with too many variants of one enum for that search gets a lenient form instead. So does a value with a
+//! single variant, since a lenient form covers that variant and also identifies its enum.
 //!
 //! Earlier builds write lenient forms only. They read a value with another form without checking its variants.
 //!
@@ -85,7 +86,7 @@ impl Written {
         let is_beyond_search =
             !self.has_several_enums && self.indices.count_ones() > SEARCHABLE_MAX;
         let has_greatest = u8::try_from(self.count).is_ok();
-        if self.count == 0 || (is_beyond_search && has_greatest) {
+        if self.count <= 1 || (is_beyond_search && has_greatest) {
             self.lenient_bits()
         } else {
             digest(self.sum) | TOLERANT

@@ -139,6 +139,29 @@ fn a_tolerant_form_refuses_moved_variants_and_reads_renamed_ones() {
 }
 
 #[test]
+fn the_only_variant_of_a_value_is_not_read_as_one_of_another_enum() {
+    #[derive(Debug, Deserialize)]
+    enum Carrier {
+        Post,
+        Courier,
+    }
+    assert!(read_tolerant::<Carrier>(&Stored::Paid).is_err());
+    assert!(read_tolerant::<Inserted>(&Stored::Paid).is_err());
+    assert!(read_tolerant::<Reordered>(&Stored::Open).is_err());
+    assert_eq!(read_tolerant::<Appended>(&Stored::Paid).unwrap(), "Paid");
+    assert_eq!(read_tolerant::<Renamed>(&Stored::Paid).unwrap(), "Settled");
+}
+
+/// Caches may hold such values, although no writer gives a digest to a single variant.
+#[test]
+fn a_tolerant_digest_of_one_variant_is_read_and_checked() {
+    let value = encode(&Stored::Paid).unwrap();
+    let form = value.strict_form | super::TOLERANT;
+    assert!(matches!(decode_kept(&value.bytes, form), Ok(Stored::Paid)));
+    assert!(decode_kept::<Inserted>(&value.bytes, form).is_err());
+}
+
+#[test]
 fn a_tolerant_form_refuses_an_insertion_among_many_variants() {
     status! {
         Many { A, B, C, D, E, F, G, H, I, J, K, Read, Write }
