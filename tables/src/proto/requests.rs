@@ -238,8 +238,10 @@ impl Requests {
         let Some(session) = self.session else {
             return self.session_control(now, Op::Begin(self.token, me));
         };
-        // The leader would hold them while its entry is under way: one message for all costs less.
-        if floor < self.unsent && ((self.bytes - self.sent_bytes) as u64) < sizes.message_bytes {
+        // The leader would hold them while its entry is under way, so a few requests wait for more. Many go ahead, so that
+        // the leader can begin its next entry without a round trip.
+        if floor < self.unsent && ((self.bytes - self.sent_bytes) as u64) < sizes.message_bytes / 8
+        {
             return None;
         }
         let mut batch = None;
