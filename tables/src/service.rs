@@ -135,7 +135,7 @@ impl Tables {
             && node.platform().has_paused_clock()
             && node.platform().simulator().is_none()
         {
-            state.assume_alone();
+            state.trust_sole_voter();
         }
         let driver = Driver::new(node, TABLES.to_owned(), 1, state, shared);
         Self(Arc::new(Inner { driver, is_started: OnceCell::new() }))

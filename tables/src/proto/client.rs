@@ -32,6 +32,8 @@ pub(super) struct Client {
     leader: Option<(MemberId, u64)>,
     /// No other node can end its session.
     is_alone: bool,
+    /// Whether the same is assumed while it is the only voter.
+    trusts_sole_voter: bool,
     is_leaving: bool,
     random: Random,
 }
@@ -42,11 +44,21 @@ impl Client {
         let reads = Reads::new(random.next());
         let holders = BTreeMap::new();
         let lease = Duration::ZERO;
-        Self { requests, reads, holders, lease, leader: None, is_alone, is_leaving: false, random }
+        Self {
+            requests,
+            reads,
+            holders,
+            lease,
+            leader: None,
+            is_alone,
+            trusts_sole_voter: false,
+            is_leaving: false,
+            random,
+        }
     }
 
-    pub(super) const fn assume_alone(&mut self) {
-        self.is_alone = true;
+    pub(super) const fn trust_sole_voter(&mut self) {
+        self.trusts_sole_voter = true;
     }
 
     pub(super) const fn token(&self) -> u64 {
@@ -124,7 +136,11 @@ impl Client {
                 .map(|ticket| Event::Read { ticket, is_fresh: true }),
         );
         let renewed = self.reads.renewed(self.requests.session()).filter(|_| !self.is_leaving);
-        let until = |at| if self.is_alone { Duration::MAX } else { at + LEASE_TIME };
+        let (config, me) = (replica.log.config(), replica.log.me());
+        let is_sole_voter = || config.members().all(|id| config.is_voter(id) == (id == me));
+        let is_endless =
+            self.is_alone || (self.trusts_sole_voter && config.is_voter(me) && is_sole_voter());
+        let until = |at| if is_endless { Duration::MAX } else { at + LEASE_TIME };
         self.set_lease(now, renewed.map_or(Duration::ZERO, until), events);
         self.answer(now, answers, events);
     }

@@ -93,7 +93,8 @@ impl Departure<'_> {
 
     /// Whether this is a shutdown of the whole cluster: each other voter is leaving or has left, and none has restarted.
     fn are_all_voters_leaving(&self) -> bool {
-        self.other_voters().all(|id| self.membership.has_announced_shutdown(id))
+        self.other_voters().all(|id| self.membership.has_announced_shutdown(id, self.config()))
+            && !self.membership.is_restarted_voter_reported()
     }
 
     /// Whether the other voters can still become a quorum. Those that are gone for good must be replaced first, which takes a

@@ -3,7 +3,7 @@
 //!
 //! Two nodes are *related* if their lists of voters share a name. Only related nodes can be in one group.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use starlings_runtime::{NodeId, NodeInstance};
 
@@ -44,8 +44,9 @@ pub(super) struct Membership {
     marks: BTreeMap<MemberId, Mark>,
     /// The tail of the last hello of each connected node that sends one.
     tails: BTreeMap<NodeInstance, HelloTail>,
-    /// The nodes of members whose latest incarnation has announced its shutdown, whether it is still connected or not.
-    shutdowns: BTreeSet<NodeInstance>,
+    /// The nodes of members whose latest incarnation has announced its shutdown, whether it is still connected or not. Each
+    /// has the ids that were known by then, some of which may be of earlier incarnations.
+    shutdowns: BTreeMap<NodeInstance, Vec<MemberId>>,
 }
 
 impl Membership {
@@ -58,7 +59,7 @@ impl Membership {
             present: BTreeMap::new(),
             marks: BTreeMap::new(),
             tails: BTreeMap::new(),
-            shutdowns: BTreeSet::new(),
+            shutdowns: BTreeMap::new(),
         }
     }
 
@@ -107,9 +108,25 @@ impl Membership {
         Some(&self.hello(self.node_of(id)?)?.list)
     }
 
-    /// Whether the node of this member is shutting down or has shut down, and has not been seen to start again.
-    pub(super) fn has_announced_shutdown(&self, id: MemberId) -> bool {
-        self.shutdowns.iter().any(|peer| is_of(id, &peer.node))
+    /// Whether the node of this member is shutting down or has shut down, and has not been seen to start again. A new id with
+    /// its name in the configuration shows a restart too.
+    pub(super) fn has_announced_shutdown(&self, id: MemberId, config: &Config) -> bool {
+        self.shutdowns.iter().any(|(peer, known)| {
+            let mut namesakes = config.members().filter(|id| is_of(*id, &peer.node));
+            is_of(id, &peer.node) && namesakes.all(|id| known.contains(&id))
+        })
+    }
+
+    /// Whether the node of a voter has restarted without its rows, is connected, and is not shutting down.
+    pub(super) fn sees_restarted_voter(&self, config: &Config) -> bool {
+        let voters = config.members().filter(|id| config.is_voter(*id));
+        let mut replacements = voters.filter_map(|id| self.replacement_of(id));
+        replacements.any(|id| self.tail_of(id).is_none_or(|tail| !tail.is_leaving))
+    }
+
+    /// Whether a present node that is shutting down [sees such a voter](Membership::sees_restarted_voter).
+    pub(super) fn is_restarted_voter_reported(&self) -> bool {
+        self.present_tails().any(|(_, tail)| tail.sees_restarted_voter)
     }
 
     pub(super) fn must_stay(&self, id: MemberId) -> bool {
@@ -181,7 +198,7 @@ impl Membership {
     }
 
     pub(super) fn on_up(&mut self, peer: NodeInstance) {
-        self.shutdowns.retain(|it| it.node != peer.node || *it == peer);
+        self.shutdowns.retain(|it, _| it.node != peer.node || *it == peer);
         self.peers.entry(peer).or_default();
     }
 
@@ -217,9 +234,11 @@ impl Membership {
         self.update_present();
         let has_member =
             |node: &NodeId| config.is_some_and(|it| it.members().any(|id| is_of(id, node)));
-        self.shutdowns.retain(|it| it.node != from.node && has_member(&it.node));
+        self.shutdowns.retain(|it, _| it.node != from.node && has_member(&it.node));
         if tail.as_ref().is_some_and(|tail| tail.is_leaving) {
-            self.shutdowns.insert(from.clone());
+            let members = config.into_iter().flat_map(Config::members);
+            let known = members.chain([hello.standing.id]).filter(|id| is_of(*id, &from.node));
+            self.shutdowns.insert(from.clone(), known.collect());
         }
         match tail {
             Some(tail) => self.tails.insert(from.clone(), tail),

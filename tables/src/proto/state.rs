@@ -489,9 +489,9 @@ impl State {
         }
     }
 
-    /// Assumes that no other node will ever end this node's session, so that its lease never expires.
-    pub const fn assume_alone(&mut self) {
-        self.client.assume_alone();
+    /// Lets this node's lease last for as long as it is the only voter, as if no other node could reform the group.
+    pub const fn trust_sole_voter(&mut self) {
+        self.client.trust_sole_voter();
     }
 
     /// Does what follows from the commands since the last step.
@@ -668,6 +668,10 @@ impl State {
             claims_reform,
             round: self.round,
             acknowledged: self.membership.open_rounds(),
+            sees_restarted_voter: is_leaving
+                && self.raft.as_ref().is_some_and(|raft| {
+                    self.membership.sees_restarted_voter(raft.replica.log.config())
+                }),
         };
         if standing == self.last_hello.standing
             && tail == self.last_hello.tail

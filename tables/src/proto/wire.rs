@@ -106,6 +106,9 @@ pub(super) struct HelloTail {
     pub(super) round: u64,
     /// The rounds of the other nodes that are leaving or claim a reform.
     pub(super) acknowledged: Vec<(MemberId, u64)>,
+    /// Whether it is shutting down, and is connected to a voter's node that has restarted. The others may not have met that
+    /// node yet, and must not take the situation for a shutdown of the whole cluster.
+    pub(super) sees_restarted_voter: bool,
 }
 
 /// Where a node stands.

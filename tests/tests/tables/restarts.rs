@@ -185,6 +185,74 @@ fn voters_that_wait_to_leave_remember_that_a_disconnected_voter_has_restarted() 
     });
 }
 
+/// Shuts one of three voters down, and returns it, the leader of the others, and the follower.
+async fn three_voters_without_the_first(world: &World) -> [Node; 3] {
+    let list = ["a@h", "b@h", "c@h"];
+    let mut nodes = world.start(list, async move |it| it.tables(list).start().await).await.unwrap();
+    nodes[0].tables().whole().await.unwrap();
+    put(&nodes[0], 1, 1).await;
+    sleep(Duration::from_secs(2)).await;
+    nodes[0].shutdown().await;
+    sleep(Duration::from_secs(5)).await;
+    nodes[1..].sort_by_key(|node| node.tables().voters().leader.as_ref() != Some(node.name()));
+    nodes
+}
+
+async fn restart_after(world: &World, node: &Node, pause: Duration) {
+    sleep(pause).await;
+    node.shutdown().await;
+    sleep(Duration::from_secs(2)).await;
+    world.restart(node).await.unwrap();
+}
+
+/// Sequence: the follower knows of the first voter's restart only from its log.
+#[test]
+fn the_shutdown_of_an_earlier_incarnation_does_not_count_for_the_voter_that_replaced_it() {
+    simulate(async |world| {
+        let [first, leader, follower] = three_voters_without_the_first(&world).await;
+        world.partition(&[&first], &[&follower]);
+        let first = world.restart(&first).await.unwrap();
+        sleep(Duration::from_secs(18)).await;
+        tokio::join!(
+            restart_after(&world, &leader, Duration::ZERO),
+            restart_after(&world, &follower, Duration::from_millis(1500)),
+            async {
+                sleep(Duration::from_millis(2500)).await;
+                world.heal();
+            }
+        );
+        assert_eq!(agreed(&first).await, [(1, 1)]);
+    });
+}
+
+/// Sequence: the follower begins to shut down during its handshake with the restarted voter, which the leader has met.
+#[test]
+fn a_voter_waits_for_a_restarted_one_that_only_its_waiting_peer_has_met() {
+    simulate(async |world| {
+        let [first, leader, follower] = three_voters_without_the_first(&world).await;
+        for (other, millis) in [(&leader, 20), (&follower, 100)] {
+            let delay = Duration::from_millis(millis);
+            world.delay(&first, other, delay..=delay);
+        }
+        let restart_first = async {
+            sleep(Duration::from_secs(1)).await;
+            world.restart(&first).await.unwrap()
+        };
+        let restart_follower = async {
+            while leader.connected_instance(first.name()).is_none() {
+                sleep(Duration::from_millis(1)).await;
+            }
+            restart_after(&world, &follower, Duration::from_millis(100)).await;
+        };
+        let (first, (), ()) = tokio::join!(
+            restart_first,
+            restart_after(&world, &leader, Duration::ZERO),
+            restart_follower
+        );
+        assert_eq!(agreed(&first).await, [(1, 1)]);
+    });
+}
+
 /// Sequence: three of five voters have shut down, one of them with a file, when a fourth begins to shut down.
 #[test]
 fn a_voter_without_a_file_waits_for_one_that_has_shut_down_with_its_file() {
