@@ -31,8 +31,10 @@ struct Hosts<A>(Kind<A>);
 
 impl<A: Remote> StateHosts for Hosts<A> {
     fn are_elsewhere(&self) -> bool {
-        let hosts = self.0.hosts();
-        !hosts.is_empty() && !hosts.contains(self.0.node().name())
+        let node = self.0.node();
+        // A hidden node does not know the hosts, so any peer counts as one.
+        let has_peers = !node.nodes().is_empty() || !node.hidden_nodes().is_empty();
+        has_peers && !self.0.hosts().contains(node.name())
     }
 
     fn passivate<'a>(&'a self, key: &'a str) -> BoxFuture<'a, ()> {

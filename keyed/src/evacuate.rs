@@ -12,8 +12,8 @@ pub trait Evacuate {
     /// Moves all keyed actors of this node to other nodes, and waits until the last one has exited and other nodes serve all
     /// shards. No message is lost, as in any other move.
     ///
-    /// The node takes shards again when [`Evacuate::resume_keys`] is called, when its `Keyed` child restarts, or when all
-    /// other hosts withdraw too. An evacuated node can still send to keys, and its singletons stay where they are.
+    /// The node takes shards again when [`Evacuate::resume_keys`] is called, when its `Keyed` child restarts, or when the
+    /// last other host withdraws too. An evacuated node can still send to keys, and its singletons stay where they are.
     ///
     /// # Errors
     /// `Unavailable` if no other node hosts one of the keyed actor types. The actors of that type stay here, and those of

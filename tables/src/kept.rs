@@ -103,15 +103,23 @@ impl KeptStore for KeptKeys {
 
     fn write(&self, kind: &str, changes: BTreeMap<Arc<str>, bool>) -> BoxFuture<'static, bool> {
         let (tables, kind) = (self.0.clone(), kind.to_owned());
+        let seen = self.0.shared().view.load().as_ref().map(|view| (view.group, view.index));
         Box::pin(async move {
             let written = tables.transaction(|tx| {
+                let seen = seen.filter(|(group, _)| *group == tx.view.group).map(|(_, index)| index);
+                let mut is_complete = true;
                 for (key, is_kept) in &changes {
                     let key = bytes_of(&(kind.as_str(), &**key));
-                    tx.write(&KEPT.into(), key, is_kept.then(Encoded::default));
+                    let is_unseen = |row: Row| seen.is_none_or(|seen| row.version() > seen);
+                    if !is_kept && tx.row(&KEPT.into(), key.clone()).is_some_and(is_unseen) {
+                        is_complete = false;
+                    } else {
+                        tx.write(&KEPT.into(), key, is_kept.then(Encoded::default));
+                    }
                 }
-                Ok(())
+                Ok(is_complete)
             });
-            written.await.is_ok()
+            written.await.unwrap_or(false)
         })
     }
 }

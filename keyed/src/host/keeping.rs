@@ -179,7 +179,8 @@ impl Host {
         let Some(key) = key_of_entry(entry) else { return };
         // The host that has released the key may not have reached these tables. If the hosts do not all share the tables,
         // none of them records keys, so any of them may remove the record.
-        if !self.keeping.cache.contains(key)
+        if !entry.starts_with(TOMBSTONE_PREFIX)
+            && !self.keeping.cache.contains(key)
             && self.is_recorded(key)
             && (self.open_shard_of(key).is_some() || !self.do_hosts_share_tables())
         {
@@ -207,11 +208,14 @@ impl Host {
                 if is_kept && self.keeping.cache.contains(&key) && self.is_recorded(&key) {
                     self.put_mark(&key);
                 }
-                self.refresh_kept(&key, cx);
-            } else if !is_kept && self.cache_entry(&key) != Some(KeptMark::Unrelated) {
-                // The next sweep finds a kept key or a tombstone, but a host without tables leaves no tombstone.
+            } else if !is_kept
+                && !self.do_hosts_share_tables()
+                && self.cache_entry(&key) != Some(KeptMark::Unrelated)
+            {
+                // A host without tables leaves no tombstone, so nothing else remembers its release.
                 self.queue_record(&key, false);
             }
+            self.refresh_kept(&key, cx);
         }
         self.write_records(cx);
     }

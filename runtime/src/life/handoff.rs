@@ -18,7 +18,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::actor::info::Info;
 use crate::error::SpawnError;
-use crate::life::backlog::{FROM_STARTED, INHERITED_CRASHES_MAX, Inherit, Part, SessionLost};
+use crate::life::backlog::{CASTS_PER_FORGIVEN_CRASH, FROM_STARTED, INHERITED_CRASHES_MAX, Inherit, Part, SessionLost};
 use crate::life::cell::AnyCell;
 use crate::node::Node;
 use crate::plain::Plain;
@@ -145,7 +145,7 @@ struct Values {
     lost_sessions: BusyCount,
     /// Whether another instance has run at the same time, and has prevailed.
     is_superseded: bool,
-    /// How many instances in a row have crashed on inherited casts: before this one, and including it.
+    /// The crashes on inherited casts that have not been made up for: before this instance, and including it.
     earlier_crashes: u8,
     crashes: u8,
 }
@@ -428,11 +428,11 @@ impl Handoff {
         }
     }
 
-    /// Records that the instance has crashed on an inherited cast, which was the last of the `taken` messages. If it has
-    /// handled any other message, the series of crashes begins anew.
-    pub(super) fn note_inherited_crash(&self, taken: u64) {
+    /// Records that the instance has crashed on an inherited cast, after it has completed this many others.
+    pub(super) fn note_inherited_crash(&self, completed: u64) {
+        let forgiven = u8::try_from(completed / CASTS_PER_FORGIVEN_CRASH).unwrap_or(u8::MAX);
         let mut values = self.0.lock();
-        values.crashes = if taken > 1 { 1 } else { values.earlier_crashes.saturating_add(1) };
+        values.crashes = values.earlier_crashes.saturating_sub(forgiven).saturating_add(1);
     }
 
     fn drop_chunks(&self, node: &Node, chunks: impl IntoIterator<Item = Encoded>, why: &str) {

@@ -263,37 +263,25 @@ impl<A: Actor> InHand<'_, A> {
 impl<A: Actor> Drop for InHand<'_, A> {
     /// However the loop ends, a keyed or named actor leaves these messages to its next instance.
     fn drop(&mut self) {
-        if self.cx.handoff().is_some() {
-            let cell = self.cx.cell();
-            if let Some(handoff) = cell.core().handoff() {
-                handoff.note_terminating();
-                if self.cx.any_gate().is_some_and(|gate| gate.is_replaced()) {
-                    handoff.note_superseded();
-                }
-                // An `Inherit` marker follows each inherited chunk, so finding one means that the actor exits within a chunk.
-                let mut was_inheriting = false;
-                backlog::hand_off_unhandled(&cell, &handoff, Part::Taken, &mut || {
-                    let item = self.take_oldest();
-                    was_inheriting |=
-                        matches!(&item, Some(Item::Info(info)) if info.is::<Inherit>());
-                    item
-                });
-                if let Some(parent) = cell.core().parent()
-                    && was_inheriting
-                    && cell.mailbox.handled() > 0
-                {
-                    if !cell.mailbox.is_stopping() {
-                        handoff.note_inherited_crash(cell.mailbox.handled());
-                        handoff.drop_barred_backlog(self.cx.node());
-                    }
-                    if handoff.why_barred().is_none() {
-                        crate::supervisor::report_inherited_crash(
-                            parent,
-                            cell.core().pid().clone(),
-                        );
-                    }
-                }
-            }
+        if self.cx.handoff().is_none() {
+            return;
+        }
+        let cell = self.cx.cell();
+        let Some(handoff) = cell.core().handoff() else { return };
+        handoff.note_terminating();
+        if self.cx.any_gate().is_some_and(|gate| gate.is_replaced()) {
+            handoff.note_superseded();
+        }
+        let begun = cell.mailbox.handled().saturating_sub(self.postponed.as_ref().map_or(0, |it| it.len()));
+        // An `Inherit` marker follows each inherited chunk, so finding one means that the actor exits within a chunk.
+        let mut was_inheriting = false;
+        backlog::hand_off_unhandled(&cell, &handoff, Part::Taken, &mut || {
+            let item = self.take_oldest();
+            was_inheriting |= matches!(&item, Some(Item::Info(info)) if info.is::<Inherit>());
+            item
+        });
+        if was_inheriting && begun > 0 {
+            backlog::on_exit_within_chunk(self.cx.node(), &cell, &handoff, begun - 1);
         }
     }
 }

@@ -34,6 +34,9 @@ pub trait KeptStore: Send + Sync {
     fn is_writable(&self) -> bool;
 
     /// Records for each key whether it is kept. Returns `false` if that has failed, or if the outcome is unknown.
+    ///
+    /// A record that is newer than this node's replica is not removed, which counts as a failure. It may belong to a later
+    /// `keep` that this node has missed.
     fn write(&self, kind: &str, changes: BTreeMap<Arc<str>, bool>) -> BoxFuture<'static, bool>;
 }
 

@@ -25,7 +25,8 @@ use crate::service::Tables;
 ///
 /// Reads are linearizable: they see every state that was acknowledged on any node before the call, and need a quorum.
 /// They use this node's tables, so the node needs the same list of voters as the nodes that run the actors. On a node
-/// without any list, the methods of a kind's handle fail with `BadList` if only other nodes run the kind.
+/// without any list, the methods of a kind's handle fail with `BadList` if the node is connected to others and
+/// does not run the kind.
 ///
 /// # Examples
 ///
@@ -41,7 +42,7 @@ pub struct SavedStates<T> {
 /// What a [`SavedStates`] needs from the nodes that run the actors.
 #[doc(hidden)]
 pub trait StateHosts: Send + Sync {
-    /// Whether other nodes run the actors, and this node does not.
+    /// Whether other nodes may run the actors, and this node does not.
     fn are_elsewhere(&self) -> bool;
 
     /// Makes later messages to a key go to a new instance, if the key's node can be reached.

@@ -54,8 +54,13 @@ pub async fn shut_down(
     until_even(node).await?;
     check("the earlier visits", visit_all(node, count).await?, 0)?;
     declare_on(node, successor).await?;
-    let has_successor = async || node.kinds().iter().any(|it| it.nodes.len() == 2);
-    starlings::until(PATIENCE, has_successor).await?;
+    let deadline = Instant::now() + PATIENCE;
+    while node.keyed::<Visits>(KIND).hosts().len() < 2 {
+        if Instant::now() > deadline {
+            return Err("the successor did not become known".into());
+        }
+        tokio::time::sleep(Duration::from_millis(1)).await;
+    }
 
     let start = Instant::now();
     node.shutdown().await;

@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use starlings_replication::proto::Output;
 use starlings_replication::proto::batch::{Message, Need, encode};
-use starlings_replication::proto::readers::RETRY_MIN;
+use starlings_replication::proto::readers::{RETRY_MAX, RETRY_MIN};
 use starlings_runtime::NodeInstance;
 
 use super::peers::{Difference, Peer};
@@ -73,6 +73,9 @@ struct Copying {
     /// Whether nothing is held in this part but what is listed.
     is_fresh: bool,
     retry_at: Duration,
+    /// How long it waits for the next message. A retry begins the part anew, so this must grow beyond the time that a large
+    /// message takes on a slow link. It doubles with each timeout, and shrinks by a quarter with each message.
+    timeout: Duration,
     /// Whether a gap was reported since the last part arrived.
     has_gap: bool,
     /// Whether something was kept that may be gone.
@@ -166,6 +169,7 @@ impl State {
             listed: Vec::new(),
             is_fresh: self.is_empty(first),
             retry_at: now,
+            timeout: RETRY_MIN,
             has_gap: false,
             has_kept: false,
             unread: VecDeque::new(),
@@ -246,7 +250,7 @@ impl State {
         copying.removed.clear();
         copying.is_fresh = self.is_empty(copying.part);
         (copying.after, copying.has_gap) = (before(copying.part), false);
-        copying.retry_at = now + RETRY_MIN;
+        copying.retry_at = now + copying.timeout;
         let ask = Copy { copy: copying.copy, seen, after: copying.after };
         let ask = encode(&(ask, MoreCopy { is_any: true, keys: self.table().len() as u64 }));
         Self::send(&copying.from, COPY, Need::Required, &ask, outbox);
@@ -264,7 +268,8 @@ impl State {
             if self.read_part(now, &from, &message, outbox).is_none() {
                 outbox.push(Output::refusal(&from, &message, "the message is malformed"));
             }
-        } else if self.copies.copying.as_ref().is_some_and(|copying| copying.retry_at <= now) {
+        } else if let Some(copying) = self.copies.copying.as_mut().filter(|it| it.retry_at <= now) {
+            copying.timeout = RETRY_MAX.min(2 * copying.timeout);
             self.ask_for_copy(now, outbox);
         }
     }
@@ -384,8 +389,9 @@ impl State {
                 self.on_listed(now, &mut copying, (item, more), named, outbox)?;
             }
         }
-        (copying.after, copying.has_gap, copying.retry_at) =
-            (Some(head.to), false, now + RETRY_MIN);
+        (copying.after, copying.has_gap) = (Some(head.to), false);
+        copying.retry_at = now + copying.timeout;
+        copying.timeout = RETRY_MIN.max(copying.timeout * 3 / 4);
         let is_over = head.to == u64::MAX
             || (copying.part..PARTS).all(|part| !self.is_lacking(&copying.lack, part));
         let to = if is_over { Some(u64::MAX) } else { copying.after };

@@ -95,7 +95,7 @@ impl State {
         }
     }
 
-    /// One burst of bad casts counts as one failure. Each of these restarts consumes a cast, so they cannot go on forever.
+    /// One burst of bad casts counts as one failure. The runtime reports only a limited number of these crashes.
     pub(super) fn on_inherited_crash(&mut self, pid: &AnyPid) {
         if let Some(child) = self.children.by_pid(pid).and_then(|key| self.children.get_mut(key)) {
             child.is_exempt_from_intensity = true;

@@ -124,6 +124,17 @@ fn keys_stay_available_when_the_only_taker_leaves_during_an_evacuation() {
     }
 }
 
+#[test]
+fn an_evacuation_to_a_host_that_has_fallen_silent_fails() {
+    simulate(async |world| {
+        let [a, b] = start(&world, ["a", "b"]).await;
+        host_all(&world, &[&a, &b], Setup::default().keyed()).await;
+        world.pause(&b);
+        assert_eq!(a.evacuate_keys().await, Err(KeyedError::Unavailable(KIND.to_owned())));
+        assert_eq!(keys_on(&a, KEYS).await, KEYS);
+    });
+}
+
 /// Each key has 10 s of work queued, which is twice its `shutdown` time.
 #[test]
 fn keys_with_a_backlog_are_started_on_a_taker_that_is_full() {

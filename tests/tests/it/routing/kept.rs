@@ -200,3 +200,25 @@ fn the_next_host_completes_a_release_that_was_accepted_without_a_quorum() {
         expect_running(&a, 0).await;
     });
 }
+
+#[test]
+fn a_host_that_was_cut_off_with_an_unrecorded_release_does_not_undo_a_later_keep() {
+    simulate(async |world| {
+        let [a, b, c, cut_off, other] = start_voters(&world, ["a", "b", "c", "cut", "other"]).await;
+        host_all(&world, &[&cut_off, &other], short_lived()).await;
+        rebalance(&other).await;
+        keep_all(&other).await;
+        sleep(secs(1)).await;
+        world.partition(&[&a, &b, &c], &[&cut_off, &other]);
+        sleep(secs(10)).await;
+        release_all(&other).await;
+        world.heal();
+        world.partition(&[&cut_off], &[&a, &b, &c, &other]);
+        sleep(secs(30)).await;
+        keep_all(&other).await;
+        sleep(secs(5)).await;
+        world.heal();
+        sleep(secs(40)).await;
+        assert_eq!(stats(&cut_off).await.actors + stats(&other).await.actors, KEYS as u64);
+    });
+}

@@ -9,7 +9,7 @@ use starlings_testing::World;
 use starlings_tests::simulate;
 use tokio::time::sleep;
 
-use super::cluster::{DEADLINE, KIND, Load, join_all, ms, secs, start, start_voters, supervise};
+use super::cluster::{DEADLINE, KIND, Load, join_all, ms, secs, start, start_voters, start_with, supervise};
 
 struct Tally(u64);
 
@@ -240,9 +240,12 @@ fn a_client_without_the_list_of_voters_cannot_read_or_remove_saved_state() {
         host_tallies(&host).await;
         let [client] = start(&world, ["client"]).await;
         assert_eq!(tallies(&client).get("x").count().await, Ok(0));
-        let saved = tallies(&client).saved::<u64>();
-        assert!(matches!(saved.get("x").await, Err(TableError::BadList(_))));
-        assert!(matches!(saved.range(..).await, Err(TableError::BadList(_))));
-        assert!(matches!(saved.remove("x").await, Err(TableError::BadList(_))));
+        let [tool] = start_with(&world, ["tool"], NodeBuilder::hidden).await;
+        for node in [client, tool] {
+            let saved = tallies(&node).saved::<u64>();
+            assert!(matches!(saved.get("x").await, Err(TableError::BadList(_))));
+            assert!(matches!(saved.range(..).await, Err(TableError::BadList(_))));
+            assert!(matches!(saved.remove("x").await, Err(TableError::BadList(_))));
+        }
     });
 }
