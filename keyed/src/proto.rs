@@ -211,9 +211,8 @@ impl State {
     pub fn is_open_elsewhere(&self, kind: &Key, shards: u16) -> bool {
         let me = self.names.facts().me().instance();
         // The views also differ until a host has heard of this node's withdrawal, which a dead one never does.
-        let has_heard = |host: &AnyPid| {
-            self.names.facts().own().lacking().any(|it| it == (host.instance(), 0))
-        };
+        let has_heard =
+            |host: &AnyPid| self.names.facts().own().lacking().any(|it| it == (host.instance(), 0));
         let is_parted = self.kinds.get(kind).is_some_and(|Kind { candidates, .. }| {
             !candidates.see_each_other() && candidates.staying().all(has_heard)
         });

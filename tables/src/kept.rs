@@ -106,7 +106,8 @@ impl KeptStore for KeptKeys {
         let seen = self.0.shared().view.load().as_ref().map(|view| (view.group, view.index));
         Box::pin(async move {
             let written = tables.transaction(|tx| {
-                let seen = seen.filter(|(group, _)| *group == tx.view.group).map(|(_, index)| index);
+                let seen =
+                    seen.filter(|(group, _)| *group == tx.view.group).map(|(_, index)| index);
                 let mut is_complete = true;
                 for (key, is_kept) in &changes {
                     let key = bytes_of(&(kind.as_str(), &**key));

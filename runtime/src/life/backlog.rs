@@ -168,7 +168,12 @@ impl ChunkWriter {
 
 /// Records that a supervised instance exits on an inherited cast, after it has completed `completed` others.
 #[cold]
-pub(super) fn on_exit_within_chunk<A: Actor>(node: &Node, cell: &ActorCell<A>, handoff: &Handoff, completed: u64) {
+pub(super) fn on_exit_within_chunk<A: Actor>(
+    node: &Node,
+    cell: &ActorCell<A>,
+    handoff: &Handoff,
+    completed: u64,
+) {
     let Some(parent) = cell.core().parent() else { return };
     if !cell.mailbox.is_stopping() {
         handoff.note_inherited_crash(completed);

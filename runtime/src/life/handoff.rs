@@ -18,7 +18,9 @@ use serde::{Deserialize, Serialize};
 
 use crate::actor::info::Info;
 use crate::error::SpawnError;
-use crate::life::backlog::{CASTS_PER_FORGIVEN_CRASH, FROM_STARTED, INHERITED_CRASHES_MAX, Inherit, Part, SessionLost};
+use crate::life::backlog::{
+    CASTS_PER_FORGIVEN_CRASH, FROM_STARTED, INHERITED_CRASHES_MAX, Inherit, Part, SessionLost,
+};
 use crate::life::cell::AnyCell;
 use crate::node::Node;
 use crate::plain::Plain;

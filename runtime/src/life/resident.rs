@@ -272,7 +272,8 @@ impl<A: Actor> Drop for InHand<'_, A> {
         if self.cx.any_gate().is_some_and(|gate| gate.is_replaced()) {
             handoff.note_superseded();
         }
-        let begun = cell.mailbox.handled().saturating_sub(self.postponed.as_ref().map_or(0, |it| it.len()));
+        let begun =
+            cell.mailbox.handled().saturating_sub(self.postponed.as_ref().map_or(0, |it| it.len()));
         // An `Inherit` marker follows each inherited chunk, so finding one means that the actor exits within a chunk.
         let mut was_inheriting = false;
         backlog::hand_off_unhandled(&cell, &handoff, Part::Taken, &mut || {

@@ -9,7 +9,9 @@ use starlings_testing::World;
 use starlings_tests::simulate;
 use tokio::time::sleep;
 
-use super::cluster::{DEADLINE, KIND, Load, join_all, ms, secs, start, start_voters, start_with, supervise};
+use super::cluster::{
+    DEADLINE, KIND, Load, join_all, ms, secs, start, start_voters, start_with, supervise,
+};
 
 struct Tally(u64);
 
