@@ -17,7 +17,7 @@ use harness::{Harness, Plan};
 use subjects::Subject;
 use workload::{WORKLOADS, Workload};
 
-const USAGE: &str = "usage: starlings-benches [--only NAME] [--subjects NAME,..] [--before PROGRAM] [--rounds COUNT] [--json] [--quick]";
+const USAGE: &str = "usage: starlings-benches [--only NAME,..] [--subjects NAME,..] [--before PROGRAM] [--rounds COUNT] [--json] [--quick]";
 
 fn main() -> ExitCode {
     let args: Vec<String> = std::env::args().skip(1).collect();
@@ -70,7 +70,8 @@ impl Options {
     }
 
     fn selected(&self) -> Vec<&'static Workload> {
-        let wanted = |name: &str| self.only.as_deref().is_none_or(|only| only == name);
+        let is_listed = |only: &str, name: &str| only.split(',').any(|it| it.trim() == name);
+        let wanted = |name: &str| self.only.as_deref().is_none_or(|it| is_listed(it, name));
         WORKLOADS
             .iter()
             .filter(|workload| wanted(workload.row) || wanted(workload.name))

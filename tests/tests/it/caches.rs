@@ -127,6 +127,25 @@ fn the_shell_counts_fills_and_bounds() {
     assert!(a.ok("cache size small").as_u64().unwrap() <= 100);
 }
 
+/// A round trip takes longer than the receiver's first timeout, and each value needs a message of its own.
+#[test]
+fn a_first_copy_with_large_values_does_not_keep_starting_over_on_a_slow_link() {
+    simulate(async |world| {
+        let startup = async |builder: starlings::NodeBuilder| builder.start().await;
+        let [a, b] = world.start(["a", "b"], startup).await.unwrap();
+        let cache = a.open_cache("c").await.unwrap();
+        for number in 0..6 {
+            cache.put(&format!("k{number}"), &"x".repeat(300 << 10)).unwrap();
+        }
+        tokio::time::sleep(Duration::from_secs(3)).await;
+        let delay = Duration::from_millis(600);
+        world.delay(&a, &b, delay..=delay);
+        let copy = b.open_cache("c").await.unwrap();
+        assert!(tokio::time::timeout(Duration::from_secs(40), copy.ready()).await.is_ok());
+        assert_eq!(copy.len(), 6);
+    });
+}
+
 /// Goal: a replica of more entries than a node could ever share before is whole when it says so.
 // promise: cache.ready
 #[tokio::test(flavor = "multi_thread")]

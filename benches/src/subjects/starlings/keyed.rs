@@ -66,14 +66,23 @@ pub async fn start(node: &Node, place: &NodeId, count: u64) -> child::Result<f64
     Ok(rate)
 }
 
-/// First calls to new keys, one after the other.
-pub async fn find(node: &Node, place: &NodeId, count: u64) -> child::Result<f64> {
+/// First calls to new keys, one after the other, in turn with as many calls to a pid.
+pub async fn find(node: &Node, place: &NodeId, count: u64) -> child::Result<Figure> {
     let kind = kind_on(node, place).await?;
-    let start = Instant::now();
-    let sum = first_calls(kind, Arc::default(), count).await?;
-    let rate = rate(count, start);
+    let (pid, keys) = (kind.get("key").pid().await?, Arc::default());
+    let (mut by_key, mut by_pid, mut sum) = (0.0, 0.0, 0);
+    for _ in 0..count / 100 {
+        let start = Instant::now();
+        sum += first_calls(kind.clone(), Arc::clone(&keys), 100).await?;
+        let middle = Instant::now();
+        for _ in 0..100 {
+            pid.count().await?;
+        }
+        by_key += (middle - start).as_secs_f64();
+        by_pid += middle.elapsed().as_secs_f64();
+    }
     check("the answers", sum, count)?;
-    Ok(rate)
+    Ok(Figure::from(count as f64 / by_key).beside("of_calls_by_pid", by_pid / by_key))
 }
 
 /// Calls to one key, one after the other, in turn with as many to its pid.

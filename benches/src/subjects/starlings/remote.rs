@@ -89,7 +89,7 @@ pub fn measure(bench: Bench, count: u64) -> child::Result<Figure> {
             Bench::RemoteCall64 => pair.call_64(count).await,
             Bench::RemoteSpawn => pair.spawn(count).await,
             Bench::RemoteSpawn64 => pair.spawn_64(count).await,
-            Bench::KeyedFind => Ok(keyed::find(&pair.node, &pair.place, count).await?.into()),
+            Bench::KeyedFind => keyed::find(&pair.node, &pair.place, count).await,
             Bench::KeyedCall => keyed::call(&pair.node, &pair.place, count).await,
             Bench::KeyedHandoff => {
                 let address = pair.server.address();
