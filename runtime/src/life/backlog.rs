@@ -38,13 +38,9 @@ const CHUNK_BYTES: usize = 1 << 20;
 
 const HEADER_BYTES: usize = 3;
 
-/// How often a supervised singleton may crash on inherited casts. These crashes do not count towards the restart limit, so
+/// How often a supervised singleton may crash on one backlog. These crashes do not count towards the restart limit, so
 /// the backlog is dropped after so many. Otherwise, an actor that cannot work on its node would never fail over.
 pub(super) const INHERITED_CRASHES_MAX: u8 = 16;
-
-/// An instance makes up for one such crash each time it has handled this many casts, so that occasional bad casts in a long
-/// backlog do not cost the good ones.
-pub(super) const CASTS_PER_FORGIVEN_CRASH: u64 = 8;
 
 /// Marks the place of the backlog among an actor's messages.
 #[derive(Debug)]
@@ -89,7 +85,7 @@ impl Encoded {
         self.bytes.first_chunk().map_or(0, |count| u16::from_le_bytes(*count).into())
     }
 
-    /// In the first chunk of a backlog: the crashes on inherited casts that have not been made up for.
+    /// In the first chunk of a backlog: how many instances in a row have crashed on inherited casts.
     pub(super) fn crashes(&self) -> u8 {
         self.bytes.get(HEADER_BYTES - 1).copied().unwrap_or_default()
     }
@@ -166,17 +162,12 @@ impl ChunkWriter {
     }
 }
 
-/// Records that a supervised instance exits on an inherited cast, after it has completed `completed` others.
+/// Records that a supervised instance exits on an inherited cast.
 #[cold]
-pub(super) fn on_exit_within_chunk<A: Actor>(
-    node: &Node,
-    cell: &ActorCell<A>,
-    handoff: &Handoff,
-    completed: u64,
-) {
+pub(super) fn on_exit_within_chunk<A: Actor>(node: &Node, cell: &ActorCell<A>, handoff: &Handoff) {
     let Some(parent) = cell.core().parent() else { return };
     if !cell.mailbox.is_stopping() {
-        handoff.note_inherited_crash(completed);
+        handoff.note_inherited_crash();
         handoff.drop_barred_backlog(node);
     }
     if handoff.why_barred().is_none() {

@@ -18,9 +18,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::actor::info::Info;
 use crate::error::SpawnError;
-use crate::life::backlog::{
-    CASTS_PER_FORGIVEN_CRASH, FROM_STARTED, INHERITED_CRASHES_MAX, Inherit, Part, SessionLost,
-};
+use crate::life::backlog::{FROM_STARTED, INHERITED_CRASHES_MAX, Inherit, Part, SessionLost};
 use crate::life::cell::AnyCell;
 use crate::node::Node;
 use crate::plain::Plain;
@@ -147,7 +145,7 @@ struct Values {
     lost_sessions: BusyCount,
     /// Whether another instance has run at the same time, and has prevailed.
     is_superseded: bool,
-    /// The crashes on inherited casts that have not been made up for: before this instance, and including it.
+    /// How many instances in a row have crashed on inherited casts: before this one, and including it.
     earlier_crashes: u8,
     crashes: u8,
 }
@@ -430,11 +428,10 @@ impl Handoff {
         }
     }
 
-    /// Records that the instance has crashed on an inherited cast, after it has completed this many others.
-    pub(super) fn note_inherited_crash(&self, completed: u64) {
-        let forgiven = u8::try_from(completed / CASTS_PER_FORGIVEN_CRASH).unwrap_or(u8::MAX);
+    /// Records that the instance has crashed on an inherited cast.
+    pub(super) fn note_inherited_crash(&self) {
         let mut values = self.0.lock();
-        values.crashes = values.earlier_crashes.saturating_sub(forgiven).saturating_add(1);
+        values.crashes = values.earlier_crashes.saturating_add(1);
     }
 
     fn drop_chunks(&self, node: &Node, chunks: impl IntoIterator<Item = Encoded>, why: &str) {

@@ -52,10 +52,6 @@ impl<M> Postponed<M> {
         self.by_method.is_empty()
     }
 
-    pub(super) const fn len(&self) -> u64 {
-        self.len
-    }
-
     /// Postpones a message. Gives the messages that are dropped for it, if the overflow policy drops
     /// messages.
     pub(super) fn put_off<A: Actor<Message = M>>(

@@ -272,8 +272,6 @@ impl<A: Actor> Drop for InHand<'_, A> {
         if self.cx.any_gate().is_some_and(|gate| gate.is_replaced()) {
             handoff.note_superseded();
         }
-        let begun =
-            cell.mailbox.handled().saturating_sub(self.postponed.as_ref().map_or(0, |it| it.len()));
         // An `Inherit` marker follows each inherited chunk, so finding one means that the actor exits within a chunk.
         let mut was_inheriting = false;
         backlog::hand_off_unhandled(&cell, &handoff, Part::Taken, &mut || {
@@ -281,8 +279,8 @@ impl<A: Actor> Drop for InHand<'_, A> {
             was_inheriting |= matches!(&item, Some(Item::Info(info)) if info.is::<Inherit>());
             item
         });
-        if was_inheriting && begun > 0 {
-            backlog::on_exit_within_chunk(self.cx.node(), &cell, &handoff, begun - 1);
+        if was_inheriting && cell.mailbox.handled() > 0 {
+            backlog::on_exit_within_chunk(self.cx.node(), &cell, &handoff);
         }
     }
 }

@@ -74,7 +74,7 @@ struct Copying {
     is_fresh: bool,
     retry_at: Duration,
     /// How long it waits for the next message. A retry begins the part anew, so this must grow beyond the time that a large
-    /// message takes on a slow link. It doubles with each timeout, and shrinks by a quarter with each message.
+    /// message takes on a slow link. It doubles with each timeout, and shrinks by a quarter when a part is complete.
     timeout: Duration,
     /// Whether a gap was reported since the last part arrived.
     has_gap: bool,
@@ -370,7 +370,7 @@ impl State {
         (head, items, named): (&Part, &[(Listed<'_>, MoreItem)], &Named),
         outbox: &mut Outbox,
     ) -> Option<()> {
-        let last = part_of(head.to);
+        let (first, last) = (copying.part, part_of(head.to));
         let end = if head.to == hashes_of(last).1 { last + 1 } else { 0 };
         for index in copying.next_item.take().unwrap_or(0)..=items.len() {
             let item = items.get(index);
@@ -391,7 +391,9 @@ impl State {
         }
         (copying.after, copying.has_gap) = (Some(head.to), false);
         copying.retry_at = now + copying.timeout;
-        copying.timeout = RETRY_MIN.max(copying.timeout * 3 / 4);
+        if copying.part > first {
+            copying.timeout = RETRY_MIN.max(copying.timeout * 3 / 4);
+        }
         let is_over = head.to == u64::MAX
             || (copying.part..PARTS).all(|part| !self.is_lacking(&copying.lack, part));
         let to = if is_over { Some(u64::MAX) } else { copying.after };

@@ -27,27 +27,10 @@ fn a_burst_of_casts_that_panic_does_not_exhaust_the_supervisor_of_a_singleton() 
     });
 }
 
-#[test]
-fn good_casts_survive_many_occasional_crashes_between_them() {
-    World::seeds(1).allow_actor_panics().allow_nondeterminism().run(async |world| {
-        let ([a], setup) = (start(&world, ["a"]).await, Setup::default());
-        host_singleton(&world, &[&a], &setup, "billing").await;
-        let worker = a.names().get::<Worker>("billing");
-        for number in 0..400 {
-            if number % 10 == 0 {
-                worker.end(End::Panic)?;
-            }
-            worker.note(number)?;
-        }
-        setup.journal.expect_notes("billing", 400).await;
-        Ok(())
-    });
-}
-
 /// The casts arrive faster than the instances can crash on them, so there is always a backlog. Neither casts that wait
-/// for a guard nor a few harmless ones count as progress.
+/// for a guard nor harmless ones count as progress.
 #[test]
-fn a_singleton_that_crashes_on_most_casts_exhausts_its_supervisor() {
+fn a_singleton_that_keeps_crashing_exhausts_its_supervisor() {
     World::seeds(1).allow_actor_panics().allow_nondeterminism().run(async |world| {
         let ([a], setup) = (start(&world, ["a"]).await, Setup::default());
         let supervisor = Supervisor::one_for_one().intensity(3, secs(10));
@@ -55,7 +38,7 @@ fn a_singleton_that_crashes_on_most_casts_exhausts_its_supervisor() {
         let (worker, mut letters) = (a.names().get::<Worker>("billing"), a.dead_letters());
         (0..10).try_for_each(|number| worker.note_when_open(number))?;
         for number in 0..500 {
-            worker.note(number)?;
+            (0..10).try_for_each(|_| worker.note(number))?;
             worker.end(End::Panic)?;
             sleep(ms(20)).await;
         }
