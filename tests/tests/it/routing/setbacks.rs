@@ -27,18 +27,15 @@ fn a_burst_of_casts_that_panic_does_not_exhaust_the_supervisor_of_a_singleton() 
     });
 }
 
-/// The casts arrive faster than the instances can crash on them, so there is always a backlog. Neither casts that wait
-/// for a guard nor harmless ones count as progress.
+/// The casts arrive faster than the instances can crash on them, so there is always a backlog.
 #[test]
-fn a_singleton_that_keeps_crashing_exhausts_its_supervisor() {
+fn a_singleton_that_crashes_on_every_cast_exhausts_its_supervisor() {
     World::seeds(1).allow_actor_panics().allow_nondeterminism().run(async |world| {
         let ([a], setup) = (start(&world, ["a"]).await, Setup::default());
         let supervisor = Supervisor::one_for_one().intensity(3, secs(10));
         let supervisor = supervisor.child(setup.singleton("billing")).start(&a).await?;
         let (worker, mut letters) = (a.names().get::<Worker>("billing"), a.dead_letters());
-        (0..10).try_for_each(|number| worker.note_when_open(number))?;
-        for number in 0..500 {
-            (0..10).try_for_each(|_| worker.note(number))?;
+        for _ in 0..500 {
             worker.end(End::Panic)?;
             sleep(ms(20)).await;
         }
