@@ -526,8 +526,13 @@ impl NodeBuilder {
     }
 
     /// Returns the platform of the node. In a simulation, replaces the settings that would reach outside of it.
-    fn take_platform(&mut self) -> Result<Platform, StartNodeError> {
+    fn take_platform(&mut self, name: &NodeId) -> Result<Platform, StartNodeError> {
         let Some(NodeSimulation { simulator, pipe, peers }) = self.simulation.take() else {
+            // Raft messages would travel in real time, so elections and leases cannot follow a paused clock.
+            let is_shared = |tables: &TablesConfig| tables.has_voters_besides(name);
+            if self.has_own_threads && self.tables.as_ref().is_some_and(is_shared) {
+                return Ok(Platform::current().ignoring_paused_clock());
+            }
             return Ok(Platform::current());
         };
         if self.gossip.is_some() {
@@ -547,9 +552,9 @@ impl NodeBuilder {
     }
 
     async fn run(mut self) -> Result<Node, StartNodeError> {
-        let platform = self.take_platform()?;
-        let instance =
-            NodeInstance { node: self.name.parse()?, incarnation: new_incarnation(&platform) };
+        let name = self.name.parse()?;
+        let platform = self.take_platform(&name)?;
+        let instance = NodeInstance { node: name, incarnation: new_incarnation(&platform) };
         if self.hidden && self.tables.as_ref().is_some_and(TablesConfig::has_voters) {
             return Err(TableError::BadList(
                 "a hidden node cannot share tables: remove either `hidden` or the list of voters"

@@ -80,6 +80,10 @@ pub trait Actor: Sized + Send + 'static {
     /// The macro sets this. In an actor that is written by hand, set it only if [`Actor::is_call`] is implemented.
     const HANDS_OFF_CASTS: bool = false;
 
+    /// Whether [`Actor::reply_of`] returns the reply handle of every call. The macro sets this.
+    #[doc(hidden)]
+    const EXPOSES_REPLIES: bool = false;
+
     /// Creates the state. The spawn completes when `init` returns; if `init` fails, the spawn fails and no actor remains.
     ///
     /// A kill or an exit signal interrupts `init`, whereas a stop takes effect after it.

@@ -93,7 +93,7 @@ pub use node::inspect::Seen;
 #[doc(hidden)]
 pub use node::journal::{Entry, Journal, Topic};
 #[doc(hidden)]
-pub use node::kept_store::{KeptMark, KeptStore, OnKeptChanged};
+pub use node::kept_store::{KeptChange, KeptMark, KeptStore, OnKeptChanged};
 pub use node::names::{NAME_BYTES_MAX, RegisterError};
 pub use node::parts::NodeParts;
 #[doc(hidden)]

@@ -83,6 +83,12 @@ impl Platform {
         self.has_paused_clock
     }
 
+    /// The same platform, for a node whose services keep their own thread and the real time even if the clock is paused.
+    #[must_use]
+    pub fn ignoring_paused_clock(self) -> Self {
+        Self { has_paused_clock: false, ..self }
+    }
+
     /// Runs a future as a task of the node.
     #[track_caller]
     pub fn spawn<T: Send + 'static>(&self, task: BoxFuture<'static, T>) -> JoinHandle<T> {

@@ -81,6 +81,8 @@ pub struct Supervisor {
     followed: BTreeMap<ChildKey, Followed>,
     /// The linked actors that are drained. The start of such a child may not be reported yet.
     drained: BTreeSet<AnyPid>,
+    /// The same for the linked actors whose exit does not count towards the restart limit.
+    inherited_crashes: BTreeSet<AnyPid>,
     /// Gets the downs of children that are being stopped; created by the first stop.
     listener: Option<DownListener>,
     /// The callers that wait for an answer.
@@ -118,6 +120,7 @@ impl Supervisor {
             turns: Turns::default(),
             followed: BTreeMap::new(),
             drained: BTreeSet::new(),
+            inherited_crashes: BTreeSet::new(),
             listener: None,
             asking: BTreeMap::new(),
             requests: 0,
@@ -227,6 +230,9 @@ impl Supervisor {
                 self.note("Failed", child, &reason);
             }
         }
+        if self.inherited_crashes.remove(&pid) {
+            self.decide(Input::InheritedCrash { pid: pid.clone() }, cx);
+        }
         if self.drained.remove(&pid) {
             self.decide(Input::Drained { pid }, cx);
         }
@@ -239,8 +245,8 @@ impl Supervisor {
     }
 
     #[info]
-    fn child_crashed_on_inherited_cast(&mut self, crash: InheritedCrash, cx: &mut Cx<Self>) {
-        self.decide(Input::InheritedCrash { pid: crash.0 }, cx);
+    fn child_crashed_on_inherited_cast(&mut self, crash: InheritedCrash) {
+        self.inherited_crashes.insert(crash.0);
     }
 
     #[info]
@@ -315,19 +321,20 @@ struct InheritedCrash(AnyPid);
 
 /// Tells a supervisor of this node not to count the next restart of its child.
 pub(crate) fn report_inherited_crash(parent: &AnyPid, child: AnyPid) {
-    if let Some(cell) =
-        parent.home().local_cell(parent.serial()).filter(|it| is_supervisor(it.core()))
-    {
-        cell.push_info(Info::new(InheritedCrash(child)));
-    }
+    tell_before_exit(parent, &child.clone(), Info::new(InheritedCrash(child)));
 }
 
 /// Tells the parent of a drained actor not to restart it, if that is a supervisor of this node.
 pub(crate) fn tell_drained(parent: &AnyPid, child: AnyPid) {
+    tell_before_exit(parent, &child.clone(), Info::new(Drained(child)));
+}
+
+/// Sends an event to a local supervisor, which keeps it until the child's exit. So the two must be linked.
+fn tell_before_exit(parent: &AnyPid, child: &AnyPid, event: Info) {
     let Some(cell) = parent.home().local_cell(parent.serial()) else { return };
-    let is_linked = || cell.core().with_bonds(|bonds| bonds.is_linked(&child)) == Ok(true);
+    let is_linked = || cell.core().with_bonds(|bonds| bonds.is_linked(child)) == Ok(true);
     if is_supervisor(cell.core()) && is_linked() {
-        cell.push_info(Info::new(Drained(child)));
+        cell.push_info(event);
     }
 }
 

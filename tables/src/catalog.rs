@@ -19,7 +19,7 @@ pub(crate) const NAMES: &str = "starlings.names";
 pub(crate) const LIVES: &str = "starlings.lives";
 pub(crate) const STATES: &str = "starlings.states";
 
-/// By kind and key, without a value: the keyed actors that are kept running.
+/// By kind and key: the keyed actors that are kept running, each with the time of its `keep`.
 pub(crate) const KEPT: &str = "starlings.kept";
 
 /// Tables of the program. Count. Each snapshot begins with the list of all.

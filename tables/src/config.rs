@@ -31,6 +31,13 @@ impl TablesConfig {
         self.voters.is_some()
     }
 
+    /// Whether the list of voters names a node other than this one.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn has_voters_besides(&self, node: &NodeId) -> bool {
+        self.list().is_ok_and(|list| list.iter().any(|voter| voter != node))
+    }
+
     /// Configures tables that are replicated by these 1 to 7 voters, listed in any order.
     ///
     /// Give all nodes the same list. Nodes that are not on it hold replicas, but do not vote. A write needs a majority of the

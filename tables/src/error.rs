@@ -144,6 +144,11 @@ pub enum TableError {
         "the write was not sent: an earlier `persist` of this actor failed, so this instance is exiting"
     )]
     PersistFailed,
+    /// [`persist`](crate::SaveState::persist) was refused, because a reply of the actor could overtake the write.
+    #[error(
+        "`persist` cannot hold the replies of this actor: write the actor with `#[actor]` and call `saved` in `init`, or await `save` instead"
+    )]
+    CannotHoldReplies,
     /// The error was received from a node of a newer release, and this release does not know its variant. The text is
     /// that node's message.
     #[error("{}", Plain(.0))]
@@ -194,6 +199,7 @@ impl TableError {
             Self::Reform(ReformError::Preempted(_)) => "Preempted",
             Self::Closed => "Closed",
             Self::PersistFailed => "PersistFailed",
+            Self::CannotHoldReplies => "CannotHoldReplies",
             Self::Unrecognized(_) => "Unrecognized",
         }
     }

@@ -5,7 +5,9 @@ use std::fmt;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
-use starlings_runtime::{AnyPid, BoxFuture, KeptMark, KeptStore, Node, OnKeptChanged};
+use starlings_runtime::{
+    AnyPid, BoxFuture, Form, KeptChange, KeptMark, KeptStore, Node, OnKeptChanged,
+};
 
 use crate::catalog::KEPT;
 use crate::error::TableError;
@@ -16,7 +18,6 @@ use crate::proto::tree::Item as _;
 use crate::proto::wire::Group;
 use crate::proto::{Cause, View};
 use crate::service::Tables;
-use crate::transaction::Encoded;
 
 /// The hosts of keyed actors on this node, by kind.
 #[derive(Default)]
@@ -63,9 +64,9 @@ impl KeptStore for KeptKeys {
         shared.view.load_full().inspect(|view| shared.kept.on_view(self.0.node(), None, view));
     }
 
-    fn contains(&self, kind: &str, key: &str) -> bool {
+    fn kept_at(&self, kind: &str, key: &str) -> Option<u64> {
         let view = self.0.shared().view.load();
-        view.as_ref().is_some_and(|view| view.rows.get(KEPT, &bytes_of(&(kind, key))).is_some())
+        Some(time_of(view.as_ref()?.rows.get(KEPT, &bytes_of(&(kind, key)))?.value()))
     }
 
     fn mark(&self) -> Option<Vec<u8>> {
@@ -101,28 +102,35 @@ impl KeptStore for KeptKeys {
         self.0.voters().leader.is_some()
     }
 
-    fn write(&self, kind: &str, changes: BTreeMap<Arc<str>, bool>) -> BoxFuture<'static, bool> {
+    fn write(
+        &self,
+        kind: &str,
+        changes: BTreeMap<Arc<str>, KeptChange>,
+    ) -> BoxFuture<'static, bool> {
         let (tables, kind) = (self.0.clone(), kind.to_owned());
-        let seen = self.0.shared().view.load().as_ref().map(|view| (view.group, view.index));
         Box::pin(async move {
+            let table = KEPT.into();
             let written = tables.transaction(|tx| {
-                let seen =
-                    seen.filter(|(group, _)| *group == tx.view.group).map(|(_, index)| index);
-                let mut is_complete = true;
-                for (key, is_kept) in &changes {
+                for (key, change) in &changes {
                     let key = bytes_of(&(kind.as_str(), &**key));
-                    let is_unseen = |row: Row| seen.is_none_or(|seen| row.version() > seen);
-                    if !is_kept && tx.row(&KEPT.into(), key.clone()).is_some_and(is_unseen) {
-                        is_complete = false;
-                    } else {
-                        tx.write(&KEPT.into(), key, is_kept.then(Encoded::default));
+                    if tx
+                        .row(&table, key.clone())
+                        .is_none_or(|row| time_of(row.value()) <= change.at)
+                    {
+                        let value = (change.at.to_le_bytes().to_vec(), Form::default());
+                        tx.write(&table, key, change.is_kept.then_some(value));
                     }
                 }
-                Ok(is_complete)
+                Ok(())
             });
-            written.await.unwrap_or(false)
+            written.await.is_ok()
         })
     }
+}
+
+/// The time of the `keep` in the value of a row.
+fn time_of(value: &[u8]) -> u64 {
+    value.first_chunk().map_or(0, |bytes| u64::from_le_bytes(*bytes))
 }
 
 impl fmt::Debug for KeptSubscribers {

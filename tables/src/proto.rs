@@ -182,7 +182,7 @@ pub enum Cause {
     MajorityLost,
     /// Other nodes have a leader, but it has not added this node as a replica.
     #[error(
-        "the leader has not added this node as a replica: the leader is unreachable, or already has {COPIES_MAX} replicas"
+        "the leader has not added this node as a replica: the leader is still copying the rows to it, is unreachable, or already has {COPIES_MAX} replicas"
     )]
     NoCopy,
     /// This node, or a voter that is needed for a quorum, has been unable to save its file for 5 s.

@@ -89,8 +89,7 @@ pub trait SaveState {
     /// While 1,024 replies are held, the actor begins no further message. The state is encoded and queued as by
     /// [`save`](SaveState::save), and the actor's exit waits for it in the same way.
     ///
-    /// Only replies are held: casts, calls and other effects of the handler take place at once. Replies are held only in
-    /// actors that are written with `#[actor]`, and only for calls that begin after [`saved`](SaveState::saved).
+    /// Only replies are held: casts, calls and other effects of the handler take place at once.
     ///
     /// While the tables have no quorum, the write is retried until it succeeds or the node stops its actors. Calls time out
     /// meanwhile, and later saves and the actor's exit wait too.
@@ -101,7 +100,8 @@ pub trait SaveState {
     ///
     /// # Errors
     /// `TooLarge`; `BadValue` if the state could not be read back as a type that this instance has passed to `saved`;
-    /// `NotTakenOver` before `saved`; `NoSuccessor`; and `PersistFailed` or `Replaced` after an earlier `persist` has failed.
+    /// `NotTakenOver` before `saved`; `CannotHoldReplies` if the actor is not written with `#[actor]`, or began a message
+    /// before it called `saved`; `NoSuccessor`; and `PersistFailed` or `Replaced` after an earlier `persist` has failed.
     /// The instance exits after each of these too, since its memory differs from the stored state. Use the error to skip
     /// the rest of the handler.
     #[doc(alias("output gate", "write-behind", "group commit"))]
@@ -168,7 +168,11 @@ impl<A: Actor> SaveState for Cx<A> {
 
     fn persist<T: Serialize + DeserializeOwned>(&self, state: &T) -> Result<(), TableError> {
         let queued = Instance::of(self).and_then(|instance| {
-            instance.enqueue_for(Change::Save(instance.encode_strictly(state)?), Awaiter::Replies)
+            let state = instance.encode_strictly(state)?;
+            if !instance.holds_all_replies {
+                return Err(TableError::CannotHoldReplies);
+            }
+            instance.enqueue_for(Change::Save(state), Awaiter::Replies)
         });
         queued.inspect_err(|error| {
             let reason = persisting::exit_reason(error);

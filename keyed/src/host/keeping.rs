@@ -5,7 +5,9 @@
 //! tables. A host whose replica has reached that version consults only the table, so an outdated entry cannot undo a release.
 //!
 //! Only the host of a key's shard records it, one batch at a time, so its writes are ordered. A release that is not yet
-//! recorded has a tombstone in the cache, so the shard's next host can complete it.
+//! recorded has a tombstone in the cache, so the shard's next host can complete it. Entries, tombstones and records carry
+//! the time of their change, so a release never undoes a later `keep`. A tombstone is removed once it is recorded, so an
+//! earlier `keep` from the other side of a partition may survive it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -13,7 +15,7 @@ use std::time::Duration;
 
 use starlings_cache::{Cache, Confirm, Snapshot};
 use starlings_registry::Key;
-use starlings_runtime::{AnyPid, Cx, KeptMark, KeptStore, Reply};
+use starlings_runtime::{AnyPid, Cx, KeptChange, KeptMark, KeptStore, Reply};
 use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep, timeout_at};
 
@@ -39,14 +41,21 @@ pub(super) struct Keeping {
     /// The keys that have a tombstone, by shard.
     released: BTreeMap<Shard, BTreeSet<Arc<str>>>,
     /// The changes that wait for the write in flight.
-    unwritten: BTreeMap<Arc<str>, Change>,
-    /// The keys of that write, each with whether it is kept.
-    in_flight: BTreeMap<Arc<str>, bool>,
+    unwritten: BTreeMap<Arc<str>, Unwritten>,
+    /// The changes in that write.
+    in_flight: BTreeMap<Arc<str>, KeptChange>,
 }
 
-#[derive(Default)]
-struct Change {
-    is_kept: bool,
+/// A key's entry in the cache. Its value is the time as 8 bytes, followed by the mark.
+#[derive(Clone, Copy)]
+struct Entry {
+    /// The time of the `keep`. Hosts of 0.1.2 write none.
+    at: Option<u64>,
+    mark: KeptMark,
+}
+
+struct Unwritten {
+    change: KeptChange,
     /// Dropped if the write fails.
     waiters: Vec<oneshot::Sender<()>>,
 }
@@ -90,9 +99,11 @@ impl Host {
         reply: Reply<Result<(), Refusal>>,
         cx: &Cx<Self>,
     ) {
+        let change = KeptChange { is_kept, at: self.next_time(key, cx) };
+        let time = change.at.to_le_bytes();
         let must_record = if is_kept {
             if !self.has_room_for(self.shard_of(key), key)
-                || self.keeping.cache.put(key, &()).is_err()
+                || self.keeping.cache.put_bytes(key.as_bytes(), &time, None).is_err()
             {
                 return reply.send(Err(Refusal::Full));
             }
@@ -101,17 +112,15 @@ impl Host {
         } else {
             let must_record = self.may_be_recorded(key);
             if must_record {
-                let _ = self.keeping.cache.put_bytes(&tombstone(key), &[], None);
+                let _ = self.keeping.cache.put_bytes(&tombstone(key), &time, None);
             }
             self.keeping.cache.remove(key);
             must_record
         };
         let (waiter, recorded) = oneshot::channel();
+        let waiter = (must_record && self.may_record()).then_some(waiter);
         if must_record {
-            let waiter = self.may_record().then_some(waiter);
-            self.queue_record(key, is_kept).waiters.extend(waiter);
-        } else {
-            drop(waiter);
+            self.queue_record(key, change).waiters.extend(waiter);
         }
         self.refresh_kept(key, cx);
         self.write_records(cx);
@@ -128,42 +137,44 @@ impl Host {
 
     /// Looks up whether a key is kept, and starts its actor if that is due.
     pub(super) fn refresh_kept(&mut self, key: &str, cx: &Cx<Self>) {
-        let (pending, entry) = (self.pending_record(key), self.cache_entry(key));
-        let is_released = self.refresh_released(key) || pending == Some(false);
-        let is_recorded = !is_released && self.is_recorded(key);
-        let is_kept = is_recorded || entry.is_some_and(|mark| mark != KeptMark::Reached);
+        let pending = self.pending_record(key);
+        let tombstone_at = self.refresh_released(key);
+        let released_at = tombstone_at.max(pending.filter(|it| !it.is_kept).map(|it| it.at));
+        let recorded_at = self.recorded_at(key).filter(|at| Some(*at) > released_at);
+        let entry = self.cache_entry(key).filter(|it| it.at.is_none() || it.at > released_at);
+        let is_kept = recorded_at.is_some() || entry.is_some_and(|it| it.mark != KeptMark::Reached);
         self.table.set_kept(self.shard_of(key), key, is_kept);
         let Some(shard) = self.open_shard_of(key) else { return };
-        if !is_kept {
-            if is_released && pending.is_none() && self.may_be_recorded(key) {
-                self.queue_record(key, false);
-                self.write_records(cx);
-            }
+        if is_kept {
+            self.continue_key(shard, key, cx);
+        }
+        if pending.is_some() {
             return;
         }
-        self.continue_key(shard, key, cx);
-        match entry {
-            _ if pending.is_some() => {}
-            Some(KeptMark::Unrelated) if self.may_record() => {
-                self.queue_record(key, true);
-                self.write_records(cx);
+        let change = match (entry, tombstone_at) {
+            (Some(Entry { at, mark: KeptMark::Unrelated }), _) if self.may_record() => {
+                KeptChange { is_kept, at: at.unwrap_or_else(|| self.next_time(key, cx)) }
             }
+            // The tables ignore a release that is older than their record. Its tombstone is removed all the same.
+            (_, Some(at)) if self.may_be_recorded(key) => KeptChange { is_kept: false, at },
             // After a restart of all nodes, this tells the hosts that have no replica.
-            None => self.put_mark(key),
-            Some(_) => {}
-        }
+            (None, _) => return self.put_mark(key),
+            (Some(_), _) => return,
+        };
+        self.queue_record(key, change);
+        self.write_records(cx);
     }
 
-    /// Returns whether a key has a tombstone, and notes that for the sweeps of its shard.
-    fn refresh_released(&mut self, key: &str) -> bool {
-        let is_released = self.keeping.cache.get_bytes(&tombstone(key)).is_some();
+    /// Returns the time of a key's tombstone, and notes whether it has one for the sweeps of its shard.
+    fn refresh_released(&mut self, key: &str) -> Option<u64> {
+        let released_at = self.tombstone_at(key);
         let shard = self.shard_of(key);
-        if is_released {
+        if released_at.is_some() {
             self.keeping.released.entry(shard).or_default().insert(key.into());
         } else if let Some(released) = self.keeping.released.get_mut(&shard) {
             released.remove(key);
         }
-        is_released
+        released_at
     }
 
     /// Refreshes all keys that were kept, and those in a snapshot of the cache.
@@ -181,10 +192,11 @@ impl Host {
         // none of them records keys, so any of them may remove the record.
         if !entry.starts_with(TOMBSTONE_PREFIX)
             && !self.keeping.cache.contains(key)
-            && self.is_recorded(key)
+            && let Some(recorded_at) = self.recorded_at(key)
             && (self.open_shard_of(key).is_some() || !self.do_hosts_share_tables())
         {
-            self.queue_record(key, false);
+            let at = self.tombstone_at(key).unwrap_or(recorded_at);
+            self.queue_record(key, KeptChange { is_kept: false, at });
             self.write_records(cx);
         }
         self.refresh_kept(key, cx);
@@ -199,47 +211,74 @@ impl Host {
 
     pub(super) fn on_records_written(&mut self, written: &RecordsWritten, cx: &Cx<Self>) {
         let keys = std::mem::take(&mut self.keeping.in_flight);
-        for (key, is_kept) in keys {
+        for (key, change) in keys {
             if self.keeping.unwritten.contains_key(&key) {
                 continue;
             }
+            let entry = self.cache_entry(&key);
             if written.is_committed {
-                self.keeping.cache.remove_bytes(&tombstone(&key));
-                if is_kept && self.keeping.cache.contains(&key) && self.is_recorded(&key) {
+                if self.tombstone_at(&key).is_some_and(|at| at <= change.at) {
+                    self.keeping.cache.remove_bytes(&tombstone(&key));
+                }
+                if change.is_kept && entry.is_some_and(|entry| entry.at <= Some(change.at)) {
                     self.put_mark(&key);
                 }
-            } else if !is_kept
+            } else if !change.is_kept
                 && !self.do_hosts_share_tables()
-                && self.cache_entry(&key) != Some(KeptMark::Unrelated)
+                && entry.is_none_or(|entry| entry.mark != KeptMark::Unrelated)
             {
                 // A host without tables leaves no tombstone, so nothing else remembers its release.
-                self.queue_record(&key, false);
+                self.queue_record(&key, change);
             }
             self.refresh_kept(&key, cx);
         }
         self.write_records(cx);
     }
 
+    /// Writes the entry of a key, if the key is recorded and has not been released since.
     fn put_mark(&self, key: &str) {
-        if let Some(mark) = self.keeping.store.as_ref().and_then(|store| store.mark()) {
-            let _ = self.keeping.cache.put_bytes(key.as_bytes(), &mark, None);
+        if let Some(at) = self.recorded_at(key).filter(|at| Some(*at) > self.tombstone_at(key))
+            && let Some(mark) = self.keeping.store.as_ref().and_then(|store| store.mark())
+        {
+            let value = [&at.to_le_bytes()[..], &mark].concat();
+            let _ = self.keeping.cache.put_bytes(key.as_bytes(), &value, None);
         }
     }
 
-    /// The mark of a key that is in the cache.
-    fn cache_entry(&self, key: &str) -> Option<KeptMark> {
-        let mark = self.keeping.cache.get_bytes(key.as_bytes())?;
-        Some(self.keeping.store.as_ref().map_or(KeptMark::Unrelated, |it| it.compare(&mark)))
+    fn cache_entry(&self, key: &str) -> Option<Entry> {
+        let value = self.keeping.cache.get_bytes(key.as_bytes())?;
+        let Some((time, mark)) = value.split_first_chunk() else {
+            return Some(Entry { at: None, mark: KeptMark::Unrelated });
+        };
+        let mark = self.keeping.store.as_ref().map_or(KeptMark::Unrelated, |it| it.compare(mark));
+        Some(Entry { at: Some(u64::from_le_bytes(*time)), mark })
     }
 
-    /// Whether the latest change that has not been committed keeps the key.
-    fn pending_record(&self, key: &str) -> Option<bool> {
-        let unwritten = self.keeping.unwritten.get(key).map(|change| change.is_kept);
+    fn tombstone_at(&self, key: &str) -> Option<u64> {
+        let value = self.keeping.cache.get_bytes(&tombstone(key))?;
+        value.first_chunk().copied().map(u64::from_le_bytes)
+    }
+
+    /// The latest change that has not been committed.
+    fn pending_record(&self, key: &str) -> Option<KeptChange> {
+        let unwritten = self.keeping.unwritten.get(key).map(|it| it.change);
         unwritten.or_else(|| self.keeping.in_flight.get(key).copied())
     }
 
-    fn is_recorded(&self, key: &str) -> bool {
-        self.keeping.store.as_ref().is_some_and(|store| store.contains(self.kind.as_str(), key))
+    fn recorded_at(&self, key: &str) -> Option<u64> {
+        self.keeping.store.as_ref()?.kept_at(self.kind.as_str(), key)
+    }
+
+    /// The time for a new change. It follows all known changes of the key, even those of a host whose clock is ahead.
+    fn next_time(&self, key: &str, cx: &Cx<Self>) -> u64 {
+        let now = u64::try_from(cx.node().platform().wall_clock().as_nanos()).unwrap_or(u64::MAX);
+        let known = [
+            self.cache_entry(key).and_then(|entry| entry.at),
+            self.tombstone_at(key),
+            self.recorded_at(key),
+            self.pending_record(key).map(|change| change.at),
+        ];
+        known.into_iter().flatten().map(|at| at.saturating_add(1)).fold(now, u64::max)
     }
 
     /// `keep` does not wait for a quorum.
@@ -257,16 +296,19 @@ impl Host {
 
     fn may_be_recorded(&self, key: &str) -> bool {
         self.pending_record(key).is_some()
-            || self.is_recorded(key)
+            || self.recorded_at(key).is_some()
             || self.may_record()
             || self.keeping.store.as_ref().is_some_and(|store| store.awaits_rows())
     }
 
-    fn queue_record(&mut self, key: &str, is_kept: bool) -> &mut Change {
-        let change = self.keeping.unwritten.entry(key.into()).or_default();
-        change.is_kept = is_kept;
-        change.waiters.retain(|waiter| !waiter.is_closed());
-        change
+    fn queue_record(&mut self, key: &str, change: KeptChange) -> &mut Unwritten {
+        let unwritten = self.keeping.unwritten.entry(key.into());
+        let unwritten = unwritten.or_insert_with(|| Unwritten { change, waiters: Vec::new() });
+        if change.at >= unwritten.change.at {
+            unwritten.change = change;
+        }
+        unwritten.waiters.retain(|waiter| !waiter.is_closed());
+        unwritten
     }
 
     /// Writes the next batch, unless one is in flight.
@@ -278,9 +320,9 @@ impl Host {
             return;
         }
         let mut waiters = Vec::new();
-        for (key, change) in std::iter::from_fn(|| unwritten.pop_first()).take(BATCH_MAX) {
-            in_flight.insert(key, change.is_kept);
-            waiters.extend(change.waiters);
+        for (key, next) in std::iter::from_fn(|| unwritten.pop_first()).take(BATCH_MAX) {
+            in_flight.insert(key, next.change);
+            waiters.extend(next.waiters);
         }
         let written = store.write(self.kind.as_str(), in_flight.clone());
         let (node, host) = (cx.node().clone(), AnyPid::from(cx.pid()));

@@ -3,6 +3,7 @@
 
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use starlings_runtime::{
@@ -34,6 +35,29 @@ pub(super) struct Starts {
     /// May hold keys that no longer wait.
     queue: VecDeque<Arc<str>>,
     last_id: u64,
+    unawaited: Unawaited,
+}
+
+/// The newest instance, if neither a sender nor a queued instance waits for its `init`.
+///
+/// Its success does not wake the host. The instance usually replies to a call next, and if one poll wakes two tasks, tokio
+/// wakes another thread, which takes about a sixth of the time of a first call.
+#[derive(Clone, Default)]
+struct Unawaited(Arc<AtomicU64>);
+
+impl Unawaited {
+    fn set(&self, id: InstanceId) {
+        self.0.store(id.0, Ordering::Relaxed);
+    }
+
+    /// Instances are numbered from 1.
+    fn clear(&self) {
+        self.set(InstanceId(0));
+    }
+
+    fn is(&self, id: InstanceId) -> bool {
+        self.0.load(Ordering::Relaxed) == id.0
+    }
 }
 
 /// `init` has finished.
@@ -41,7 +65,8 @@ pub(super) struct Starts {
 pub(super) struct Started {
     key: Arc<str>,
     id: InstanceId,
-    outcome: Result<(), SpawnError>,
+    /// The time at which it has succeeded, or the error.
+    outcome: Result<Instant, SpawnError>,
 }
 
 /// An instance has exited. This follows a successful [`Started`].
@@ -67,7 +92,13 @@ pub(super) struct PauseOver {
 impl Starts {
     pub(super) fn new(limit: usize) -> Self {
         let (running, queue) = (BTreeSet::new(), VecDeque::new());
-        Self { window: Window::new(limit), running, queue, last_id: 0 }
+        Self {
+            window: Window::new(limit),
+            running,
+            queue,
+            last_id: 0,
+            unawaited: Unawaited::default(),
+        }
     }
 
     pub(super) fn has_queue(&self) -> bool {
@@ -113,6 +144,7 @@ impl Host {
                     current.askers.retain(|asker| !asker.is_given_up());
                 }
                 current.askers.push(asker);
+                self.starts.unawaited.clear();
             }
         }
     }
@@ -172,7 +204,12 @@ impl Host {
             handoff.start_if(Box::pin(async { allowed.await.or(Err(SpawnError::ShuttingDown)) }));
             start
         });
-        let on_start = report_start(Arc::clone(&key), id, Arc::clone(&handoff), cx);
+        let must_wait = start.is_some();
+        if !must_wait {
+            self.starts.unawaited.set(id);
+        }
+        let unawaited = self.starts.unawaited.clone();
+        let on_start = report_start(Arc::clone(&key), id, Arc::clone(&handoff), unawaited, cx);
         let start_timeout = self.rules.start_timeout;
         let hosted = Hosted { handoff: Arc::clone(&handoff), start_timeout, on_start };
         let pid = (self.rules.start)(cx.node(), &key, hosted);
@@ -187,7 +224,9 @@ impl Host {
         let instance = Instance { id, pid, handoff };
         let current = Current { instance, phase, askers: Vec::new(), failures };
         self.table.add_current(shard, Arc::clone(&key), current);
-        self.queue_start(shard, &key, cx);
+        if must_wait {
+            self.queue_start(shard, &key, cx);
+        }
     }
 
     /// Whether a key must not start an instance, because an earlier one may still be running or has just failed.
@@ -205,6 +244,7 @@ impl Host {
     fn queue_start(&mut self, shard: Shard, key: &str, cx: &Cx<Self>) {
         if self.may_start(shard, key, cx) {
             self.starts.queue.push_back(key.into());
+            self.starts.unawaited.clear();
             self.start_queued(cx);
         }
     }
@@ -241,13 +281,12 @@ impl Host {
         let is_open = self.table.stage(shard) == Stage::Open;
         let current = self.table.current(shard, &key).filter(|it| it.instance.id == id);
         match (current, outcome) {
-            (Some(current), Ok(())) => {
-                let now = Instant::now();
-                current.phase = Phase::Running(Usage { started_at: now, used_at: now, handled: 0 });
+            (Some(current), Ok(at)) => {
+                current.phase = Phase::Running(Usage { started_at: at, used_at: at, handled: 0 });
                 let pid = current.instance.pid.as_ref().filter(|_| is_open);
-                let answer = pid.map(|pid| found(pid, idle)).ok_or(Refusal::Later);
-                let askers = std::mem::take(&mut current.askers);
-                askers.into_iter().for_each(|asker| asker.send(answer.clone()));
+                for asker in std::mem::take(&mut current.askers) {
+                    asker.send(pid.map(|pid| found(pid, idle)).ok_or(Refusal::Later));
+                }
             }
             (Some(_), Err(error)) => {
                 self.troubles.note(Trouble::FailedStart, 1, (Some(&key), &error), cx.node());
@@ -260,7 +299,7 @@ impl Host {
                     Pause { after: id, failure: Some(failure), failures: current.failures + 1 };
                 self.pause(shard, key, pause, cx);
             }
-            (None, Ok(())) => {}
+            (None, Ok(_)) => {}
             (None, Err(_)) => self.on_stopped(shard, &key, id, cx),
         }
     }
@@ -298,11 +337,19 @@ impl Host {
 }
 
 /// Returns the callback that sends the host [`Started`], and later [`Exited`].
-fn report_start(key: Arc<str>, id: InstanceId, handoff: Arc<Handoff>, cx: &Cx<Host>) -> OnStart {
+fn report_start(
+    key: Arc<str>,
+    id: InstanceId,
+    handoff: Arc<Handoff>,
+    unawaited: Unawaited,
+    cx: &Cx<Host>,
+) -> OnStart {
     let (node, host) = (cx.node().clone(), AnyPid::from(cx.pid()));
     Box::new(move |outcome| {
         let pid = outcome.as_ref().ok().copied();
-        node.notify(&host, Started { key: Arc::clone(&key), id, outcome: outcome.map(drop) });
+        let outcome = outcome.map(|_| Instant::now());
+        let started = Started { key: Arc::clone(&key), id, outcome };
+        node.notify_lazily(&host, started, &|| pid.is_none() || !unawaited.is(id));
         if let Some(pid) = pid {
             node.clone().at_end(pid, move || {
                 let (reason, has_taken_messages) =

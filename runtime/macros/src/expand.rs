@@ -177,6 +177,7 @@ fn behaviour(actor: &Actor) -> TokenStream {
             type Args = #args_ty;
             type Message = #message;
             const HANDS_OFF_CASTS: bool = true;
+            const EXPOSES_REPLIES: bool = true;
             #capacity
             #overflow
             #on_thread

@@ -393,6 +393,13 @@ impl<A: Actor> Cx<A> {
         }
     }
 
+    /// Whether a gate that is set now can hold every reply of this instance. It misses the calls that have already begun.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn can_hold_all_replies(&self) -> bool {
+        A::EXPOSES_REPLIES && self.cell.mailbox.handled() == 0
+    }
+
     /// The input gate of this instance, if it has one of this type.
     #[doc(hidden)]
     #[must_use]

@@ -15,6 +15,7 @@ use crate::actor::info::Info;
 use crate::error::CallError;
 use crate::life::arrival::{Cast, decode_cast};
 use crate::life::cell::ActorCell;
+use crate::life::crash_history::CrashHistory;
 use crate::life::handoff::{Busy, Encoded, HAND_ON_BYTES_MAX, Handoff};
 use crate::message::mailbox::{Fill, Item};
 use crate::message::queue::Queue;
@@ -36,11 +37,8 @@ const FROM_WAITING: Form = 3;
 const CHUNK_CASTS: usize = 256;
 const CHUNK_BYTES: usize = 1 << 20;
 
-const HEADER_BYTES: usize = 3;
-
-/// How often a supervised singleton may crash on one backlog. These crashes do not count towards the restart limit, so
-/// the backlog is dropped after so many. Otherwise, an actor that cannot work on its node would never fail over.
-pub(super) const INHERITED_CRASHES_MAX: u8 = 16;
+const COUNT_BYTES: usize = 2;
+const HEADER_BYTES: usize = COUNT_BYTES + CrashHistory::BYTES;
 
 /// Marks the place of the backlog among an actor's messages.
 #[derive(Debug)]
@@ -56,7 +54,7 @@ pub(crate) struct SessionLost {
     pub(super) _count: Busy,
 }
 
-/// One cast in a chunk. A chunk is the number of its casts as a `u16`, one byte for [`Encoded::crashes`], and the entries.
+/// One cast in a chunk. A chunk is the number of its casts as a `u16`, a [`CrashHistory`], and the entries.
 #[derive(Serialize, Deserialize)]
 struct Entry<'a> {
     method: &'a str,
@@ -85,15 +83,15 @@ impl Encoded {
         self.bytes.first_chunk().map_or(0, |count| u16::from_le_bytes(*count).into())
     }
 
-    /// In the first chunk of a backlog: how many instances in a row have crashed on inherited casts.
-    pub(super) fn crashes(&self) -> u8 {
-        self.bytes.get(HEADER_BYTES - 1).copied().unwrap_or_default()
+    pub(super) fn crash_history(&self) -> CrashHistory {
+        let bytes = self.bytes.get(COUNT_BYTES..).and_then(<[u8]>::first_chunk);
+        bytes.copied().map(CrashHistory::from_bytes).unwrap_or_default()
     }
 
-    pub(super) fn set_crashes(&mut self, count: u8) {
-        if self.crashes() != count {
-            let mut bytes = self.bytes.to_vec();
-            bytes.get_mut(HEADER_BYTES - 1).into_iter().for_each(|byte| *byte = count);
+    pub(super) fn set_crash_history(&mut self, history: CrashHistory) {
+        let mut bytes = self.bytes.to_vec();
+        if let Some(field) = bytes.get_mut(COUNT_BYTES..HEADER_BYTES) {
+            field.copy_from_slice(&history.to_bytes());
             self.bytes = bytes.into();
         }
     }
@@ -166,12 +164,10 @@ impl ChunkWriter {
 #[cold]
 pub(super) fn on_exit_within_chunk<A: Actor>(node: &Node, cell: &ActorCell<A>, handoff: &Handoff) {
     let Some(parent) = cell.core().parent() else { return };
-    if !cell.mailbox.is_stopping() {
-        handoff.note_inherited_crash();
-        handoff.drop_barred_backlog(node);
-    }
-    if handoff.why_barred().is_none() {
-        crate::supervisor::report_inherited_crash(parent, cell.core().pid().clone());
+    match handoff.note_exit_on_inherited_cast(cell.mailbox.handled(), !cell.mailbox.is_stopping()) {
+        Some(history) if history.is_hopeless() => handoff.drop_barred_backlog(node),
+        Some(_) => crate::supervisor::report_inherited_crash(parent, cell.core().pid().clone()),
+        None => {}
     }
 }
 

@@ -65,6 +65,11 @@ pub(crate) trait AnyCell: Send + Sync + fmt::Debug {
 
     fn push_info(&self, info: Info);
 
+    /// See [`Node::notify_lazily`].
+    fn push_info_lazily(&self, info: Info, _is_urgent: &dyn Fn() -> bool) {
+        self.push_info(info);
+    }
+
     /// Enqueues an event that the actor did not ask for. If too many wait, it is counted and dropped: `false`.
     fn push_unasked(&self, info: Info) -> bool {
         self.push_info(info);
@@ -366,6 +371,10 @@ impl<A: Actor> AnyCell for ActorCell<A> {
 
     fn push_info(&self, info: Info) {
         self.mailbox.push_info(info);
+    }
+
+    fn push_info_lazily(&self, info: Info, is_urgent: &dyn Fn() -> bool) {
+        self.mailbox.push_info_waking_if(info, is_urgent);
     }
 
     fn push_unasked(&self, info: Info) -> bool {

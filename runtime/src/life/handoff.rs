@@ -18,8 +18,9 @@ use serde::{Deserialize, Serialize};
 
 use crate::actor::info::Info;
 use crate::error::SpawnError;
-use crate::life::backlog::{FROM_STARTED, INHERITED_CRASHES_MAX, Inherit, Part, SessionLost};
+use crate::life::backlog::{FROM_STARTED, Inherit, Part, SessionLost};
 use crate::life::cell::AnyCell;
+use crate::life::crash_history::CrashHistory;
 use crate::node::Node;
 use crate::plain::Plain;
 use crate::reason::ExitReason;
@@ -145,9 +146,10 @@ struct Values {
     lost_sessions: BusyCount,
     /// Whether another instance has run at the same time, and has prevailed.
     is_superseded: bool,
-    /// How many instances in a row have crashed on inherited casts: before this one, and including it.
-    earlier_crashes: u8,
-    crashes: u8,
+    /// What came with the backlog.
+    inherited_history: CrashHistory,
+    /// Set if the instance has exited on an inherited cast that is exempt from the restart limit.
+    next_history: Option<CrashHistory>,
 }
 
 /// How far the instance has come.
@@ -225,7 +227,7 @@ impl Handoff {
         let mut values = self.0.lock();
         let casts = value.is_backlog().then(|| value.count_casts());
         if casts.is_some() {
-            values.earlier_crashes = values.earlier_crashes.max(value.crashes());
+            values.inherited_history = values.inherited_history.merged(value.crash_history());
             let place = values.backlog.iter().rposition(|chunk| chunk.form <= value.form);
             values.backlog.insert(place.map_or(0, |before| before + 1), value);
         } else {
@@ -291,13 +293,18 @@ impl Handoff {
     pub fn take_left(&self) -> Vec<Encoded> {
         let mut values = self.0.lock();
         let (name, progress) = (values.name.clone(), Progress::Collected);
-        let Values { given, read, left, actor, mut backlog, progress, crashes, .. } =
+        let Values { given, read, left, actor, mut backlog, progress, next_history, .. } =
             std::mem::replace(&mut *values, Values { name, progress, ..Values::default() });
         drop(values);
         if progress != Progress::Waiting {
             backlog.iter_mut().for_each(|chunk| chunk.form = FROM_STARTED);
         }
-        backlog.front_mut().into_iter().for_each(|first| first.set_crashes(crashes));
+        let casts = backlog.iter().map(Encoded::count_casts).sum();
+        if let Some(first) = backlog.front_mut() {
+            first.set_crash_history(
+                next_history.unwrap_or_else(|| CrashHistory::starting_with(casts)),
+            );
+        }
         let left = left.filter(|_| actor.is_some());
         left.into_iter().chain(read).chain(given).chain(backlog).collect()
     }
@@ -417,7 +424,9 @@ impl Handoff {
                 "another instance took over while a connection was lost, and may have handled later messages",
             );
         }
-        (values.crashes >= INHERITED_CRASHES_MAX)
+        values
+            .next_history
+            .is_some_and(CrashHistory::is_hopeless)
             .then_some("the actor keeps crashing on the casts that it inherits")
     }
 
@@ -428,10 +437,15 @@ impl Handoff {
         }
     }
 
-    /// Records that the instance has crashed on an inherited cast.
-    pub(super) fn note_inherited_crash(&self) {
+    /// Records that the instance exits on an inherited cast: see [`CrashHistory::after_exit`].
+    pub(super) fn note_exit_on_inherited_cast(
+        &self,
+        taken: u64,
+        is_crash: bool,
+    ) -> Option<CrashHistory> {
         let mut values = self.0.lock();
-        values.crashes = values.earlier_crashes.saturating_add(1);
+        values.next_history = values.inherited_history.after_exit(taken, is_crash);
+        values.next_history
     }
 
     fn drop_chunks(&self, node: &Node, chunks: impl IntoIterator<Item = Encoded>, why: &str) {

@@ -39,6 +39,7 @@ impl Node {
         let args = match catch_panic(args) {
             Ok(args) => args,
             Err(panic) => {
+                self.platform().note_exit(std::any::type_name::<A>(), &panic);
                 on_start(Err(SpawnError::InitFailed(panic)));
                 return None;
             }

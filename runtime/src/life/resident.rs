@@ -360,10 +360,7 @@ fn called<A: Actor>(
         return Next::Wait;
     }
     let mut next = match admission(cx, batch, postponed) {
-        Admission::Open => match ahead(actor, cx, cell, postponed) {
-            Some(item) => unless_given_up(cell, item),
-            None => in_turn(actor, cx, cell, batch, postponed),
-        },
+        Admission::Open => next_unexpired(actor, cx, cell, batch, postponed),
         Admission::Wait => Next::Gate,
         Admission::Replaced => {
             cell.mailbox.stop(gate::replaced());
@@ -395,6 +392,29 @@ fn admission<A: Actor>(
         || cx.has_next()
         || postponed.as_ref().is_some_and(|it| !it.is_empty());
     if has_work { gate.admit() } else { Admission::Open }
+}
+
+/// Takes the next item, and refuses the expired calls before it, so that they do not each use up an admission, which may cost
+/// a round trip. The admission is valid for that item, since the whole batch arrived before it was requested.
+fn next_unexpired<A: Actor>(
+    actor: &A,
+    cx: &mut Cx<A>,
+    cell: &ActorCell<A>,
+    batch: &mut Queue<Item<A::Message>>,
+    postponed: &mut AnyPostponed<A>,
+) -> Next<A::Message> {
+    while let Some(item) = ahead(actor, cx, cell, postponed) {
+        if let next @ Next::Item(_) = unless_given_up(cell, item) {
+            return next;
+        }
+    }
+    while batch.front().and_then(Item::message).is_some_and(A::is_given_up)
+        && let Some(call) = batch.pop_front()
+    {
+        cell.mailbox.note_handled();
+        refuse_given_up(cell, call);
+    }
+    in_turn(actor, cx, cell, batch, postponed)
 }
 
 /// Takes the next item of the batch.
@@ -479,11 +499,15 @@ fn unless_given_up<A: Actor>(cell: &ActorCell<A>, item: Item<A::Message>) -> Nex
     if !item.message().is_some_and(A::is_given_up) {
         return Next::Item(item);
     }
+    refuse_given_up(cell, item);
+    Next::Nothing
+}
+
+fn refuse_given_up<A: Actor>(cell: &ActorCell<A>, item: Item<A::Message>) {
     cell.core().count(Counters::note_given_up);
     if let Some(call) = item.into_message() {
         cell.refuse(call, CallError::Timeout);
     }
-    Next::Nothing
 }
 
 /// Messages that an actor handles before it adds them to the node's count. Count. All actors share the node's

@@ -129,10 +129,17 @@ impl<M> Mailbox<M> {
 
     /// Appends an info. A closed mailbox drops it: its actor has ended.
     pub(crate) fn push_info(&self, info: Info) {
+        self.push_info_waking_if(info, || true);
+    }
+
+    /// As [`Mailbox::push_info`], but wakes the actor only if `is_urgent`, which is called under the lock, returns `true`.
+    pub(crate) fn push_info_waking_if(&self, info: Info, is_urgent: impl FnOnce() -> bool) {
         let mut state = self.state.lock();
         if !state.closed {
             state.queue.push_back(Item::Info(info));
-            wake(state);
+            if is_urgent() {
+                wake(state);
+            }
         }
     }
 

@@ -157,6 +157,18 @@ impl Node {
         self.push_info(pid, Info::new(event))
     }
 
+    /// Like [`Node::notify`], but wakes an idle actor only if `is_urgent` returns `true`. Otherwise the actor handles the
+    /// event, in order, when something else wakes it.
+    ///
+    /// `is_urgent` is called under the mailbox's lock. So if a handler makes the event urgent, the actor either finds the
+    /// event before it goes idle, or is woken.
+    #[doc(hidden)]
+    pub fn notify_lazily(&self, pid: &AnyPid, event: impl Event, is_urgent: &dyn Fn() -> bool) {
+        if let Some(cell) = self.cell_of(pid) {
+            cell.push_info_lazily(Info::new(event), is_urgent);
+        }
+    }
+
     /// Like [`Node::notify`], for an event that reports a failure: a warning is logged if the actor ignores
     /// it.
     #[doc(hidden)]

@@ -15,8 +15,8 @@ pub trait KeptStore: Send + Sync {
     /// Reports the keys that are recorded now, and then each change. This replaces the earlier subscriber of the kind.
     fn subscribe(&self, kind: &str, on_changed: OnKeptChanged);
 
-    /// Whether this node's replica has the key.
-    fn contains(&self, kind: &str, key: &str) -> bool;
+    /// The [time](KeptChange::at) of the `keep` that this node's replica has recorded for the key.
+    fn kept_at(&self, kind: &str, key: &str) -> Option<u64>;
 
     /// Identifies the Raft group and the version of this node's replica, if it has rows.
     fn mark(&self) -> Option<Vec<u8>>;
@@ -33,11 +33,22 @@ pub trait KeptStore: Send + Sync {
     /// Whether a write can be expected to succeed now.
     fn is_writable(&self) -> bool;
 
-    /// Records for each key whether it is kept. Returns `false` if that has failed, or if the outcome is unknown.
-    ///
-    /// A record that is newer than this node's replica is not removed, which counts as a failure. It may belong to a later
-    /// `keep` that this node has missed.
-    fn write(&self, kind: &str, changes: BTreeMap<Arc<str>, bool>) -> BoxFuture<'static, bool>;
+    /// Applies each change, unless the key's record is of a later `keep`. Returns `false` if the write has failed, or if
+    /// its outcome is unknown.
+    fn write(
+        &self,
+        kind: &str,
+        changes: BTreeMap<Arc<str>, KeptChange>,
+    ) -> BoxFuture<'static, bool>;
+}
+
+/// A `keep` or a `release` of one key.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct KeptChange {
+    /// Whether it is a `keep`.
+    pub is_kept: bool,
+    /// When it was accepted, in nanoseconds since 1970. It is later than every change of the key that its host had seen.
+    pub at: u64,
 }
 
 /// How a mark relates to this node's replica.

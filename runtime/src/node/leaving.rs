@@ -131,8 +131,10 @@ impl Node {
         candidates.iter().any(|(supervisor, _)| !self.bind(supervisor).is_on_leaving_node())
     }
 
-    /// Whether the shutdown is over.
-    pub(crate) fn is_released(&self) -> bool {
+    /// Whether the shutdown is over, or has reached its deadline.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_released(&self) -> bool {
         self.0.stage.has_reached(Stage::Released)
     }
 

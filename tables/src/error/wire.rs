@@ -69,6 +69,7 @@ fn details_of(error: &TableError) -> Vec<String> {
         | TableError::NotTakenOver
         | TableError::Replaced
         | TableError::PersistFailed
+        | TableError::CannotHoldReplies
         | TableError::Closed => Vec::new(),
     }
 }
@@ -102,6 +103,7 @@ fn error_from(kind: &str, details: &[&str]) -> Option<TableError> {
         ("NotTakenOver", _) => TableError::NotTakenOver,
         ("Replaced", _) => TableError::Replaced,
         ("PersistFailed", _) => TableError::PersistFailed,
+        ("CannotHoldReplies", _) => TableError::CannotHoldReplies,
         ("BadList", &[why, ..]) => TableError::BadList(why.into()),
         ("Storage", &[path, why, ..]) => TableError::Storage { path: path.into(), why: why.into() },
         ("Halted", [halt, ..]) => halt_from(halt)?.into(),

@@ -25,6 +25,8 @@ pub(super) struct Instance {
     pub(super) tables: Tables,
     pub(super) pid: AnyPid,
     pub(super) rows: ActorRows,
+    /// Whether every reply of the actor passes through the output gate.
+    pub(super) holds_all_replies: bool,
     pub(super) state: Mutex<State>,
     /// Notified when a check or the writer has finished, and when a full output gate has room again.
     pub(super) changed: Notify,
@@ -62,6 +64,7 @@ impl Instance {
             tables: Tables::of(cx.node()),
             rows: ActorRows::new(&kind, &name, &pid)?,
             pid,
+            holds_all_replies: cx.can_hold_all_replies(),
             state: Mutex::default(),
             changed: Notify::new(),
             turn: tokio::sync::Mutex::default(),

@@ -208,6 +208,11 @@ impl Forgetful {
         cx.persist(&1_u64)
     }
     #[call]
+    async fn load_and_keep(&self, cx: &mut Cx<Self>) -> Result<(), TableError> {
+        let count: u64 = cx.saved().await?.unwrap_or(0);
+        cx.persist(&(count + 1))
+    }
+    #[call]
     async fn transact(&self, cx: &mut Cx<Self>) -> Result<(), TableError> {
         cx.transaction(|_| Ok(())).await
     }
@@ -225,6 +230,40 @@ async fn an_actor_needs_a_name_and_a_loaded_state() {
     let named = node.spawn::<Forgetful>(()).cluster_name("forgetful").await.unwrap();
     assert_fails!(named.transact().await.unwrap(), TableError::NotTakenOver);
     assert_down(named.keep().await, "PersistFailed");
+}
+
+/// The reply of the call that loads the state would otherwise overtake the write.
+// promise: state.persist
+#[tokio::test(start_paused = true)]
+async fn persist_is_refused_if_the_state_was_loaded_by_a_handler() {
+    let node = alone().await;
+    let lazy = node.spawn::<Forgetful>(()).cluster_name("lazy").await.unwrap();
+    assert_fails!(lazy.load_and_keep().await.unwrap(), TableError::CannotHoldReplies);
+}
+
+struct HandWritten;
+
+impl starlings::Actor for HandWritten {
+    type Args = ();
+    type Message = Reply<Result<(), TableError>>;
+
+    async fn init((): (), cx: &mut Cx<Self>) -> Result<Self> {
+        cx.saved::<u64>().await?;
+        Ok(Self)
+    }
+
+    async fn handle(&mut self, reply: Self::Message, cx: &mut Cx<Self>) -> Result<()> {
+        reply.send(cx.persist(&1_u64));
+        Ok(())
+    }
+}
+
+// promise: state.persist
+#[tokio::test(start_paused = true)]
+async fn persist_is_refused_in_an_actor_that_is_written_by_hand() {
+    let node = alone().await;
+    let actor = node.spawn::<HandWritten>(()).cluster_name("by hand").await.unwrap();
+    assert_fails!(actor.call(|reply| reply).await.unwrap(), TableError::CannotHoldReplies);
 }
 
 // promise: state.persist

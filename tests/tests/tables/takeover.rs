@@ -378,6 +378,25 @@ fn with_max_staleness_an_instance_answers_only_while_it_is_confirmed() {
     }
 }
 
+#[test]
+fn calls_that_expired_in_an_outage_do_not_each_wait_for_a_confirmation() {
+    simulate(async |world| {
+        let nodes = three_voters(&world).await;
+        let node = &nodes[2];
+        supervise(node, spec::<Ledger>(Some(Duration::ZERO)).cluster_name("ledger")).await;
+        let ledger = singleton_on(node, node).await;
+        silence(&world, node);
+        for _ in 0..400 {
+            assert_fails!(ledger.entries().timeout(SECOND / 100).await, CallError::Timeout);
+        }
+        world.heal();
+        for other in &nodes[..2] {
+            world.delay(node, other, SECOND / 10..=SECOND / 10);
+        }
+        ledger.entries().timeout(15 * SECOND).await.unwrap();
+    });
+}
+
 /// Sequence: keys are rebalanced to a node that joins, and a placed child fails over from a node that is cut off, all
 /// between writes.
 // promise: state.owner

@@ -51,6 +51,7 @@ fn examples() -> Vec<TableError> {
         ReformError::Preempted(node()).into(),
         TableError::Closed,
         TableError::PersistFailed,
+        TableError::CannotHoldReplies,
         TableError::Unrecognized(text()),
     ];
     all.extend(causes.map(TableError::NoQuorum));

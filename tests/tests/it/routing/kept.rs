@@ -222,3 +222,39 @@ fn a_host_that_was_cut_off_with_an_unrecorded_release_does_not_undo_a_later_keep
         assert_eq!(stats(&cut_off).await.actors + stats(&other).await.actors, KEYS as u64);
     });
 }
+
+/// The tombstones reach the other side only after it has recorded the `keep`.
+#[test]
+fn a_release_on_one_side_of_a_partition_does_not_undo_a_later_keep_on_the_other() {
+    simulate(async |world| {
+        let [a, b, c] = voters_with_kept_keys(&world).await;
+        world.partition(&[&c], &[&a, &b]);
+        sleep(secs(20)).await;
+        release_all(&c).await;
+        sleep(secs(1)).await;
+        keep_all(&a).await;
+        sleep(secs(5)).await;
+        world.heal();
+        sleep(secs(30)).await;
+        expect_running(&a, KEYS).await;
+
+        world.nodes().iter().for_each(|node| world.kill(node));
+        let (a, _) = tokio::join!(restart_host(&world, &a), restart_host(&world, &b));
+        expect_running(&a, KEYS).await;
+    });
+}
+
+#[test]
+fn a_release_on_the_minority_side_of_a_partition_undoes_an_earlier_repeated_keep() {
+    simulate(async |world| {
+        let [a, b, c] = voters_with_kept_keys(&world).await;
+        world.partition(&[&c], &[&a, &b]);
+        sleep(secs(20)).await;
+        keep_all(&a).await;
+        sleep(secs(1)).await;
+        release_all(&c).await;
+        world.heal();
+        sleep(secs(30)).await;
+        expect_running(&a, 0).await;
+    });
+}

@@ -27,20 +27,107 @@ fn a_burst_of_casts_that_panic_does_not_exhaust_the_supervisor_of_a_singleton() 
     });
 }
 
+#[test]
+fn good_casts_survive_many_crashes_between_them() {
+    World::seeds(1).allow_actor_panics().allow_nondeterminism().run(async |world| {
+        let ([a, b], setup) = (start(&world, ["a", "b"]).await, Setup::default());
+        host_singleton(&world, &[&a, &b], &setup, "billing").await;
+        let worker = b.names().get::<Worker>("billing");
+        for number in 0..3000 {
+            if number % 100 == 0 {
+                worker.end(End::Panic)?;
+            }
+            worker.note(number)?;
+        }
+        setup.journal.expect_notes("billing", 3000).await;
+        assert_eq!(worker.home().await.as_ref(), Ok(a.name()));
+        Ok(())
+    });
+}
+
 /// The casts arrive faster than the instances can crash on them, so there is always a backlog.
 #[test]
-fn a_singleton_that_crashes_on_every_cast_exhausts_its_supervisor() {
+fn a_singleton_that_keeps_crashing_on_its_node_fails_over_with_its_backlog() {
     World::seeds(1).allow_actor_panics().allow_nondeterminism().run(async |world| {
-        let ([a], setup) = (start(&world, ["a"]).await, Setup::default());
-        let supervisor = Supervisor::one_for_one().intensity(3, secs(10));
-        let supervisor = supervisor.child(setup.singleton("billing")).start(&a).await?;
-        let (worker, mut letters) = (a.names().get::<Worker>("billing"), a.dead_letters());
-        for _ in 0..500 {
-            worker.end(End::Panic)?;
+        let ([a, b], setup) = (start(&world, ["a", "b"]).await, Setup::default());
+        let supervisor = Supervisor::one_for_one().child(setup.singleton("billing"));
+        let supervisor = supervisor.start(&a).await?;
+        host_singleton(&world, &[&b], &setup, "billing").await;
+        let (worker, mut letters) = (b.names().get::<Worker>("billing"), a.dead_letters());
+        for number in 0..500 {
+            worker.note(number)?;
+            worker.panic_slowly_on(a.name().clone(), ms(50))?;
             sleep(ms(20)).await;
         }
         assert!(!a.is_alive(supervisor.any()));
+        setup.journal.expect_notes("billing", 500).await;
+        assert!(letters.try_recv().is_err());
+        Ok(())
+    });
+}
+
+#[test]
+fn a_singleton_that_crashes_on_every_cast_of_a_long_burst_drops_the_rest_and_continues() {
+    World::seeds(1).allow_actor_panics().allow_nondeterminism().run(async |world| {
+        let ([a], setup) = (start(&world, ["a"]).await, Setup::default());
+        host_singleton(&world, &[&a], &setup, "billing").await;
+        let (worker, mut letters) = (a.names().get::<Worker>("billing"), a.dead_letters());
+        (0..100).try_for_each(|_| worker.end(End::Panic))?;
+        sleep(secs(20)).await;
+        assert_eq!(setup.journal.count("billing", &Entry::Ending), 17);
         assert!(letters.try_recv()?.reason.to_string().contains("keeps crashing"));
+        worker.count().await?;
+        Ok(())
+    });
+}
+
+/// Its jobs fail without waiting, so its exit can overtake the report of its start.
+struct Jobs;
+
+#[actor(name = "test.jobs")]
+impl Jobs {
+    fn init(own_jobs: Vec<bool>, cx: &mut Cx<Self>) -> Result<Self, CastError> {
+        own_jobs.into_iter().try_for_each(|is_good| cx.pid().run(is_good)).map(|()| Self)
+    }
+    #[cast]
+    fn run(&self, is_good: bool) -> Result<()> {
+        if is_good { Ok(()) } else { Err(ExitReason::error("a bad job")) }
+    }
+    #[call]
+    fn ping(&self) {}
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_burst_of_casts_that_fail_at_once_counts_as_one_failure() {
+    let node = Node::builder("a@test").start().await.unwrap();
+    let jobs = spec::<Jobs>(Vec::new()).cluster_name("jobs");
+    let supervisor = Supervisor::one_for_one().child(jobs).start(&node).await.unwrap();
+    let jobs = node.names().get::<Jobs>("jobs");
+    jobs.ping().await.unwrap();
+    (0..12).try_for_each(|_| jobs.run(false)).unwrap();
+    jobs.ping().await.unwrap();
+    assert!(node.is_alive(supervisor.any()));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_singleton_that_casts_itself_bad_jobs_at_each_start_exhausts_its_supervisor() {
+    let node = Node::builder("a@test").start().await.unwrap();
+    let jobs = spec::<Jobs>(vec![false, false, true]).cluster_name("jobs");
+    let supervisor = Supervisor::one_for_one().child(jobs).start(&node).await.unwrap();
+    node.monitor(&supervisor).await;
+}
+
+#[test]
+fn short_bursts_of_slow_crashes_each_count_as_one_failure() {
+    World::seeds(1).allow_actor_panics().allow_nondeterminism().run(async |world| {
+        let ([a], setup) = (start(&world, ["a"]).await, Setup::default());
+        host_singleton(&world, &[&a], &setup, "billing").await;
+        let worker = a.names().get::<Worker>("billing");
+        for burst in 0..3 {
+            (0..15).try_for_each(|_| worker.panic_slowly_on(a.name().clone(), secs(1)))?;
+            worker.note(burst)?;
+            setup.journal.expect_notes("billing", burst + 1).await;
+        }
         Ok(())
     });
 }

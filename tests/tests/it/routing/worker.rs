@@ -183,6 +183,15 @@ impl Worker {
         self.note(number);
     }
 
+    /// Panics after this time if it runs on that node, and otherwise does nothing.
+    #[cast]
+    async fn panic_slowly_on(&self, node: NodeId, time: Duration, cx: &mut Cx<Self>) {
+        if *cx.node().name() == node {
+            sleep(time).await;
+            panic!("this node is broken");
+        }
+    }
+
     #[cast]
     fn swallow(&self, _bytes: Bytes) {}
 
