@@ -24,7 +24,8 @@ const WAIT_MIN: Duration = Duration::from_millis(1);
 ///
 /// Use a probe to test an actor without the actors that it depends on. [`Probe::pid`] is an ordinary `Pid<A>`: it can be
 /// registered under a name, join a group, be linked or monitored, and be sent to other nodes. To simulate a crash, pass it
-/// to `node.kill`.
+/// to `node.kill`. A call that the test has already read stays with the test: it fails with `Down` when the test drops its
+/// message, and succeeds if the test replies.
 ///
 /// No code of `A` runs, so guards do not postpone messages, and events such as `Down` are dropped. Dropping the probe
 /// stops its actor with `Normal`. All waiting uses tokio's clock, so it takes no real time if that clock is paused.

@@ -32,6 +32,7 @@ pub(crate) struct Process(Arc<Inner>);
 
 #[derive(Debug)]
 struct Inner {
+    name: String,
     machine: Machine,
     endpoint: Endpoint,
     random: Mutex<Random>,
@@ -53,6 +54,7 @@ impl Process {
         machine.network.set_off(machine.id, false);
         machine.network.wake_all();
         Self(Arc::new(Inner {
+            name: name.to_owned(),
             machine: machine.clone(),
             endpoint: Endpoint {
                 machine: machine.id,
@@ -108,6 +110,11 @@ impl Process {
         *self.0.changes_left.lock() = changes;
     }
 
+    /// Whether the failure that [`Process::power_off_after`] has asked for is still to come.
+    pub(crate) fn will_power_off(&self) -> bool {
+        self.0.changes_left.lock().is_some()
+    }
+
     fn check_alive(&self) -> io::Result<()> {
         match self.status() {
             Status::Running | Status::Paused => Ok(()),
@@ -119,8 +126,11 @@ impl Process {
     fn before_change(&self) -> io::Result<()> {
         self.check_alive()?;
         let mut left = self.0.changes_left.lock();
-        match *left {
-            Some(0) => self.power_off(),
+        match left.take() {
+            Some(0) => {
+                self.0.machine.scheduler.note(format!("power off {} during a write", self.0.name));
+                self.power_off();
+            }
             Some(changes) => *left = Some(changes - 1),
             None => {}
         }

@@ -107,15 +107,19 @@ async fn supervise(
     time: Duration,
     test: &Test<'_>,
 ) -> Result<(), Stop> {
-    let scheduler = Arc::clone(scheduler);
-    let dispatcher = tokio::spawn(async move { scheduler.dispatch().await });
+    let dispatching = Arc::clone(scheduler);
+    let dispatcher = tokio::spawn(async move { dispatching.dispatch().await });
     // It is dropped only after the nodes were described, since dropping it kills those that are starting.
     let mut test =
         pin!(world.add_test_task(test.origin).run(Box::pin((test.start)(world.clone()))));
     tokio::select! {
         biased;
         failure = dispatcher => Err(Stop::Failed(failure.unwrap_or_else(|error| error.to_string()))),
-        outcome = &mut test => outcome.map_err(|error| Stop::Failed(with_sources(&*error))),
+        // The last poll of the test may have run an `init` that panicked.
+        outcome = &mut test => match scheduler.failure() {
+            Some(failure) => Err(Stop::Failed(failure)),
+            None => outcome.map_err(|error| Stop::Failed(with_sources(&*error))),
+        },
         () = tokio::time::sleep(time) => Err(Stop::OutOfTime(world.describe_stopped_nodes())),
     }
 }

@@ -174,6 +174,11 @@ impl Scheduler {
         .await
     }
 
+    /// Why the run must stop, if it must.
+    pub(crate) fn failure(&self) -> Option<String> {
+        self.state.lock().failure.clone()
+    }
+
     /// Adds a line to the report of a failure.
     pub(crate) fn note(&self, text: String) {
         self.state.lock().events.push(Event { at: self.elapsed(), text });

@@ -11,6 +11,7 @@ mod edges;
 mod error;
 mod lock_file;
 mod messages;
+mod moves;
 mod outline;
 mod part;
 mod reading;

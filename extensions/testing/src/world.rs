@@ -57,10 +57,23 @@ struct Inner {
 #[derive(Clone)]
 struct Member {
     machine: Machine,
-    process: Process,
+    /// The node holds the same `Arc` as its simulator.
+    process: Arc<Process>,
     startup: Startup,
     /// `None` until the startup function has returned.
     node: Option<Node>,
+}
+
+impl Member {
+    /// Whether the node has crashed, or has finished its shutdown.
+    fn has_exited(&self) -> bool {
+        self.process.status() == Status::Dead || self.node.as_ref().is_some_and(Node::is_released)
+    }
+
+    /// Whether this is a handle of the member's current process.
+    fn runs(&self, node: &Node) -> bool {
+        node.platform().simulator().is_some_and(|it| std::ptr::addr_eq(it, &*self.process))
+    }
 }
 
 impl World {
@@ -114,7 +127,7 @@ impl World {
     /// Runs a future on a node, like a handler of the node's HTTP server, and waits for its output.
     ///
     /// The future starts at once, and pauses and crashes with the node. The result is `None` if the node crashes before the
-    /// future has finished, or if `node` is a handle from before a crash. So unlike a direct call through the node's handles,
+    /// future has finished, or if `node` has already crashed or shut down. So unlike a direct call through the node's handles,
     /// this returns only what a real client could have been told.
     #[track_caller]
     pub fn on<F: Future + 'static>(
@@ -123,15 +136,15 @@ impl World {
         future: F,
     ) -> impl Future<Output = Option<F::Output>> + use<F> {
         let member = self.member(node);
-        let is_current = member.node.is_some_and(|current| current.instance() == node.instance());
-        let running = if is_current { Some(self.run_in(member.process, future)) } else { None };
+        let is_up = member.runs(node) && !member.has_exited();
+        let running = if is_up { Some(self.run_in(member.process, future)) } else { None };
         async move { running?.await }
     }
 
     #[track_caller]
     fn run_in<F: Future + 'static>(
         &self,
-        process: Process,
+        process: Arc<Process>,
         future: F,
     ) -> impl Future<Output = Option<F::Output>> + use<F> {
         let task = self.spawn_in(process.id(), future);

@@ -7,6 +7,9 @@ use super::part::{ITEM, MAP_KEY, MAP_VALUE, Part, SOME, escaped, joined};
 /// The kind of a part that the fingerprints do not cover.
 const HIDDEN: &str = "?";
 
+/// Separates a type from the newtypes around it, in the kind of a part.
+pub(super) const IN_NEWTYPE: &str = " in ";
+
 pub(super) fn describe(outline: &Outline) -> Part {
     let (word, parts) = match outline {
         Outline::Absent => return Part::new("nothing", Vec::new()),
@@ -35,7 +38,7 @@ pub(super) fn describe(outline: &Outline) -> Part {
         (_, []) => with(&escaped(word.trim_start_matches("visit_")), &[]),
         (_, [inner]) => {
             let inner = describe(inner);
-            Part { kind: format!("{} in {}", inner.kind, escaped(word)), ..inner }
+            Part { kind: format!("{}{IN_NEWTYPE}{}", inner.kind, escaped(word)), ..inner }
         }
         _ => {
             let name = word.strip_suffix(&parts.len().to_string()).unwrap_or(word);

@@ -9,15 +9,17 @@ use std::collections::BTreeSet;
 use super::describer::Encoding;
 use super::difference::{Extent, differences};
 use super::edges::Edges;
+use super::moves::{ChangedFields, moved_newtypes, unnamed_newtypes};
 use super::part::{Part, escaped, from_hex, hex};
 use super::reading::{Finding, Reading};
 use super::rules::{self, Comparison};
 use super::samples::{Encoded, Sample, StoredType, Stores, Writer};
-use super::{SchemaChange, SchemaError, Verdict};
+use super::{SchemaChange, SchemaError, Verdict, outline};
 
 const KEY: &str = "key";
 const GIVEN: &str = "samples from the test";
 const CACHED: &str = "may be cached or handed on";
+const NEWTYPES: &str = "newtypes";
 const RULES: &str = "accepts";
 const SAMPLE: &str = "sample";
 const VALUE: &str = "value";
@@ -79,6 +81,10 @@ impl Store {
         if !given.is_empty() {
             entry.parts.push(Part::line(GIVEN, given.len().to_string()));
         }
+        let newtypes = unnamed_newtypes(&outline::describe(&self.values.shape.outline()));
+        if !newtypes.is_empty() {
+            entry.parts.push(Part::new(newtypes.len().to_string(), newtypes).labelled(NEWTYPES));
+        }
         let refused = |reason| SchemaError::BadSample { type_name, reason };
         let values = self.values.samples(&self.label, writer, &given)?;
         let mut edges = Edges::new(&self.values, writer);
@@ -121,6 +127,7 @@ impl Store {
             let text = "the type accepts or writes its values in another way";
             found.push(Finding::new(Verdict::Compatible, "", text));
         }
+        found.extend(newtype_changes(&old, &new));
         found.extend(setting_changes(&old, &new));
         if found.is_empty() {
             // Samples from the test may differ from run to run, as a time does.
@@ -140,6 +147,7 @@ impl Store {
         found: &mut Vec<Finding>,
     ) -> Vec<Recorded> {
         let (locked_type, current_type) = (type_of(&locked.samples), type_of(&current.samples));
+        let changed = ChangedFields::between(&locked_type, &current_type);
         let (mut readable, mut failure) = (Vec::new(), None);
         for sample in &locked.samples {
             match self.read(sample.encoded.clone()) {
@@ -147,8 +155,10 @@ impl Store {
                     let encoding = sample.encoded.encoding();
                     let reading =
                         Reading::new(encoding, &locked_type, &current_type, &locked.rules);
+                    let mut findings = reading.compare(&sample.value, &read.value);
+                    findings.extend(changed.misread_in(encoding, &sample.value, &read.value));
                     // The samples of one type mostly show the same harm, each with its own data.
-                    for finding in reading.compare(&sample.value, &read.value) {
+                    for finding in findings {
                         if !found
                             .iter()
                             .any(|it| it.verdict == finding.verdict && it.path == finding.path)
@@ -280,6 +290,16 @@ fn other_differences(locked: &Build, current: &Build, kept: &[Recorded]) -> Vec<
     // Where an enum occurs in several places, each place shows only some of its variants.
     let found = found.filter(|it| it.extent != Extent::VariantAdded);
     found.map(|it| Finding::new(verdict, &it.path, &format!("{}{consequence}", it.text))).collect()
+}
+
+fn newtype_changes(old: &Part, new: &Part) -> Vec<Finding> {
+    let (locked, current) = (old.part(NEWTYPES), new.part(NEWTYPES));
+    let mut found =
+        locked.zip(current).map(|(old, new)| moved_newtypes(old, new)).unwrap_or_default();
+    if found.is_empty() && locked != current {
+        found.push(Finding::new(Verdict::Compatible, "", "its tuples or maps have other newtypes"));
+    }
+    found
 }
 
 fn setting_changes(old: &Part, new: &Part) -> Vec<Finding> {

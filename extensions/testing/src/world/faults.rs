@@ -1,6 +1,7 @@
 //! The faults that a test can inject.
 
 use std::ops::RangeInclusive;
+use std::sync::Arc;
 use std::time::Duration;
 
 use rand::RngExt as _;
@@ -155,20 +156,25 @@ impl World {
     /// Cuts the power in the middle of one of the node's next saves to disk, and returns when that has happened.
     ///
     /// A save is otherwise a single step of the simulation, so [`World::crash`] never interrupts one. This waits for ever
-    /// unless something keeps writing, so run a client beside it.
+    /// unless something keeps writing, so run a client beside it. It also returns if another fault crashes the node first.
     ///
     /// # Panics
-    /// If the node has crashed.
+    /// If the node has crashed, or if this fault is already waiting for it.
     ///
     /// # Cancel safety
     /// Dropping the future cancels the fault.
     pub async fn crash_during_write(&self, node: &Node) {
-        let armed = Armed(self.alive(node));
+        let process = self.alive(node);
+        assert!(
+            !process.will_power_off(),
+            "`crash_during_write` is already waiting for the node {}",
+            node.name()
+        );
+        let armed = Armed(process);
         let changes = self.0.random.borrow_mut().random_range(0..=CHANGES_BEFORE_CRASH_MAX);
         armed.0.power_off_after(Some(changes));
         self.note(format_args!("wait for {} to write to its disk", node.name()));
         armed.0.died().await;
-        self.note(format_args!("power off {} during a write", node.name()));
         self.warn_of_stray_tasks();
     }
 
@@ -187,23 +193,22 @@ impl World {
     /// Removes all files of a node that has crashed or shut down, as when its disk is replaced.
     ///
     /// # Panics
-    /// If the node is still running.
+    /// If the node is still running, or its shutdown has not returned yet.
     #[track_caller]
     pub fn wipe_disk(&self, node: &Node) {
         let member = self.member(node);
-        let has_stopped = member.process.status() == Status::Dead
-            || member.node.is_some_and(|node| node.is_leaving());
         assert!(
-            has_stopped,
+            member.has_exited(),
             "the node {} is still running: crash it or shut it down before you wipe its disk",
             node.name()
         );
+        member.process.kill();
         member.machine.disk.lock().files.clear();
         self.note(format_args!("wipe the disk of {}", node.name()));
     }
 
     #[track_caller]
-    fn alive(&self, node: &Node) -> Process {
+    fn alive(&self, node: &Node) -> Arc<Process> {
         let process = self.member(node).process;
         assert!(
             process.status() != Status::Dead,
@@ -215,7 +220,7 @@ impl World {
 }
 
 /// A process whose power fails during a write, unless this is dropped first.
-struct Armed(Process);
+struct Armed(Arc<Process>);
 
 impl Drop for Armed {
     fn drop(&mut self) {

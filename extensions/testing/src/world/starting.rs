@@ -112,13 +112,23 @@ impl World {
     /// Waits for the shutdown of the node that has this name, if there is one, and ends its process.
     async fn end_previous_process(&self, name: &NodeId) {
         let member = self.0.members.borrow().get(name).cloned();
-        let Some(Member { process, node: Some(node), .. }) = member else { return };
-        if process.status() == Status::Running && node.is_leaving() {
-            tokio::select! {
-                biased;
-                () = process.died() => {}
-                () = node.shutdown() => process.kill(),
+        let Some(member) = member else { return };
+        if member.has_exited() {
+            return member.process.kill();
+        }
+        let Member { process, node, .. } = member;
+        let leaving = node.filter(|it| it.is_leaving() && process.status() == Status::Running);
+        let Some(node) = leaving else { return };
+        let shutdown = async {
+            match node.time_to_kill() {
+                Some(time) => node.shutdown_within(time).await,
+                None => node.shutdown().await,
             }
+        };
+        tokio::select! {
+            biased;
+            () = process.died() => {}
+            () = shutdown => process.kill(),
         }
     }
 
@@ -142,9 +152,13 @@ impl World {
                 disk: Arc::new(Mutex::new(Disk::new(random::fork(random)))),
             },
         };
-        let process = Process::start(&machine, name.as_str(), random::fork(random));
-        let member =
-            Member { machine, process: process.clone(), startup: Rc::clone(startup), node: None };
+        let process = Arc::new(Process::start(&machine, name.as_str(), random::fork(random)));
+        let member = Member {
+            machine,
+            process: Arc::clone(&process),
+            startup: Rc::clone(startup),
+            node: None,
+        };
         members.insert(name.clone(), member);
         Starting { name: name.clone(), process, startup: Rc::clone(startup), has_started: false }
     }
@@ -153,12 +167,14 @@ impl World {
         let Starting { name, process, startup, .. } = &starting;
         let peers = self.0.members.borrow().keys().filter(|peer| *peer != name).cloned().collect();
         let simulation = NodeSimulation {
-            simulator: Arc::new(process.clone()),
+            simulator: Arc::clone(process) as _,
             pipe: Arc::new(process.pipe()),
             peers,
         };
-        let started = self
-            .run_in(process.clone(), startup(Node::builder(name.as_str()).simulated(simulation)));
+        let started = self.run_in(
+            Arc::clone(process),
+            startup(Node::builder(name.as_str()).simulated(simulation)),
+        );
         let node = started
             .await
             .ok_or_else(|| format!("the node {name} crashed while it was starting"))??;
@@ -179,7 +195,7 @@ impl World {
 /// A process whose startup function runs. If that fails or is cancelled, the process is killed.
 struct Starting {
     name: NodeId,
-    process: Process,
+    process: Arc<Process>,
     startup: Startup,
     has_started: bool,
 }

@@ -33,6 +33,63 @@ fn a_failure_names_its_seed_its_cause_and_its_faults() {
     });
 }
 
+struct Broken;
+
+#[actor(name = "test.broken")]
+impl Broken {
+    fn init() -> Self {
+        panic!("cannot start")
+    }
+    #[call]
+    fn ping(&self) {}
+}
+
+#[test]
+fn a_panic_during_a_start_fails_the_run_even_if_the_test_returns_at_once() {
+    assert_says(World::seeds(1), &["panicked: cannot start"], async |world| {
+        let [a] = world.start(["a"], plain).await?;
+        assert!(a.spawn::<Broken>(()).await.is_err());
+        Ok(())
+    });
+    assert_says(World::seeds(1), &["panicked: bad key"], async |world| {
+        let [a] = world.start(["a"], plain).await?;
+        let keyed = Keyed::<Broken>::by(|_| panic!("bad key")).into_child("broken");
+        Supervisor::one_for_one().child(keyed).start(&a).await?;
+        assert!(a.keyed::<Broken>("broken").get("key").ping().await.is_err());
+        Ok(())
+    });
+}
+
+#[test]
+fn a_disk_cannot_be_wiped_during_a_shutdown() {
+    assert_says(World::seeds(1), &["before you wipe its disk"], async |world| {
+        let [a] = world.start(["a"], plain).await?;
+        tokio::select! {
+            biased;
+            () = a.shutdown() => {}
+            () = async {} => assert!(a.is_leaving()),
+        }
+        world.wipe_disk(&a);
+        Ok(())
+    });
+}
+
+#[test]
+fn a_crash_during_a_write_is_armed_once_and_reported_only_if_it_happens() {
+    assert_says(World::seeds(1), &["is already waiting"], async |world| {
+        let [a] = world.start(["a"], plain).await?;
+        tokio::join!(world.crash_during_write(&a), world.crash_during_write(&a));
+        Ok(())
+    });
+    let failure = World::seeds(1).try_run(async |world| {
+        let [a] = world.start(["a"], plain).await?;
+        tokio::join!(biased; world.crash_during_write(&a), async { world.kill(&a) });
+        Err("the end".into())
+    });
+    let text = failure.unwrap_err().to_string();
+    assert!(text.contains("kill a@test") && !text.contains("during a write"), "{text}");
+}
+
 #[test]
 fn a_panic_in_a_task_that_nobody_awaits_fails_the_run() {
     assert_says(

@@ -102,3 +102,20 @@ async fn nodes_without_own_threads_share_tables_and_notice_silence_by_the_paused
     sleep(secs(10)).await;
     assert!(voter.connected_instance(replica.name()).is_none());
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_strong_name_outlasts_a_jump_of_the_clock_if_the_voters_have_their_own_threads() {
+    let network = MemoryNetwork::default();
+    let builder = |name| in_memory(&network, name).tables(["a@test", "b@test"]);
+    let a = builder("a").start().await.unwrap();
+    let _b = builder("b").keep_connected("a@test", "memory:a").start().await.unwrap();
+    tokio::time::resume();
+    let echo = a.spawn::<Echo>(()).await.unwrap();
+    a.tables().ready().await.unwrap();
+    let _name = a.register_strong("echo", &echo).await.unwrap();
+
+    tokio::time::pause();
+    tokio::time::advance(secs(60)).await;
+    sleep(secs(1)).await;
+    assert!(a.is_alive(echo.any()));
+}

@@ -216,3 +216,34 @@ fn two_singletons_of_one_supervisor_fail_over_together() {
         Ok(until(DEADLINE, async || runs_on_b("one")).await?)
     });
 }
+
+#[test]
+fn a_process_that_has_reached_its_shutdown_deadline_saves_nothing_more() {
+    World::seeds(3).run(async |world| {
+        let [a] = world.start(["a"], plain).await?;
+        let cache: Cache = a.open_cache("carts").stored_in("carts").await?;
+        world.slow_disk(&a, secs(10)..=secs(10));
+        cache.put("alice", &7_u32)?;
+        a.shutdown_within(secs(2)).await;
+        assert_eq!(world.on(&a, async {}).await, None);
+
+        world.heal();
+        let a = world.restart(&a).await?;
+        let cache: Cache = a.open_cache("carts").stored_in("carts").await?;
+        assert_eq!(cache.get::<u32>("alice")?, None);
+        Ok(())
+    });
+}
+
+#[test]
+fn a_node_runs_requests_while_its_startup_function_is_still_running() {
+    World::seeds(1).run(async |world| {
+        let inner = world.clone();
+        let startup = async move |builder| {
+            let node = plain(builder).await?;
+            assert_eq!(inner.on(&node, async { 1 }).await, Some(1));
+            Ok::<_, Box<dyn std::error::Error>>(node)
+        };
+        world.start(["a"], startup).await.map(drop)
+    });
+}

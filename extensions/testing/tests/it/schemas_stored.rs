@@ -100,6 +100,53 @@ async fn a_changed_kind_of_key_breaks_the_upgrade() {
 }
 
 #[tokio::test]
+async fn a_field_that_moves_to_another_struct_leaves_its_value_behind() {
+    stored! {
+        struct Price { cents: u32 }
+        struct Discounted { cents: u32, #[serde(default)] discount: u32 }
+        struct Inside { price: Discounted }
+        struct Before { #[serde(default)] discount: u32, price: Price }
+        struct After { price: Price, #[serde(default)] discount: u32 }
+    }
+    let inside = || Inside { price: Discounted { cents: 500, discount: 9 } };
+    let text = "table orders, price.discount: has moved to `discount`";
+    for (setting, discount) in [(Named, 0), (Positional, 500)] {
+        assert_worst(&setting.verdicts::<Inside, Before>(), Misread, text);
+        assert_eq!(setting.read::<Before, _>(inside()).await.unwrap().discount, discount);
+    }
+    let text = "table orders, discount: has moved to `price.discount`";
+    assert_worst(&Named.verdicts::<Before, Inside>(), Misread, text);
+
+    assert!(Positional.verdicts::<Inside, After>().iter().all(|it| it.verdict() != Misread));
+    assert_eq!(Positional.read::<After, _>(inside()).await.unwrap().discount, 9);
+}
+
+#[tokio::test]
+async fn newtypes_that_change_places_in_a_tuple_or_map_are_misread() {
+    stored! {
+        #[derive(Eq, PartialOrd, Ord)]
+        struct User(u64);
+        #[derive(Eq, PartialOrd, Ord)]
+        struct Product(u64);
+        struct Customer(u64);
+    }
+    for setting in [Named, Positional] {
+        let found = setting.verdicts::<(User, Product), (Product, User)>();
+        assert_worst(&found, Misread, "table orders, 0: the User has moved to `1`");
+        assert_eq!(setting.read((User(1), Product(2))).await, Some((Product(1), User(2))));
+        let found = setting.verdicts::<BTreeMap<User, Product>, BTreeMap<Product, User>>();
+        assert_worst(&found, Misread, "table orders, (key): the User has moved to `(value)`");
+        let found =
+            setting.verdicts::<(Option<User>, Vec<Product>), (Option<Product>, Vec<User>)>();
+        assert_worst(&found, Misread, "table orders, 0: the User has moved to `1`");
+        let found = setting.verdicts::<BTreeMap<User, u32>, Vec<(User, u32)>>();
+        assert!(found.iter().all(|it| !it.to_string().contains("has moved")));
+        let found = setting.verdicts::<(User, Product), (Customer, Product)>();
+        assert_worst(&found, Compatible, "table orders: its tuples or maps have other newtypes");
+    }
+}
+
+#[tokio::test]
 async fn an_added_field_needs_names_and_a_default() {
     let text = "table orders, note: was added";
     assert_worst(&Positional.verdicts::<Order, Noted>(), Breaks, text);
