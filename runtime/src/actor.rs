@@ -62,15 +62,15 @@ pub trait Actor: Sized + Send + 'static {
     /// point.
     const ON_THREAD: bool = false;
 
-    /// Whether the actor runs on the node's service thread, and its messages and answers take the service lane: it
-    /// goes on while the program blocks all its threads. Its `init` does not await, and its handlers do not block.
-    /// Its messages have no order with signals, nor its answers with anything. Tasks and timers of its [`Cx`] still
-    /// run on the program's threads.
+    /// Whether the actor runs on the node's service thread, and its messages and replies use the service lane. Such an
+    /// actor keeps running even if the application blocks all of its own threads. Its `init` must not await, and its
+    /// handlers must not block. Its messages are not ordered with signals, and its replies are not ordered with
+    /// anything. The tasks and timers of its [`Cx`] still run on the application's threads.
     #[doc(hidden)]
     const ON_SERVICE_THREAD: bool = false;
 
-    /// Whether a stop takes effect at the next await point, as an exit does, and not after the current
-    /// message: for an actor that does one thing in its life.
+    /// Whether a stop takes effect at the next await point, like an exit signal, instead of after the current message.
+    /// This is for an actor that performs a single job.
     #[doc(hidden)]
     const STOP_KILLS: bool = false;
 
@@ -189,28 +189,30 @@ pub trait Remote: Actor {
     #[must_use]
     fn method(message: &Self::Message) -> usize;
 
-    /// What is known of how the arguments of `init` travel; found out each time, if nothing is kept.
+    /// Returns the cached result of the encoding round-trip check for the arguments of `init`. Without a cache, the
+    /// check runs each time.
     #[doc(hidden)]
     #[must_use]
     fn args_trip() -> Option<&'static RoundTrip> {
         None
     }
 
-    /// Where the key of the arguments of `init` is kept; it is computed for each spawn otherwise.
+    /// Returns the cache for the method key of the arguments of `init`. Without a cache, the key is computed for each
+    /// spawn.
     #[doc(hidden)]
     #[must_use]
     fn args_key() -> Option<&'static std::sync::OnceLock<MethodKey>> {
         None
     }
 
-    /// The checks of its methods and of `init`. Without them, messages are compared by their keys alone.
+    /// Returns the schema checks of the methods and of `init`. Without them, methods are compared by their keys alone.
     #[doc(hidden)]
     #[must_use]
     fn checks() -> Option<&'static Checks> {
         None
     }
 
-    /// Has the invoker make and send a message of a method; `None` if nothing was sent.
+    /// Lets the invoker build and send a message for a method. Returns `None` if nothing was sent.
     #[doc(hidden)]
     fn invoke(method: usize, invoker: &mut impl Invoker<Self>) -> Option<()> {
         let _ = (method, invoker);
@@ -288,7 +290,7 @@ impl<A: Remote> Wire<A> {
 }
 
 impl<A: Actor> Wire<A> {
-    /// The method that `message` is for.
+    /// Returns the method that `message` is for.
     #[inline]
     pub(crate) fn identify(&self, message: &A::Message) -> Option<MethodId> {
         let index = (self.method)(message);

@@ -48,8 +48,8 @@ impl CastError {
         }
     }
 
-    /// Why an answer cannot be sent, if its caller has to be informed. `None` if the session is gone: the
-    /// caller learns of that by itself.
+    /// Returns the reason to report to a caller whose reply could not be sent. Returns `None` if the session is gone,
+    /// which the caller notices by itself.
     pub(crate) fn unsendable(self) -> Option<String> {
         match self {
             Self::BadMessage(why) => Some(why),
@@ -234,7 +234,7 @@ impl From<CastError> for SpawnError {
     }
 }
 
-/// Prints names as a list for people.
+/// Displays names as a comma-separated list.
 pub(crate) struct Listed<'a>(pub(crate) &'a [String]);
 
 impl fmt::Display for Listed<'_> {

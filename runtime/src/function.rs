@@ -5,14 +5,15 @@
 //!   ──────                                    ─────────────────
 //!   Run (function/run.rs)     Header::Run ──▶ Registered (function/registered.rs)
 //!                                             Running, an actor (function/running.rs)
-//!                      ◀── Reply | RunFailed  RunBack (function/running.rs)
+//!                      ◀── Reply | RunFailed  RunReply (function/running.rs)
 //! ```
 //!
-//! A run is an actor of the node that runs the function: it is listed among the actors, can be killed, and
-//! ends when the node shuts down. [`On::run`](crate::On::run) waits for its output,
-//! [`On::spawn_fn`](crate::On::spawn_fn) returns its pid. No code is moved: a node knows a function because
-//! its program contains and registers it.
-//! Source: OTP `erpc`, `spawn/4`; `docs/contributing/decisions.md`, D25.
+//! Each call runs as an actor on the target node, so it is listed among that node's actors, can be killed, and exits
+//! when the node shuts down. [`On::run`](crate::On::run) waits for the function's output, and
+//! [`On::spawn_fn`](crate::On::spawn_fn) returns the actor's pid. No code is sent between nodes: the target node's
+//! program must contain and register the function.
+//!
+//! Source: OTP's `erpc` and `spawn/4`; D25 in `docs/contributing/decisions.md`.
 
 pub(crate) mod error;
 pub(crate) mod registered;
@@ -54,14 +55,16 @@ pub trait RemoteFunction: Send + Sync + 'static {
         function_key::<Self::Args, Self::Output>(Self::NAME)
     }
 
-    /// What is known of how its arguments and output travel; found out each time, if nothing is kept.
+    /// The cached round-trip checks of the function's arguments and output. With `None`, the checks are repeated for
+    /// each call.
     #[doc(hidden)]
     #[must_use]
     fn trips() -> Option<&'static FunctionTrips> {
         None
     }
 
-    /// The checks of its arguments and output. Without them, requests are compared by their keys alone.
+    /// The schema checks of the function's arguments and output. Without them, requests are compared by their keys
+    /// alone.
     #[doc(hidden)]
     #[must_use]
     fn checks() -> Option<&'static Checks> {
@@ -72,7 +75,7 @@ pub trait RemoteFunction: Send + Sync + 'static {
     fn run(args: Self::Args, node: &Node) -> impl Future<Output = Self::Output> + Send;
 }
 
-/// How the arguments and the output of a function travel.
+/// Caches whether a function's arguments and output survive being encoded and decoded.
 #[doc(hidden)]
 #[derive(Debug, Default)]
 pub struct FunctionTrips {
@@ -81,7 +84,7 @@ pub struct FunctionTrips {
 }
 
 impl FunctionTrips {
-    /// Of a function that was not asked for yet.
+    /// Creates an empty cache, for a function that has not been called yet.
     #[must_use]
     pub const fn new() -> Self {
         Self { args: RoundTrip::new(), output: RoundTrip::new() }
@@ -94,7 +97,7 @@ pub fn function_key<Args: DeserializeOwned, Output: DeserializeOwned>(name: &str
     fingerprint::method_key::<Args, Output>(name, "run")
 }
 
-/// The same, of arguments one by one.
+/// Like [`function_key`], but takes the shape of each argument separately.
 #[doc(hidden)]
 #[must_use]
 pub fn function_key_of(name: &str, args: &[Shape], output: &Shape) -> MethodKey {

@@ -1,4 +1,4 @@
-//! What the fuzz targets in `fuzz/` use of this crate, beside its public API. Exists only with
+//! Entry points into this crate's private code for the fuzz targets in `fuzz/`. This module exists only with
 //! `--cfg starlings_fuzz`.
 
 use bytes::Bytes;
@@ -12,10 +12,10 @@ use crate::remote::decoding;
 use crate::remote::envelope::Envelope;
 use crate::remote::wire::{self, CallRef, Header, MethodKey, MethodRef, RunRequest, SpawnRequest};
 
-/// Splits an envelope; `false` if the bytes are none.
+/// Splits an envelope into its header and payload. Returns `false` if the bytes are not a valid envelope.
 ///
 /// # Panics
-/// If its header does not survive being encoded again, or the short way for casts disagrees.
+/// If the header changes when it is encoded and decoded again, or the fast path for casts gives a different result.
 #[must_use]
 pub fn splits(envelope: &[u8]) -> bool {
     let quick = wire::split_cast(envelope);
@@ -30,7 +30,7 @@ pub fn splits(envelope: &[u8]) -> bool {
         (Some((to, method, payload)), _) => {
             assert_eq!((&Header::Cast { to, method }, payload), (&header, tail), "the short way");
         }
-        // The general decoder is left numbers of ten bytes, and encodings that no sender writes.
+        // The fast path leaves ten-byte varints, and encodings that no sender writes, to the general decoder.
         (None, Header::Cast { to, .. }) => {
             assert!(*to > u64::MAX >> 2 || again != envelope, "{to} is left to it too");
         }
@@ -39,23 +39,25 @@ pub fn splits(envelope: &[u8]) -> bool {
     true
 }
 
-/// Takes arguments out of `payload`, where long ones may share its memory; `false` if they are not in it.
+/// Decodes arguments from `payload`, letting large ones share its memory. Returns `false` if `payload` does not contain
+/// valid arguments.
 ///
 /// # Panics
-/// If they are others than those that are copied, or do not survive being encoded again.
+/// If the arguments differ from those that are decoded by copying, or change when they are encoded and decoded again.
 #[must_use]
 pub fn takes_arguments(payload: &[u8]) -> bool {
     type Arguments = (Bytes, u16, Bytes);
     fn take(mut rest: &[u8]) -> Result<(Arguments, &[u8]), postcard::Error> {
         let first = wire::take_argument(&mut rest)?;
-        let (second, third) = (wire::take_argument(&mut rest)?, wire::take_argument(&mut rest)?);
+        let second = wire::take_argument(&mut rest)?;
+        let third = wire::take_argument(&mut rest)?;
         Ok(((first, second, third), rest))
     }
     let payload = Bytes::copy_from_slice(payload);
     let copied = take(&payload);
-    let keeping = decoding::keeping(payload.clone());
+    let shared = decoding::share_envelope(payload.clone());
     assert_eq!(take(&payload), copied, "a part of the message");
-    drop(keeping);
+    drop(shared);
     let Ok((arguments, _)) = copied else {
         return false;
     };
@@ -68,8 +70,8 @@ pub fn takes_arguments(payload: &[u8]) -> bool {
     true
 }
 
-/// One envelope of each kind: for the actor `to`, for its method at `place`, and for the type `type_name`
-/// whose arguments have the key `args`. Envelopes that can have a payload get `payload`.
+/// Returns one envelope of each kind. They refer to the actor `to`, its method with the index `place`, and the type
+/// `type_name`, whose arguments have the key `args`. `payload` is appended to the envelopes that can have one.
 #[must_use]
 pub fn envelopes(
     to: u64,
@@ -77,9 +79,16 @@ pub fn envelopes(
     (type_name, args): (&str, MethodKey),
     payload: &[u8],
 ) -> Vec<Vec<u8>> {
-    let (from, unlink, watcher, serial, key) = (7, 1, to, 9, to);
-    let (call, monitor, method) = (CallRef(3), MonitorRef(5), MethodRef::Listed(place));
-    let (name, reason) = (type_name.to_owned(), || ExitReason::error("why"));
+    let from = 7;
+    let unlink = 1;
+    let watcher = to;
+    let serial = 9;
+    let key = to;
+    let call = CallRef(3);
+    let monitor = MonitorRef(5);
+    let method = MethodRef::Listed(place);
+    let name = type_name.to_owned();
+    let reason = || ExitReason::error("why");
     let spawn = SpawnRequest {
         call,
         type_name: name.clone(),
@@ -145,7 +154,7 @@ pub fn envelopes(
     envelopes
 }
 
-/// The envelope that requests a run of a function.
+/// Returns the envelope that requests a remote function call.
 #[must_use]
 pub fn run_envelope(name: &str, key: MethodKey, args: &[u8]) -> Vec<u8> {
     let request = RunRequest { call: CallRef(9), name: name.to_owned(), key };

@@ -1,7 +1,7 @@
 //! The identity of a node: its name and its incarnation.
 //!
-//! A [`NodeId`] is the name alone; a [`NodeInstance`] is the name with the incarnation, and is what a
-//! pid carries. Both are checked when they are made, so every other module can rely on their form.
+//! A [`NodeId`] is the name alone. A [`NodeInstance`] is the name and the incarnation, and is part of every pid. Names
+//! are validated when they are created, so other modules can rely on their format.
 
 use std::fmt;
 use std::str::FromStr;
@@ -9,8 +9,9 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 
-/// Longest node name. Bytes. Longer names are refused when parsed. 255 is the limit of a DNS host name; names
-/// travel in every handshake and every pid.
+/// The longest node name, in bytes. Parsing a longer name fails.
+///
+/// Names are sent in every handshake and every pid, and 255 bytes is also the limit for a DNS host name.
 pub const NODE_NAME_BYTES_MAX: usize = 255;
 
 /// The name of a node, `name@host`.
@@ -58,14 +59,14 @@ impl FromStr for NodeId {
         let Some((name, host)) = text.split_once('@') else {
             return refuse("a node name must have the form name@host");
         };
-        let named =
+        let is_valid_name =
             |part: &str| part.chars().all(|c| c.is_ascii_alphanumeric() || "-_".contains(c));
-        if name.is_empty() || !named(name) {
+        if name.is_empty() || !is_valid_name(name) {
             return refuse("the part before @ must consist of letters, digits, - and _");
         }
-        let hosted =
+        let is_valid_host =
             |part: &str| part.chars().all(|c| c.is_ascii_alphanumeric() || "-_.:[]".contains(c));
-        if host.is_empty() || !hosted(host) {
+        if host.is_empty() || !is_valid_host(host) {
             return refuse("the part after @ must be a host name or an IP address");
         }
         Ok(Self(text.into()))

@@ -48,7 +48,7 @@ use crate::actor::info::Info;
 use crate::actor::{Actor, Result};
 use crate::error::SpawnError;
 use crate::node::Node;
-use crate::pid::{AnyPid, Pid, Place};
+use crate::pid::{AnyPid, Locality, Pid};
 use crate::reason::ExitReason;
 use crate::remote::carrier::BoxFuture;
 use keeper::Ended;
@@ -152,8 +152,8 @@ pub async fn adopt<M: Message>(
 /// The Starlings actor that acts as a proxy for a ractor actor whose messages have the type `M`.
 pub struct Hosted<M: Message> {
     actor: ActorRef<M>,
-    /// Its drop ends the keeper.
-    _keeper: keeper::Kept,
+    /// Dropping this stops the keeper.
+    _keeper: keeper::KeeperGuard,
     is_ended: bool,
 }
 
@@ -198,13 +198,14 @@ impl<M: Message> Actor for Hosted<M> {
     async fn terminate(&mut self, reason: &ExitReason, cx: &mut Cx<Self>) {
         if !self.is_ended {
             let pid = cx.pid();
-            // Messages that were queued here are in ractor's queue by now. A stop would overtake them.
-            let is_drained = matches!(pid.place(), Place::Local(cell) if cell.mailbox.is_drained());
+            // The messages that were queued here are now in ractor's queue, where a stop would overtake them.
+            let is_drained =
+                matches!(pid.locality(), Locality::Local(cell) if cell.mailbox.is_drained());
             if !is_drained || self.actor.drain().is_err() {
                 self.actor.stop(Some(reason.to_string()));
             }
-            // Without a timeout `wait` does not fail. If it takes too long, the supervisor that stops this
-            // actor kills it.
+            // Without a timeout, `wait` cannot fail. If it takes too long, the supervisor that is stopping this actor
+            // kills it.
             let _ = self.actor.wait(None).await;
         }
     }

@@ -1,21 +1,21 @@
-//! Actors, pids, mailboxes, links, monitors and supervisors of one Starlings node, and the port ([`Carrier`])
-//! through which the node reaches other nodes.
+//! Actors, pids, mailboxes, links, monitors and supervisors of one Starlings node, and the transport interface
+//! ([`Carrier`]) through which the node reaches other nodes.
 //!
-//! | to read about | open |
+//! | Topic | Modules |
 //! |---|---|
 //! | identities and errors | `identity`, `pid`, `reason`, `error` |
 //! | writing an actor | `actor`: its traits, context and events |
 //! | sending messages | `message`: casts, calls, replies, the mailbox |
-//! | the life of an actor | `life`: spawn, message loop (`resident`), task or thread (`hosting`), record (`cell`, `core`), messages from other nodes (`arrival`), values for the next life (`handoff`), casts for the next life (`backlog`), the gates of saved state (`gate`) |
-//! | messages to a key or a cluster name | `proto::routing` (decides), `routing` |
-//! | running functions on other nodes | `function`: `run` (the caller), `running` (one run), `registered` |
-//! | links and monitors | `proto::bonds` (decides), `bond` |
-//! | supervision | `proto::supervision` (decides), `supervisor` |
+//! | the lifecycle of an actor | `life`: spawning, the message loop (`actor_task`), its task or thread (`hosting`), its shared state (`cell`, `core`), messages from other nodes (`arrival`), state and casts for the next instance (`handoff`, `backlog`), the gates of saved state (`gate`) |
+//! | messages to a key or a cluster name | `proto::routing` (state machine), `routing` |
+//! | running functions on other nodes | `function`: `run` (the caller), `running` (the actor for one call), `registered` |
+//! | links and monitors | `proto::bonds` (state machine), `bond` |
+//! | supervision | `proto::supervision` (state machine), `supervisor` |
 //! | values in tables, caches and handoffs | `stored`: which encoding a value gets |
-//! | panics of the program's code | `panics` |
+//! | panics in user code | `panics` |
 //! | the node | `node`: its tables, names, types, members, timers, counters, `leaving` and `shutdown` |
-//! | actors of ractor | [`interop`] |
-//! | other nodes | `remote`: `carrier` (the port), `peer` and `route` (out), `ingress` and `batch` (in), `pause` (full mailboxes), `wire`, `fingerprint` |
+//! | ractor actors | [`interop`] |
+//! | other nodes | `remote`: `carrier` (the transport interface), `peer` and `route` (sending), `ingress` and `batch` (receiving), `pause` (backpressure), `wire`, `fingerprint` |
 
 mod actor;
 mod bond;

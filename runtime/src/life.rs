@@ -1,5 +1,6 @@
-//! The life of an actor: its spawn, its birth, the task in which it runs, its end, and its record.
+//! The lifecycle of an actor: spawning it, starting it, the task in which it runs, its exit, and its shared record.
 
+pub(crate) mod actor_task;
 pub(crate) mod arrival;
 pub(crate) mod backlog;
 pub(crate) mod cell;
@@ -13,7 +14,6 @@ pub(crate) mod hosted;
 pub(crate) mod hosting;
 pub(crate) mod postponed;
 pub(crate) mod requeue;
-pub(crate) mod resident;
 pub(crate) mod slice;
 pub(crate) mod spawn;
 pub(crate) mod spawn_reply;

@@ -87,7 +87,7 @@ pub(crate) struct NodeInner {
     refs: AtomicU64,
     cells: Table<u64, Arc<dyn AnyCell>>,
     peers: Table<NodeInstance, Arc<Peer>>,
-    /// The number of peers at which unreferenced ones are forgotten.
+    /// The size of `peers` at which unreferenced peers are next pruned.
     prune_at: AtomicUsize,
     membership: Mutex<Membership>,
     names: NameTable,
@@ -98,15 +98,15 @@ pub(crate) struct NodeInner {
     counters: Counters,
     journal: Journal,
     peer_limits: PeerLimits,
-    /// How long a shutdown waits for the work that the node has.
+    /// How long a shutdown waits for work in progress to finish.
     drain_time: Duration,
     /// Whether the program's values are stored with the names of their fields and variants.
     has_named_values: bool,
     stage: Progress,
     /// Whether the routers of other nodes may be sending casts to this one.
     has_routed_actors: AtomicBool,
-    /// When a shutdown kills the actors that are left.
-    kills_at: Mutex<Option<tokio::time::Instant>>,
+    /// The deadline at which a shutdown kills the remaining actors.
+    kill_deadline: Mutex<Option<tokio::time::Instant>>,
     is_shut_down: watch::Sender<bool>,
     needs: Needs,
     followers: RwLock<Arc<Vec<Arc<dyn Follower>>>>,
@@ -186,7 +186,7 @@ impl Node {
         self.bound(pid).into_owned()
     }
 
-    /// As [`Node::bind`], without a copy of a pid that is bound already.
+    /// Like [`Node::bind`], but does not clone a pid that is already bound.
     fn bound<'a>(&self, pid: &'a AnyPid) -> Cow<'a, AnyPid> {
         if pid.home().is_owned_by(self) {
             return Cow::Borrowed(pid);
@@ -263,7 +263,7 @@ impl Node {
 
 /// For the other modules of the runtime.
 impl Node {
-    /// Whether both are the same node value.
+    /// Whether `self` and `other` are handles to the same node.
     pub(crate) fn is(&self, other: &Self) -> bool {
         Arc::ptr_eq(&self.0, &other.0)
     }
@@ -278,8 +278,8 @@ impl Node {
         self.task(task)
     }
 
-    /// Where the services run that continue while the program blocks its threads. In a node without a transport, and
-    /// under [a paused clock](Platform::has_paused_clock), these are the program's threads.
+    /// The platform for services that must keep running while the program blocks its threads. In a node without a
+    /// transport, and under [a paused clock](Platform::has_paused_clock), this is the program's own platform.
     #[doc(hidden)]
     #[must_use]
     pub fn service_platform(&self) -> Platform {
@@ -305,7 +305,7 @@ impl Node {
         self.platform().runtime().clone()
     }
 
-    /// Where the program's actors run.
+    /// The platform that the program's actors run on.
     #[doc(hidden)]
     #[must_use]
     pub fn platform(&self) -> &Platform {
@@ -355,12 +355,12 @@ impl Node {
         self.0.cells.get(&serial).map(|cell| Arc::clone(&cell))
     }
 
-    /// The record of an actor, if the pid is of this node.
+    /// Returns an actor's cell, if the pid belongs to this node.
     pub(crate) fn cell_of(&self, pid: &AnyPid) -> Option<Arc<dyn AnyCell>> {
         self.cell(pid.serial()).filter(|cell| cell.core().pid() == pid)
     }
 
-    /// The records that are wanted, the oldest first. `is_wanted` takes no lock.
+    /// Returns the cells that match `is_wanted`, oldest first. `is_wanted` must not take a lock.
     pub(crate) fn cells(&self, is_wanted: impl Fn(&dyn AnyCell) -> bool) -> Vec<Arc<dyn AnyCell>> {
         let mut cells = Vec::new();
         self.each_cell(|cell| cells.extend(is_wanted(&**cell).then(|| Arc::clone(cell))));
@@ -368,10 +368,13 @@ impl Node {
         cells
     }
 
-    /// Visits all records, in no order. A part of the table is locked meanwhile: `visit` takes no lock.
+    /// Visits all cells, in no particular order. `visit` runs while a shard of the table is locked, so it must not take
+    /// a lock.
     #[expect(clippy::disallowed_methods, reason = "callers count or sort")]
     fn each_cell(&self, mut visit: impl FnMut(&Arc<dyn AnyCell>)) {
-        self.0.cells.iter().for_each(|entry| visit(&entry));
+        for entry in self.0.cells.iter() {
+            visit(&entry);
+        }
     }
 
     pub(crate) fn next_call(&self) -> CallRef {
@@ -382,12 +385,12 @@ impl Node {
         MonitorRef(self.next_ref())
     }
 
-    /// A number that this node gives out only once.
+    /// Returns a number that is unique on this node.
     pub(crate) fn next_ref(&self) -> u64 {
         self.0.refs.fetch_add(1, Ordering::Relaxed)
     }
 
-    /// A number that is unique across nodes and their lives, unless two hashes collide.
+    /// Returns a number that is unique across all nodes and incarnations, barring a hash collision.
     pub(crate) fn unique(&self) -> u64 {
         let mut text = self.name().as_str().as_bytes().to_vec();
         text.extend(self.instance().incarnation.0.to_le_bytes());
@@ -395,7 +398,7 @@ impl Node {
         xxhash_rust::xxh3::xxh3_64(&text)
     }
 
-    /// Puts an endpoint that is no actor into the pid table.
+    /// Allocates a pid, and adds the cell that `make` builds for it to the pid table. The cell need not be an actor.
     pub(crate) fn add_endpoint<C: AnyCell + 'static>(
         &self,
         make: impl FnOnce(AnyPid) -> C,
@@ -406,13 +409,13 @@ impl Node {
         cell
     }
 
-    /// Sends a signal of the current sender to a local or remote actor. If the signal cannot arrive, it is
-    /// answered in place of the receiver.
+    /// Sends a signal from the current sender to a local or remote actor. An undeliverable signal is answered on behalf
+    /// of the receiver.
     pub(crate) fn signal(&self, to: &AnyPid, signal: Signal) {
         self.signal_by(LaneKey::of_sender(), to, signal);
     }
 
-    /// Like [`Node::signal`], for a signal of another sender, or on behalf of an actor.
+    /// Like [`Node::signal`], but on the given lane: for a signal from another sender, or on behalf of an actor.
     pub(crate) fn signal_by(&self, lane: LaneKey, to: &AnyPid, signal: Signal) {
         let reason = if to.home().is_own() {
             match self.cell(to.serial()) {
@@ -428,29 +431,32 @@ impl Node {
         self.bounce(to, signal, reason);
     }
 
-    /// Answers a signal that cannot arrive, in place of its receiver.
+    /// Answers an undeliverable signal on behalf of its receiver.
     pub(crate) fn bounce(&self, to: &AnyPid, signal: Signal, reason: ExitReason) {
         if let Some((back, signal)) = signal.bounced(to, reason) {
-            // Behind what `to` sent while it lived.
+            // Use the lane of `to`, so that the answer arrives after everything that `to` sent while it was alive.
             self.signal_by(LaneKey::of_actor(to.serial()), &back, signal);
         }
     }
 
-    /// Notes that the local actor `own` has a bond with `other`, in case the node of `other` is lost.
+    /// Records that the local actor `own` has a link or monitor with `other`, in case the node of `other` is lost.
     pub(crate) fn bond(&self, own: &AnyPid, other: &AnyPid) {
         if other.is_local() || !own.is_local() {
             return;
         }
         let Some(cell) = self.cell(own.serial()) else { return };
-        // Both are noted under the lock of the bonds, as another thread may remove them.
+        // Update both records under the lock of the bonds, because another thread may remove them.
         let _ = cell.core().with_bonds(|bonds| {
             other.home().bond(own.serial());
-            let over = bonds.note_bonded(other.clone());
-            over.iter().for_each(|ended| ended.home().unbond(own.serial()));
+            let unbonded = bonds.note_bonded(other.clone());
+            for pid in &unbonded {
+                pid.home().unbond(own.serial());
+            }
         });
     }
 
-    /// Refuses a call to an actor that does not exist, behind what that actor sent while it was alive.
+    /// Refuses a call to an actor that does not exist. The refusal arrives after everything that the actor sent while
+    /// it was alive.
     pub(crate) fn refuse_call(&self, peer: &Arc<Peer>, to: u64, call: CallRef) {
         let header = Header::ReplyError { call, error: CallError::NoProc };
         let _ = peer.answer(LaneKey::of_actor(to), &header, &mut |_| Ok(()));

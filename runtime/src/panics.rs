@@ -1,4 +1,4 @@
-//! Runs the program's own code. A panic in it ends only what the code was called for.
+//! Catches panics in user code, so that a panic fails only the operation that called the code.
 
 use std::any::Any;
 use std::future::Future;
@@ -14,10 +14,10 @@ use crate::actor::Result;
 use crate::reason::ExitReason;
 use crate::remote::sender;
 
-/// Runs the program's code; a panic in it becomes an exit reason.
+/// Runs user code, and converts a panic into an exit reason.
 #[inline]
-pub(crate) fn catch_panic<T>(act: impl FnOnce() -> T) -> Result<T> {
-    catch_unwind(AssertUnwindSafe(act)).map_err(reason_of)
+pub(crate) fn catch_panic<T>(code: impl FnOnce() -> T) -> Result<T> {
+    catch_unwind(AssertUnwindSafe(code)).map_err(reason_of)
 }
 
 #[cold]
@@ -26,37 +26,37 @@ fn reason_of(panic: Box<dyn Any + Send>) -> ExitReason {
     ExitReason::panicked(&*panic)
 }
 
-/// Drops a value of the program's. A panic in its `Drop` is logged.
+/// Drops a user value, and logs any panic in its `Drop`.
 pub(crate) fn discard<T>(value: T) {
     log_panic::<T>(|| drop(value));
 }
 
-/// Wakes a task. Its executor may be the program's own code, so a panic is logged.
+/// Wakes a task, and logs any panic, because the task's executor may be user code.
 pub(crate) fn wake(waker: Waker) {
     log_panic::<Waker>(|| waker.wake());
 }
 
-/// Sends an answer to the task that waits for it, and wakes that task. If the task has given up, the answer
-/// is dropped.
-pub(crate) fn hand_over<T>(asker: oneshot::Sender<T>, answer: T) {
-    log_panic::<T>(|| drop(asker.send(answer)));
+/// Sends an answer to a waiting task, and logs any panic from waking the task or dropping the answer. The answer is
+/// dropped if the task has stopped waiting.
+pub(crate) fn send_answer<T>(sender: oneshot::Sender<T>, answer: T) {
+    log_panic::<T>(|| drop(sender.send(answer)));
 }
 
-/// Runs code of the program whose panic is no fault of the caller, and logs the panic. The actor that runs on
-/// this thread is all that is known of its origin.
-fn log_panic<T>(act: impl FnOnce()) {
-    if let Err(reason) = catch_panic(act) {
+/// Runs user code whose panic must not affect the caller, and logs the panic. The log names the actor that is running
+/// on this thread, which is the only available hint at the panic's origin.
+fn log_panic<T>(code: impl FnOnce()) {
+    if let Err(reason) = catch_panic(code) {
         warn_of_panic(std::any::type_name::<T>(), reason);
     }
 }
 
 #[cold]
 fn warn_of_panic(kind: &str, reason: ExitReason) {
-    let pid = sender::acting().map(|serial| display(format!("<0.{serial}>")));
+    let pid = sender::current_actor().map(|serial| display(format!("<0.{serial}>")));
     tracing::warn!(pid, kind, %reason, "caught a panic while dropping a value or waking a task");
 }
 
-/// Awaits a future of the program's; a panic in it becomes an exit reason.
+/// Wraps a user future, and converts a panic into an exit reason.
 pub(crate) fn caught<F: Future>(future: F) -> Caught<F> {
     Caught { future }
 }

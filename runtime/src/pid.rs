@@ -1,8 +1,8 @@
 //! Pids: the address of one actor instance, typed ([`Pid`]) or not ([`AnyPid`]).
 //!
-//! A pid is (node, incarnation, serial) and is never reused. A pid that a node made, or decoded from what it
-//! received, is *bound*: it refers to the node value through which it sends. A pid that was parsed from text,
-//! or decoded elsewhere, is *unbound* until [`Node::bind`](crate::Node::bind).
+//! A pid consists of a node name, an incarnation and a serial number, and is never reused. A pid that a node has
+//! created, or has decoded from a message, is *bound*: it refers to the `Node` through which it sends. A pid that was
+//! parsed from text, or decoded outside a node, is *unbound* until it is passed to [`Node::bind`](crate::Node::bind).
 
 use std::cmp::Ordering;
 use std::fmt;
@@ -155,14 +155,14 @@ impl FromStr for PidText {
     fn from_str(text: &str) -> Result<Self, PidParseError> {
         let parse = || {
             let inner = text.trim().strip_prefix('<')?.strip_suffix('>')?;
-            let (place, serial) = inner.rsplit_once('.')?;
+            let (node_text, serial) = inner.rsplit_once('.')?;
             let serial = serial.parse().ok()?;
-            if place == "0" {
+            if node_text == "0" {
                 return Some(Self { node: None, incarnation: None, serial });
             }
-            let (node, incarnation) = match place.split_once('#') {
+            let (node, incarnation) = match node_text.split_once('#') {
                 Some((node, incarnation)) => (node, Some(Incarnation(incarnation.parse().ok()?))),
-                None => (place, None),
+                None => (node_text, None),
             };
             Some(Self { node: Some(node.parse().ok()?), incarnation, serial })
         };
@@ -218,33 +218,32 @@ impl<'de> Deserialize<'de> for AnyPid {
 #[cfg_attr(not(doctest), doc = include_str!("examples/pid.md"))]
 #[doc(alias("ActorRef", "Addr", "address"))]
 pub struct Pid<A: Actor> {
-    place: Place<A>,
+    locality: Locality<A>,
     /// Set only in the pid that a closure of `via` receives. Boxed, so that every other pid grows by just one word.
     redirect: Option<Box<Arc<dyn Redirect<A::Message>>>>,
 }
 
-pub(crate) enum Place<A: Actor> {
+pub(crate) enum Locality<A: Actor> {
     Local(Arc<ActorCell<A>>),
     Remote(AnyPid),
 }
 
 impl<A: Actor> Pid<A> {
-    pub(crate) fn here(cell: Arc<ActorCell<A>>) -> Self {
-        Self { place: Place::Local(cell), redirect: None }
+    pub(crate) fn local(cell: Arc<ActorCell<A>>) -> Self {
+        Self { locality: Locality::Local(cell), redirect: None }
     }
 
     /// Gives an untyped pid the type `A`.
     ///
-    /// The type of a local actor is checked: a pid of an actor of another type becomes one that answers
-    /// `NoProc`. The type of a remote actor is not checked: a message that does not fit is answered with
-    /// `BadMessage`.
+    /// The type of a local actor is checked: if it differs, sending to the returned pid fails with `NoProc`. The type
+    /// of a remote actor is not checked, but its node answers a message that does not match with `BadMessage`.
     pub(crate) fn typed(any: AnyPid) -> Self {
         let cell = any.home().local_cell(any.serial()).and_then(ActorCell::downcast);
-        Self { place: cell.map_or(Place::Remote(any), Place::Local), redirect: None }
+        Self { locality: cell.map_or(Locality::Remote(any), Locality::Local), redirect: None }
     }
 
     pub(crate) fn redirected(self, to: Arc<dyn Redirect<A::Message>>) -> Self {
-        Self { place: self.place, redirect: Some(Box::new(to)) }
+        Self { locality: self.locality, redirect: Some(Box::new(to)) }
     }
 
     #[inline]
@@ -252,20 +251,20 @@ impl<A: Actor> Pid<A> {
         self.redirect.as_deref()
     }
 
-    pub(crate) fn place(&self) -> &Place<A> {
-        &self.place
+    pub(crate) fn locality(&self) -> &Locality<A> {
+        &self.locality
     }
 
-    pub(crate) fn into_place(self) -> Place<A> {
-        self.place
+    pub(crate) fn into_locality(self) -> Locality<A> {
+        self.locality
     }
 
     /// The same pid without its type.
     #[must_use]
     pub fn any(&self) -> &AnyPid {
-        match &self.place {
-            Place::Local(cell) => cell.core().pid(),
-            Place::Remote(any) => any,
+        match &self.locality {
+            Locality::Local(cell) => cell.core().pid(),
+            Locality::Remote(any) => any,
         }
     }
 }
@@ -290,11 +289,11 @@ impl<A: Actor> From<Pid<A>> for AnyPid {
 
 impl<A: Actor> Clone for Pid<A> {
     fn clone(&self) -> Self {
-        let place = match &self.place {
-            Place::Local(cell) => Place::Local(Arc::clone(cell)),
-            Place::Remote(any) => Place::Remote(any.clone()),
+        let locality = match &self.locality {
+            Locality::Local(cell) => Locality::Local(Arc::clone(cell)),
+            Locality::Remote(any) => Locality::Remote(any.clone()),
         };
-        Self { place, redirect: None }
+        Self { locality, redirect: None }
     }
 }
 

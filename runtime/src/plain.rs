@@ -1,4 +1,4 @@
-//! Texts of others, as people read them.
+//! Escapes untrusted text for display in logs and terminals.
 
 use std::fmt::{self, Write};
 
@@ -26,7 +26,9 @@ struct Escaping<'a, 'b>(&'a mut fmt::Formatter<'b>);
 impl Write for Escaping<'_, '_> {
     fn write_str(&mut self, text: &str) -> fmt::Result {
         let mut rest = text;
-        while let Some((at, control)) = rest.char_indices().find(|(_, one)| is_control(*one)) {
+        while let Some((at, control)) =
+            rest.char_indices().find(|(_, character)| is_control(*character))
+        {
             let (before, after) = rest.split_at(at);
             self.0.write_str(before)?;
             write!(self.0, "{}", control.escape_default())?;
@@ -36,10 +38,10 @@ impl Write for Escaping<'_, '_> {
     }
 }
 
-/// Whether a character controls the terminal, ends a line, or turns the direction of what follows.
-fn is_control(one: char) -> bool {
-    one.is_control()
-        || matches!(one, '\u{61c}' | '\u{200e}' | '\u{200f}' | '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
+/// Whether a character controls the terminal, ends a line, or changes the direction of the following text.
+fn is_control(character: char) -> bool {
+    character.is_control()
+        || matches!(character, '\u{61c}' | '\u{200e}' | '\u{200f}' | '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
 }
 
 #[cfg(test)]
@@ -49,12 +51,15 @@ mod tests {
         SpawnError,
     };
 
-    /// Goal: whatever others write, each error and reason is one line that no terminal obeys.
+    /// Goal: whatever untrusted text they contain, errors and reasons display as one line without control characters.
     #[test]
     fn errors_and_reasons_show_texts_of_others_as_text() {
         let text = "a\nb\r\u{1b}[2J\u{7}\u{8}\u{9b}\u{85}\u{61c}\u{200f}\u{2028}\u{202e}\u{2066}é\u{301}ไม่ 👩‍🚀";
-        let (why, node) = (|| text.to_owned(), "a@h".parse::<crate::NodeId>().unwrap());
-        let (name, known, address) = (why(), vec![why()], why());
+        let why = || text.to_owned();
+        let node = "a@h".parse::<crate::NodeId>().unwrap();
+        let name = why();
+        let known = vec![why()];
+        let address = why();
         let shown = [
             ExitReason::error(text).to_string(),
             ExitReason::Panic(why()).to_string(),

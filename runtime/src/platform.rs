@@ -1,5 +1,5 @@
-//! All that a node takes from its surroundings apart from the network: tasks, threads, the wall clock, random numbers
-//! and files. A [`Simulator`] can replace them, so that a test repeats exactly.
+//! Everything that a node needs from its environment apart from the network: tasks, threads, the wall clock, random
+//! numbers and files. A [`Simulator`] can replace them to make a test deterministic.
 //!
 //! The monotonic clock is not here, since tokio can pause its own.
 
@@ -29,7 +29,7 @@ pub struct Platform {
 }
 
 impl Platform {
-    /// The runtime in which this is called.
+    /// Creates a platform for the current tokio runtime.
     ///
     /// # Panics
     /// Outside of a tokio runtime.
@@ -38,7 +38,7 @@ impl Platform {
         Self { runtime: Handle::current(), simulator: None, has_paused_clock: is_clock_paused() }
     }
 
-    /// The runtime in which this is called, under the control of a simulator.
+    /// Creates a platform for the current tokio runtime, under the control of a simulator.
     ///
     /// # Panics
     /// Outside of a tokio runtime.
@@ -47,13 +47,14 @@ impl Platform {
         Self { runtime: Handle::current(), simulator: Some(simulator), has_paused_clock: true }
     }
 
-    /// The same platform with another runtime of the node.
+    /// Returns a copy of this platform that uses another of the node's runtimes.
     #[must_use]
     pub fn on(&self, runtime: Handle) -> Self {
         Self { runtime, simulator: self.simulator.clone(), ..*self }
     }
 
-    /// The same platform with the runtime in which this is called, for a task that should stay with its caller's threads.
+    /// Returns a copy of this platform that uses the current runtime, for a task that should stay on its caller's
+    /// threads.
     ///
     /// # Panics
     /// Outside of a tokio runtime.
@@ -76,14 +77,15 @@ impl Platform {
 
     /// Whether tokio's clock was paused when the node started.
     ///
-    /// The node's services then run on the program's threads, and follow that clock: it would jump ahead while another
-    /// thread works. Handshakes and heartbeats keep their own threads and the real time, which any peer can follow.
+    /// If so, the node's services run on the program's threads and follow the paused clock, which would otherwise jump
+    /// ahead while another thread is working. Handshakes and heartbeats still use their own threads and real time, so
+    /// that they work with any peer.
     #[must_use]
     pub const fn has_paused_clock(&self) -> bool {
         self.has_paused_clock
     }
 
-    /// The same platform, for a node whose services keep their own thread and the real time even if the clock is paused.
+    /// Returns this platform for a node whose services use their own thread and real time even if the clock is paused.
     #[must_use]
     pub fn ignoring_paused_clock(self) -> Self {
         Self { has_paused_clock: false, ..self }
@@ -95,7 +97,8 @@ impl Platform {
         spawn_boxed(&self.runtime, self.adopt(task))
     }
 
-    /// Makes a future a task of the node, for a caller that spawns it in a `JoinSet`.
+    /// Puts a future under the simulator's control, if there is one, without spawning it. This is for callers that
+    /// spawn it in a `JoinSet`.
     #[track_caller]
     #[must_use]
     pub fn adopt<T: 'static>(&self, task: BoxFuture<'static, T>) -> BoxFuture<'static, T> {
@@ -106,9 +109,9 @@ impl Platform {
     pub(crate) fn spawn_actor(
         &self,
         name: &'static str,
-        life: BoxFuture<'static, ()>,
+        task: BoxFuture<'static, ()>,
     ) -> JoinHandle<()> {
-        spawn_boxed(&self.runtime, self.schedule(TaskOrigin::Actor(name), life))
+        spawn_boxed(&self.runtime, self.schedule(TaskOrigin::Actor(name), task))
     }
 
     fn schedule<T: 'static>(
@@ -122,7 +125,7 @@ impl Platform {
         }
     }
 
-    /// Runs blocking work on a thread that is meant for it. In a simulator, it runs as a task.
+    /// Runs blocking work on tokio's blocking pool. In a simulator, the work runs as an ordinary task.
     #[track_caller]
     pub fn spawn_blocking<T: Send + 'static>(
         &self,
@@ -134,8 +137,9 @@ impl Platform {
         }
     }
 
-    /// Like [`Platform::spawn_blocking`], for the program's own work. That may use tokio's blocking functions, which panic
-    /// on a thread that runs tasks. So a simulator runs it on another thread, and waits for that thread within one poll.
+    /// Like [`Platform::spawn_blocking`], but for user code. User code may call tokio's blocking functions, which panic
+    /// on a thread that runs tasks. A simulator therefore runs the work on another thread, and waits for that thread
+    /// within one poll.
     #[track_caller]
     pub(crate) fn spawn_program_blocking<T: Send + 'static>(
         &self,
@@ -148,7 +152,7 @@ impl Platform {
         self.spawn_blocking(move || {
             let thread = std::thread::spawn(move || {
                 let _entered = runtime.enter();
-                // The id of the thread differs between runs, so it must not choose the lane of a message.
+                // Thread ids differ between runs, so they must not determine the lane of a message.
                 let _numbered = NumberedSenders::begin();
                 work()
             });
@@ -156,7 +160,8 @@ impl Platform {
         })
     }
 
-    /// Waits for as long as a simulated disk takes to save something. A real disk blocks its caller instead.
+    /// Waits for the latency of one simulated disk write. Without a simulator this returns immediately, because a real
+    /// disk blocks its caller instead.
     pub async fn disk_latency(&self) {
         let latency = self.simulator().map(Simulator::disk_latency).unwrap_or_default();
         if !latency.is_zero() {
@@ -164,14 +169,14 @@ impl Platform {
         }
     }
 
-    /// Tells the simulator if an actor of this type, or one of its tasks, has ended with a panic.
+    /// Tells the simulator if an actor of this type, or one of its tasks, has panicked.
     pub(crate) fn note_exit(&self, actor: &str, reason: &ExitReason) {
         if let (Some(simulator), ExitReason::Panic(message)) = (&self.simulator, reason) {
             simulator.note_panic(actor, message);
         }
     }
 
-    /// The time since 1970. It may jump in either direction.
+    /// The time since the Unix epoch. It may jump in either direction.
     #[must_use]
     #[expect(clippy::disallowed_methods, reason = "this is the only reader of the wall clock")]
     pub fn wall_clock(&self) -> Duration {
@@ -185,14 +190,14 @@ impl Platform {
     #[must_use]
     pub fn random(&self) -> u64 {
         match &self.simulator {
-            // The system gives random keys to hash tables, and each table gets other ones.
+            // Each `RandomState` has different keys, which are seeded by the operating system.
             None => RandomState::new().hash_one(()),
             Some(simulator) => simulator.random(),
         }
     }
 }
 
-/// tokio has no function for this, so this compares its clock with the system's.
+/// Whether tokio's clock is paused. tokio cannot report that, so this compares its clock with the system's.
 #[expect(clippy::disallowed_methods, reason = "it only waits for one tick of the system's clock")]
 fn is_clock_paused() -> bool {
     let before = tokio::time::Instant::now();

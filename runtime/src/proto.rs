@@ -1,4 +1,4 @@
-//! The pure decisions of the runtime: no clock, no tasks, no sockets.
+//! The runtime's pure state machines, which use no clock, tasks or sockets.
 
 pub(crate) mod bonds;
 #[cfg(test)]

@@ -1,4 +1,4 @@
-//! Why an actor ended, and why a session with another node ended.
+//! The reasons why an actor exits, and why a session with another node closes.
 
 use std::fmt;
 
@@ -49,22 +49,22 @@ impl ExitReason {
 
     /// Creates an [`ExitReason::Error`] with this message, truncated to [`REASON_BYTES_MAX`].
     pub fn error(message: impl fmt::Display) -> Self {
-        Self::Error(bounded(message.to_string()))
+        Self::Error(truncated(message.to_string()))
     }
 
     /// Creates an [`ExitReason::Custom`]. The kind and the message are each truncated to [`REASON_BYTES_MAX`].
     pub fn custom(kind: impl Into<String>, message: impl fmt::Display) -> Self {
-        Self::Custom { kind: bounded(kind.into()), message: bounded(message.to_string()) }
+        Self::Custom { kind: truncated(kind.into()), message: truncated(message.to_string()) }
     }
 
-    /// The same reason with its messages cut at [`REASON_BYTES_MAX`], so that it always fits in a frame.
+    /// Truncates the reason's strings to [`REASON_BYTES_MAX`], so that it always fits in a frame.
     #[must_use]
     pub(crate) fn bounded(self) -> Self {
         match self {
-            Self::Panic(message) => Self::Panic(bounded(message)),
-            Self::Error(message) => Self::Error(bounded(message)),
+            Self::Panic(message) => Self::Panic(truncated(message)),
+            Self::Error(message) => Self::Error(truncated(message)),
             Self::Custom { kind, message } => {
-                Self::Custom { kind: bounded(kind), message: bounded(message) }
+                Self::Custom { kind: truncated(kind), message: truncated(message) }
             }
             Self::Normal | Self::Shutdown | Self::Killed | Self::NoProc | Self::NoConnection => {
                 self
@@ -77,7 +77,7 @@ impl ExitReason {
             .downcast_ref::<&str>()
             .map(ToString::to_string)
             .or_else(|| payload.downcast_ref::<String>().cloned());
-        Self::Panic(bounded(text.unwrap_or_else(|| "a panic without a message".to_owned())))
+        Self::Panic(truncated(text.unwrap_or_else(|| "a panic without a message".to_owned())))
     }
 
     /// Whether the reason is `Normal`, which does not stop linked actors and does not restart a transient child.
@@ -132,7 +132,7 @@ impl<E: std::error::Error> From<E> for ExitReason {
     }
 }
 
-fn bounded(mut text: String) -> String {
+fn truncated(mut text: String) -> String {
     if text.len() > REASON_BYTES_MAX {
         let cut = (0..=REASON_BYTES_MAX).rev().find(|&at| text.is_char_boundary(at)).unwrap_or(0);
         text.truncate(cut);
@@ -163,8 +163,9 @@ pub enum DownReason {
     Idle,
 }
 
-/// What a process is told whose place another one has taken. A variant of its own would change the schema of
-/// messages that carry a [`DownReason`], and nodes of earlier versions would refuse them.
+/// The text of the `HandshakeFailed` that a process receives when a newer process has taken over its node name. A
+/// separate variant would change the schema of messages that carry a [`DownReason`], and nodes of earlier versions
+/// would refuse those messages.
 const REPLACED: &str = "a later process has the name of this node";
 
 impl DownReason {

@@ -1,13 +1,14 @@
-//! Chooses the encoding of a value of the program that is stored: a row, a saved state, a cached value or a handoff.
+//! Chooses the encoding of a stored user value: a row, a saved state, a cached value or a handoff.
 //!
-//! There are two encodings. The *positional* one is postcard (`wire::form`), and the *named* one is MessagePack
-//! (`wire::named`). Every node reads both; the form that is stored beside a value says which one it has.
+//! There are two encodings. The *positional* encoding is postcard (`wire::form`), and the *named* encoding is
+//! MessagePack with field and variant names (`wire::named`). Every node reads both. A type tag (`Form`) is stored
+//! beside each value, and identifies its encoding.
 //!
 //! A value gets the first encoding that fits its size limit and can be read back. The named one comes first on a node
 //! with `named_values`, and the positional one on other nodes.
 //!
-//! Invariants: a value that is encoded for a [`ReadBack`] of its own type decodes as that type. Without `named_values`, a value that
-//! earlier builds could read gets the bytes that they gave it.
+//! Invariants: a value that is encoded with a [`ReadBack`] of its own type can be decoded as that type. Without
+//! `named_values`, a value that earlier releases could read is encoded to the same bytes as in those releases.
 
 use std::any::type_name;
 use std::collections::BTreeSet;
@@ -19,7 +20,7 @@ use serde::de::DeserializeOwned;
 use crate::node::Node;
 use crate::panics::catch_panic;
 use crate::remote::decoding::{Source, decode_from};
-use crate::remote::round_trip::are_alike;
+use crate::remote::round_trip::have_same_bytes;
 use crate::remote::wire::form::{self, Positional};
 use crate::remote::wire::named::{self, Named};
 use crate::remote::wire::{Form, NAMED_FORM, Refused, decode_kept};
@@ -27,21 +28,22 @@ use crate::remote::wire::{Form, NAMED_FORM, Refused, decode_kept};
 /// Why a value cannot be stored.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum StoreError {
-    /// It does not serialize, or cannot be read back.
+    /// The value fails to serialize, or cannot be read back.
     BadValue(String),
-    /// It is larger than the limit.
+    /// The encoded value exceeds the size limit.
     TooLarge {
-        /// Its encoded size.
+        /// The encoded size of the value.
         bytes: usize,
     },
 }
 
-/// A type as which a value will be read. The value is decoded as that type before it is stored.
+/// A type that will later be used to read a value. As a check, the value is decoded as that type before it is stored.
 #[derive(Debug, Clone, Copy)]
 pub struct ReadBack {
     type_name: &'static str,
-    /// Decodes a value. If the type can be serialized and the caller asks for it, encodes the result with its names.
-    read: fn(&Node, Stored<'_>, EncodeAgain) -> Result<ReadOutcome, String>,
+    /// Decodes a value. If the type implements `Serialize` and the caller asks for it, also re-encodes the result in
+    /// the named encoding.
+    read: fn(&Node, Stored<'_>, Reencode) -> Result<ReadOutcome, String>,
 }
 
 /// The named encoding of the value that was read, if it was encoded again.
@@ -54,7 +56,7 @@ struct Stored<'a> {
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum EncodeAgain {
+enum Reencode {
     Yes,
     No,
 }
@@ -78,45 +80,40 @@ impl ReadBack {
         }
     }
 
-    /// Requires that the value decodes as a `T`, and that its names lose nothing. This also notices when serde takes an
-    /// earlier variant of an untagged enum.
+    /// Requires that the value decodes as a `T`, and that the named encoding loses no information. This also detects
+    /// when serde picks an earlier variant of an untagged enum.
     #[must_use]
     pub fn unchanged<T: Serialize + DeserializeOwned>() -> Self {
         Self {
             type_name: type_name::<T>(),
             read: |node, Stored { bytes, form }, again| {
                 let value = node.read_kept::<T>(bytes, form)?;
-                (again == EncodeAgain::Yes).then(|| named::encode_unchecked(&value)).transpose()
+                (again == Reencode::Yes).then(|| named::encode_unchecked(&value)).transpose()
             },
         }
     }
 
-    fn run(
-        &self,
-        node: &Node,
-        stored: Stored<'_>,
-        again: EncodeAgain,
-    ) -> Result<ReadOutcome, String> {
+    fn run(&self, node: &Node, stored: Stored<'_>, again: Reencode) -> Result<ReadOutcome, String> {
         catch_panic(|| (self.read)(node, stored, again))
             .unwrap_or_else(|reason| Err(format!("the type's `Deserialize` panicked: {reason}")))
     }
 
-    /// Whether this type is the written one, or owns it as `Vec<Item>` does for `&[Item]`.
-    fn is_of(&self, written_type: &str) -> bool {
+    /// Whether this type is the written type or its owned form, as `Vec<Item>` is for `&[Item]`.
+    fn matches_type(&self, written_type: &str) -> bool {
         let written = without_pointers(written_type);
         without_pointers(self.type_name) == written
-            || (written.starts_with('[') && self.covers(written))
+            || (written.starts_with('[') && self.contains_type(written))
     }
 
-    /// Whether this type is the written one or contains it, as `Option<Item>` does for `Item`.
-    fn covers(&self, written_type: &str) -> bool {
+    /// Whether this type is the written type or contains it, as `Option<Item>` contains `Item`.
+    fn contains_type(&self, written_type: &str) -> bool {
         let written = written_type.trim_matches(['&', '[', ']']);
-        let mut rests = self.type_name.split(written).skip(1);
-        rests.any(|rest| !rest.starts_with(|next: char| next.is_alphanumeric() || next == '_'))
+        let mut suffixes = self.type_name.split(written).skip(1);
+        suffixes.any(|rest| !rest.starts_with(|next: char| next.is_alphanumeric() || next == '_'))
     }
 }
 
-/// The name of the type behind the references and smart pointers that serde looks through.
+/// Strips the references and smart pointers that are transparent to serde from a type name.
 fn without_pointers(type_name: &str) -> &str {
     const POINTERS: [&str; 4] =
         ["alloc::boxed::Box<", "alloc::sync::Arc<", "alloc::rc::Rc<", "alloc::borrow::Cow<"];
@@ -126,11 +123,11 @@ fn without_pointers(type_name: &str) -> &str {
 }
 
 impl Node {
-    /// Encodes a value of the program that is to be stored, and returns its form. If there are `readers`, at least one
-    /// of them has decoded the result, unless the node has no `named_values` and all of them are of other types.
+    /// Encodes a user value for storage, and returns its bytes and type tag. If there are `readers`, at least one of
+    /// them has decoded the result, unless `named_values` is off and all of them have a different type from the value.
     ///
     /// # Errors
-    /// No encoding has at most `bytes_max` bytes and can be read back.
+    /// Fails if no encoding both fits in `bytes_max` bytes and can be read back.
     #[doc(hidden)]
     pub fn encode_stored<T: Serialize + ?Sized>(
         &self,
@@ -149,7 +146,7 @@ impl Node {
         if self.has_named_values() { writer.prefer_named() } else { writer.prefer_positional() }
     }
 
-    /// As [`decode_kept`]; the pids in the value are bound to this node.
+    /// Like [`decode_kept`], but binds the pids in the value to this node.
     #[doc(hidden)]
     pub fn read_kept<T: DeserializeOwned>(&self, bytes: &[u8], form: Form) -> Result<T, String> {
         self.with_own_pids(|| decode_kept(bytes, form))
@@ -160,15 +157,15 @@ impl Node {
     }
 }
 
-/// Encodes a value with its names, whatever the setting of the node is.
+/// Encodes a value in the named encoding, regardless of the node's `named_values` setting.
 ///
 /// # Errors
-/// Why it does not serialize.
+/// Returns the reason if the value fails to serialize.
 pub fn encode_named<T: Serialize + ?Sized>(value: &T) -> Result<Vec<u8>, String> {
     named::encode(value).map(|named| named.bytes)
 }
 
-/// Encodes one value. It is not generic, so that it is compiled once for all types.
+/// Encodes one value. This type is not generic, so that its code is compiled once instead of for each value type.
 struct Writer<'a> {
     node: &'a Node,
     bytes_max: usize,
@@ -178,7 +175,7 @@ struct Writer<'a> {
     encode_positional: &'a dyn Fn() -> Result<Positional, String>,
 }
 
-/// The types for which a node has logged a warning. A program has a fixed number of types.
+/// The types for which a node has logged a warning. The set is bounded, because a program has a fixed number of types.
 #[derive(Default)]
 struct Warned(Mutex<BTreeSet<&'static str>>);
 
@@ -186,7 +183,7 @@ impl Writer<'_> {
     fn prefer_named(&self) -> Result<(Vec<u8>, Form), StoreError> {
         let named = self.named();
         let why = match &named {
-            // Without a reader, nothing shows that the positional encoding would do better.
+            // Without a reader, there is no way to check that the positional encoding would do better.
             Ok(named) if !named.loses_some || self.readers.is_empty() => None,
             Ok(_) => Some(
                 "with field names, a `Some(None)` or `Some(())` in the value would be read as `None`",
@@ -228,15 +225,15 @@ impl Writer<'_> {
         if let Some(form) = self.strict_form(&value) {
             return Ok((value.bytes, form));
         }
-        // Without a reader, names would not be checked either, and older nodes could not read them.
+        // Without a reader, the named encoding could not be checked either, and older nodes could not read it.
         if self.readers.is_empty() {
             return Ok((value.bytes, value.tolerant_form));
         }
-        // With names, a reader of another type might accept a value that it is meant to refuse.
-        let must_be_read = self.readers.iter().any(|reader| reader.is_of(self.type_name))
+        // In the named encoding, a reader of another type might accept a value that it is meant to refuse.
+        let must_be_read = self.readers.iter().any(|reader| reader.matches_type(self.type_name))
             || self.has_reader_that_needs_names(&value);
         let mut refusal = None;
-        if must_be_read || self.readers.iter().any(|reader| reader.covers(self.type_name)) {
+        if must_be_read || self.readers.iter().any(|reader| reader.contains_type(self.type_name)) {
             match self.named() {
                 Ok(named) => return Ok((named.bytes, NAMED_FORM)),
                 Err(error) => refusal = must_be_read.then_some(error),
@@ -256,31 +253,32 @@ impl Writer<'_> {
         Ok((value.bytes, value.tolerant_form))
     }
 
-    /// The strict form, if a reader has shown that its variants are read under the names that they are written with.
+    /// Returns the strict type tag if a reader can decode the value with it, which shows that enum variants are read
+    /// under the same names as they are written.
     fn strict_form(&self, value: &Positional) -> Option<Form> {
         let form = value.strict_form;
         (!self.readers.is_empty() && self.is_readable(&value.bytes, form)).then_some(form)
     }
 
-    /// The tolerant form, if it is not known to be unreadable.
+    /// Returns the tolerant type tag, unless there are readers and none of them can decode the value with it.
     fn tolerant_form(&self, value: &Positional) -> Option<Form> {
         let form = value.tolerant_form;
         (self.readers.is_empty() || self.is_readable(&value.bytes, form)).then_some(form)
     }
 
-    /// Whether a reader asks what kind of value comes next, which postcard cannot tell it.
+    /// Whether a reader needs a self-describing format (it calls `deserialize_any`), which postcard is not.
     fn has_reader_that_needs_names(&self, value: &Positional) -> bool {
         let stored = Stored { bytes: &value.bytes, form: value.strict_form };
         let refusal = Refused::any().to_string();
         self.readers.iter().any(|reader| {
-            reader.run(self.node, stored, EncodeAgain::No).is_err_and(|why| why.contains(&refusal))
+            reader.run(self.node, stored, Reencode::No).is_err_and(|why| why.contains(&refusal))
         })
     }
 
     fn is_readable(&self, bytes: &[u8], form: Form) -> bool {
         self.readers
             .iter()
-            .any(|it| it.run(self.node, Stored { bytes, form }, EncodeAgain::No).is_ok())
+            .any(|reader| reader.run(self.node, Stored { bytes, form }, Reencode::No).is_ok())
     }
 
     /// The named encoding, if it fits and can be read back.
@@ -301,21 +299,22 @@ impl Writer<'_> {
 
     fn check_named(&self, reader: &ReadBack, bytes: &[u8]) -> Result<(), String> {
         let Some(again) =
-            reader.run(self.node, Stored { bytes, form: NAMED_FORM }, EncodeAgain::Yes)?
+            reader.run(self.node, Stored { bytes, form: NAMED_FORM }, Reencode::Yes)?
         else {
             return Ok(());
         };
-        if are_alike(bytes, &again) {
+        if have_same_bytes(bytes, &again) {
             return Ok(());
         }
-        // A type that normalizes its values does so in both encodings. Then the names have lost nothing.
+        // A type that normalizes its values does so in both encodings. If the two results agree, the named encoding has
+        // lost nothing.
         if let Ok(value) = self.positional()
             && let Ok(Some(by_position)) = reader.run(
                 self.node,
                 Stored { bytes: &value.bytes, form: value.strict_form },
-                EncodeAgain::Yes,
+                Reencode::Yes,
             )
-            && are_alike(&again, &by_position)
+            && have_same_bytes(&again, &by_position)
         {
             return Ok(());
         }

@@ -1,9 +1,9 @@
 //! Supervisors: actors that start, restart and stop their children.
 //!
-//! `proto::supervision` decides what to do, and this actor does it (`performing`). Starts run as tasks of
-//! their own (`starting`). Children that have to stop are monitored and asked to (`stopping`). Both report
-//! back (`reports`), so the supervisor answers calls while they take their time. Only in `init` and
-//! `terminate` does it wait for the reports itself.
+//! The state machine in `proto::supervision` makes the decisions, and this actor is its driver (`performing`). Each
+//! start runs as a separate task (`starting`). To stop a child, the supervisor monitors it and asks it to stop
+//! (`stopping`). The outcomes of starts and stops arrive through a queue (`reports`), so the supervisor keeps answering
+//! calls while they are in progress. It waits for that queue directly only in `init` and `terminate`.
 
 mod adding;
 mod adopted;
@@ -37,20 +37,21 @@ use crate::message::reply::Reply;
 use crate::node::alarm::Alarm;
 use crate::pid::{AnyPid, Pid};
 use crate::proto::supervision::{
-    ChildError, ChildKey, Input, Request, RequestId, Rules, Shutdown, State, Stops, Turns, Whom,
+    ChildError, ChildKey, ChildSelector, Input, Request, RequestId, Rules, Shutdown, State, Stops,
+    Turns,
 };
 use crate::reason::ExitReason;
 use crate::remote::decoding::Origin;
 use adding::AddChild;
 pub use adding::StartChildError;
-use adopted::Adopted;
+use adopted::ChildRecord;
 pub use info::{ChildCounts, ChildInfo, ChildState};
 use performing::Elapsed;
-use placement::Placed;
+use placement::PlacementState;
 use reports::{Reported, Reports};
 pub use sent::SentSpec;
 pub use spec::SupervisorSpec;
-use standby::Followed;
+use standby::WatchedName;
 
 /// An actor that starts child actors, and restarts them when they fail.
 ///
@@ -70,33 +71,34 @@ use standby::Followed;
 pub struct Supervisor {
     rules: Rules,
     state: State,
-    specs: BTreeMap<ChildKey, Adopted>,
-    placed: Placed,
+    records: BTreeMap<ChildKey, ChildRecord>,
+    placements: PlacementState,
     started: Instant,
     reports: Reports,
-    /// Cancel the starts that are under way.
+    /// A sender for each start in progress, which cancels that start.
     cancels: BTreeMap<ChildKey, oneshot::Sender<Shutdown>>,
     stops: Stops,
     turns: Turns<ChildKey>,
-    followed: BTreeMap<ChildKey, Followed>,
-    /// The linked actors that are drained. The start of such a child may not be reported yet.
+    watched_names: BTreeMap<ChildKey, WatchedName>,
+    /// The linked actors that are being drained. They are kept here until they exit, because the start of such a child
+    /// may not have been reported yet.
     drained: BTreeSet<AnyPid>,
     /// The same for the linked actors whose exit does not count towards the restart limit.
     inherited_crashes: BTreeSet<AnyPid>,
-    /// Gets the downs of children that are being stopped; created by the first stop.
+    /// Receives the `Down` of each child that is being stopped. It is created by the first stop.
     listener: Option<DownListener>,
-    /// The callers that wait for an answer.
-    asking: BTreeMap<RequestId, Asker>,
-    requests: u64,
-    /// Rings at the deadline of the state machine.
+    /// The callers that are waiting for an answer.
+    pending_replies: BTreeMap<RequestId, PendingReply>,
+    last_request_id: u64,
+    /// Fires at the earliest deadline of `state`, `stops` and `turns`.
     alarm: Alarm,
-    /// When the alarm rings, unless it has rung.
-    rings_at: Option<Instant>,
-    ended: Option<ExitReason>,
+    /// When the alarm will fire, or `None` if it is not set or has already fired.
+    alarm_at: Option<Instant>,
+    exit_reason: Option<ExitReason>,
 }
 
 #[derive(Debug)]
-enum Asker {
+enum PendingReply {
     Start(Reply<Result<AnyPid, StartChildError>>),
     Stop(Reply<Result<(), ChildError>>),
 }
@@ -111,32 +113,32 @@ impl Supervisor {
         let mut this = Self {
             rules: spec.rules,
             state: State::new(cx.node().name().clone(), spec.rules, cx.node().platform().random()),
-            specs: BTreeMap::new(),
-            placed: Placed::default(),
+            records: BTreeMap::new(),
+            placements: PlacementState::default(),
             started: Instant::now(),
             reports: Reports::new(cx.pid().into()),
             cancels: BTreeMap::new(),
             stops: Stops::default(),
             turns: Turns::default(),
-            followed: BTreeMap::new(),
+            watched_names: BTreeMap::new(),
             drained: BTreeSet::new(),
             inherited_crashes: BTreeSet::new(),
             listener: None,
-            asking: BTreeMap::new(),
-            requests: 0,
+            pending_replies: BTreeMap::new(),
+            last_request_id: 0,
             alarm: Alarm::default(),
-            rings_at: None,
-            ended: None,
+            alarm_at: None,
+            exit_reason: None,
         };
         let strategy = spec.rules.strategy;
-        let adopted = spec.children.into_iter().map(|child| {
+        let entries = spec.children.into_iter().map(|child| {
             let rules = child.rules(strategy);
-            (this.adopt(child), rules)
+            (this.add_record(child), rules)
         });
-        let children = adopted.collect();
-        this.decide(Input::Begin(children), cx);
-        this.begin(cx).await;
-        this.ended.take().map_or(Ok(this), Err)
+        let children = entries.collect();
+        this.handle_input(Input::Init(children), cx);
+        this.wait_until_started(cx).await;
+        this.exit_reason.take().map_or(Ok(this), Err)
     }
 
     /// Lists the children in start order. Modelled on OTP's `supervisor:which_children/1`.
@@ -159,7 +161,11 @@ impl Supervisor {
         reply: Reply<Result<(), ChildError>>,
         cx: &mut Cx<Self>,
     ) {
-        self.ask(Request::Terminate(Whom::Id(id)), Asker::Stop(reply), cx);
+        self.submit_request(
+            Request::Terminate(ChildSelector::Id(id)),
+            PendingReply::Stop(reply),
+            cx,
+        );
     }
 
     /// Like `terminate_child`, but identifies the child by its pid. A child of a dynamic supervisor is also removed.
@@ -170,7 +176,11 @@ impl Supervisor {
         reply: Reply<Result<(), ChildError>>,
         cx: &mut Cx<Self>,
     ) {
-        self.ask(Request::Terminate(Whom::Pid(pid)), Asker::Stop(reply), cx);
+        self.submit_request(
+            Request::Terminate(ChildSelector::Pid(pid)),
+            PendingReply::Stop(reply),
+            cx,
+        );
     }
 
     /// Starts a stopped child again. If that fails, the child stays stopped.
@@ -181,7 +191,7 @@ impl Supervisor {
         reply: Reply<Result<AnyPid, StartChildError>>,
         cx: &mut Cx<Self>,
     ) {
-        self.ask(Request::StartAgain(id), Asker::Start(reply), cx);
+        self.submit_request(Request::StartAgain(id), PendingReply::Start(reply), cx);
     }
 
     /// Removes a stopped child, together with any state that it handed over.
@@ -192,7 +202,7 @@ impl Supervisor {
         reply: Reply<Result<(), ChildError>>,
         cx: &mut Cx<Self>,
     ) {
-        self.ask(Request::Delete(id), Asker::Stop(reply), cx);
+        self.submit_request(Request::Delete(id), PendingReply::Stop(reply), cx);
     }
 
     /// Serves [`Pid::start_child`](crate::Pid::start_child) for callers on other nodes.
@@ -215,7 +225,8 @@ impl Supervisor {
     #[info]
     fn child_exited(&mut self, exit: Exit, cx: &mut Cx<Self>) {
         let Exit { pid, reason, linked } = exit;
-        let (node, supervisor) = (cx.node().name(), cx.pid());
+        let node = cx.node().name();
+        let supervisor = cx.pid();
         if !linked {
             tracing::warn!(%node, %supervisor, %pid, %reason, "the supervisor ignored an exit signal that was sent with `exit` instead of through a link");
             return;
@@ -227,16 +238,16 @@ impl Supervisor {
         } else {
             tracing::info!(%node, %supervisor, child, %pid, %reason, "child exited");
             if let Some(child) = child.filter(|_| reason.kind() != ExitReason::REPLACED) {
-                self.note("Failed", child, &reason);
+                self.record_in_journal("Failed", child, &reason);
             }
         }
         if self.inherited_crashes.remove(&pid) {
-            self.decide(Input::InheritedCrash { pid: pid.clone() }, cx);
+            self.handle_input(Input::InheritedCrash { pid: pid.clone() }, cx);
         }
         if self.drained.remove(&pid) {
-            self.decide(Input::Drained { pid }, cx);
+            self.handle_input(Input::Drained { pid }, cx);
         }
-        self.decide(input, cx);
+        self.handle_input(input, cx);
     }
 
     #[info]
@@ -252,34 +263,34 @@ impl Supervisor {
     #[info]
     fn reported(&mut self, _reported: Reported, cx: &mut Cx<Self>) {
         self.reports.note_read();
-        self.take_reports(cx);
+        self.handle_reports(cx);
     }
 
     #[info]
     fn elapsed(&mut self, _elapsed: Elapsed, cx: &mut Cx<Self>) {
-        self.rang(cx);
+        self.on_alarm(cx);
     }
 
     #[info]
     fn added(&mut self, added: AddChild, cx: &mut Cx<Self>) {
         let AddChild { spec, reply } = added;
         let rules = spec.rules(self.rules.strategy);
-        let key = self.adopt(spec);
-        self.ask(Request::Add(key, rules), Asker::Start(reply), cx);
+        let key = self.add_record(spec);
+        self.submit_request(Request::Add(key, rules), PendingReply::Start(reply), cx);
     }
 
     async fn terminate(&mut self, reason: &ExitReason, cx: &mut Cx<Self>) {
-        // The mailbox is not read from here on, and there may be very many exits.
+        // The mailbox is never read again, so avoid filling it with the exits of all the children.
         cx.ignore_exits();
-        self.decide(Input::End(reason.clone()), cx);
-        self.end(cx).await;
+        self.handle_input(Input::Terminate(reason.clone()), cx);
+        self.wait_until_stopped(cx).await;
     }
 }
 
 impl Drop for Supervisor {
     fn drop(&mut self) {
-        for adopted in std::mem::take(&mut self.specs).into_values() {
-            adopted.let_go(self.reports.supervisor());
+        for record in std::mem::take(&mut self.records).into_values() {
+            record.discard(self.reports.supervisor());
         }
     }
 }
@@ -311,11 +322,11 @@ impl Pid<Supervisor> {
     }
 }
 
-/// A linked actor is drained.
+/// The event that a linked actor is being drained.
 #[derive(Debug)]
 struct Drained(AnyPid);
 
-/// A linked actor exits while it handles the casts that it has inherited.
+/// The event that a linked actor is exiting while it handles casts inherited from its previous instance.
 #[derive(Debug)]
 struct InheritedCrash(AnyPid);
 
@@ -324,8 +335,8 @@ pub(crate) fn report_inherited_crash(parent: &AnyPid, child: AnyPid) {
     tell_before_exit(parent, &child.clone(), Info::new(InheritedCrash(child)));
 }
 
-/// Tells the parent of a drained actor not to restart it, if that is a supervisor of this node.
-pub(crate) fn tell_drained(parent: &AnyPid, child: AnyPid) {
+/// Tells the parent, if it is a supervisor on this node, not to restart its drained child.
+pub(crate) fn report_drained(parent: &AnyPid, child: AnyPid) {
     tell_before_exit(parent, &child.clone(), Info::new(Drained(child)));
 }
 
@@ -342,8 +353,8 @@ pub(crate) fn is_supervisor(core: &Core) -> bool {
     core.type_name() == type_name::<Supervisor>()
 }
 
-/// Puts an event into the mailbox of a local supervisor; `None` if the supervisor is gone.
-fn tell(supervisor: &AnyPid, event: impl Event) -> Option<()> {
+/// Puts an event into the mailbox of a local supervisor. Returns `None` if the supervisor is gone.
+fn send_event(supervisor: &AnyPid, event: impl Event) -> Option<()> {
     let cell = supervisor.home().local_cell(supervisor.serial())?;
     cell.push_info(Info::new(event));
     Some(())

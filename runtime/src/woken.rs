@@ -1,10 +1,10 @@
-//! A waker that counts, for tests.
+//! A waker for tests that counts its wake-ups.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::task::Wake;
 
-/// Counts how often it was woken.
+/// Counts how many times it has been woken.
 #[derive(Default)]
 pub(crate) struct Woken(AtomicU32);
 
@@ -13,7 +13,7 @@ impl Woken {
         self.0.load(Ordering::SeqCst)
     }
 
-    /// The same, and counts anew.
+    /// Returns the count, and resets it to zero.
     pub(crate) fn take(&self) -> u32 {
         self.0.swap(0, Ordering::SeqCst)
     }

@@ -1,4 +1,4 @@
-//! Writes the code that makes the block an actor.
+//! Generates the code that turns the `impl` block into an actor.
 
 mod calling;
 mod reference;
@@ -7,7 +7,7 @@ mod remote;
 use calling::{context, invoke, outcome};
 use proc_macro2::TokenStream;
 use quote::{format_ident, quote};
-pub(crate) use remote::{checks_function, travels};
+pub(crate) use remote::{checks_function, wire_call};
 use syn::Ident;
 
 use crate::parse::{Actor, Function, Kind, Method};
@@ -33,7 +33,7 @@ fn message_ident(actor: &Actor) -> Ident {
     format_ident!("{}Message", actor.ident)
 }
 
-/// `add_item` as `AddItem`.
+/// Converts a method name such as `add_item` to a variant name such as `AddItem`.
 fn variant(function: &Function) -> Ident {
     let name = function.ident.to_string();
     let name = name.trim_start_matches("r#");
@@ -46,12 +46,14 @@ fn variant(function: &Function) -> Ident {
     Ident::new(&variant, function.span())
 }
 
-/// `enum CounterMessage { Add { k: i64 }, Get { reply: Reply<i64> } }`
+/// Generates the message enum, such as `enum CounterMessage { Add { k: i64 }, Get { reply: Reply<i64> } }`.
 fn message(actor: &Actor) -> TokenStream {
-    let (ident, rt) = (message_ident(actor), &actor.options.runtime);
+    let ident = message_ident(actor);
+    let rt = &actor.options.runtime;
     let doc = format!("The messages of [`{}`], with one variant for each method.", actor.ident);
     let variants = actor.methods.iter().map(|method| {
-        let (docs, name) = (&method.function.docs, variant(&method.function));
+        let docs = &method.function.docs;
+        let name = variant(&method.function);
         let fields = method.function.arguments().map(|(arg, ty)| quote!(#arg: #ty));
         let reply = match &method.kind {
             Kind::Cast => quote!(),
@@ -76,23 +78,25 @@ fn message(actor: &Actor) -> TokenStream {
     }
 }
 
-/// The trait whose methods are called on the pid.
+/// Generates the trait whose methods are called on the pid.
 fn methods(actor: &Actor) -> TokenStream {
-    let (ty, rt) = (&actor.ty, &actor.options.runtime);
+    let ty = &actor.ty;
+    let rt = &actor.options.runtime;
     let name = format_ident!("{}Methods", actor.ident);
     let doc =
         format!("The calls and casts that can be sent to [`{}`] through its pid.", actor.ident);
     let signatures: Vec<_> = actor.methods.iter().map(|m| signature(actor, m)).collect();
     let docs: Vec<_> = actor.methods.iter().map(|m| &m.function.docs).collect();
     let bodies = actor.methods.iter().map(|method| {
-        let (message, variant) = (message_ident(actor), variant(&method.function));
+        let message = message_ident(actor);
+        let variant = variant(&method.function);
         let args: Vec<_> = method.function.arguments().map(|(arg, _)| arg).collect();
         match &method.kind {
             Kind::Cast => quote!(self.cast(#message::#variant { #(#args),* })),
             Kind::Call(reply) => {
                 let decode = match actor.options.name {
                     Some(_) => {
-                        let decode = travels(rt, reply, &quote!(decode_reply));
+                        let decode = wire_call(rt, reply, &quote!(decode_reply));
                         quote!(::core::option::Option::Some(#decode))
                     }
                     None => quote!(::core::option::Option::None),
@@ -122,7 +126,8 @@ fn methods(actor: &Actor) -> TokenStream {
 }
 
 fn signature(actor: &Actor, method: &Method) -> TokenStream {
-    let (ty, rt) = (&actor.ty, &actor.options.runtime);
+    let ty = &actor.ty;
+    let rt = &actor.options.runtime;
     let name = &method.function.ident;
     let args = method.function.arguments().map(|(arg, ty)| quote!(#arg: #ty));
     let output = match &method.kind {
@@ -132,9 +137,11 @@ fn signature(actor: &Actor, method: &Method) -> TokenStream {
     quote!(fn #name(&self #(, #args)*) -> #output)
 }
 
-/// The impl of `Actor`.
+/// Generates the impl of `Actor`.
 fn behaviour(actor: &Actor) -> TokenStream {
-    let (ty, rt, message) = (&actor.ty, &actor.options.runtime, message_ident(actor));
+    let ty = &actor.ty;
+    let rt = &actor.options.runtime;
+    let message = message_ident(actor);
     let init_args: Vec<_> = actor.init.arguments().collect();
     let names: Vec<_> = init_args.iter().map(|(name, _)| name).collect();
     let types: Vec<_> = init_args.iter().map(|(_, ty)| ty).collect();
@@ -143,7 +150,6 @@ fn behaviour(actor: &Actor) -> TokenStream {
         _ => (quote!((#(#names),*)), quote!((#(#types),*))),
     };
     let init = outcome(&quote!(#rt::InitOutcome::<Self>::init_outcome), rt, &actor.init);
-    let capacity = actor.options.capacity.as_ref().map(|n| quote!(const CAPACITY: usize = #n;));
     let arms = actor.methods.iter().map(|method| arm(actor, method));
     let wire = actor.options.name.as_ref().map(|_| {
         quote! {
@@ -152,20 +158,13 @@ fn behaviour(actor: &Actor) -> TokenStream {
             }
         }
     });
-    let overflow = actor.options.overflow.as_ref();
-    let overflow = overflow.map(|o| quote!(const OVERFLOW: #rt::Overflow = #rt::Overflow::#o;));
-    let on_service_thread = actor.options.service_thread.then(|| {
-        quote!(
-            const ON_SERVICE_THREAD: bool = true;
-        )
-    });
-    let on_thread = actor.options.thread.then(|| {
-        quote!(
-            const ON_THREAD: bool = true;
-        )
-    });
-    let (cx, info, terminate) = (context(), info(actor), terminate(actor));
-    let (guards, refuse, defer) = (guards(actor), refuse(actor), defer(actor));
+    let constants = option_constants(actor);
+    let cx = context();
+    let info = info(actor);
+    let terminate = terminate(actor);
+    let guards = guards(actor);
+    let refuse = refuse(actor);
+    let defer = defer(actor);
     quote! {
         #[automatically_derived]
         #[allow(
@@ -178,10 +177,7 @@ fn behaviour(actor: &Actor) -> TokenStream {
             type Message = #message;
             const HANDS_OFF_CASTS: bool = true;
             const EXPOSES_REPLIES: bool = true;
-            #capacity
-            #overflow
-            #on_thread
-            #on_service_thread
+            #constants
 
             async fn init(#args_pat: #args_ty, #cx: &mut #rt::Cx<Self>) -> #rt::Result<Self> {
                 #init
@@ -205,7 +201,26 @@ fn behaviour(actor: &Actor) -> TokenStream {
     }
 }
 
-/// The functions that say which messages wait for a guard, and whether it holds.
+/// Generates the associated constants of `Actor` that the options of the attribute set.
+fn option_constants(actor: &Actor) -> TokenStream {
+    let rt = &actor.options.runtime;
+    let capacity = actor.options.capacity.as_ref().map(|n| quote!(const CAPACITY: usize = #n;));
+    let overflow = actor.options.overflow.as_ref();
+    let overflow = overflow.map(|o| quote!(const OVERFLOW: #rt::Overflow = #rt::Overflow::#o;));
+    let on_service_thread = actor.options.service_thread.then(|| {
+        quote!(
+            const ON_SERVICE_THREAD: bool = true;
+        )
+    });
+    let on_thread = actor.options.thread.then(|| {
+        quote!(
+            const ON_THREAD: bool = true;
+        )
+    });
+    quote!(#capacity #overflow #on_thread #on_service_thread)
+}
+
+/// Generates `guarded` and `admits`, which say which messages have a guard, and whether that guard holds.
 fn guards(actor: &Actor) -> Option<TokenStream> {
     let message = message_ident(actor);
     let guarded =
@@ -234,9 +249,10 @@ fn guards(actor: &Actor) -> Option<TokenStream> {
     })
 }
 
-/// The functions that recognize calls and those whose callers have given up, and answer calls that are not handled.
+/// Generates the functions that recognize calls and abandoned calls, expose their reply handles, and refuse them.
 fn refuse(actor: &Actor) -> TokenStream {
-    let (message, rt) = (message_ident(actor), &actor.options.runtime);
+    let message = message_ident(actor);
+    let rt = &actor.options.runtime;
     let calls: Vec<_> = calls(actor).map(variant).collect();
     quote! {
         #[inline]
@@ -275,9 +291,10 @@ fn refuse(actor: &Actor) -> TokenStream {
     }
 }
 
-/// Notes the replies that `handle` leaves for later.
+/// Generates the code that registers deferred replies at the start of `handle`.
 fn defer(actor: &Actor) -> Option<TokenStream> {
-    let (message, cx) = (message_ident(actor), context());
+    let message = message_ident(actor);
+    let cx = context();
     let calls: Vec<_> = calls(actor).filter(|call| call.defers_reply()).map(variant).collect();
     calls.first()?;
     Some(quote! {
@@ -294,9 +311,10 @@ fn calls(actor: &Actor) -> impl Iterator<Item = &Function> {
     calls.map(|method| &method.function)
 }
 
-/// One arm of `handle`.
+/// Generates one match arm of `handle`.
 fn arm(actor: &Actor, method: &Method) -> TokenStream {
-    let (message, rt) = (message_ident(actor), &actor.options.runtime);
+    let message = message_ident(actor);
+    let rt = &actor.options.runtime;
     let function = &method.function;
     let variant = variant(function);
     let args: Vec<_> = function.arguments().map(|(arg, _)| arg).collect();
@@ -310,7 +328,8 @@ fn arm(actor: &Actor, method: &Method) -> TokenStream {
             quote!(#message::#variant { #(#args,)* reply } => #outcome)
         }
         Kind::Call(_) => {
-            let (call, cx) = (invoke(function), context());
+            let call = invoke(function);
+            let cx = context();
             let answering = actor.options.overflow.is_some().then(|| quote!(#cx.before_answer();));
             quote! {
                 #message::#variant { #(#args,)* reply } => {
@@ -353,7 +372,8 @@ fn info(actor: &Actor) -> TokenStream {
 
 fn terminate(actor: &Actor) -> Option<TokenStream> {
     let cx = context();
-    let (function, rt) = (actor.terminate.as_ref()?, &actor.options.runtime);
+    let function = actor.terminate.as_ref()?;
+    let rt = &actor.options.runtime;
     let (reason, _) = function.arguments().next()?;
     let call = invoke(function);
     Some(quote! {

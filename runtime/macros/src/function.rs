@@ -1,5 +1,5 @@
-//! The `#[remote]` attribute: reads a function, refuses one that cannot run for another node, and writes the
-//! type that represents it.
+//! The `#[remote]` attribute. It parses a function, rejects one that other nodes cannot run, and generates the type
+//! that represents it.
 
 use proc_macro2::{Span, TokenStream};
 use quote::quote;
@@ -10,7 +10,7 @@ use syn::{
     parse_quote, parse2,
 };
 
-use crate::expand::{checks_function, travels};
+use crate::expand::{checks_function, wire_call};
 use crate::parse::wire_name;
 
 /// The options in `#[remote(…)]`.
@@ -19,7 +19,7 @@ struct Options {
     runtime: Path,
 }
 
-/// What the function gets for a parameter.
+/// The kind of a function parameter.
 enum Param {
     /// `node: &Node`: the node on which the function runs.
     Node,
@@ -112,7 +112,7 @@ fn is_node(reference: &TypeReference) -> bool {
     }
 }
 
-/// Refuses types that cannot be sent to another node, whatever they consist of.
+/// Rejects references and `impl Trait`, which can never be sent to another node.
 fn owned(ty: &Type, what: &str) -> Result<()> {
     match ty {
         Type::Reference(_) => {
@@ -133,10 +133,12 @@ fn owned(ty: &Type, what: &str) -> Result<()> {
 }
 
 fn expand(options: &Options, function: &ItemFn, params: &[Param], output: &Type) -> TokenStream {
-    let (rt, ident) = (&options.runtime, &function.sig.ident);
+    let rt = &options.runtime;
+    let ident = &function.sig.ident;
     let docs: Vec<_> = function.attrs.iter().filter(|it| it.path().is_ident("doc")).collect();
     let others: Vec<_> = function.attrs.iter().filter(|it| !it.path().is_ident("doc")).collect();
-    let (vis, block) = (&function.vis, &function.block);
+    let vis = &function.vis;
+    let block = &function.block;
     let mut here = function.sig.clone();
     here.ident = Ident::new("here", ident.span());
     let name = match &options.name {
@@ -147,20 +149,21 @@ fn expand(options: &Options, function: &ItemFn, params: &[Param], output: &Type)
         }
     };
     let types: Vec<&Type> = arguments(params).collect();
-    let names: Vec<Ident> = (0..types.len()).map(|n| hidden(&format!("argument{n}"))).collect();
+    let names: Vec<Ident> =
+        (0..types.len()).map(|n| hygienic_ident(&format!("argument{n}"))).collect();
     let (args_pat, args_ty) = match (&*names, &*types) {
         ([name], [ty]) => (quote!(#name), quote!(#ty)),
         _ => (quote!((#(#names),*)), quote!((#(#types),*))),
     };
-    let node = hidden("node");
+    let node = hygienic_ident("node");
     let mut given = names.iter();
     let passed: Vec<&Ident> = params
         .iter()
         .filter_map(|it| if it.is_node() { Some(&node) } else { given.next() })
         .collect();
     let wait = function.sig.asyncness.map(|_| quote!(.await));
-    let shapes: Vec<_> = types.iter().map(|ty| travels(rt, ty, &quote!(shape()))).collect();
-    let output_shape = travels(rt, output, &quote!(shape()));
+    let shapes: Vec<_> = types.iter().map(|ty| wire_call(rt, ty, &quote!(shape()))).collect();
+    let output_shape = wire_call(rt, output, &quote!(shape()));
     let written = written_names(function, params);
     let checks = quote! {
         #rt::Checks::new(#name, &[#(#shapes),*]).with_method("run", &[#(#shapes),*], &#output_shape, &[])
@@ -198,7 +201,7 @@ fn expand(options: &Options, function: &ItemFn, params: &[Param], output: &Type)
             }
 
             fn trips() -> ::core::option::Option<&'static #rt::FunctionTrips> {
-                // What is found out of the types at the first use.
+                // Caches the results of the types' round-trip checks.
                 static TRIPS: #rt::FunctionTrips = #rt::FunctionTrips::new();
                 ::core::option::Option::Some(&TRIPS)
             }
@@ -216,7 +219,7 @@ fn arguments(params: &[Param]) -> impl Iterator<Item = &Type> {
     })
 }
 
-/// The names of the arguments in the source. An argument that is a pattern has its position as its name.
+/// Returns the names of the arguments as written. An argument that is a pattern is named by its position.
 fn written_names(function: &ItemFn, params: &[Param]) -> Vec<String> {
     let inputs = function.sig.inputs.iter().zip(params).filter(|(_, param)| !param.is_node());
     let names = inputs.enumerate().map(|(position, (input, _))| match input {
@@ -227,7 +230,7 @@ fn written_names(function: &ItemFn, params: &[Param]) -> Vec<String> {
 }
 
 /// A name that cannot clash with one in the user's code.
-pub(crate) fn hidden(name: &str) -> Ident {
+pub(crate) fn hygienic_ident(name: &str) -> Ident {
     Ident::new(name, Span::mixed_site())
 }
 

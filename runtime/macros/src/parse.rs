@@ -53,16 +53,16 @@ pub(crate) enum Param {
 pub(crate) struct Method {
     pub(crate) function: Function,
     pub(crate) kind: Kind,
-    /// The method that says whether a message may be handled: `#[cast(when = is_open)]`.
+    /// The method that decides whether a message may be handled, as in `#[cast(when = is_open)]`.
     pub(crate) guard: Option<Ident>,
-    /// Whether other versions may have other arguments: `#[evolve(1)]`.
+    /// Set if other versions of the method may have different arguments, as in `#[evolve(1)]`.
     pub(crate) evolves: Option<Evolves>,
 }
 
 #[expect(clippy::large_enum_variant, reason = "a handful of them, at compile time")]
 pub(crate) enum Kind {
     Cast,
-    /// With the type of the reply.
+    /// A call, with the type of its reply.
     Call(Type),
 }
 
@@ -76,8 +76,10 @@ pub(crate) fn actor(options: TokenStream, item: TokenStream) -> Result<Actor> {
     check_block(&block)?;
     let ty = (*block.self_ty).clone();
     let ident = type_ident(&ty)?;
-    let (mut init, mut terminate) = (None, None);
-    let (mut methods, mut infos) = (Vec::new(), Vec::new());
+    let mut init = None;
+    let mut terminate = None;
+    let mut methods = Vec::new();
+    let mut infos = Vec::new();
     for item in &mut block.items {
         let ImplItem::Fn(item) = item else { continue };
         let mark = take_mark(item)?;

@@ -1,7 +1,7 @@
 //! Warns of an `#[info]` method that never runs, since an earlier one takes the same type.
 //!
-//! A macro can neither warn nor see through aliases. So the compiler is given a method call for each pair of
-//! types, which resolves to a deprecated method only if both are the same.
+//! A macro can neither emit warnings nor see through type aliases. It therefore generates a method call for each pair
+//! of event types, which resolves to a deprecated method only if the two types are the same.
 
 use proc_macro2::TokenStream;
 use quote::quote;
@@ -9,9 +9,10 @@ use syn::Ident;
 
 use crate::parse::{Actor, Function};
 
-/// The block of the actor, followed by what makes the compiler warn.
+/// Returns the actor's block, followed by the code that makes the compiler warn.
 pub(crate) fn with_warnings(actor: &Actor) -> TokenStream {
-    let (block, warnings) = (&actor.block, warnings(&actor.infos));
+    let block = &actor.block;
+    let warnings = warnings(&actor.infos);
     quote!(#block #warnings)
 }
 
@@ -20,7 +21,7 @@ fn warnings(infos: &[Function]) -> Option<TokenStream> {
     let mut calls = Vec::new();
     for (index, (name, later)) in events().enumerate() {
         let method = Ident::new("second_info", name.span());
-        // Of two methods with one name, `#[cfg]` leaves one.
+        // Skip methods with the same name, since `#[cfg]` keeps only one of them.
         for (_, earlier) in events().take(index).filter(|(other, _)| *other != name) {
             calls.push(quote!(__Events::<#earlier, #later>([], []).#method();));
         }

@@ -1,4 +1,4 @@
-//! What a handler can do beside changing the actor's state.
+//! The context through which a handler does anything other than change the actor's state.
 
 use std::any::Any;
 use std::collections::VecDeque;
@@ -17,9 +17,9 @@ use crate::actor::tasks::{Request, TaskRef, Tasks};
 use crate::actor::timing::{self, ActorTimers, Timeout, TimerRef};
 use crate::bond::signal::Signal;
 use crate::life::cell::{ActorCell, AnyCell};
-use crate::life::draining::{Mark, MayEnd, Owed};
+use crate::life::draining::{CheckDrained, DeferredReplies, DrainMarker};
 use crate::life::gate::{AskGate, Gate};
-use crate::life::handoff::{self, Given, HandOnError, Handoff};
+use crate::life::handoff::{self, HandOnError, Handoff, ValueReceived};
 use crate::life::spawn::{Spawn, Spawning};
 use crate::message::reply::Reply;
 use crate::node::Node;
@@ -52,33 +52,35 @@ pub struct Cx<A: Actor> {
     cell: Arc<ActorCell<A>>,
     /// Events to be handled before the rest of the mailbox.
     next: Mutex<VecDeque<Info>>,
-    /// Monitors of actors on lost nodes: their `Down`s come after those events. Boxed, since there are hardly
-    /// ever any.
+    /// Monitors of actors on lost nodes. Their `Down`s are handled after the events in `next`. Boxed, because this is
+    /// rare.
     lost: Option<Box<LostMonitors>>,
     timers: OnceLock<Arc<ActorTimers>>,
     tasks: Tasks,
-    rare: Option<Box<Rare>>,
+    extras: Option<Box<Extras>>,
 }
 
-/// What most actors do without. Boxed, since the context is a part of each actor's task.
+/// State that most actors do not need. It is boxed because the context is stored in every actor's task.
 #[derive(Default)]
-struct Rare {
-    owed: Owed,
+struct Extras {
+    deferred: DeferredReplies,
     /// Set for an actor with a cluster name or a key.
     handoff: Option<Arc<Handoff>>,
-    /// Set for such an actor if it uses saved state.
+    /// Set if such an actor uses persistent state.
     gate: OnceLock<Arc<dyn Gate>>,
 }
 
 impl<A: Actor> Cx<A> {
     pub(crate) fn new(node: Node, cell: Arc<ActorCell<A>>, handoff: Option<Arc<Handoff>>) -> Self {
-        let (next, timers, tasks) = (Mutex::default(), OnceLock::new(), Tasks::default());
-        let rare = handoff.map(|handoff| {
+        let next = Mutex::default();
+        let timers = OnceLock::new();
+        let tasks = Tasks::default();
+        let extras = handoff.map(|handoff| {
             cell.core().set_handoff(Arc::clone(&handoff));
             node.note_routed_actor();
-            Box::new(Rare { handoff: Some(handoff), ..Rare::default() })
+            Box::new(Extras { handoff: Some(handoff), ..Extras::default() })
         });
-        Self { node, cell, next, lost: None, timers, tasks, rare }
+        Self { node, cell, next, lost: None, timers, tasks, extras }
     }
 
     pub(crate) fn cell(&self) -> Arc<ActorCell<A>> {
@@ -88,7 +90,7 @@ impl<A: Actor> Cx<A> {
     /// The actor's own pid.
     #[must_use]
     pub fn pid(&self) -> Pid<A> {
-        Pid::here(Arc::clone(&self.cell))
+        Pid::local(Arc::clone(&self.cell))
     }
 
     /// The node on which the actor runs.
@@ -141,11 +143,12 @@ impl<A: Actor> Cx<A> {
     /// its mailbox. Modelled on `erlang:unlink/1`, followed by the mailbox flush that its documentation shows.
     pub fn unlink(&self, other: &impl AsRef<AnyPid>) {
         let other = self.node.bind(other.as_ref());
-        let (core, unlink) = (self.cell.core(), self.node.next_ref());
+        let core = self.cell.core();
+        let unlink = self.node.next_ref();
         let signal = Signal::Unlink { from: self.me().clone(), unlink };
         let _ = core.change_links(&self.node, |bonds| {
-            let tells = bonds.unlink(&other, unlink);
-            ((), tells.then(|| (other.clone(), signal)))
+            let must_signal = bonds.unlink(&other, unlink);
+            ((), must_signal.then(|| (other.clone(), signal)))
         });
         core.await_outgoing();
     }
@@ -191,7 +194,7 @@ impl<A: Actor> Cx<A> {
     /// Subscribes this actor to [`NodeEvent`]s. It first receives an `Up` for each node that is already connected, and
     /// then every change, with no gap or duplicate. Modelled on OTP's `net_kernel:monitor_nodes/1`.
     pub fn monitor_nodes(&self) {
-        // Not within `list`: events are pushed, and the actor cannot end while it runs this.
+        // Subscribe outside of `list`, because subscribing pushes events. The actor cannot exit while it runs this.
         self.cell.core().list(|| ());
         self.node.subscribe_nodes(self.me().serial(), |event: NodeEvent| {
             self.cell.mailbox.push_info(Info::new(event));
@@ -228,7 +231,9 @@ impl<A: Actor> Cx<A> {
     pub fn hand_on<T: Serialize + ?Sized>(&self, value: &T) -> Result<(), HandOnError> {
         let handoff = self.handoff().ok_or(HandOnError::NoSuccessor);
         handoff.and_then(|handoff| handoff.leave(&self.node, value)).inspect_err(|error| {
-            let (node, pid, kind) = (self.node.name(), self.me(), self.cell.core().type_name());
+            let node = self.node.name();
+            let pid = self.me();
+            let kind = self.cell.core().type_name();
             tracing::warn!(%node, %pid, kind, %error, "state handoff failed: the actor's successor will not receive this state");
         })
     }
@@ -263,7 +268,7 @@ impl<A: Actor> Cx<A> {
         self.cell.core().pid()
     }
 
-    /// Sends a signal by this actor's lane, also if the handler has lent the context to another thread.
+    /// Sends a signal on this actor's lane, even if the handler has lent the context to another thread.
     fn signal(&self, to: &AnyPid, signal: Signal) {
         self.node.signal_by(self.cell.core().lane(), to, signal);
     }
@@ -274,14 +279,14 @@ impl<A: Actor> Cx<A> {
     /// Declares that a call will be answered after its handler has returned, so that a drain of the actor or of its node
     /// waits for the reply.
     pub fn defer<R>(&mut self, reply: &mut Reply<R>) {
-        let debt = self.owed().add();
-        reply.set_debt(debt, self.handoff().map(Handoff::owe_reply));
+        let pending = self.deferred().add();
+        reply.mark_deferred(pending, self.handoff().map(Handoff::add_pending_reply));
     }
 
-    /// A method has returned the answer to its call, which is sent next.
+    /// Called after a method has returned the reply to its call, and before that reply is sent.
     #[doc(hidden)]
     pub fn before_answer(&self) {
-        self.cell.mailbox.spare_queued();
+        self.cell.mailbox.protect_queued();
     }
 }
 
@@ -378,22 +383,25 @@ impl<A: Actor> Cx<A> {
 
 /// For the actor's message loop.
 impl<A: Actor> Cx<A> {
-    /// What all lives of this actor are known by: its kind and key, or an empty text and its cluster name.
+    /// Returns the name that all instances of this actor share: its kind and key, or an empty string and its cluster
+    /// name.
     #[doc(hidden)]
     #[must_use]
     pub fn lasting_name(&self) -> Option<(Arc<str>, Arc<str>)> {
         self.handoff()?.name()
     }
 
-    /// Gives this instance its input gate, unless it has one, or has neither a cluster name nor a key.
+    /// Sets the input gate of this instance. Does nothing if it already has one, or has neither a cluster name nor a
+    /// key.
     #[doc(hidden)]
     pub fn set_gate(&self, gate: Arc<dyn Gate>) {
-        if let Some(rare) = self.rare.as_ref().filter(|rare| rare.handoff.is_some()) {
-            let _ = rare.gate.set(gate);
+        if let Some(extras) = self.extras.as_ref().filter(|extras| extras.handoff.is_some()) {
+            let _ = extras.gate.set(gate);
         }
     }
 
-    /// Whether a gate that is set now can hold every reply of this instance. It misses the calls that have already begun.
+    /// Whether a gate that is set now can hold every reply of this instance. A gate misses calls whose handlers have
+    /// already started.
     #[doc(hidden)]
     #[must_use]
     pub fn can_hold_all_replies(&self) -> bool {
@@ -408,20 +416,20 @@ impl<A: Actor> Cx<A> {
     }
 
     pub(crate) fn any_gate(&self) -> Option<Arc<dyn Gate>> {
-        self.rare.as_ref()?.gate.get().cloned()
+        self.extras.as_ref()?.gate.get().cloned()
     }
 
     #[inline]
     pub(crate) fn has_gate(&self) -> bool {
-        self.rare.as_ref().is_some_and(|rare| rare.gate.get().is_some())
+        self.extras.as_ref().is_some_and(|extras| extras.gate.get().is_some())
     }
 
     pub(crate) fn handoff(&self) -> Option<&Handoff> {
-        self.rare.as_ref()?.handoff.as_deref()
+        self.extras.as_ref()?.handoff.as_deref()
     }
 
-    fn owed(&mut self) -> &mut Owed {
-        &mut self.rare.get_or_insert_default().owed
+    fn deferred(&mut self) -> &mut DeferredReplies {
+        &mut self.extras.get_or_insert_default().deferred
     }
 
     pub(crate) fn has_next(&mut self) -> bool {
@@ -445,15 +453,16 @@ impl<A: Actor> Cx<A> {
         let _ = self.cell.core().with_bonds(Bonds::ignore_exits);
     }
 
-    /// Lets the exit of a supervised child come, now that the supervisor knows the outcome of its start.
+    /// Delivers the withheld exit of a supervised child, now that the supervisor knows the outcome of the child's
+    /// start.
     pub(crate) fn release_exit(&self, child: &AnyPid) {
         if let Ok(Some(exit)) = self.cell.core().with_bonds(|bonds| bonds.release(child)) {
             self.cell.mailbox.push_info(Info::new(exit));
         }
     }
 
-    /// An event from the mailbox in the form that the actor sees. `None` if its link, monitor, timer or task
-    /// was ended while the event waited.
+    /// Converts an event from the mailbox to the form that the actor sees. Returns `None` if the runtime consumes the
+    /// event itself, or if its link, monitor, timer or task was cancelled while the event was queued.
     pub(crate) fn unwrap(&mut self, info: Info) -> Option<Info> {
         let core = self.cell.core();
         let info = match info.downcast::<QueuedExit>() {
@@ -463,21 +472,23 @@ impl<A: Actor> Cx<A> {
             }
             Err(info) => info,
         };
-        let info = match timing::unwrap_ring(info, self.timers.get()) {
+        let info = match timing::unwrap_fired(info, self.timers.get()) {
             Ok(event) => return event,
             Err(info) => info,
         };
         let info = match self.tasks.unwrap_done(info) {
             Ok(event) => {
-                // Not at once: the handler of this result may start the next task.
-                if self.rare.as_ref().is_some_and(|rare| rare.owed.is_awaited) {
-                    self.cell.mailbox.push_info(Info::new(MayEnd));
+                // Queue the check instead of running it now, because the handler of this result may start another task.
+                if self.extras.as_ref().is_some_and(|extras| extras.deferred.is_awaited) {
+                    self.cell.mailbox.push_info(Info::new(CheckDrained));
                 }
                 return event;
             }
-            Err(info) if info.is::<Given>() => return self.handoff()?.take_event(&self.node),
+            Err(info) if info.is::<ValueReceived>() => {
+                return self.handoff()?.take_event(&self.node);
+            }
             Err(info) if info.is::<AskGate>() => return None,
-            Err(info) => self.take_marks(info)?,
+            Err(info) => self.consume_drain_event(info)?,
         };
         match info.get::<Down>().map(|down| down.monitor) {
             Some(monitor) => {
@@ -494,18 +505,24 @@ impl<A: Actor> Cx<A> {
         }
     }
 
-    /// Takes the events of [`draining`](crate::life::draining), and gives back any other.
-    fn take_marks(&mut self, info: Info) -> Option<Info> {
-        if !info.is::<MayEnd>() {
-            return info.downcast::<Mark>().map(|mark| self.owed().keep(mark)).err();
+    /// Consumes the events of [`draining`](crate::life::draining), and returns any other event.
+    fn consume_drain_event(&mut self, info: Info) -> Option<Info> {
+        if !info.is::<CheckDrained>() {
+            return match info.downcast::<DrainMarker>() {
+                Ok(mark) => {
+                    self.deferred().keep(mark);
+                    None
+                }
+                Err(other) => Some(other),
+            };
         }
-        // Without tasks and timers, a reply waits for a message, and none is let in.
-        if !self.owed().has_any() || (!self.tasks.has_any() && self.timers.get().is_none()) {
+        // Without tasks or timers, only a new message could complete a pending reply, and none is accepted.
+        if !self.deferred().has_any() || (!self.tasks.has_any() && self.timers.get().is_none()) {
             let reason = self.handoff().and_then(Handoff::drain_reason);
             self.cell.mailbox.drain(reason.unwrap_or(ExitReason::Shutdown));
-        } else if !std::mem::replace(&mut self.owed().is_awaited, true) {
+        } else if !std::mem::replace(&mut self.deferred().is_awaited, true) {
             let cell = Arc::downgrade(&self.cell);
-            self.owed().keep(Mark::Drain(cell));
+            self.deferred().keep(DrainMarker::Drain(cell));
         }
         None
     }
@@ -513,13 +530,15 @@ impl<A: Actor> Cx<A> {
 
 impl<A: Actor> Drop for Cx<A> {
     fn drop(&mut self) {
-        if let Some(gone) = self.tasks.cancel_all() {
-            self.cell.core().linger(gone);
+        if let Some(stopped) = self.tasks.cancel_all() {
+            self.cell.core().set_stopping_tasks(stopped);
         }
         if let Some(timers) = self.timers.get() {
             timers.cancel_all();
         }
-        self.next.get_mut().drain(..).for_each(discard);
+        for event in self.next.get_mut().drain(..) {
+            discard(event);
+        }
         if let Some(gate) = self.any_gate() {
             drop(gate.close());
         }

@@ -1,4 +1,4 @@
-//! Events that an actor receives beside its messages: downs, trapped exits, node events, and events of the
+//! Events that an actor receives in addition to its messages: downs, trapped exits, node events, and events from the
 //! node's services (groups, names and caches).
 
 use std::any::Any;
@@ -81,19 +81,19 @@ impl NodeEvent {
 
 /// An event of any type, as an actor receives it. An `#[info]` method handles the events that have the type of its
 /// argument.
-pub struct Info(Box<Held>);
+pub struct Info(Box<Inner>);
 
-/// Boxed, since an info lies in a mailbox beside messages, which are often small.
-struct Held {
+/// The content of an [`Info`]. It is boxed because events share the mailbox with messages, which are often small.
+struct Inner {
     content: Content,
-    /// The message whose handler caused this event, if traces are wanted.
+    /// The trace context of the message whose handler caused this event, if traces are enabled.
     follows: Option<Box<TraceContext>>,
-    /// Whether it was sent as [`Info::failure`].
+    /// Whether the event was created with [`Info::failure`].
     is_failure: bool,
 }
 
 enum Content {
-    /// By far the most frequent event, and it comes in bursts: it has no box of its own.
+    /// Stored without a box of its own, because it is by far the most frequent event, and arrives in bursts.
     Down(Down),
     Other(Box<dyn Event>),
 }
@@ -138,11 +138,11 @@ impl Info {
 
     fn of(content: Content) -> Self {
         let follows = TraceContext::current().map(Box::new);
-        Self(Box::new(Held { content, follows, is_failure: false }))
+        Self(Box::new(Inner { content, follows, is_failure: false }))
     }
 
     /// Whether the event reports the failure of something on which the actor relies.
-    pub(crate) fn tells_of_failure(&self) -> bool {
+    pub(crate) fn reports_failure(&self) -> bool {
         let reason = match &self.0.content {
             Content::Down(down) => Some(&down.reason),
             Content::Other(_) => self.get::<Exit>().map(|exit| &exit.reason),
@@ -151,7 +151,7 @@ impl Info {
         self.0.is_failure || reason.is_some_and(is_bad)
     }
 
-    /// The message whose handler caused this event, as far as that is known.
+    /// Returns the trace context of the message whose handler caused this event, if it is known.
     pub(crate) fn follows(&self) -> Option<TraceContext> {
         self.0.follows.as_deref().copied()
     }
@@ -178,7 +178,8 @@ impl Info {
         }
         let event = match self.0.content {
             Content::Down(down) => {
-                let (mut down, mut event) = (Some(down), None::<T>);
+                let mut down = Some(down);
+                let mut event = None::<T>;
                 let same: &mut dyn Any = &mut event;
                 if let Some(same) = same.downcast_mut() {
                     std::mem::swap(&mut down, same);
@@ -214,12 +215,13 @@ impl fmt::Debug for Info {
     }
 }
 
-/// Logs an event for which the actor has no handler: as a warning if the event reports a failure, which the
-/// actor then does not notice. The macro calls this where no `#[info]` method takes the event.
+/// Logs an event for which the actor has no handler. An event that reports a failure is logged as a warning, because
+/// the actor will not notice that failure. The macro calls this if no `#[info]` method takes the event.
 #[doc(hidden)]
 pub fn unhandled_info(node: &Node, pid: &impl fmt::Display, info: &Info) {
-    let (node, event) = (node.name(), info.type_name());
-    if info.tells_of_failure() {
+    let node = node.name();
+    let event = info.type_name();
+    if info.reports_failure() {
         tracing::warn!(%node, %pid, ?info, "no handler for this event, so the actor will not notice the failure that the event reports: add an #[info] method for the event's type");
     } else if info.get::<TaskDone<()>>().is_none_or(|done| done.result.is_err()) {
         tracing::debug!(%node, %pid, event, "no handler for this event");

@@ -1,62 +1,63 @@
-//! What `init` and handlers return, whatever its error is.
+//! Converts the return values of `init` and of handlers, whatever their error type is.
 //!
-//! An error that has an [`ExitReason`] ends the actor with that, any other one with its text. The trait
-//! system of Rust cannot say "any other"; which method a call means can, as one is looked for with the most
-//! `&` first. So the macro asks `(&&&&Returned(&outcome)).how_returned()`, with the traits of this module in scope.
+//! An error that converts into an [`ExitReason`] makes the actor exit with that reason, and any other error makes it
+//! exit with the error's text. Rust's trait system cannot express "any other", but method resolution can, because it
+//! tries the receiver with the most `&` first (autoref specialization). The macro therefore calls
+//! `(&&&&Returned(&outcome)).how_returned()`, with the traits of this module in scope.
 
 use std::error::Error;
 use std::fmt::Display;
 
 use crate::reason::ExitReason;
 
-/// What a method returned.
+/// A reference to the value that a method returned.
 #[derive(Debug)]
 pub struct Returned<'a, T>(pub &'a T);
 
-/// An error as errors are often boxed.
+/// The usual type of a boxed error.
 type Boxed = Box<dyn Error + Send + Sync>;
 
-/// It stays as it is.
+/// The conversion that leaves the value unchanged.
 #[derive(Debug)]
 pub struct AsItIs;
 
-/// Its error becomes its text.
+/// The conversion that replaces an error with its text.
 #[derive(Debug)]
 pub struct ByText;
 
-/// Its error becomes its text, and that of its causes.
+/// The conversion that replaces an error with its text and that of its causes.
 #[derive(Debug)]
 pub struct WithCauses;
 
 impl AsItIs {
-    /// The same.
+    /// Returns `outcome` unchanged.
     pub fn take<T>(self, outcome: T) -> T {
         outcome
     }
 }
 
 impl ByText {
-    /// The same with the text of an error.
+    /// Converts the error in `outcome` to an exit reason with the error's text.
     ///
     /// # Errors
-    /// Its own.
+    /// Fails if `outcome` is an error.
     pub fn take<T, E: Display>(self, outcome: Result<T, E>) -> Result<T, ExitReason> {
-        // With `#`, `anyhow` and its like say what caused it.
+        // With `#`, `anyhow` and similar crates include the causes.
         outcome.map_err(|error| ExitReason::error(format_args!("{error:#}")))
     }
 }
 
 impl WithCauses {
-    /// The same with the text of an error.
+    /// Converts the error in `outcome` to an exit reason with the text of the error and its causes.
     ///
     /// # Errors
-    /// Its own.
+    /// Fails if `outcome` is an error.
     pub fn take<T>(self, outcome: Result<T, Boxed>) -> Result<T, ExitReason> {
         outcome.map_err(|error| {
             let mut text = error.to_string();
             let mut cause = error.source();
             while let Some(error) = cause {
-                // Many say in their own text what caused them.
+                // Many errors already include their cause in their own text.
                 let more = error.to_string();
                 if !text.contains(&more) {
                     text = format!("{text}: {more}");
@@ -68,9 +69,9 @@ impl WithCauses {
     }
 }
 
-/// Boxed errors.
+/// Matches results with a boxed error.
 pub trait HasCauses {
-    /// How to take it.
+    /// Returns the conversion to use.
     fn how_returned(&self) -> WithCauses {
         WithCauses
     }
@@ -78,9 +79,9 @@ pub trait HasCauses {
 
 impl<T> HasCauses for &&&Returned<'_, Result<T, Boxed>> {}
 
-/// Errors that have an [`ExitReason`], and that itself.
+/// Matches results whose error is an [`ExitReason`], or converts into one.
 pub trait HasReason {
-    /// How to take it.
+    /// Returns the conversion to use.
     fn how_returned(&self) -> AsItIs {
         AsItIs
     }
@@ -88,9 +89,9 @@ pub trait HasReason {
 
 impl<T, E: Into<ExitReason>> HasReason for &&Returned<'_, Result<T, E>> {}
 
-/// All other errors that can be shown.
+/// Matches results with any other error that implements `Display`.
 pub trait HasText {
-    /// How to take it.
+    /// Returns the conversion to use.
     fn how_returned(&self) -> ByText {
         ByText
     }
@@ -98,9 +99,9 @@ pub trait HasText {
 
 impl<T, E: Display> HasText for &Returned<'_, Result<T, E>> {}
 
-/// No error.
+/// Matches all other values, such as those that are not results.
 pub trait HasNone {
-    /// How to take it.
+    /// Returns the conversion to use.
     fn how_returned(&self) -> AsItIs {
         AsItIs
     }

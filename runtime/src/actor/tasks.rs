@@ -1,8 +1,8 @@
-//! Tasks of one actor: work that runs beside it, and whose result comes back as an event.
+//! The tasks of one actor: work that runs concurrently with it, and whose result comes back as an event.
 //!
-//! A task belongs to its actor: it is cancelled when the actor ends, and a panic in it is a result, not the
-//! end of the actor. A task that another thread polls at that moment goes on to its next await point, so the
-//! end of the actor is reported only when all its tasks are gone. Source: Elixir's
+//! A task belongs to its actor, and is cancelled when the actor exits. A panic in a task becomes the task's result, and
+//! does not crash the actor. If another thread is polling a task when it is cancelled, the task continues to its next
+//! await point, so the actor's exit is reported only when all of its tasks have stopped. Source: Elixir's
 //! `Task.Supervisor.async_nolink`.
 
 mod request;
@@ -23,8 +23,7 @@ use crate::actor::info::Info;
 use crate::life::cell::AnyCell;
 use crate::life::handoff::Busy;
 use crate::life::spawn::Spawning;
-use crate::life::spawn_reply::PendingChild;
-use crate::message::trace::Chain;
+use crate::message::trace::CapturedTrace;
 use crate::node::Node;
 use crate::panics::{catch_panic, caught};
 use crate::reason::ExitReason;
@@ -45,15 +44,15 @@ pub struct TaskDone<T> {
 
 /// The running tasks of one actor. Most actors have none.
 #[derive(Default)]
-pub(crate) struct Tasks(OnceLock<Box<Set>>);
+pub(crate) struct Tasks(OnceLock<Box<TaskSet>>);
 
-struct Set {
+struct TaskSet {
     /// Tasks whose result the actor still wants.
     running: Mutex<BTreeMap<TaskRef, Running>>,
     /// Each async task holds a clone; blocking tasks hold none.
     alive: mpsc::Sender<Infallible>,
-    /// Closed when all clones are dropped.
-    gone: Gone,
+    /// Closes when all clones of `alive` are dropped.
+    stopped: TasksStopped,
 }
 
 struct Running {
@@ -66,14 +65,16 @@ struct Running {
 impl Running {
     fn cancel(self) {
         self.task.abort();
-        drop(self.request.map(|request| request.close()));
+        if let Some(request) = self.request {
+            drop(request.close());
+        }
     }
 }
 
 /// Closes when no async task of the actor is left.
-pub(crate) type Gone = mpsc::Receiver<Infallible>;
+pub(crate) type TasksStopped = mpsc::Receiver<Infallible>;
 
-/// The entry in the mailbox for a task that has ended.
+/// The mailbox entry for a task that has finished.
 #[derive(Debug)]
 struct Finished {
     task: TaskRef,
@@ -87,35 +88,39 @@ impl Tasks {
         cell: Arc<dyn AnyCell>,
         work: impl Future<Output = T> + Send + 'static,
     ) -> TaskRef {
-        let (task, set, _busy) = (TaskRef(node.next_ref()), self.set(), cell.core().busy());
-        // The work is dropped before the clone of `alive`, also if the task never begins.
+        let task = TaskRef(node.next_ref());
+        let set = self.set();
+        let _busy = cell.core().busy();
+        // The tuple drops the work before the clone of `alive`, even if the task never starts.
         let work = (work, set.alive.clone());
         let mut running = set.running.lock();
-        let work = node.run(Chain::carry(async move {
+        let work = node.run(CapturedTrace::carry(async move {
             let (work, _alive) = work;
-            tell(&*cell, task, caught(work).await);
+            send_result(&*cell, task, caught(work).await);
         }));
         running.insert(task, Running { task: work.abort_handle(), request: None, _busy });
         task
     }
 
-    /// Starts a task that spawns an actor and ends with the reply.
+    /// Starts a task that spawns an actor, and whose result is the reply to the spawn.
     pub(crate) fn start_spawn<A: Actor>(
         &self,
         node: &Node,
         cell: Arc<dyn AnyCell>,
         spawn: impl FnOnce(Request) -> Spawning<A>,
     ) -> TaskRef {
-        let (task, set, _busy) = (TaskRef(node.next_ref()), self.set(), cell.core().busy());
+        let task = TaskRef(node.next_ref());
+        let set = self.set();
+        let _busy = cell.core().busy();
         let request = Request::of::<A>(task);
         let work = (spawn(request.clone()), request.clone(), set.alive.clone());
         let mut running = set.running.lock();
-        let work = node.run(Chain::carry(async move {
+        let work = node.run(CapturedTrace::carry(async move {
             let (spawning, request, _alive) = work;
             let outcome = caught(spawning).await;
-            // If there is a child, the parent got its reply when the child was born.
+            // If the spawn succeeded, the parent already received its reply when the child started.
             if request.fail() {
-                tell(&*cell, task, outcome);
+                send_result(&*cell, task, outcome);
             }
         }));
         running.insert(task, Running { task: work.abort_handle(), request: Some(request), _busy });
@@ -128,18 +133,19 @@ impl Tasks {
         cell: Arc<dyn AnyCell>,
         work: impl FnOnce() -> T + Send + 'static,
     ) -> TaskRef {
-        let (task, _busy) = (TaskRef(node.next_ref()), cell.core().busy());
+        let task = TaskRef(node.next_ref());
+        let _busy = cell.core().busy();
         let mut running = self.set().running.lock();
-        let chain = Chain::current();
+        let chain = CapturedTrace::current();
         let work = node.platform().spawn_program_blocking(move || {
             let _entered = chain.enter();
-            tell(&*cell, task, catch_panic(work));
+            send_result(&*cell, task, catch_panic(work));
         });
         running.insert(task, Running { task: work.abort_handle(), request: None, _busy });
         task
     }
 
-    /// Cancels a task; `false` if the actor has seen its result.
+    /// Cancels a task. Returns `false` if the actor has already seen its result.
     pub(crate) fn cancel(&self, task: TaskRef) -> bool {
         let task = self.0.get().and_then(|set| set.running.lock().remove(&task));
         task.map(Running::cancel).is_some()
@@ -150,33 +156,38 @@ impl Tasks {
         self.0.get().is_some_and(|set| !set.running.lock().is_empty())
     }
 
-    /// Cancels all tasks. Gives what to wait for if one of them still runs.
-    pub(crate) fn cancel_all(&mut self) -> Option<Gone> {
-        let Set { running, alive, gone } = *self.0.take()?;
-        running.into_inner().into_values().for_each(Running::cancel);
+    /// Cancels all tasks. If any is still running, returns a channel that closes when all have stopped.
+    pub(crate) fn cancel_all(&mut self) -> Option<TasksStopped> {
+        let TaskSet { running, alive, stopped } = *self.0.take()?;
+        for task in running.into_inner().into_values() {
+            task.cancel();
+        }
         drop(alive);
-        (!gone.is_closed()).then_some(gone)
+        (!stopped.is_closed()).then_some(stopped)
     }
 
-    /// Takes the result of a task, or `None` if the task was cancelled. Any other info comes back.
+    /// Unwraps the result of a task, or returns `None` if the task was cancelled. Any other event is returned as the
+    /// error.
     pub(crate) fn unwrap_done(&self, info: Info) -> Result<Option<Info>, Info> {
         let Finished { task, done } = info.downcast::<Finished>()?;
         let running = self.0.get().and_then(|set| set.running.lock().remove(&task));
         Ok(running.map(|Running { request, .. }| {
-            request.and_then(|request| request.close()).map(PendingChild::claim);
+            if let Some(child) = request.and_then(|request| request.close()) {
+                child.claim();
+            }
             done
         }))
     }
 
-    fn set(&self) -> &Set {
+    fn set(&self) -> &TaskSet {
         self.0.get_or_init(|| {
-            let (alive, gone) = mpsc::channel(1);
-            Box::new(Set { running: Mutex::default(), alive, gone })
+            let (alive, stopped) = mpsc::channel(1);
+            Box::new(TaskSet { running: Mutex::default(), alive, stopped })
         })
     }
 }
 
-fn tell<T: Send + fmt::Debug + 'static>(
+fn send_result<T: Send + fmt::Debug + 'static>(
     cell: &dyn AnyCell,
     task: TaskRef,
     result: Result<T, ExitReason>,

@@ -1,9 +1,9 @@
-//! Timers of one actor: events that are sent to it later.
+//! The timers of one actor, which send it events later.
 //!
-//! Each timer has an entry in a table here, which holds its event. The node's timers only report to the
-//! actor's mailbox that a timer is due; the actor looks the event up when it takes that report. So the event
-//! of a cancelled timer is never seen, even if the report was in the mailbox already, and a slow actor has at
-//! most one report of each interval waiting.
+//! Each timer has an entry in the actor's table, which holds its event. The node's timers only put a notice into the
+//! mailbox that a timer is due, and the actor looks up the event when it takes that notice. The actor therefore never
+//! sees the event of a cancelled timer, even if the notice was already in the mailbox, and a slow actor has at most one
+//! notice waiting for each periodic timer.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -17,7 +17,7 @@ use crate::actor::info::{Event, Info};
 use crate::life::cell::AnyCell;
 use crate::life::handoff::Busy;
 use crate::node::Node;
-use crate::node::timers::{Ring, TimerKey, moment};
+use crate::node::timers::{TimerAction, TimerKey, saturating_add};
 use crate::panics::discard;
 
 /// The shortest period of a periodic timer. A shorter period is rounded up to this value.
@@ -51,7 +51,7 @@ impl fmt::Debug for Timeout {
     }
 }
 
-/// The timers of one actor. They are cancelled when the actor ends.
+/// The timers of one actor. They are cancelled when the actor exits.
 pub(crate) struct ActorTimers {
     node: Node,
     cell: Arc<dyn AnyCell>,
@@ -61,17 +61,17 @@ pub(crate) struct ActorTimers {
 struct Timer {
     due: Instant,
     key: TimerKey,
-    what: What,
+    kind: TimerKind,
 }
 
-enum What {
+enum TimerKind {
     Once { event: Info, _busy: Option<Busy> },
     Every(Duration, Box<dyn FnMut() -> Info + Send>),
 }
 
 /// The entry in the mailbox for a timer that is due.
 #[derive(Debug)]
-struct Rung(TimerRef);
+struct TimerFired(TimerRef);
 
 impl ActorTimers {
     pub(crate) fn new(node: Node, cell: Arc<dyn AnyCell>) -> Self {
@@ -79,7 +79,7 @@ impl ActorTimers {
     }
 
     pub(crate) fn once(&self, after: Duration, event: impl Event) -> TimerRef {
-        self.set(after, What::Once { event: Info::new(event), _busy: self.cell.core().busy() })
+        self.set(after, TimerKind::Once { event: Info::new(event), _busy: self.cell.core().busy() })
     }
 
     pub(crate) fn every<E: Event>(
@@ -88,17 +88,17 @@ impl ActorTimers {
         mut make: impl FnMut() -> E + Send + 'static,
     ) -> TimerRef {
         let period = period.max(INTERVAL_MIN);
-        self.set(period, What::Every(period, Box::new(move || Info::new(make()))))
+        self.set(period, TimerKind::Every(period, Box::new(move || Info::new(make()))))
     }
 
     pub(crate) fn guard(self: &Arc<Self>, timer: TimerRef) -> Timeout {
         Timeout { timers: Arc::downgrade(self), timer }
     }
 
-    /// Cancels a timer; gives the time that was left.
+    /// Cancels a timer, and returns the time that was left.
     pub(crate) fn cancel(&self, timer: TimerRef) -> Option<Duration> {
         let timer = self.set.lock().remove(&timer)?;
-        Some(self.give_up(timer).saturating_duration_since(Instant::now()))
+        Some(self.cancel_entry(timer).saturating_duration_since(Instant::now()))
     }
 
     pub(crate) fn left(&self, timer: TimerRef) -> Option<Duration> {
@@ -107,73 +107,73 @@ impl ActorTimers {
     }
 
     pub(crate) fn cancel_all(&self) {
-        // Without the lock: the dropped events are the program's, and may hold a `Timeout` of these timers.
+        // Drop the events outside of the lock: they are application values, and may hold a `Timeout` of these timers.
         let set = std::mem::take(&mut *self.set.lock());
         for timer in set.into_values() {
-            self.give_up(timer);
+            self.cancel_entry(timer);
         }
     }
 
-    /// Cancels a timer that was taken out of the table; gives the time at which it was due. A panic in the
-    /// drop of its event does not reach the caller, which may be at the end of the actor.
-    fn give_up(&self, Timer { due, key, what }: Timer) -> Instant {
+    /// Cancels a timer that was removed from the table, and returns the time at which it was due. A panic while
+    /// dropping its event does not reach the caller, which may be tearing down the actor.
+    fn cancel_entry(&self, Timer { due, key, kind }: Timer) -> Instant {
         self.node.timers().cancel(key);
-        discard(what);
+        discard(kind);
         due
     }
 
-    /// The event of a timer that is due; `None` if the timer was cancelled.
+    /// Returns the event of a timer that is due, or `None` if the timer was cancelled.
     fn take(&self, timer: TimerRef) -> Option<Info> {
-        // The closure of an interval is the program's code, so it runs without the lock.
-        let (due, what) = {
+        // The closure of a periodic timer is application code, so it runs outside of the lock.
+        let (due, kind) = {
             let entry = self.set.lock().remove(&timer)?;
-            (entry.due, entry.what)
+            (entry.due, entry.kind)
         };
-        let (period, mut make) = match what {
-            What::Once { event, .. } => return Some(event),
-            What::Every(period, make) => (period, make),
+        let (period, mut make) = match kind {
+            TimerKind::Once { event, .. } => return Some(event),
+            TimerKind::Every(period, make) => (period, make),
         };
         let info = make();
         let due = next_due(due, period, Instant::now());
         let mut set = self.set.lock();
-        let key = self.ring_at(timer, due);
-        set.insert(timer, Timer { due, key, what: What::Every(period, make) });
+        let key = self.schedule(timer, due);
+        set.insert(timer, Timer { due, key, kind: TimerKind::Every(period, make) });
         Some(info)
     }
 
-    fn set(&self, after: Duration, what: What) -> TimerRef {
+    fn set(&self, after: Duration, kind: TimerKind) -> TimerRef {
         let timer = TimerRef(self.node.next_ref());
-        let due = moment(Instant::now(), after);
+        let due = saturating_add(Instant::now(), after);
         let mut set = self.set.lock();
-        let key = self.ring_at(timer, due);
-        set.insert(timer, Timer { due, key, what });
+        let key = self.schedule(timer, due);
+        set.insert(timer, Timer { due, key, kind });
         timer
     }
 
-    fn ring_at(&self, timer: TimerRef, due: Instant) -> TimerKey {
-        self.node.set_timer(due, Ring::Timer(Arc::clone(&self.cell), timer))
+    fn schedule(&self, timer: TimerRef, due: Instant) -> TimerKey {
+        self.node.set_timer(due, TimerAction::Timer(Arc::clone(&self.cell), timer))
     }
 }
 
-/// When an interval is due next: a whole number of periods after it was due last, so that it does not drift,
-/// and not before `now`, so that periods which a slow actor missed are skipped.
+/// Returns when a periodic timer is next due. That is a whole number of periods after `due`, so that the timer does not
+/// drift, and not before `now`, so that the periods which a slow actor has missed are skipped.
 fn next_due(due: Instant, period: Duration, now: Instant) -> Instant {
     let behind = now.saturating_duration_since(due).as_nanos() / period.as_nanos().max(1);
     let periods = u32::try_from(behind).unwrap_or(u32::MAX - 1) + 1;
-    moment(due, period.saturating_mul(periods))
+    saturating_add(due, period.saturating_mul(periods))
 }
 
 /// Reports to an actor that one of its timers is due.
 pub(crate) fn ring(cell: &dyn AnyCell, timer: TimerRef) {
-    cell.push_info(Info::new(Rung(timer)));
+    cell.push_info(Info::new(TimerFired(timer)));
 }
 
-/// Takes the event of a timer that is due; any other info comes back.
-pub(crate) fn unwrap_ring(
+/// Unwraps the event of a timer that is due. Any other event is returned as the error.
+pub(crate) fn unwrap_fired(
     info: Info,
     timers: Option<&Arc<ActorTimers>>,
 ) -> Result<Option<Info>, Info> {
-    let Rung(timer) = info.downcast::<Rung>()?;
+    let TimerFired(timer) = info.downcast::<TimerFired>()?;
     Ok(timers.and_then(|timers| timers.take(timer)))
 }
 

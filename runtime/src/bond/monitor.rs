@@ -17,9 +17,9 @@ use crate::life::cell::AnyCell;
 use crate::life::core::Core;
 use crate::life::spawn::Options;
 use crate::message::mailbox::{Fill, Verdict};
-use crate::message::reply::CallBack;
+use crate::message::reply::RemoteCall;
 use crate::node::Node;
-use crate::panics::hand_over;
+use crate::panics::send_answer;
 use crate::pid::AnyPid;
 use crate::proto::bonds::LostMonitors;
 use crate::reason::ExitReason;
@@ -44,7 +44,7 @@ impl Node {
         let slot = Mutex::new(Some(sender));
         let listener = DownListener::new(self, move |down| {
             if let Some(sender) = slot.lock().take() {
-                hand_over(sender, down);
+                send_answer(sender, down);
             }
         });
         listener.monitor(pid.as_ref());
@@ -56,20 +56,20 @@ impl Node {
 pub(crate) struct DownListener {
     node: Node,
     cell: Arc<dyn AnyCell>,
-    /// The lane of the task that made the listener. Another task may drop the listener, and its end must not
-    /// overtake its monitors.
+    /// The lane of the task that created the listener. Another task may drop the listener, and the resulting demonitor
+    /// signals must not overtake the monitor signals.
     lane: LaneKey,
 }
 
 impl DownListener {
-    /// `hear` is called on the thread that reports an end, and must not block.
-    pub(crate) fn new(node: &Node, hear: impl Fn(Down) + Send + Sync + 'static) -> Self {
+    /// `on_down` is called on the thread that reports an exit, and must not block.
+    pub(crate) fn new(node: &Node, on_down: impl Fn(Down) + Send + Sync + 'static) -> Self {
         let core = |pid| Core::new(pid, "monitor", &Options::default());
-        let cell = node.add_endpoint(|pid| Watcher { core: core(pid), hear });
+        let cell = node.add_endpoint(|pid| Watcher { core: core(pid), on_down });
         Self { node: node.clone(), cell, lane: LaneKey::of_sender() }
     }
 
-    /// Monitors one more actor: exactly one [`Down`] comes.
+    /// Monitors one more actor, for which exactly one [`Down`] will arrive.
     pub(crate) fn monitor(&self, pid: &AnyPid) {
         self.cell.core().monitor(&self.node, self.lane, &self.node.bind(pid));
     }
@@ -108,7 +108,7 @@ impl fmt::Debug for Monitor {
 /// The entry of a [`DownListener`] in the pid table.
 struct Watcher<F> {
     core: Core,
-    hear: F,
+    on_down: F,
 }
 
 impl<F> fmt::Debug for Watcher<F> {
@@ -127,7 +127,7 @@ impl<F: Fn(Down) + Send + Sync + 'static> AnyCell for Watcher<F> {
         _: Source<'_>,
         _: ReceiverKey,
         _: Cast<'_>,
-        back: Arc<CallBack>,
+        back: Arc<RemoteCall>,
     ) -> Verdict {
         back.refuse(CallError::NoProc);
         Verdict::Go
@@ -137,19 +137,19 @@ impl<F: Fn(Down) + Send + Sync + 'static> AnyCell for Watcher<F> {
         Verdict::Go
     }
 
-    fn deliver_here(&self, _: Source<'_>, _: Cast<'_>) {}
+    fn deliver_broadcast(&self, _: Source<'_>, _: Cast<'_>) {}
 
     fn push_info(&self, info: Info) {
         match info.downcast::<Down>() {
             Ok(down) => {
                 let _ = self.core.with_bonds(|bonds| bonds.take_down(down.monitor));
-                (self.hear)(down);
+                (self.on_down)(down);
             }
             Err(info) => {
                 let Ok(mut lost) = info.downcast::<LostMonitors>() else { return };
                 let mut next = || self.core.with_bonds(|bonds| bonds.take_lost(&mut lost));
                 while let Ok(Some(down)) = next() {
-                    (self.hear)(down);
+                    (self.on_down)(down);
                 }
             }
         }

@@ -1,4 +1,4 @@
-//! Signals: what actors exchange beside messages, the same for local and remote actors.
+//! Signals, which actors exchange in addition to messages. They are the same for local and remote actors.
 
 use crate::actor::info::MonitorRef;
 use crate::pid::AnyPid;
@@ -20,7 +20,7 @@ pub(crate) enum Signal {
         from: AnyPid,
         unlink: u64,
     },
-    /// `linked`: a link fired; otherwise the exit was sent with `exit`.
+    /// `linked` is `true` if a link fired, and `false` if the signal was sent with `exit`.
     Exit {
         from: AnyPid,
         reason: ExitReason,
@@ -50,13 +50,13 @@ pub(crate) enum Signal {
 }
 
 impl Signal {
-    /// The answer to a link with the dead actor `pid`.
+    /// Returns the answer to a link request for `pid`, an actor that has exited.
     pub(crate) fn no_proc_exit(pid: &AnyPid) -> Self {
         Self::Exit { from: pid.clone(), reason: ExitReason::NoProc, linked: true }
     }
 
-    /// The signal as the header of an envelope to the actor with the serial `to`. The other actor in the
-    /// signal is one of the sending node.
+    /// Converts the signal to the header of an envelope for the actor with the serial `to`. The other actor in the
+    /// signal must run on the sending node.
     pub(crate) fn header(self, to: u64) -> Header {
         match self {
             Self::Link { from } => Header::Link { from: from.serial(), to },
@@ -82,8 +82,8 @@ impl Signal {
         }
     }
 
-    /// Whether a session is made for the signal if there is none. A signal that ends a bond, or reports an
-    /// end, needs no new session: the bond ended with the old one.
+    /// Whether the signal opens a session if there is none. A signal that removes a bond or reports an exit needs no
+    /// new session, because the bond ended with the old one.
     pub(crate) fn connects(&self) -> bool {
         match self {
             Self::Link { .. }
@@ -100,8 +100,8 @@ impl Signal {
         }
     }
 
-    /// Whether this signal and an earlier one to the same actor make or end the same half of a link: the
-    /// receiver's.
+    /// Whether this signal supersedes an earlier one to the same actor, because both create or remove the receiver's
+    /// half of the same link.
     pub(crate) fn replaces(&self, earlier: &Self) -> bool {
         let is_of_link = |signal: &Self| matches!(signal, Self::Link { .. } | Self::Unlink { .. });
         is_of_link(self) && is_of_link(earlier)

@@ -1,4 +1,4 @@
-//! Why a run has no output.
+//! The errors of remote function calls.
 
 use serde::{Deserialize, Serialize};
 
@@ -98,18 +98,18 @@ impl RunError {
         }
     }
 
-    /// The caller's error for a run that ended without an output.
-    pub(crate) fn from_end(reason: &ExitReason) -> Self {
+    /// The caller's error when the function's actor exited without an output.
+    pub(crate) fn from_exit_reason(reason: &ExitReason) -> Self {
         if let ExitReason::Panic(message) = reason {
             return Self::Panicked(message.clone());
         }
         Self::Down(reason.clone())
     }
 
-    /// The caller's error for a run that did not start.
-    pub(crate) fn from_start(error: SpawnError) -> Self {
+    /// The caller's error when the function's actor failed to start.
+    pub(crate) fn from_spawn_error(error: SpawnError) -> Self {
         if let SpawnError::InitFailed(reason) = error {
-            return Self::from_end(&reason);
+            return Self::from_exit_reason(&reason);
         }
         if error == SpawnError::ShuttingDown {
             return Self::ShuttingDown;
@@ -117,24 +117,24 @@ impl RunError {
         Self::Down(ExitReason::error(error))
     }
 
-    /// The caller's error for a request that was not sent to `place`.
-    pub(crate) fn from_unsent(error: CastError, place: &NodeId) -> Self {
+    /// The caller's error when the request could not be sent to `target`.
+    pub(crate) fn from_cast_error(error: CastError, target: &NodeId) -> Self {
         match error {
             CastError::Overloaded => Self::Overloaded,
             CastError::BadMessage(why) => Self::BadArguments(why),
             CastError::TooLarge { .. } => Self::BadArguments(error.to_string()),
-            // Another life of the node has replaced the one that was to run the function.
-            CastError::NoProc => Self::NoConnection(place.clone()),
+            // The target node has restarted, so the incarnation that was to run the function is gone.
+            CastError::NoProc => Self::NoConnection(target.clone()),
             CastError::NoConnection(node) => Self::NoConnection(node),
         }
     }
 
-    /// The caller's error for an answer that is none of a run: the session was lost, or the peer
-    /// misbehaves.
-    pub(crate) fn from_call(error: CallError, place: &NodeId) -> Self {
+    /// The caller's error when it receives a `CallError` instead of a function's reply. This happens if the session was
+    /// lost, or if the peer misbehaves.
+    pub(crate) fn from_call_error(error: CallError, target: &NodeId) -> Self {
         match error {
             CallError::NoConnection(node) => Self::NoConnection(node),
-            CallError::NoProc => Self::NoConnection(place.clone()),
+            CallError::NoProc => Self::NoConnection(target.clone()),
             CallError::Down(reason) => Self::Down(reason),
             CallError::Overloaded => Self::Overloaded,
             CallError::Timeout => Self::Timeout,

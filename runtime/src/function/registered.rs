@@ -1,11 +1,11 @@
-//! The functions that a node runs for others.
+//! The functions that a node has registered for other nodes to call.
 
 use std::fmt;
 use std::sync::Arc;
 
 use crate::function::RemoteFunction;
 use crate::function::error::RunError;
-use crate::function::running::{self, RunBack, Running};
+use crate::function::running::{self, RunReply, Running};
 use crate::life::spawn_reply::SpawnReply;
 use crate::node::Node;
 use crate::node::types::{SpawnableType, TypeOf};
@@ -16,14 +16,14 @@ use crate::remote::wire::{self, CallRef, Check, MethodId, MethodKey, RunRequest}
 
 /// A function that can be run with encoded arguments.
 pub(crate) trait RunnableFunction: Send + Sync {
-    /// Whether its arguments and output have the schema that a request was encoded with.
+    /// Whether the function's arguments and output have the schema with which a request was encoded.
     fn has_schema(&self, key: MethodKey, check: Check<'_>) -> bool;
 
-    /// Decodes the arguments and runs the function. The output answers `call`.
+    /// Decodes the arguments, runs the function, and sends its output as the reply to `call`.
     fn run(&self, source: Source<'_>, args: &[u8], call: CallRef);
 }
 
-/// Handles a request of another node to run a function.
+/// Handles another node's request to run a function.
 pub(crate) fn on_run(source: Source<'_>, request: RunRequest, check: Check<'_>, args: &[u8]) {
     let RunRequest { call, name, key } = request;
     let node = source.node;
@@ -39,8 +39,7 @@ pub(crate) fn on_run(source: Source<'_>, request: RunRequest, check: Check<'_>, 
             "the function has a different signature on the receiving node".to_owned(),
         ),
         None => {
-            let (node, known) = (node.name().clone(), node.function_names());
-            RunError::NotRunnable { node, name, known }
+            RunError::NotRunnable { node: node.name().clone(), name, known: node.function_names() }
         }
     };
     running::refuse(source.from, call, error);
@@ -71,8 +70,8 @@ impl<F: RemoteFunction> RunnableFunction for Registered<F> {
         match decoding::decode_value_from(source, || wire::decode::<F::Args>(args)) {
             Ok(args) => {
                 let trip = F::trips().map(|trips| &trips.output);
-                let back = RunBack::there(Arc::clone(source.from), call, trip, permit);
-                running::start::<F>(source.node, args, back);
+                let reply = RunReply::remote(Arc::clone(source.from), call, trip, permit);
+                running::start::<F>(source.node, args, reply);
             }
             Err(error) => {
                 let error = RunError::BadArguments(error);

@@ -1,4 +1,4 @@
-//! Running functions on other nodes, and on this one as if it were another.
+//! The caller's side of remote function calls, including calls whose target is the local node.
 
 use std::fmt;
 use std::future::IntoFuture;
@@ -11,12 +11,12 @@ use tokio::task::coop::consume_budget;
 use crate::error::CallError;
 use crate::function::RemoteFunction;
 use crate::function::error::RunError;
-use crate::function::running::{self, FunctionArgs, RunBack, Running};
+use crate::function::running::{self, FunctionArgs, RunReply, Running};
 use crate::identity::NodeId;
 use crate::life::spawn::Spawn;
 use crate::message::call::{CALL_TIMEOUT_DEFAULT, decode_reply};
 use crate::node::Node;
-use crate::panics::hand_over;
+use crate::panics::send_answer;
 use crate::remote::carrier::BoxFuture;
 use crate::remote::decoding::{self, Source};
 use crate::remote::fingerprint::Checks;
@@ -34,8 +34,9 @@ impl On {
     /// one, the function need not be registered, and nothing is encoded.
     pub fn run<F: RemoteFunction>(&self, function: F, args: F::Args) -> Run<F> {
         let _ = function;
-        let (node, place) = (self.node.clone(), self.place.clone());
-        Run { node, place, args, timeout: CALL_TIMEOUT_DEFAULT }
+        let node = self.node.clone();
+        let target = self.place.clone();
+        Run { node, target, args, timeout: CALL_TIMEOUT_DEFAULT }
     }
 
     /// Runs a function on the selected node as its own actor, and returns its pid.
@@ -62,9 +63,11 @@ impl Node {
     where
         F: RemoteFunction<Args: Clone>,
     {
-        let runs = nodes.iter().map(|place| {
-            let (node, place, args) = (self.clone(), place.clone(), args.clone());
-            Run { node, place, args, timeout: CALL_TIMEOUT_DEFAULT }
+        let runs = nodes.iter().map(|target| {
+            let node = self.clone();
+            let target = target.clone();
+            let args = args.clone();
+            Run { node, target, args, timeout: CALL_TIMEOUT_DEFAULT }
         });
         let _ = function;
         MultiRun { runs: runs.collect() }
@@ -87,7 +90,7 @@ impl Node {
 #[must_use = "a remote function call does nothing until it is awaited"]
 pub struct Run<F: RemoteFunction> {
     node: Node,
-    place: NodeId,
+    target: NodeId,
     args: F::Args,
     timeout: Duration,
 }
@@ -99,16 +102,16 @@ impl<F: RemoteFunction> Run<F> {
         self
     }
 
-    async fn ask(self) -> Result<F::Output, RunError> {
+    async fn execute(self) -> Result<F::Output, RunError> {
         consume_budget().await;
-        let Self { node, place, args, timeout } = self;
-        let answer = if place == *node.name() {
-            node.timeout(timeout, run_here::<F>(&node, args)).await
+        let Self { node, target, args, timeout } = self;
+        let answer = if target == *node.name() {
+            node.timeout(timeout, run_local::<F>(&node, args)).await
         } else {
             let trip = F::trips().map(|trips| &trips.args);
             let bytes = round_trip::encode(trip, &args).map_err(RunError::BadArguments)?;
             drop(args);
-            node.timeout(timeout, run_there::<F>(&node, &place, &bytes)).await
+            node.timeout(timeout, run_remote::<F>(&node, &target, &bytes)).await
         };
         answer.unwrap_or(Err(RunError::Timeout))
     }
@@ -119,7 +122,7 @@ impl<F: RemoteFunction> IntoFuture for Run<F> {
     type IntoFuture = BoxFuture<'static, Self::Output>;
 
     fn into_future(self) -> Self::IntoFuture {
-        Box::pin(self.ask())
+        Box::pin(self.execute())
     }
 }
 
@@ -133,7 +136,9 @@ pub struct MultiRun<F: RemoteFunction> {
 impl<F: RemoteFunction> MultiRun<F> {
     /// Sets how long to wait for the outputs. One deadline applies to all the nodes.
     pub fn timeout(mut self, timeout: Duration) -> Self {
-        self.runs.iter_mut().for_each(|run| run.timeout = timeout);
+        for run in &mut self.runs {
+            run.timeout = timeout;
+        }
         self
     }
 }
@@ -148,33 +153,33 @@ impl<F: RemoteFunction> IntoFuture for MultiRun<F> {
     }
 }
 
-async fn run_here<F: RemoteFunction>(node: &Node, args: F::Args) -> Result<F::Output, RunError> {
-    let (back, answer) = RunBack::here();
-    running::start::<F>(node, args, back);
+async fn run_local<F: RemoteFunction>(node: &Node, args: F::Args) -> Result<F::Output, RunError> {
+    let (reply, answer) = RunReply::local();
+    running::start::<F>(node, args, reply);
     answer.await.unwrap_or(Err(RunError::ShuttingDown))
 }
 
-async fn run_there<F: RemoteFunction>(
+async fn run_remote<F: RemoteFunction>(
     node: &Node,
-    place: &NodeId,
+    target: &NodeId,
     args: &[u8],
 ) -> Result<F::Output, RunError> {
-    let no_connection = || RunError::NoConnection(place.clone());
-    let peer = node.reach(place).await.map_err(|_| no_connection())?;
+    let no_connection = || RunError::NoConnection(target.clone());
+    let peer = node.reach(target).await.map_err(|_| no_connection())?;
     let call = node.next_call();
     let (sender, answer) = oneshot::channel();
-    peer.wait_for(call, Box::new(RunSlot::<F> { place: place.clone(), sender }));
-    let _forget = peer.forget_later(call);
+    peer.wait_for(call, Box::new(RunSlot::<F> { target: target.clone(), sender }));
+    let _forget = peer.slot_guard(call);
     let request = RunRequest { call, name: F::NAME.to_owned(), key: F::key() };
     let header = Header::Run(request);
     peer.request(&header, Checks::method(F::checks(), 0), &mut copied(args))
-        .map_err(|error| RunError::from_unsent(error, place))?;
+        .map_err(|error| RunError::from_cast_error(error, target))?;
     answer.await.map_err(|_closed| no_connection())?
 }
 
-/// Takes the answer to a run from the reader of a session.
+/// Receives the reply to a function call from the session's reader.
 struct RunSlot<F: RemoteFunction> {
-    place: NodeId,
+    target: NodeId,
     sender: oneshot::Sender<Result<F::Output, RunError>>,
 }
 
@@ -184,22 +189,24 @@ impl<F: RemoteFunction> ReplySlot for RunSlot<F> {
         source: Source<'_>,
         answer: Result<&[u8], CallError>,
     ) -> Option<Waker> {
-        let Self { place, sender } = *self;
-        let output = answer.map_err(|error| RunError::from_call(error, &place)).and_then(|bytes| {
-            decoding::decode_value_from(source, || decode_reply(bytes)).map_err(RunError::BadOutput)
-        });
-        hand_over(sender, output);
+        let Self { target, sender } = *self;
+        let output =
+            answer.map_err(|error| RunError::from_call_error(error, &target)).and_then(|bytes| {
+                decoding::decode_value_from(source, || decode_reply(bytes))
+                    .map_err(RunError::BadOutput)
+            });
+        send_answer(sender, output);
         None
     }
 
     fn run_failed(self: Box<Self>, _: Source<'_>, error: RunError) {
-        hand_over(self.sender, Err(error));
+        send_answer(self.sender, Err(error));
     }
 }
 
 impl<F: RemoteFunction> fmt::Debug for Run<F> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Run").field("function", &F::NAME).field("place", &self.place).finish()
+        f.debug_struct("Run").field("function", &F::NAME).field("place", &self.target).finish()
     }
 }
 

@@ -1,4 +1,4 @@
-//! One run of a function, as an actor.
+//! The actor that runs one call of a remote function.
 
 use std::convert::Infallible;
 use std::fmt;
@@ -18,10 +18,10 @@ use crate::function::error::RunError;
 use crate::life::cell::AnyCell as _;
 use crate::life::spawn_reply::SpawnReply;
 use crate::message::reply::ReplyTo;
-use crate::message::trace::Chain;
+use crate::message::trace::CapturedTrace;
 use crate::node::Node;
-use crate::panics::hand_over;
-use crate::pid::Place;
+use crate::panics::send_answer;
+use crate::pid::Locality;
 use crate::reason::ExitReason;
 use crate::remote::carrier::LaneKey;
 use crate::remote::envelope::Envelope;
@@ -43,12 +43,12 @@ pub struct Running<F: RemoteFunction> {
 /// The arguments of a remote function call. They are encoded exactly like the function's own arguments.
 pub struct FunctionArgs<F: RemoteFunction> {
     args: F::Args,
-    /// Where the output goes; `None` if the function was spawned.
-    back: Option<Arc<RunBack<F::Output>>>,
+    /// The destination of the output, or `None` if the function was started with `spawn_fn`.
+    reply: Option<Arc<RunReply<F::Output>>>,
 }
 
-/// The event with which the function begins. It comes after the birth of the actor, so that the spawner has
-/// the pid before the function does anything.
+/// The event that starts the function. It is handled after `init` has finished, so that the spawner has the pid before
+/// the function does anything.
 #[derive(Debug)]
 struct Begin;
 
@@ -60,10 +60,12 @@ impl<F: RemoteFunction> Actor for Running<F> {
     const STOP_KILLS: bool = true;
 
     async fn init(start: FunctionArgs<F>, cx: &mut Cx<Self>) -> Result<Self> {
-        if let Place::Local(cell) = cx.pid().place() {
-            if let Some(back) = start.back.clone() {
-                let tell = move |reason: &ExitReason| back.answer(Err(RunError::from_end(reason)));
-                cell.core().on_end(Box::new(tell), Box::new(|| false));
+        if let Locality::Local(cell) = cx.pid().locality() {
+            if let Some(reply) = start.reply.clone() {
+                let report_exit = move |reason: &ExitReason| {
+                    reply.answer(Err(RunError::from_exit_reason(reason)));
+                };
+                cell.core().on_end(Box::new(report_exit), Box::new(|| false));
             }
             cell.push_info(Info::new(Begin));
         }
@@ -77,12 +79,12 @@ impl<F: RemoteFunction> Actor for Running<F> {
     async fn info(&mut self, info: Info, cx: &mut Cx<Self>) -> Result<()> {
         // An actor that finds this one by its name can send it events before `Begin`.
         let start = if info.is::<Begin>() { self.start.take() } else { None };
-        let Some(FunctionArgs { args, back }) = start else {
+        let Some(FunctionArgs { args, reply }) = start else {
             return Ok(());
         };
         let output = F::run(args, cx.node()).await;
-        if let Some(back) = back {
-            back.answer(Ok(output));
+        if let Some(reply) = reply {
+            reply.answer(Ok(output));
         }
         Err(ExitReason::Normal)
     }
@@ -121,9 +123,9 @@ impl<F: RemoteFunction> Remote for Running<F> {
 }
 
 impl<F: RemoteFunction> FunctionArgs<F> {
-    /// For a run whose output is dropped.
+    /// Creates the arguments for a call whose output is dropped.
     pub(crate) fn spawned(args: F::Args) -> Self {
-        Self { args, back: None }
+        Self { args, reply: None }
     }
 }
 
@@ -139,56 +141,59 @@ impl<'de, F: RemoteFunction> Deserialize<'de> for FunctionArgs<F> {
     }
 }
 
-/// Starts a run whose output goes to `back`. This happens in a task, so that neither the caller nor the
-/// reader of a session waits for it.
-pub(crate) fn start<F: RemoteFunction>(node: &Node, args: F::Args, back: RunBack<F::Output>) {
-    let (here, back) = (node.clone(), Arc::new(back));
-    node.run(Chain::carry(async move {
-        let (spawn_reply, born) = SpawnReply::with_channel(Box::default());
-        let start = FunctionArgs { args, back: Some(Arc::clone(&back)) };
-        here.start_actor::<Running<F>>(start, spawn_reply);
-        match born.await {
+/// Starts a call whose output goes to `reply`. The actor is spawned from a separate task, so that neither the caller
+/// nor the session's reader waits for it.
+pub(crate) fn start<F: RemoteFunction>(node: &Node, args: F::Args, reply: RunReply<F::Output>) {
+    let task_node = node.clone();
+    let reply = Arc::new(reply);
+    node.run(CapturedTrace::carry(async move {
+        let (spawn_reply, spawned) = SpawnReply::with_channel(Box::default());
+        let start = FunctionArgs { args, reply: Some(Arc::clone(&reply)) };
+        task_node.start_actor::<Running<F>>(start, spawn_reply);
+        match spawned.await {
             Ok(Ok(newborn)) => drop(newborn.claim()),
-            Ok(Err(error)) => back.answer(Err(RunError::from_start(error))),
-            Err(_closed) => back.answer(Err(RunError::ShuttingDown)),
+            Ok(Err(error)) => reply.answer(Err(RunError::from_spawn_error(error))),
+            Err(_closed) => reply.answer(Err(RunError::ShuttingDown)),
         }
     }));
 }
 
-/// Where the output of a run goes. The first answer counts.
-pub(crate) struct RunBack<R>(Mutex<Option<(To<R>, Permit<RUN>)>>);
+/// Sends the outcome of a function call to its caller. Only the first answer is sent.
+pub(crate) struct RunReply<R>(Mutex<Option<(Caller<R>, Permit<RUN>)>>);
 
-enum To<R> {
+enum Caller<R> {
     Local(oneshot::Sender<Result<R, RunError>>),
     Remote { peer: Arc<Peer>, call: CallRef, trip: Option<&'static RoundTrip> },
 }
 
-impl<R: Serialize + DeserializeOwned + 'static> RunBack<R> {
-    pub(crate) fn here() -> (Self, oneshot::Receiver<Result<R, RunError>>) {
+impl<R: Serialize + DeserializeOwned + 'static> RunReply<R> {
+    pub(crate) fn local() -> (Self, oneshot::Receiver<Result<R, RunError>>) {
         let (sender, answer) = oneshot::channel();
-        (Self(Mutex::new(Some((To::Local(sender), Permit::default())))), answer)
+        (Self(Mutex::new(Some((Caller::Local(sender), Permit::default())))), answer)
     }
 
-    /// To another node; `trip` says how its type travels.
-    pub(crate) fn there(
+    /// Creates a reply to a caller on another node. `trip` caches the round-trip check of the output type.
+    pub(crate) fn remote(
         peer: Arc<Peer>,
         call: CallRef,
         trip: Option<&'static RoundTrip>,
         permit: Permit<RUN>,
     ) -> Self {
-        Self(Mutex::new(Some((To::Remote { peer, call, trip }, permit))))
+        Self(Mutex::new(Some((Caller::Remote { peer, call, trip }, permit))))
     }
 
     fn answer(&self, answer: Result<R, RunError>) {
-        // The permit goes first: a caller that has the answer finds room.
-        let to = self.0.lock().take().map(|(to, _permit)| to);
-        match (to, answer) {
+        // Release the permit before replying, so that a caller that has the reply can make another call within the
+        // limit.
+        let caller = self.0.lock().take().map(|(caller, _permit)| caller);
+        match (caller, answer) {
             (None, _) => {}
-            // A caller that has given up does not see it.
-            (Some(To::Local(sender)), answer) => hand_over(sender, answer),
-            (Some(To::Remote { peer, call, .. }), Err(error)) => refuse(&peer, call, error),
-            (Some(To::Remote { peer, call, trip }), Ok(output)) => {
-                let (header, unknown) = (Header::Reply { call }, RoundTrip::new());
+            // If the caller has stopped waiting, the answer is dropped.
+            (Some(Caller::Local(sender)), answer) => send_answer(sender, answer),
+            (Some(Caller::Remote { peer, call, .. }), Err(error)) => refuse(&peer, call, error),
+            (Some(Caller::Remote { peer, call, trip }), Ok(output)) => {
+                let header = Header::Reply { call };
+                let unknown = RoundTrip::new();
                 let trip = trip.unwrap_or(&unknown);
                 let mut payload = |out: &mut Envelope| wire::append_checked(trip, &output, out);
                 let sent = peer.answer(LaneKey::of_sender(), &header, &mut payload);
@@ -200,7 +205,7 @@ impl<R: Serialize + DeserializeOwned + 'static> RunBack<R> {
     }
 }
 
-/// Answers another node's run request with an error. This fails only if the session ends, which the other
+/// Replies to another node's function call with an error. Sending fails only if the session closes, which the other
 /// node notices by itself.
 pub(crate) fn refuse(peer: &Arc<Peer>, call: CallRef, error: RunError) {
     let header = Header::RunFailed { call, error };

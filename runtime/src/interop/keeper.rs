@@ -1,5 +1,5 @@
-//! The ractor supervisor of one ractor actor: it gets the reason of that actor's end, and passes it on to
-//! the [`Hosted`](super::Hosted).
+//! The keeper: a ractor supervisor for one ractor actor. It receives that actor's exit reason, and passes it on to the
+//! [`Hosted`](super::Hosted).
 
 use ractor::{Actor, ActorCell, ActorProcessingErr, ActorRef, ActorStatus, SupervisionEvent};
 
@@ -9,47 +9,54 @@ use crate::node::Node;
 use crate::pid::AnyPid;
 use crate::reason::ExitReason;
 
-/// The event that reports the end of the ractor actor to its `Hosted`.
+/// The event that reports the exit of the ractor actor to its `Hosted`.
 #[derive(Debug)]
 pub(super) struct Ended(pub(super) ExitReason);
 
-/// A keeper. Dropping this ends the keeper, and kills the actor that the keeper supervises.
+/// A handle to a keeper. Dropping it stops the keeper, and kills the actor that the keeper supervises.
 #[derive(Debug)]
-pub(super) struct Kept(ActorCell);
+pub(super) struct KeeperGuard(ActorCell);
 
-impl Kept {
+impl KeeperGuard {
     pub(super) fn cell(&self) -> ActorCell {
         self.0.clone()
     }
 }
 
-impl Drop for Kept {
+impl Drop for KeeperGuard {
     fn drop(&mut self) {
         self.0.kill();
     }
 }
 
 /// Starts a keeper that reports to `pid`.
-pub(super) async fn start(node: Node, pid: AnyPid, panicked: Panicked) -> Result<Kept> {
+pub(super) async fn start(node: Node, pid: AnyPid, panicked: Panicked) -> Result<KeeperGuard> {
     let (keeper, _task) = Actor::spawn(None, Keeper { node, pid, panicked }, ()).await?;
-    Ok(Kept(keeper.get_cell()))
+    Ok(KeeperGuard(keeper.get_cell()))
 }
 
-/// Has the end of a running ractor actor reported to `pid`. The keeper does it, if it can become that
-/// actor's supervisor.
-pub(super) fn watch(node: &Node, pid: &AnyPid, actor: &ActorCell, keeper: &Kept) -> Result<()> {
+/// Arranges for the exit of a running ractor actor to be reported to `pid`. The keeper reports it if it can become that
+/// actor's supervisor, and a task does otherwise.
+pub(super) fn watch(
+    node: &Node,
+    pid: &AnyPid,
+    actor: &ActorCell,
+    keeper: &KeeperGuard,
+) -> Result<()> {
     if actor.get_status() >= ActorStatus::Stopping {
         return Err(ExitReason::NoProc);
     }
     if actor.try_get_supervisor().is_none() {
         actor.link(keeper.cell());
     }
-    // A ractor actor that drains accepts no new supervisor.
+    // A ractor actor that is draining accepts no new supervisor.
     let supervisor = actor.try_get_supervisor().map(|supervisor| supervisor.get_id());
     if supervisor != Some(keeper.0.get_id()) {
-        let (here, pid, actor) = (node.clone(), pid.clone(), actor.clone());
+        let here = node.clone();
+        let pid = pid.clone();
+        let actor = actor.clone();
         node.run(async move {
-            // Without a timeout `wait` does not fail.
+            // Without a timeout, `wait` cannot fail.
             let _ = actor.wait(None).await;
             let reason = ExitReason::custom("Unknown", "the ractor actor has exited, and ractor reports the reason only to the actor's own supervisor");
             here.notify(&pid, Ended(reason));
@@ -92,7 +99,7 @@ impl Actor for Keeper {
     }
 }
 
-/// Translates the text with which a ractor actor stops.
+/// Converts the text with which a ractor actor stops to an exit reason.
 fn of_stop(why: Option<String>) -> ExitReason {
     match why.as_deref() {
         None | Some("normal") => ExitReason::Normal,

@@ -1,4 +1,4 @@
-//! Notes whether a ractor actor panicked, as ractor reports panics and errors alike.
+//! Records whether a ractor actor has panicked, because ractor reports panics and errors in the same way.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -13,13 +13,12 @@ pub(super) struct Watched<T> {
     pub(super) panicked: Panicked,
 }
 
-/// Whether code of the actor has panicked. Shared with the code that reports the actor's end, which reads
-/// it afterwards.
+/// Whether the actor's code has panicked. The flag is shared with the code that later reports the actor's exit.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Panicked(Arc<AtomicBool>);
 
 impl Panicked {
-    /// The exit reason of an actor that failed, according to ractor.
+    /// Returns the exit reason of an actor that ractor reports as failed.
     pub(super) fn reason_of(&self, error: &ActorProcessingErr) -> ExitReason {
         let reason = ExitReason::error(error);
         match (self.0.load(Ordering::Acquire), reason) {
@@ -38,15 +37,15 @@ impl Panicked {
         }
     }
 
-    fn note(&self) -> Note<'_> {
-        Note(self)
+    fn guard(&self) -> PanicGuard<'_> {
+        PanicGuard(self)
     }
 }
 
-/// Is on the stack while code of the actor runs: a panic drops it while it unwinds.
-struct Note<'a>(&'a Panicked);
+/// A guard that is on the stack while the actor's code runs. It sets the flag if a panic drops it during unwinding.
+struct PanicGuard<'a>(&'a Panicked);
 
-impl Drop for Note<'_> {
+impl Drop for PanicGuard<'_> {
     fn drop(&mut self) {
         if std::thread::panicking() {
             self.0.0.store(true, Ordering::Release);
@@ -65,7 +64,7 @@ impl<T: Actor> Actor for Watched<T> {
         myself: ActorRef<T::Msg>,
         args: T::Arguments,
     ) -> Result<T::State, ActorProcessingErr> {
-        let _note = self.panicked.note();
+        let _guard = self.panicked.guard();
         self.actor.pre_start(myself, args).await
     }
 
@@ -74,7 +73,7 @@ impl<T: Actor> Actor for Watched<T> {
         myself: ActorRef<T::Msg>,
         state: &mut T::State,
     ) -> Result<(), ActorProcessingErr> {
-        let _note = self.panicked.note();
+        let _guard = self.panicked.guard();
         self.actor.post_start(myself, state).await
     }
 
@@ -83,7 +82,7 @@ impl<T: Actor> Actor for Watched<T> {
         myself: ActorRef<T::Msg>,
         state: &mut T::State,
     ) -> Result<(), ActorProcessingErr> {
-        let _note = self.panicked.note();
+        let _guard = self.panicked.guard();
         self.actor.post_stop(myself, state).await
     }
 
@@ -93,7 +92,7 @@ impl<T: Actor> Actor for Watched<T> {
         message: T::Msg,
         state: &mut T::State,
     ) -> Result<(), ActorProcessingErr> {
-        let _note = self.panicked.note();
+        let _guard = self.panicked.guard();
         self.actor.handle(myself, message, state).await
     }
 
@@ -103,7 +102,7 @@ impl<T: Actor> Actor for Watched<T> {
         event: SupervisionEvent,
         state: &mut T::State,
     ) -> Result<(), ActorProcessingErr> {
-        let _note = self.panicked.note();
+        let _guard = self.panicked.guard();
         self.actor.handle_supervisor_evt(myself, event, state).await
     }
 }

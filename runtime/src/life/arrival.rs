@@ -1,4 +1,4 @@
-//! Messages from other nodes: decoded, and put into the actor's mailbox.
+//! Decodes messages from other nodes, and puts them into the actor's mailbox.
 
 use std::sync::Arc;
 
@@ -7,7 +7,7 @@ use crate::error::CallError;
 use crate::life::cell::ActorCell;
 use crate::message::mailbox::{Arrival, Item, Overflow, Verdict};
 use crate::message::queue::Queue;
-use crate::message::reply::{CallBack, RemoteReply, ReplyTo};
+use crate::message::reply::{RemoteCall, RemoteReply, ReplyTo};
 use crate::node::Node;
 use crate::pid::AnyPid;
 use crate::remote::decoding::{self, Source};
@@ -21,7 +21,7 @@ use crate::routing::dead_letters::DeadLetterReason;
 #[derive(Clone, Copy)]
 pub(crate) struct Cast<'a> {
     pub(crate) key: MethodKey,
-    /// Empty if the sender has compared it with this node's greeting.
+    /// The method's schema check. It is empty if the sender has already compared it with this node's greeting.
     pub(crate) check: Check<'a>,
     pub(crate) payload: &'a [u8],
 }
@@ -35,10 +35,13 @@ impl<A: Actor> ActorCell<A> {
         casts: &[Cast<'_>],
     ) -> Verdict {
         if drops::<A>() {
-            casts.iter().for_each(|cast| self.take_here(source, *cast));
+            for cast in casts {
+                self.take_or_drop(source, *cast);
+            }
             return Verdict::Go;
         }
-        let (mut messages, mut bytes) = (Vec::with_capacity(casts.len()), 0);
+        let mut messages = Vec::with_capacity(casts.len());
+        let mut bytes = 0;
         decoding::decode_from(source, || {
             for cast in casts {
                 let take = |message| messages.push(Item::new(message, self.trace()));
@@ -53,7 +56,9 @@ impl<A: Actor> ActorCell<A> {
         }
         let arrival = Arrival { peer: source.from, key: to, bytes, methods: methods::<A> };
         self.mailbox.push_arrived(messages.into_iter(), &arrival).unwrap_or_else(|closed| {
-            (0..closed.len()).for_each(|_| self.note_refused(source, &CallError::NoProc));
+            for _ in 0..closed.len() {
+                self.note_refused(source, &CallError::NoProc);
+            }
             drop(Queue::from_iter(closed));
             Verdict::Go
         })
@@ -65,10 +70,10 @@ impl<A: Actor> ActorCell<A> {
         source: Source<'_>,
         to: ReceiverKey,
         call: Cast<'_>,
-        back: &Arc<CallBack>,
+        back: &Arc<RemoteCall>,
     ) -> Verdict {
-        // Counted for a call without arguments too, since its answer needs memory.
-        let bytes = call.payload.len() + size_of::<CallBack>();
+        // The `RemoteCall` is counted too, so that even a call without arguments accounts for the memory of its answer.
+        let bytes = call.payload.len() + size_of::<RemoteCall>();
         let take = |message| self.push_from(source, to, message, bytes);
         let reply = Some(RemoteReply(Arc::clone(back)));
         match decoding::decode_from(source, || decode::<A, _>(call, reply, take)?) {
@@ -125,9 +130,9 @@ impl<A: Actor> ActorCell<A> {
         })
     }
 
-    /// Decodes and enqueues a cast. A cast that does not decode, or that meets a full mailbox, is counted and
+    /// Decodes and enqueues a cast. If the cast does not decode or the mailbox is full, the cast is counted and
     /// dropped.
-    pub(super) fn take_here(&self, source: Source<'_>, cast: Cast<'_>) {
+    pub(super) fn take_or_drop(&self, source: Source<'_>, cast: Cast<'_>) {
         let take = |message| self.push_sized(message, cast.payload.len());
         let outcome = decoding::decode_from(source, || Ok(decode::<A, _>(cast, None, take)??));
         if let Err(error) = outcome {
@@ -140,7 +145,7 @@ impl<A: Actor> ActorCell<A> {
     }
 }
 
-/// Decodes a cast that did not arrive for a mailbox: one that was returned, or inherited.
+/// Decodes a cast that is not addressed to a mailbox, because a peer has returned it or it comes from a backlog.
 pub(crate) fn decode_cast<A: Actor>(
     node: &Node,
     from: &Arc<Peer>,
@@ -149,7 +154,7 @@ pub(crate) fn decode_cast<A: Actor>(
     decoding::decode_from(Source { node, from }, || decode::<A, _>(cast, None, |message| message))
 }
 
-/// Decodes a message, and passes it on from where it lies: each further move of it costs measurable time.
+/// Decodes a message and passes it to `take` instead of returning it, because each extra move costs measurable time.
 #[inline]
 fn decode<A: Actor, T>(
     Cast { key, check, payload }: Cast<'_>,
@@ -181,8 +186,8 @@ fn methods<A: Actor>() -> &'static [Method] {
     A::wire().map_or(&[], |wire| (wire.methods)())
 }
 
-/// Whether the overflow policy drops messages. With any other policy a full mailbox takes messages from other
-/// nodes, and their senders are paused.
+/// Whether the overflow policy drops messages. Under any other policy, a full mailbox still accepts messages from other
+/// nodes, and tells their senders to pause.
 fn drops<A: Actor>() -> bool {
     matches!(A::OVERFLOW, Overflow::DropOldest | Overflow::DropNewest)
 }

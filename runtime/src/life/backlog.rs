@@ -1,8 +1,9 @@
-//! The backlog: casts that an instance of a keyed or named actor has accepted and not begun when it exits.
+//! The backlog: casts that an instance of a keyed or named actor has accepted, but has not started to handle when it
+//! exits.
 //!
-//! They are encoded in chunks, and travel to the next instance with the values of its [`Handoff`]. That instance decodes
-//! one chunk at a time, and handles the casts before its own mailbox. Calls that were not begun are answered with `NoProc`
-//! instead, because their callers send them again.
+//! The casts are encoded in chunks, and are sent to the next instance together with the values of its [`Handoff`]. That
+//! instance decodes one chunk at a time, and handles the casts before those in its own mailbox. Unhandled calls are
+//! answered with `NoProc` instead, because their callers send them again.
 //!
 //! Invariant: a cast is in one mailbox, in one backlog, or reported as a dead letter.
 
@@ -26,11 +27,11 @@ use crate::remote::peer::Peer;
 use crate::remote::wire::{self, Check, Form, MethodKey};
 use crate::routing::dead_letters::{DeadLetterReason, Recipient};
 
-/// The form of a chunk from an instance that was allowed to start.
+/// The type tag of a chunk from an instance that was allowed to start.
 pub(super) const FROM_STARTED: Form = 2;
 
-/// The form of a chunk from an instance that was still waiting for its predecessor. It may reach the next instance before
-/// the predecessor's chunks do, but is handled after them.
+/// The type tag of a chunk from an instance that was still waiting for its predecessor. Such a chunk may reach the next
+/// instance before the predecessor's chunks do, but is handled after them.
 const FROM_WAITING: Form = 3;
 
 /// A chunk is complete at this size. This bounds the casts that a crashed instance has to encode again.
@@ -40,15 +41,15 @@ const CHUNK_BYTES: usize = 1 << 20;
 const COUNT_BYTES: usize = 2;
 const HEADER_BYTES: usize = COUNT_BYTES + CrashHistory::BYTES;
 
-/// Marks the place of the backlog among an actor's messages.
+/// Marks the position of the backlog among an actor's messages.
 #[derive(Debug)]
 pub(crate) struct Inherit;
 
-/// Marks the place among an actor's messages at which its node lost a session.
+/// Marks the position among an actor's messages at which its node lost a session.
 ///
-/// The senders on the lost node may have gone on to another instance, which has then handled their later messages. So if
-/// this instance turns out to be superseded, the casts before the marker become dead letters. Handling them after the later
-/// messages could undo an acknowledged write.
+/// The senders on the lost node may have switched to another instance, which has then handled their later messages. So
+/// if this instance turns out to be superseded, the casts before the marker become dead letters. Handling them after
+/// the later messages could undo an acknowledged write.
 #[derive(Debug)]
 pub(crate) struct SessionLost {
     pub(super) _count: Busy,
@@ -66,14 +67,15 @@ struct Entry<'a> {
 /// Which casts of an exiting instance are added to its backlog.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Part {
-    /// Those that it had taken from its mailbox or inherited. They precede the rest of its inherited backlog.
+    /// The casts that the instance had taken from its mailbox or inherited. They precede the rest of its inherited
+    /// backlog.
     Taken,
-    /// Those in its mailbox.
+    /// The casts that are still in its mailbox.
     Queued,
 }
 
 impl Encoded {
-    /// Whether this is a chunk of casts, and not a value of the program.
+    /// Whether this is a chunk of casts rather than an application value.
     #[must_use]
     pub const fn is_backlog(&self) -> bool {
         matches!(self.form, FROM_STARTED | FROM_WAITING)
@@ -108,7 +110,7 @@ impl Encoded {
 }
 
 impl Node {
-    /// Puts a [`SessionLost`] behind the messages of every keyed or named actor that has any.
+    /// Appends a [`SessionLost`] marker to the mailbox of every keyed or named actor that has unhandled messages.
     pub(crate) fn mark_lost_session(&self) {
         for cell in self.cells(|cell| cell.is_actor()) {
             let has_messages = |fill: Fill| !fill.is_waiting || fill.postponed > 0;
@@ -152,7 +154,8 @@ impl ChunkWriter {
     }
 
     fn complete_chunk(&mut self) {
-        let (mut bytes, count) = (std::mem::take(&mut self.bytes), std::mem::take(&mut self.count));
+        let mut bytes = std::mem::take(&mut self.bytes);
+        let count = std::mem::take(&mut self.count);
         if let Some(first) = bytes.first_chunk_mut().filter(|_| count > 0) {
             *first = count.to_le_bytes();
             self.complete.push(Encoded { form: FROM_WAITING, bytes: bytes.into() });
@@ -179,8 +182,11 @@ pub(super) fn hand_off_unhandled<A: Actor>(
     part: Part,
     items: &mut dyn FnMut() -> Option<Item<A::Message>>,
 ) {
-    let (mut writer, node) = (ChunkWriter::default(), cell.core().pid().home().owner());
-    node.iter().for_each(|node| handoff.drop_barred_backlog(node));
+    let mut writer = ChunkWriter::default();
+    let node = cell.core().pid().home().owner();
+    if let Some(node) = &node {
+        handoff.drop_barred_backlog(node);
+    }
     for item in std::iter::from_fn(items) {
         if !item.is_message() {
             discard(item);
@@ -228,7 +234,7 @@ pub(super) fn inherit<A: Actor>(
     batch: &mut Queue<Item<A::Message>>,
 ) {
     let Some(chunk) = handoff.take_chunk() else { return };
-    // The node that sent a cast is not known any more, so an `Origin` argument decodes to none.
+    // The node that sent the cast is unknown here, so an `Origin` argument decodes without a node.
     let unknown = Arc::new(Peer::unbound(node.instance().clone()));
     let mut items = Vec::new();
     for entry in chunk.entries() {
@@ -247,5 +253,7 @@ pub(super) fn inherit<A: Actor>(
         }
     }
     batch.push_front(Item::Info(Info::new(Inherit)));
-    items.into_iter().rev().for_each(|item| batch.push_front(item));
+    for item in items.into_iter().rev() {
+        batch.push_front(item);
+    }
 }

@@ -1,7 +1,7 @@
 //! The record of one actor, shared by its pids, its task and its node.
 //!
-//! [`Core`] is the part that does not depend on the actor's type. [`ActorCell`] adds the typed mailbox. The
-//! pid table sees the record as [`AnyCell`]. The record outlives the actor while pids of it are held.
+//! [`Core`] is the part that does not depend on the actor's type, and [`ActorCell`] adds the typed mailbox. The pid
+//! table stores the record as an [`AnyCell`]. The record outlives the actor for as long as any of its pids exists.
 
 use std::any::Any;
 use std::fmt;
@@ -14,10 +14,10 @@ use crate::error::{CallError, CastError};
 use crate::life::arrival::Cast;
 use crate::life::backlog::{self, Part};
 use crate::life::core::Core;
-use crate::life::draining::{self, HURRY, MayEnd};
+use crate::life::draining::{self, CheckDrained, SKIP_PENDING_REPLIES};
 use crate::life::spawn::Options;
 use crate::message::mailbox::{Dropped, Fill, Item, Mailbox, Overflow, Refused, Verdict};
-use crate::message::reply::CallBack;
+use crate::message::reply::RemoteCall;
 use crate::message::trace::{self, TraceContext};
 use crate::node::Node;
 use crate::node::counters::Counters;
@@ -31,7 +31,7 @@ use crate::remote::limits::too_many_bonds;
 use crate::remote::pause::ReceiverKey;
 use crate::remote::peer::Peer;
 
-/// An actor whatever its type.
+/// The record of an actor, with the actor type erased.
 pub(crate) trait AnyCell: Send + Sync + fmt::Debug {
     fn core(&self) -> &Core;
 
@@ -41,7 +41,7 @@ pub(crate) trait AnyCell: Send + Sync + fmt::Debug {
         source: Source<'_>,
         to: ReceiverKey,
         cast: Cast<'_>,
-        back: Arc<CallBack>,
+        back: Arc<RemoteCall>,
     ) -> Verdict;
 
     /// Decodes and enqueues casts from another node, in order. Casts that do not decode are counted and
@@ -56,12 +56,12 @@ pub(crate) trait AnyCell: Send + Sync + fmt::Debug {
     /// Counts inherited casts towards the capacity of the mailbox.
     fn note_inherited(&self, _: u64) {}
 
-    /// Tells a peer to pause what it sends to this receiver, as the mailbox has asked.
+    /// Tells a peer to pause sending to this receiver. Called after the mailbox has returned [`Verdict::Pause`].
     fn tell_pause(&self, _: &Arc<Peer>, _: ReceiverKey) {}
 
-    /// Decodes and enqueues a cast that goes to many actors of this node. A cast that does not decode, or
-    /// that meets a full mailbox, is counted and dropped.
-    fn deliver_here(&self, source: Source<'_>, cast: Cast<'_>);
+    /// Decodes and enqueues a cast that is addressed to many actors on this node. If the cast does not decode or the
+    /// mailbox is full, the cast is counted and dropped.
+    fn deliver_broadcast(&self, source: Source<'_>, cast: Cast<'_>);
 
     fn push_info(&self, info: Info);
 
@@ -70,23 +70,24 @@ pub(crate) trait AnyCell: Send + Sync + fmt::Debug {
         self.push_info(info);
     }
 
-    /// Enqueues an event that the actor did not ask for. If too many wait, it is counted and dropped: `false`.
+    /// Enqueues an event that the actor did not ask for. If the queue is too long, counts and drops the event, and
+    /// returns `false`.
     fn push_unasked(&self, info: Info) -> bool {
         self.push_info(info);
         true
     }
 
-    /// Whether [`AnyCell::push_unasked`] would take an event.
+    /// Whether [`AnyCell::push_unasked`] would accept an event.
     fn has_room(&self) -> bool {
         true
     }
 
     fn stop(&self, reason: ExitReason);
 
-    /// Asks the actor to stop when it has finished what it has, and lets no more messages in.
+    /// Stops accepting messages, and asks the actor to stop when it has finished the work that it has already accepted.
     fn drain(&self, reason: ExitReason);
 
-    /// Whether this is an actor, and not another endpoint.
+    /// Whether this is an actor rather than another kind of endpoint.
     fn is_actor(&self) -> bool {
         true
     }
@@ -94,10 +95,10 @@ pub(crate) trait AnyCell: Send + Sync + fmt::Debug {
     /// Closes the mailbox. The casts of a keyed or named actor go to its backlog, and other messages are dropped.
     fn close_mailbox(&self);
 
-    /// Closes the mailbox, and answers the calls in it, so that their callers can turn to a successor.
-    fn turn_away_queued(&self) {}
+    /// Closes the mailbox, and fails the calls in it, so that their callers can retry with a successor.
+    fn reject_queued(&self) {}
 
-    /// How full its mailbox is.
+    /// Returns how full the mailbox is.
     fn fill(&self) -> Fill;
 
     fn into_any(self: Arc<Self>) -> Arc<dyn Any + Send + Sync>;
@@ -132,10 +133,11 @@ impl dyn AnyCell {
         };
         match (core.change_links(node, handle), signal) {
             (Ok(effect), _) => self.act(node, effect),
-            // The actor has ended: the sender gets the same answer as from a pid that never existed, but not before
-            // the actor has given up what it held.
+            // The actor has exited. The sender gets the same answer as from a pid that never existed, but only after
+            // the actor has released everything that it held.
             (Err(_), Some(signal)) => {
-                let (node, pid) = (node.clone(), core.pid().clone());
+                let node = node.clone();
+                let pid = core.pid().clone();
                 let answer = move |_: &ExitReason| node.bounce(&pid, signal, ExitReason::NoProc);
                 core.on_end(Box::new(answer), Box::new(|| false));
             }
@@ -143,7 +145,7 @@ impl dyn AnyCell {
         }
     }
 
-    /// Carries out what a change of the actor's bonds has led to.
+    /// Performs the effect of a change to the actor's bonds.
     pub(crate) fn act(&self, node: &Node, effect: Effect) {
         match effect {
             Effect::Nothing => {}
@@ -164,19 +166,19 @@ impl dyn AnyCell {
             return;
         };
         to.home().note_over_limit(node, "bonds");
-        match to.home().session().filter(|session| !session.schemas.takes_notices) {
-            // An earlier build would take the answer for the end of this actor, and forget its names.
+        match to.home().session().filter(|session| !session.schemas.accepts_notices) {
+            // An older release would mistake the answer for the exit of this actor, and forget its names.
             Some(session) => session.outlet.close(DownReason::Overflow),
             None => node.signal_by(self.core().lane(), &to, answer),
         }
     }
 
-    /// The session with a node has ended, in this epoch: links and monitors that depended on it fire.
+    /// Fires the links and monitors that depended on the session with `peer`, which was lost in `epoch`.
     pub(crate) fn on_loss(&self, node: &Node, peer: &Peer, epoch: u64, reason: &ExitReason) {
         let core = self.core();
         let lose = |bonds: &mut Bonds| {
             let loss = bonds.lose(peer.instance(), epoch, reason);
-            // Under the lock of the bonds, as in `Node::bond`.
+            // This runs under the lock of the bonds, as it does in `Node::bond`.
             if loss.is_last {
                 peer.unbond(core.pid().serial());
             }
@@ -186,11 +188,13 @@ impl dyn AnyCell {
         if let Some(monitors) = loss.monitors {
             self.push_info(Info::new(monitors));
         }
-        loss.links.into_iter().for_each(|effect| self.act(node, effect));
+        for effect in loss.links {
+            self.act(node, effect);
+        }
     }
 }
 
-/// The wire name of an actor type, or its Rust name if it stays on its node.
+/// Returns the wire name of an actor type, or its Rust name if other nodes cannot reach it.
 pub(crate) fn type_name<A: Actor>() -> &'static str {
     A::wire().map_or_else(std::any::type_name::<A>, |wire| wire.name)
 }
@@ -220,19 +224,19 @@ impl<A: Actor> ActorCell<A> {
         self.push_sized(message, 0)
     }
 
-    /// Like [`ActorCell::push`], but gives a refused message back.
+    /// Like [`ActorCell::push`], but returns a refused message to the caller.
     pub(crate) fn offer(&self, message: A::Message) -> Result<(), Refused<A::Message>> {
-        self.settle(self.mailbox.push(message, self.trace()))
+        self.finish_push(self.mailbox.push(message, self.trace()))
     }
 
-    /// Appends a message from another node with this many encoded bytes.
+    /// Appends a message from another node. `bytes` is its encoded size.
     pub(super) fn push_sized(&self, message: A::Message, bytes: usize) -> Result<(), CastError> {
-        self.settle(self.mailbox.push_sized(message, self.trace(), bytes))
+        self.finish_push(self.mailbox.push_sized(message, self.trace(), bytes))
             .map_err(|refused| self.refused(refused))
     }
 
-    /// Counts and answers the message that a push dropped, or gives back the refused one.
-    fn settle(
+    /// Counts and refuses the message that a push has dropped, if any. Returns an error if the push itself was refused.
+    fn finish_push(
         &self,
         pushed: Result<Dropped<A::Message>, Refused<A::Message>>,
     ) -> Result<(), Refused<A::Message>> {
@@ -242,16 +246,17 @@ impl<A: Actor> ActorCell<A> {
         Ok(())
     }
 
-    /// Counts a dropped message, and answers it if it is a call. Runs in the sender, which a panic of the
-    /// program's code must not end.
+    /// Counts a dropped message, and answers it if it is a call. This runs in the sender's task, so a panic in
+    /// application code must not propagate.
     pub(crate) fn drop_message(&self, message: A::Message) {
         self.note_overflow();
         self.refuse(message, CallError::Overloaded);
     }
 
-    /// Answers the calls among items that will not be begun, so that their callers can turn to a successor.
+    /// Drops items that will not be handled. The calls among them fail with `NoProc`, so that their callers can retry
+    /// with a successor.
     #[cold]
-    pub(super) fn turn_away(&self, next: &mut dyn FnMut() -> Option<Item<A::Message>>) {
+    pub(super) fn reject_unhandled(&self, next: &mut dyn FnMut() -> Option<Item<A::Message>>) {
         for item in std::iter::from_fn(next) {
             if !item.is_message() {
                 discard(item);
@@ -285,14 +290,14 @@ impl<A: Actor> ActorCell<A> {
         }
     }
 
-    /// Appends the message of a call. If the mailbox is full and its policy is to wait, gives a future that
-    /// waits for room and appends it.
+    /// Appends the message of a call. If the mailbox is full and its policy is `Wait`, returns a future that waits for
+    /// room and then appends the message.
     pub(crate) fn push_call(
         self: &Arc<Self>,
         message: A::Message,
     ) -> Result<Option<BoxFuture<'static, bool>>, CastError> {
         let trace = self.trace();
-        match self.settle(self.mailbox.push(message, trace)) {
+        match self.finish_push(self.mailbox.push(message, trace)) {
             Ok(()) => Ok(None),
             Err(Refused::Full(message)) if A::OVERFLOW == Overflow::Wait => {
                 let cell = Arc::clone(self);
@@ -309,7 +314,7 @@ impl<A: Actor> ActorCell<A> {
         }
     }
 
-    /// The trace of a message that is sent to the actor now, if a subscriber wants traces.
+    /// Returns the trace context for a message that is being sent to the actor, if a subscriber has enabled traces.
     pub(crate) fn trace(&self) -> Option<TraceContext> {
         if !trace::is_wanted() {
             return None;
@@ -324,7 +329,8 @@ impl<A: Actor> ActorCell<A> {
 
 #[cold]
 fn warn_of_panic(core: &Core, reason: ExitReason) {
-    let (pid, kind) = (core.pid(), core.type_name());
+    let pid = core.pid();
+    let kind = core.type_name();
     let node = pid.node();
     tracing::warn!(%node, %pid, kind, %reason, "the `Drop` of a discarded message panicked");
 }
@@ -339,7 +345,7 @@ impl<A: Actor> AnyCell for ActorCell<A> {
         source: Source<'_>,
         to: ReceiverKey,
         cast: Cast<'_>,
-        back: Arc<CallBack>,
+        back: Arc<RemoteCall>,
     ) -> Verdict {
         self.take_call(source, to, cast, &back)
     }
@@ -365,8 +371,8 @@ impl<A: Actor> AnyCell for ActorCell<A> {
         self.mailbox.tell_pause(peer, key, true);
     }
 
-    fn deliver_here(&self, source: Source<'_>, cast: Cast<'_>) {
-        self.take_here(source, cast);
+    fn deliver_broadcast(&self, source: Source<'_>, cast: Cast<'_>) {
+        self.take_or_drop(source, cast);
     }
 
     fn push_info(&self, info: Info) {
@@ -392,7 +398,7 @@ impl<A: Actor> AnyCell for ActorCell<A> {
     fn stop(&self, reason: ExitReason) {
         if A::STOP_KILLS {
             self.core.kill(reason);
-        } else if !self.core.tell_stop(&reason) {
+        } else if !self.core.intercept_stop(&reason) {
             self.mailbox.stop(reason);
         }
     }
@@ -407,11 +413,11 @@ impl<A: Actor> AnyCell for ActorCell<A> {
         });
     }
 
-    fn turn_away_queued(&self) {
+    fn reject_queued(&self) {
         if self.core.handoff().is_some() {
             return self.close_mailbox();
         }
-        self.mailbox.close_with(|mut queue| self.turn_away(&mut || queue.pop_front()));
+        self.mailbox.close_with(|mut queue| self.reject_unhandled(&mut || queue.pop_front()));
     }
 
     fn fill(&self) -> Fill {
@@ -419,12 +425,12 @@ impl<A: Actor> AnyCell for ActorCell<A> {
     }
 
     fn drain(&self, reason: ExitReason) {
-        if reason == HURRY {
+        if reason == SKIP_PENDING_REPLIES {
             self.mailbox.drain(ExitReason::Shutdown);
         } else {
-            draining::tell_parent(&self.core);
-            if !self.core.tell_stop(&reason) && self.mailbox.shut() {
-                self.mailbox.push_info(Info::new(MayEnd));
+            draining::notify_parent(&self.core);
+            if !self.core.intercept_stop(&reason) && self.mailbox.shut() {
+                self.mailbox.push_info(Info::new(CheckDrained));
             }
         }
     }

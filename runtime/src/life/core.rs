@@ -1,27 +1,27 @@
-//! The record of an actor, whatever its type: its bonds, and its end.
+//! The part of an actor's record that does not depend on its type: its bonds and its exit state.
 
-mod telling;
+mod outgoing;
 
 use std::fmt;
 use std::sync::Arc;
 
+use outgoing::Outgoing;
 use parking_lot::Mutex;
-use telling::Outgoing;
 use tokio::sync::oneshot;
 
-use crate::actor::tasks::Gone;
+use crate::actor::tasks::TasksStopped;
 use crate::life::handoff::{Busy, Handoff};
 use crate::life::hosting::KillSwitch;
 use crate::life::spawn::Options;
 use crate::node::counters::Counters;
-use crate::panics::hand_over;
+use crate::panics::send_answer;
 use crate::pid::AnyPid;
-use crate::proto::bonds::{Bonds, Farewell};
+use crate::proto::bonds::{Bonds, ExitNotifications};
 use crate::reason::ExitReason;
 use crate::remote::carrier::LaneKey;
 use crate::supervisor::handover::LentSlot;
 
-/// Waiters for the end of an actor, above which those that gave up are removed. Count.
+/// The smallest number of exit waiters at which those that have given up are removed.
 const END_WAITERS_SWEEP: usize = 64;
 
 pub(crate) struct Core {
@@ -29,80 +29,79 @@ pub(crate) struct Core {
     type_name: &'static str,
     supervised: bool,
     slot: Option<LentSlot>,
-    /// The actor that spawned this one with a link. This actor ends with its parent, even if it traps exits.
+    /// The actor that spawned this one with a link. This actor exits with its parent, even if it traps exits.
     parent: Option<AnyPid>,
-    life: Mutex<Life>,
+    lifecycle: Mutex<Lifecycle>,
 }
 
-/// Everything that changes when the actor ends, under one lock. So a bond is either made before the end, and
-/// its other side is informed, or refused after the end.
-struct Life {
-    /// `None` for most actors: a table takes a twentieth of an actor's memory and time.
+/// Everything that changes when the actor exits, under one lock. A bond is therefore either created before the exit, in
+/// which case its other side is notified, or refused after the exit.
+struct Lifecycle {
+    /// `None` for most actors, because the table would account for about 5% of an actor's memory and time.
     bonds: Option<Box<Bonds>>,
     /// Signals about links that wait to be sent; `None` if there are none.
     outgoing: Option<Box<Outgoing>>,
-    end_waiters: Vec<EndWaiter>,
+    exit_waiters: Vec<ExitWaiter>,
     sweep_at: usize,
-    fate: Fate,
+    exit_state: ExitState,
     /// Set while the actor runs, unless it was killed.
     kill: Option<KillSwitch>,
-    /// Tasks of the actor that are not gone yet.
-    lingering: Option<Gone>,
-    /// Whether the actor has given up everything that it held, so that those who wait for its end can be
-    /// informed.
+    /// The actor's cancelled tasks that have not stopped yet.
+    stopping_tasks: Option<TasksStopped>,
+    /// Whether the actor has released everything that it held, so that its exit waiters can be notified.
     is_torn_down: bool,
-    /// See [`End::is_listed`].
+    /// See [`ExitCleanup::is_listed`].
     is_listed: bool,
     start_wait: StartWait,
     /// Set for an actor with a key or a cluster name.
     handoff: Option<Arc<Handoff>>,
 }
 
-/// Whether `init` waits in a queue of the node, which does not count towards its timeout.
+/// Whether `init` is waiting in one of the node's queues. That time does not count towards its timeout.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum StartWait {
     None,
     Queued,
-    /// It has left the queue since its timeout began.
+    /// `init` has left the queue since its timeout began.
     Over,
 }
 
-/// Whether an actor goes on.
-enum Fate {
-    Open,
-    /// The end and its reason are decided, but the actor has not ended yet.
+/// Whether an actor is running, is about to exit, or has exited.
+enum ExitState {
+    Running,
+    /// The actor will exit with this reason, but has not done so yet.
     Decided(ExitReason),
-    Ended(ExitReason),
+    Exited(ExitReason),
 }
 
-/// A waiter for the end of an actor.
-struct EndWaiter {
-    stage: Stage,
-    tell: Box<dyn FnOnce(&ExitReason) + Send>,
+/// A callback that waits for an actor to stop or exit.
+struct ExitWaiter {
+    at: NotifyAt,
+    notify: Box<dyn FnOnce(&ExitReason) + Send>,
     gave_up: Box<dyn Fn() -> bool + Send>,
 }
 
 /// When a waiter is called.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Stage {
-    /// When the actor is asked to stop, and in place of that.
-    Asked,
-    /// When it has ended, before all others.
-    Ended,
-    /// When it has given up everything that it held.
+enum NotifyAt {
+    /// When the actor is asked to stop. The callback runs instead of the stop.
+    StopRequested,
+    /// When the actor has exited, before anyone else is notified.
+    Exited,
+    /// When the actor has released everything that it held.
     TornDown,
 }
 
 impl Core {
     pub(crate) fn new(pid: AnyPid, type_name: &'static str, options: &Options) -> Self {
-        let life = Life {
+        let lifecycle = Lifecycle {
             bonds: None,
             outgoing: None,
-            end_waiters: Vec::new(),
+            exit_waiters: Vec::new(),
             sweep_at: END_WAITERS_SWEEP,
-            fate: Fate::Open,
+            exit_state: ExitState::Running,
             kill: None,
-            lingering: None,
+            stopping_tasks: None,
             is_torn_down: false,
             is_listed: false,
             start_wait: StartWait::None,
@@ -114,7 +113,7 @@ impl Core {
             supervised: options.supervised || options.handoff.is_some(),
             slot: options.slot.clone(),
             parent: options.parent.clone().filter(|_| options.link),
-            life: Mutex::new(life),
+            lifecycle: Mutex::new(lifecycle),
         }
     }
 
@@ -126,8 +125,8 @@ impl Core {
         self.type_name
     }
 
-    /// The lane of the actor. Signals that others send on its behalf use it too, to stay behind what the
-    /// actor has sent.
+    /// The actor's lane. Signals that others send on the actor's behalf use it too, so that they do not overtake the
+    /// actor's own messages.
     pub(crate) fn lane(&self) -> LaneKey {
         LaneKey::of_actor(self.pid.serial())
     }
@@ -137,22 +136,22 @@ impl Core {
         self.parent.as_ref()
     }
 
-    /// Whether a supervisor, or the host of its key, ends the actor.
+    /// Whether a supervisor, or the host of the actor's key, is responsible for stopping the actor.
     pub(crate) fn is_supervised(&self) -> bool {
         self.supervised
     }
 
-    /// Where the actor leaves state for its next life, if its supervisor keeps some.
+    /// The slot in which the actor leaves state for its next instance, if its supervisor provides one.
     pub(crate) fn slot(&self) -> Option<&LentSlot> {
         self.slot.as_ref()
     }
 
     pub(crate) fn set_handoff(&self, handoff: Arc<Handoff>) {
-        self.life.lock().handoff = Some(handoff);
+        self.lifecycle.lock().handoff = Some(handoff);
     }
 
     pub(crate) fn handoff(&self) -> Option<Arc<Handoff>> {
-        self.life.lock().handoff.clone()
+        self.lifecycle.lock().handoff.clone()
     }
 
     /// Keeps a keyed actor from being passivated until the result is dropped.
@@ -160,7 +159,7 @@ impl Core {
         self.handoff().map(|handoff| handoff.busy())
     }
 
-    /// Changes a count of the actor's node.
+    /// Updates a counter of the actor's node.
     #[cold]
     pub(crate) fn count(&self, note: fn(&Counters)) {
         if let Some(node) = self.pid.home().owner() {
@@ -169,67 +168,68 @@ impl Core {
     }
 
     pub(crate) fn set_kill_switch(&self, switch: KillSwitch) {
-        let mut life = self.life.lock();
-        match life.fate {
-            Fate::Open => life.kill = Some(switch),
-            // A kill that came before the switch could only set the fate, so it is carried out here.
-            Fate::Decided(_) => {
-                drop(life);
+        let mut lifecycle = self.lifecycle.lock();
+        match lifecycle.exit_state {
+            ExitState::Running => lifecycle.kill = Some(switch),
+            // A kill that arrived before the switch was set could only record its reason, so it is carried out here.
+            ExitState::Decided(_) => {
+                drop(lifecycle);
                 switch.kill();
             }
-            Fate::Ended(_) => {}
+            ExitState::Exited(_) => {}
         }
     }
 
-    /// Ends the actor at its next await point. The reason counts unless another one came first.
+    /// Kills the actor at its next await point. `reason` becomes the exit reason, unless one is already decided.
     pub(crate) fn kill(&self, reason: ExitReason) {
-        let mut life = self.life.lock();
-        if matches!(life.fate, Fate::Open) {
-            life.fate = Fate::Decided(reason);
-            let switch = life.kill.take();
-            // Without the lock: if the runtime is gone, the actor is dropped here.
-            drop(life);
+        let mut lifecycle = self.lifecycle.lock();
+        if matches!(lifecycle.exit_state, ExitState::Running) {
+            lifecycle.exit_state = ExitState::Decided(reason);
+            let switch = lifecycle.kill.take();
+            // Release the lock first: if the runtime has shut down, the kill drops the actor on this thread.
+            drop(lifecycle);
             if let Some(switch) = switch {
                 switch.kill();
             }
         }
     }
 
-    /// Runs `act` on the bonds, or gives the exit reason of an actor that has ended.
+    /// Runs `act` on the bonds. If the actor has exited, returns its exit reason instead.
     pub(crate) fn with_bonds<T>(&self, act: impl FnOnce(&mut Bonds) -> T) -> Result<T, ExitReason> {
-        let mut life = self.life.lock();
-        match life.ended() {
+        let mut lifecycle = self.lifecycle.lock();
+        match lifecycle.ended() {
             Some(reason) => Err(reason.clone()),
-            None => Ok(act(life.bonds.get_or_insert_default())),
+            None => Ok(act(lifecycle.bonds.get_or_insert_default())),
         }
     }
 
-    /// Looks at the bonds of an actor that has not ended. One without a table of bonds gets none by this.
-    pub(crate) fn read_bonds<T>(&self, look: impl FnOnce(&Bonds) -> T) -> Option<T> {
-        let life = self.life.lock();
+    /// Reads the bonds without allocating a table for an actor that has none. Returns `None` if the actor has exited.
+    pub(crate) fn read_bonds<T>(&self, read: impl FnOnce(&Bonds) -> T) -> Option<T> {
+        let lifecycle = self.lifecycle.lock();
         let none = Bonds::default();
-        life.ended().is_none().then(|| look(life.bonds.as_deref().unwrap_or(&none)))
+        lifecycle.ended().is_none().then(|| read(lifecycle.bonds.as_deref().unwrap_or(&none)))
     }
 
-    /// Runs `enter`, which enters the actor into a table of its node, before the actor ends or not at all. So the end takes
-    /// the actor out again.
+    /// Runs `enter`, which inserts the actor into one of its node's tables, unless the actor has exited. It runs under
+    /// the lock, so a later exit always removes the entry again.
     pub(crate) fn list<T>(&self, enter: impl FnOnce() -> T) -> Option<T> {
-        let mut life = self.life.lock();
-        life.is_listed = true;
-        life.ended().is_none().then(enter)
+        let mut lifecycle = self.lifecycle.lock();
+        lifecycle.is_listed = true;
+        lifecycle.ended().is_none().then(enter)
     }
 
     pub(crate) fn ended(&self) -> Option<ExitReason> {
-        self.life.lock().ended().cloned()
+        self.lifecycle.lock().ended().cloned()
     }
 
     pub(crate) fn set_start_wait(&self, wait: StartWait) {
-        self.life.lock().start_wait = wait;
+        self.lifecycle.lock().start_wait = wait;
     }
 
-    /// The timeout of `init` has expired. Returns whether it begins again, because `init` has spent some of it in a queue.
+    /// Called when the timeout of `init` has expired. Returns whether the timeout restarts, which it does if `init` has
+    /// spent part of it in a queue.
     pub(crate) fn take_start_wait(&self) -> bool {
-        let wait = &mut self.life.lock().start_wait;
+        let wait = &mut self.lifecycle.lock().start_wait;
         let has_waited = *wait != StartWait::None;
         if *wait == StartWait::Over {
             *wait = StartWait::None;
@@ -237,68 +237,75 @@ impl Core {
         has_waited
     }
 
-    /// Calls `tell` when the actor has ended and is torn down; at once, if it is already. `gave_up` says whether
-    /// the waiter has given up, so that waiters do not pile up at a long-lived actor.
+    /// Calls `notify` when the actor has exited and is torn down, or immediately if that has already happened.
+    /// `gave_up` returns whether the waiter has given up, so that waiters do not accumulate on a long-lived actor.
     pub(crate) fn on_end(
         &self,
-        tell: Box<dyn FnOnce(&ExitReason) + Send>,
+        notify: Box<dyn FnOnce(&ExitReason) + Send>,
         gave_up: Box<dyn Fn() -> bool + Send>,
     ) {
         let ended = {
-            let mut life = self.life.lock();
-            match life.ended() {
-                Some(reason) if life.is_torn_down => reason.clone(),
+            let mut lifecycle = self.lifecycle.lock();
+            match lifecycle.ended() {
+                Some(reason) if lifecycle.is_torn_down => reason.clone(),
                 Some(_) | None => {
-                    life.add_waiter(EndWaiter { stage: Stage::TornDown, tell, gave_up });
+                    lifecycle.add_waiter(ExitWaiter { at: NotifyAt::TornDown, notify, gave_up });
                     return;
                 }
             }
         };
-        tell(&ended);
+        notify(&ended);
     }
 
-    /// Calls `act` when the actor has ended, before the end is reported to others; at once, if it has ended
-    /// already. `gave_up` is as in [`Core::on_end`].
+    /// Calls `act` when the actor has exited, before the exit is reported to others, or immediately if it has already
+    /// exited. `gave_up` is as in [`Core::on_end`].
     pub(crate) fn at_end(
         &self,
         act: Box<dyn FnOnce() + Send>,
         gave_up: Box<dyn Fn() -> bool + Send>,
     ) {
-        let mut life = self.life.lock();
-        if life.ended().is_some() {
-            drop(life);
+        let mut lifecycle = self.lifecycle.lock();
+        if lifecycle.ended().is_some() {
+            drop(lifecycle);
             return act();
         }
-        let tell = Box::new(|_: &ExitReason| act());
-        life.add_waiter(EndWaiter { stage: Stage::Ended, tell, gave_up });
+        let notify = Box::new(|_: &ExitReason| act());
+        lifecycle.add_waiter(ExitWaiter { at: NotifyAt::Exited, notify, gave_up });
     }
 
-    /// Calls `act` in place of the first stop that the actor is asked for.
+    /// Intercepts the actor's first stop request: `act` is called instead of stopping the actor.
     pub(crate) fn at_stop(&self, act: Box<dyn FnOnce(&ExitReason) + Send>) {
-        let mut life = self.life.lock();
-        if life.ended().is_none() {
+        let mut lifecycle = self.lifecycle.lock();
+        if lifecycle.ended().is_none() {
             let gave_up = Box::new(|| false);
-            life.end_waiters.push(EndWaiter { stage: Stage::Asked, tell: act, gave_up });
+            lifecycle.exit_waiters.push(ExitWaiter {
+                at: NotifyAt::StopRequested,
+                notify: act,
+                gave_up,
+            });
         }
     }
 
-    /// The actor is asked to stop. Whether that was left to those who wanted to be called first.
-    pub(crate) fn tell_stop(&self, reason: &ExitReason) -> bool {
-        let waiters = self.life.lock().take_waiters(Stage::Asked);
-        let is_left = !waiters.is_empty();
-        waiters.into_iter().for_each(|waiter| (waiter.tell)(reason));
-        is_left
+    /// Passes a stop request to the callbacks of [`Core::at_stop`]. Returns `true` if there were any, in which case
+    /// they have taken over the request.
+    pub(crate) fn intercept_stop(&self, reason: &ExitReason) -> bool {
+        let waiters = self.lifecycle.lock().take_waiters(NotifyAt::StopRequested);
+        let is_intercepted = !waiters.is_empty();
+        for waiter in waiters {
+            (waiter.notify)(reason);
+        }
+        is_intercepted
     }
 
-    /// Resolves to the exit reason once the actor has ended.
-    pub(crate) fn when_ended(&self) -> oneshot::Receiver<ExitReason> {
+    /// Resolves to the exit reason once the actor has exited.
+    pub(crate) fn when_exited(&self) -> oneshot::Receiver<ExitReason> {
         let (sender, receiver) = oneshot::channel();
         let shared = Arc::new(Mutex::new(Some(sender)));
         let watched = Arc::clone(&shared);
         self.on_end(
             Box::new(move |reason| {
                 if let Some(sender) = shared.lock().take() {
-                    hand_over(sender, reason.clone());
+                    send_answer(sender, reason.clone());
                 }
             }),
             Box::new(move || watched.lock().as_ref().is_none_or(oneshot::Sender::is_closed)),
@@ -306,94 +313,98 @@ impl Core {
         receiver
     }
 
-    /// Marks the actor as ended, once. Gives what follows from that.
-    pub(crate) fn end(&self, reason: ExitReason) -> Option<End> {
-        let mut life = self.life.lock();
-        let reason = match std::mem::replace(&mut life.fate, Fate::Open) {
-            Fate::Open => reason,
-            Fate::Decided(earlier) => earlier,
-            ended @ Fate::Ended(_) => {
-                life.fate = ended;
+    /// Marks the actor as exited, and returns the cleanup that remains to be done. Returns `None` on any later call.
+    pub(crate) fn end(&self, reason: ExitReason) -> Option<ExitCleanup> {
+        let mut lifecycle = self.lifecycle.lock();
+        let reason = match std::mem::replace(&mut lifecycle.exit_state, ExitState::Running) {
+            ExitState::Running => reason,
+            ExitState::Decided(earlier) => earlier,
+            ended @ ExitState::Exited(_) => {
+                lifecycle.exit_state = ended;
                 return None;
             }
         };
         let reason = reason.bounded();
-        life.fate = Fate::Ended(reason.clone());
-        let first = life.take_waiters(Stage::Ended);
-        Some(End {
+        lifecycle.exit_state = ExitState::Exited(reason.clone());
+        let first = lifecycle.take_waiters(NotifyAt::Exited);
+        Some(ExitCleanup {
             reason,
             first,
-            farewell: life.bonds.take().map(|mut bonds| bonds.take_all()),
-            is_listed: life.is_listed,
+            farewell: lifecycle.bonds.take().map(|mut bonds| bonds.take_all()),
+            is_listed: lifecycle.is_listed,
         })
     }
 
-    /// Keeps the tasks for which the end has to wait.
-    pub(crate) fn linger(&self, gone: Gone) {
-        self.life.lock().lingering = Some(gone);
+    /// Records the tasks that must stop before the exit is reported.
+    pub(crate) fn set_stopping_tasks(&self, stopped: TasksStopped) {
+        self.lifecycle.lock().stopping_tasks = Some(stopped);
     }
 
-    /// Takes the tasks for which the end has to wait. The actor then ends for this reason, whatever comes
-    /// meanwhile.
-    pub(crate) fn take_lingering(&self, reason: &ExitReason) -> Option<Gone> {
-        let mut life = self.life.lock();
-        let gone = life.lingering.take()?;
-        if matches!(life.fate, Fate::Open) {
-            life.fate = Fate::Decided(reason.clone());
+    /// Takes the tasks that must stop before the exit is reported. If there are any, `reason` is fixed as the exit
+    /// reason unless one is already decided, so that later signals cannot change it.
+    pub(crate) fn take_stopping_tasks(&self, reason: &ExitReason) -> Option<TasksStopped> {
+        let mut lifecycle = self.lifecycle.lock();
+        let stopped = lifecycle.stopping_tasks.take()?;
+        if matches!(lifecycle.exit_state, ExitState::Running) {
+            lifecycle.exit_state = ExitState::Decided(reason.clone());
         }
-        Some(gone)
+        Some(stopped)
     }
 
-    /// Reports the end to those that wait for it, after everything that the actor held was given up.
-    pub(crate) fn tell_end(&self, reason: &ExitReason) {
+    /// Notifies the exit waiters. Called after the actor has released everything that it held.
+    pub(crate) fn notify_exit_waiters(&self, reason: &ExitReason) {
         let waiters = {
-            let mut life = self.life.lock();
-            life.is_torn_down = true;
-            std::mem::take(&mut life.end_waiters)
+            let mut lifecycle = self.lifecycle.lock();
+            lifecycle.is_torn_down = true;
+            std::mem::take(&mut lifecycle.exit_waiters)
         };
-        let are_told = waiters.into_iter().filter(|waiter| waiter.stage != Stage::Asked);
-        are_told.for_each(|waiter| (waiter.tell)(reason));
+        for waiter in waiters.into_iter().filter(|waiter| waiter.at != NotifyAt::StopRequested) {
+            (waiter.notify)(reason);
+        }
     }
 }
 
-impl Life {
-    fn add_waiter(&mut self, waiter: EndWaiter) {
-        if self.end_waiters.len() >= self.sweep_at {
-            self.end_waiters.retain(|waiter| !(waiter.gave_up)());
-            self.sweep_at = END_WAITERS_SWEEP.max(2 * self.end_waiters.len());
+impl Lifecycle {
+    fn add_waiter(&mut self, waiter: ExitWaiter) {
+        if self.exit_waiters.len() >= self.sweep_at {
+            self.exit_waiters.retain(|waiter| !(waiter.gave_up)());
+            self.sweep_at = END_WAITERS_SWEEP.max(2 * self.exit_waiters.len());
         }
-        self.end_waiters.push(waiter);
+        self.exit_waiters.push(waiter);
     }
 
-    fn take_waiters(&mut self, stage: Stage) -> Vec<EndWaiter> {
-        if self.end_waiters.is_empty() {
+    fn take_waiters(&mut self, at: NotifyAt) -> Vec<ExitWaiter> {
+        if self.exit_waiters.is_empty() {
             return Vec::new();
         }
-        self.end_waiters.extract_if(.., |waiter| waiter.stage == stage).collect()
+        self.exit_waiters.extract_if(.., |waiter| waiter.at == at).collect()
     }
 
     fn ended(&self) -> Option<&ExitReason> {
-        match &self.fate {
-            Fate::Ended(reason) => Some(reason),
-            Fate::Open | Fate::Decided(_) => None,
+        match &self.exit_state {
+            ExitState::Exited(reason) => Some(reason),
+            ExitState::Running | ExitState::Decided(_) => None,
         }
     }
 }
 
-/// What follows from the end of an actor.
-pub(crate) struct End {
+/// The cleanup that remains to be done after an actor has exited.
+pub(crate) struct ExitCleanup {
     pub(crate) reason: ExitReason,
     /// `None` if the actor never had a bond.
-    pub(crate) farewell: Option<Farewell>,
-    /// Whether the actor may have a name or get the events of nodes. All actors share the locks of these tables.
+    pub(crate) farewell: Option<ExitNotifications>,
+    /// Whether the actor may have a name or a subscription to node events. If not, the exit can skip those tables,
+    /// whose locks all actors share.
     pub(crate) is_listed: bool,
-    first: Vec<EndWaiter>,
+    first: Vec<ExitWaiter>,
 }
 
-impl End {
-    /// Reports the end to the node's services, before anybody else.
-    pub(crate) fn tell_first(&mut self) {
-        std::mem::take(&mut self.first).into_iter().for_each(|waiter| (waiter.tell)(&self.reason));
+impl ExitCleanup {
+    /// Reports the exit to the node's services, before anyone else is notified.
+    pub(crate) fn notify_services(&mut self) {
+        for waiter in std::mem::take(&mut self.first) {
+            (waiter.notify)(&self.reason);
+        }
     }
 }
 

@@ -1,7 +1,8 @@
-//! Waiting until an actor has finished what it has: the messages in its mailbox, and the calls that it answers later.
+//! Draining: waiting until an actor has handled the messages in its mailbox, and has sent its deferred replies.
 //!
-//! A mark goes through the mailbox, behind the messages. The actor then leaves it with the replies that it owes, and
-//! the last of them drops it. So work that comes later is not waited for.
+//! A [`DrainMarker`] is queued in the mailbox, behind the messages. When the actor reaches the mark, it attaches the mark to
+//! its pending replies, and the last of those replies drops it. The drain therefore does not wait for work that arrives
+//! later.
 
 use std::convert::Infallible;
 use std::sync::{Arc, OnceLock, Weak};
@@ -13,75 +14,76 @@ use crate::life::cell::AnyCell;
 use crate::life::core::Core;
 use crate::reason::ExitReason;
 use crate::remote::wire::Header;
-use crate::supervisor::tell_drained;
+use crate::supervisor::report_drained;
 
-/// The reason of a second drain signal, which says that replies are not waited for any more. For earlier builds only
-/// the first signal counts.
-pub(crate) const HURRY: ExitReason = ExitReason::Killed;
+/// The reason in a second drain signal, which tells the actor to stop waiting for its pending replies. Older releases
+/// act only on the first signal.
+pub(crate) const SKIP_PENDING_REPLIES: ExitReason = ExitReason::Killed;
 
-/// Is dropped when an actor has finished what it had when it got this, or has ended.
+/// A drain marker. It is dropped when the actor has finished the work that preceded it, or has exited.
 #[derive(Debug)]
-pub(crate) enum Mark {
-    /// The node leaves. It waits until the channel closes.
+pub(crate) enum DrainMarker {
+    /// The node is leaving, and waits until the channel closes.
     Node(#[expect(dead_code, reason = "its drop counts")] mpsc::Sender<Infallible>),
-    /// The actor is drained.
+    /// The actor itself is being drained.
     Drain(Weak<dyn AnyCell>),
 }
 
-impl Drop for Mark {
+impl Drop for DrainMarker {
     fn drop(&mut self) {
         if let Self::Drain(cell) = self
             && let Some(cell) = cell.upgrade()
         {
-            cell.push_info(Info::new(MayEnd));
+            cell.push_info(Info::new(CheckDrained));
         }
     }
 }
 
-/// Has a drained actor look whether it may end.
+/// Makes a draining actor check whether it may exit.
 #[derive(Debug)]
-pub(crate) struct MayEnd;
+pub(crate) struct CheckDrained;
 
-/// Shared by the open replies of the calls that an actor began between two marks.
+/// Shared by the pending replies of the calls that an actor started between two marks.
 ///
-/// From the second mark on, it holds the debt that follows, and that mark: a later mark waits for these replies
-/// too. They are dropped in this order, so that a drained actor finds that it owes nothing.
+/// When the second mark arrives, this takes ownership of the next group of replies and of that mark, so that later
+/// marks wait for these replies too. The next group is dropped before the mark, so that a draining actor which the mark
+/// wakes finds no pending replies.
 #[derive(Debug, Default)]
-pub(crate) struct Debt(OnceLock<(Arc<Self>, Mark)>);
+pub(crate) struct PendingReplies(OnceLock<(Arc<Self>, DrainMarker)>);
 
-/// The replies that an actor owes.
+/// The deferred replies that an actor has not sent yet.
 #[derive(Debug, Default)]
-pub(crate) struct Owed {
-    debt: Option<Arc<Debt>>,
-    /// Whether the actor is drained, and waits for them.
+pub(crate) struct DeferredReplies {
+    pending: Option<Arc<PendingReplies>>,
+    /// Whether the actor is draining, and is waiting for these replies.
     pub(crate) is_awaited: bool,
 }
 
-impl Owed {
-    /// One more reply is owed until this is dropped.
-    pub(crate) fn add(&mut self) -> Arc<Debt> {
-        Arc::clone(self.debt.get_or_insert_default())
+impl DeferredReplies {
+    /// Counts one more pending reply, until the result is dropped.
+    pub(crate) fn add(&mut self) -> Arc<PendingReplies> {
+        Arc::clone(self.pending.get_or_insert_default())
     }
 
     pub(crate) fn has_any(&self) -> bool {
-        self.debt.as_ref().is_some_and(|debt| Arc::strong_count(debt) > 1)
+        self.pending.as_ref().is_some_and(|pending| Arc::strong_count(pending) > 1)
     }
 
-    /// Keeps a mark until the replies that are owed at this moment are sent or dropped.
-    pub(crate) fn keep(&mut self, mark: Mark) {
-        if let Some(debt) = self.debt.take() {
-            let _ = debt.0.set((self.add(), mark));
+    /// Keeps a mark until all replies that are currently pending have been sent or dropped.
+    pub(crate) fn keep(&mut self, mark: DrainMarker) {
+        if let Some(pending) = self.pending.take() {
+            let _ = pending.0.set((self.add(), mark));
         }
     }
 }
 
-/// Tells the parent of a drained actor, ahead of its exit.
-pub(super) fn tell_parent(core: &Core) {
+/// Tells an actor's parent that the actor is being drained, ahead of its exit.
+pub(super) fn notify_parent(core: &Core) {
     let Some(parent) = core.parent() else { return };
     if parent.is_local() {
-        tell_drained(parent, core.pid().clone());
+        report_drained(parent, core.pid().clone());
     } else {
         let header = Header::Drained { from: core.pid().serial(), to: parent.serial() };
-        parent.home().give_notice(core.lane(), &header);
+        parent.home().send_notice(core.lane(), &header);
     }
 }

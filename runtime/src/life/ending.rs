@@ -1,4 +1,4 @@
-//! Reports the birth of an actor, or that there is none, and its end.
+//! Reports whether an actor has started, and later its exit.
 
 use std::future::{Future, Pending, pending, poll_fn};
 use std::pin::Pin;
@@ -9,7 +9,7 @@ use crate::error::SpawnError;
 use crate::life::cell::AnyCell;
 use crate::life::core::StartWait;
 use crate::life::spawn::SPAWN_TIMEOUT_DEFAULT;
-use crate::life::spawn_reply::{Answer, Born, SpawnReply};
+use crate::life::spawn_reply::{Answer, SpawnReceiver, SpawnReply};
 use crate::node::Node;
 use crate::node::registry::SpawnName;
 use crate::node::timers::Timed;
@@ -17,35 +17,35 @@ use crate::pid::AnyPid;
 use crate::reason::ExitReason;
 use crate::remote::limits::{ACTOR, Permit};
 
-/// Why there is no actor after all, and its exit reason.
+/// The error for the spawner of an actor that failed to start, and the actor's exit reason.
 pub(crate) type FailedStart = (SpawnError, ExitReason);
 
-/// Reports the actor's birth or failure, and its end. If it is dropped before it has reported an end, the
-/// task was killed.
-pub(crate) struct Ending {
+/// Reports an actor's start or failure to start, and its exit. If this is dropped before it has reported an exit, the
+/// actor's task was killed.
+pub(crate) struct ExitReporter {
     pub(super) node: Node,
     pub(super) cell: Arc<dyn AnyCell>,
     spawn_reply: Option<SpawnReply>,
-    /// Of the peer that has spawned the actor.
+    /// Counts the actor towards the limit of the peer that spawned it.
     permit: Permit<ACTOR>,
-    is_told: bool,
+    is_reported: bool,
 }
 
-impl Ending {
+impl ExitReporter {
     pub(crate) fn new(node: Node, cell: Arc<dyn AnyCell>, mut spawn_reply: SpawnReply) -> Self {
         let permit = match &mut spawn_reply.answer {
             Answer::Returned | Answer::Local(_) | Answer::Host(_) => Permit::default(),
             Answer::Remote(asker) => std::mem::take(&mut asker.permit),
         };
-        Self { node, cell, spawn_reply: Some(spawn_reply), permit, is_told: false }
+        Self { node, cell, spawn_reply: Some(spawn_reply), permit, is_reported: false }
     }
 
-    /// See [`SpawnReply::defer`]. `None` too if the actor is born.
-    pub(crate) fn defer(&mut self) -> Option<Born> {
+    /// See [`SpawnReply::defer`]. Also returns `None` if the actor has already started.
+    pub(crate) fn defer(&mut self) -> Option<SpawnReceiver> {
         self.spawn_reply.as_mut()?.defer()
     }
 
-    /// Waits for `init`. `None` if its timeout expires, or if the spawner gives up.
+    /// Waits for `init`. Returns `None` if its timeout expires, or if the spawner gives up.
     pub(super) async fn wait_for<T>(
         &mut self,
         mut init: impl Future<Output = T> + Unpin,
@@ -53,7 +53,7 @@ impl Ending {
         let mut timeout = self.timeout();
         poll_fn(|task| match Pin::new(&mut init).poll(task) {
             Poll::Ready(outcome) => Poll::Ready(Some(outcome)),
-            Poll::Pending => self.poll_too_late(&mut timeout, task).map(|()| None),
+            Poll::Pending => self.poll_timeout_or_given_up(&mut timeout, task).map(|()| None),
         })
         .await
     }
@@ -63,7 +63,7 @@ impl Ending {
         self.node.timeout_from_now(within, pending())
     }
 
-    fn poll_too_late(
+    fn poll_timeout_or_given_up(
         &mut self,
         timeout: &mut Timed<Pending<()>>,
         cx: &mut Context<'_>,
@@ -78,7 +78,7 @@ impl Ending {
         self.poll_given_up(cx)
     }
 
-    /// Ready when a spawner on this node has given up.
+    /// Returns `Ready` when a spawner on this node has given up.
     fn poll_given_up(&mut self, cx: &mut Context<'_>) -> Poll<()> {
         match &mut self.spawn_reply {
             Some(spawn_reply) => spawn_reply.poll_given_up(cx),
@@ -86,8 +86,9 @@ impl Ending {
         }
     }
 
-    /// Joins the group and answers the spawner. An error means that there is no child.
-    pub(super) fn born(&mut self) -> Result<(), SpawnError> {
+    /// Completes the start: joins the process group, if any, and answers the spawner. On an error, the spawn has
+    /// failed.
+    pub(super) fn complete_start(&mut self) -> Result<(), SpawnError> {
         if let Some(group) =
             self.spawn_reply.as_ref().and_then(|spawn_reply| spawn_reply.options.group.as_ref())
         {
@@ -99,38 +100,39 @@ impl Ending {
         Ok(())
     }
 
-    /// There is no child. The spawner is answered when everything of the actor is gone. Gives the channel for that answer,
-    /// if the spawner had none.
-    pub(crate) fn fail(&mut self, (error, reason): FailedStart) -> Option<Born> {
+    /// Reports that the start has failed. The spawner is answered once the actor is completely torn down. Returns the
+    /// channel for that answer, if the spawner did not have one yet.
+    pub(crate) fn fail(&mut self, (error, reason): FailedStart) -> Option<SpawnReceiver> {
         let later = self.defer();
         let name = self.spawn_reply.as_ref().and_then(|it| it.options.name.as_ref());
         if name.and_then(SpawnName::in_cluster).is_some() {
-            self.cell.turn_away_queued();
+            self.cell.reject_queued();
         }
-        self.tell(reason, Some(error));
+        self.report_once(reason, Some(error));
         later
     }
 
     pub(super) fn end(&mut self, reason: ExitReason) {
-        self.tell(reason, None);
+        self.report_once(reason, None);
     }
 
-    /// Reports the end once, and not before all tasks of the actor are gone.
-    fn tell(&mut self, reason: ExitReason, error: Option<SpawnError>) {
-        if std::mem::replace(&mut self.is_told, true) {
+    /// Reports the exit once, and only after all of the actor's tasks have stopped.
+    fn report_once(&mut self, reason: ExitReason, error: Option<SpawnError>) {
+        if std::mem::replace(&mut self.is_reported, true) {
             return;
         }
-        // First: a peer that has seen the end finds room.
+        // Release the permit first, so that a peer which has seen the exit can spawn another actor.
         drop(std::mem::take(&mut self.permit));
         let spawner = self.spawn_reply.take().map(|spawn_reply| (spawn_reply, error));
-        let Some(mut gone) = self.cell.core().take_lingering(&reason) else {
+        let Some(mut stopped) = self.cell.core().take_stopping_tasks(&reason) else {
             return report(&self.node, &*self.cell, reason, spawner);
         };
-        let (node, cell) = (self.node.clone(), Arc::clone(&self.cell));
-        let grave = ExitNotifier { node, cell, reason, spawner };
+        let node = self.node.clone();
+        let cell = Arc::clone(&self.cell);
+        let notifier = ExitNotifier { node, cell, reason, spawner };
         self.node.run(async move {
-            gone.recv().await;
-            drop(grave);
+            stopped.recv().await;
+            drop(notifier);
         });
     }
 }
@@ -140,8 +142,8 @@ impl Ending {
 pub struct QueuedStart(Arc<dyn AnyCell>);
 
 impl Node {
-    /// Notes that a local actor waits in a queue that makes progress. If it is starting, it has at least its whole timeout
-    /// once the result is dropped. So a burst of starts takes longer, and does not fail.
+    /// Records that a local actor is waiting in a queue that makes progress. If the actor is starting, it gets at least
+    /// its whole timeout after the result is dropped. A burst of starts therefore takes longer instead of failing.
     #[doc(hidden)]
     #[must_use]
     pub fn queue_start(&self, pid: &AnyPid) -> Option<QueuedStart> {
@@ -157,13 +159,13 @@ impl Drop for QueuedStart {
     }
 }
 
-impl Drop for Ending {
+impl Drop for ExitReporter {
     fn drop(&mut self) {
-        self.tell(ExitReason::Killed, None);
+        self.report_once(ExitReason::Killed, None);
     }
 }
 
-/// Reports an actor's end when it is dropped, so that a runtime that shuts down reports it too.
+/// Reports an actor's exit when it is dropped, so that the exit is reported even if the runtime shuts down.
 struct ExitNotifier {
     node: Node,
     cell: Arc<dyn AnyCell>,
@@ -178,7 +180,7 @@ impl Drop for ExitNotifier {
     }
 }
 
-/// The spawner that still waits if there is no child, and the error for it.
+/// The spawner that is still waiting because the start has failed, and the error to send to it.
 type Spawner = (SpawnReply, Option<SpawnError>);
 
 fn report(node: &Node, cell: &dyn AnyCell, reason: ExitReason, spawner: Option<Spawner>) {

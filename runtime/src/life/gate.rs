@@ -1,5 +1,5 @@
-//! The gates of saved state. The input gate decides before each message or event whether an actor may begin it, and the
-//! output gate holds replies until the state that they reflect is durable.
+//! The gates of persistent actor state. The input gate decides before each message or event whether an actor may start
+//! handling it, and the output gate holds replies until the state that they reflect is durable.
 //!
 //! The runtime only asks the gate and obeys it. An actor without a gate pays for one branch per message.
 
@@ -31,8 +31,8 @@ pub trait Gate: Any + Send + Sync {
         reply(Ok(()));
     }
 
-    /// The instance exits. Unless it is killed, its exit is reported only after the returned future has finished. May be
-    /// called twice.
+    /// Called when the instance exits, possibly twice. Unless the instance is killed, its exit is reported only after
+    /// the returned future has finished.
     fn close(self: Arc<Self>) -> BoxFuture<'static, ()>;
 }
 
@@ -42,7 +42,7 @@ pub type HeldReply = Box<dyn FnOnce(Result<(), ExitReason>) + Send>;
 /// The answer of a [`Gate`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Admission {
-    /// The actor begins the message.
+    /// The actor handles the message.
     Open,
     /// The actor awaits [`Gate::changed`], and asks again.
     Wait,

@@ -1,11 +1,11 @@
-//! Values that one life of an actor hands on to the next, which may run on another node.
+//! State handoff: values that one instance of an actor passes to the next, which may run on another node.
 //!
-//! A [`Handoff`] stands between one life and the service that carries its values: the cluster names, or the host of
-//! keyed actors. The service gives it what earlier lives have left, and takes from it what is left at the end. The
-//! chunks of the [backlog](super::backlog) take the same way.
+//! A [`Handoff`] connects one instance to the service that transfers its values: the cluster name registry, or the host
+//! of keyed actors. The service gives it the values that earlier instances have left, and collects the remaining values
+//! when the instance exits. The chunks of the [backlog](super::backlog) are transferred in the same way.
 //!
-//! Invariant: a value leaves a handoff once: with the birth of an actor whose `init` has read it, as an event that the
-//! actor sees, or back to the service.
+//! Invariant: a value leaves a handoff exactly once. It is consumed when an actor whose `init` has read it starts,
+//! delivered to the actor as an event, or returned to the service.
 
 use std::collections::VecDeque;
 use std::fmt;
@@ -88,10 +88,11 @@ impl HandedOn {
     }
 }
 
-/// A value on its way from one life to the next. Cheap to clone. Its fields are sent.
+/// An encoded value in transit from one instance to the next. It is cheap to clone. Its fields are part of the wire
+/// format.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Encoded {
-    /// How the bytes are read.
+    /// The tag that says how to decode the bytes.
     pub form: Form,
     /// The value.
     pub bytes: Bytes,
@@ -113,36 +114,37 @@ impl Encoded {
     }
 }
 
-/// What one life of an actor was handed, and what it hands on.
+/// The values that one instance of an actor has received from its predecessors, and those that it leaves to its
+/// successor.
 #[derive(Default)]
 pub struct Handoff(Mutex<Values>);
 
 #[derive(Default)]
 struct Values {
-    /// Of earlier lives, and not seen yet.
-    given: VecDeque<Encoded>,
-    /// What `init` has read: it goes back if the start fails.
+    /// Values from earlier instances that the actor has not seen yet.
+    received: VecDeque<Encoded>,
+    /// Values that `init` has read. They are returned to the service if the start fails.
     read: Vec<Encoded>,
     left: Option<Encoded>,
-    /// What `init` waits for.
+    /// The future that must complete before `init` runs.
     arrival: Option<BoxFuture<'static, ()>>,
-    /// Why `init` is not to run, once that wait is over.
+    /// If set when `arrival` completes, `init` is skipped and the spawn fails with this error.
     refusal: Option<Box<SpawnError>>,
-    /// The kind of a keyed actor and its key; or nothing, and a cluster name.
+    /// The kind and key of a keyed actor, or an empty string and a cluster name.
     name: Option<(Arc<str>, Arc<str>)>,
-    /// From its birth on.
+    /// Set once the actor has started.
     actor: Option<Weak<dyn AnyCell>>,
     is_idle: bool,
-    /// The replies that the actor owes.
-    owed: BusyCount,
-    /// Its tasks and one-shot timers.
+    /// The actor's pending replies.
+    pending_replies: BusyCount,
+    /// The actor's tasks and one-shot timers.
     work: BusyCount,
     /// Called if `init` waits for another instance to start.
     on_wait: Option<Box<dyn FnOnce() + Send>>,
     /// Chunks of casts, in the order in which they are to be handled.
     backlog: VecDeque<Encoded>,
-    progress: Progress,
-    /// The markers of lost sessions that are still among its messages.
+    phase: Phase,
+    /// The [`SessionLost`] markers that are still among the actor's messages.
     lost_sessions: BusyCount,
     /// Whether another instance has run at the same time, and has prevailed.
     is_superseded: bool,
@@ -152,22 +154,22 @@ struct Values {
     next_history: Option<CrashHistory>,
 }
 
-/// How far the instance has come.
+/// The lifecycle phase of the instance.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-enum Progress {
+enum Phase {
     /// `init` is not allowed to run yet.
     #[default]
     Waiting,
     Started,
-    /// It handles no more messages.
+    /// The instance handles no more messages.
     Terminating,
-    /// It waits until its state is saved.
+    /// The instance is waiting until its state is saved.
     Flushing,
-    /// The service has taken what the instance has left.
+    /// The service has collected the values that the instance has left.
     Collected,
 }
 
-/// Counts while it exists, for example to keep a keyed actor from being passivated.
+/// A guard that is counted while it exists, for example to keep a keyed actor from being passivated.
 #[derive(Debug)]
 pub(crate) struct Busy(#[expect(dead_code, reason = "its drop counts")] Arc<()>);
 
@@ -187,25 +189,29 @@ impl BusyCount {
     }
 }
 
-/// Stands in the mailbox for a value. So a value is not lost with the mailbox.
+/// Represents a received value in the mailbox. The value itself stays in the handoff, so it is not lost with the
+/// mailbox.
 #[derive(Debug)]
-pub(crate) struct Given;
+pub(crate) struct ValueReceived;
 
-/// For the service.
+/// Methods that the service calls.
 impl Handoff {
-    /// Has `init` wait for values that are on their way.
+    /// Makes `init` wait for `arrival`, which completes when the values in transit have arrived.
     pub fn wait_for(&self, arrival: BoxFuture<'static, ()>) {
         self.0.lock().arrival = Some(arrival);
     }
 
-    /// Has `init` wait for this first, and the spawn fail if this does.
+    /// Makes `init` wait for `gate` first. If `gate` fails, the spawn fails with its error.
     pub fn start_if(self: &Arc<Self>, gate: BoxFuture<'static, Result<(), SpawnError>>) {
-        let (arrival, handoff) = (self.take_arrival(), Arc::downgrade(self));
+        let arrival = self.take_arrival();
+        let handoff = Arc::downgrade(self);
         self.wait_for(Box::pin(async move {
             match (gate.await, arrival) {
-                (Err(error), _) => drop(
-                    handoff.upgrade().inspect(|it| it.0.lock().refusal = Some(Box::new(error))),
-                ),
+                (Err(error), _) => {
+                    if let Some(handoff) = handoff.upgrade() {
+                        handoff.0.lock().refusal = Some(Box::new(error));
+                    }
+                }
                 (Ok(()), Some(arrival)) => arrival.await,
                 (Ok(()), None) => {}
             }
@@ -217,12 +223,12 @@ impl Handoff {
         self.0.lock().on_wait = Some(act);
     }
 
-    /// Sets what all lives of the actor are known by: see [`Cx::lasting_name`](crate::Cx::lasting_name).
+    /// Sets the name that all instances of the actor share: see [`Cx::lasting_name`](crate::Cx::lasting_name).
     pub fn set_name(&self, kind: Arc<str>, name: Arc<str>) {
         self.0.lock().name = Some((kind, name));
     }
 
-    /// Gives the actor a value, or a chunk of casts, of another instance.
+    /// Gives the actor a value, or a chunk of casts, from another instance.
     pub fn give(&self, value: Encoded) {
         let mut values = self.0.lock();
         let casts = value.is_backlog().then(|| value.count_casts());
@@ -231,47 +237,53 @@ impl Handoff {
             let place = values.backlog.iter().rposition(|chunk| chunk.form <= value.form);
             values.backlog.insert(place.map_or(0, |before| before + 1), value);
         } else {
-            values.given.push_back(value);
+            values.received.push_back(value);
         }
         let Some(actor) = values.actor.as_ref().and_then(Weak::upgrade) else { return };
-        // Under the lock, so that the casts are counted before the actor can take them.
-        casts.inspect(|count| actor.note_inherited(*count));
+        // This runs under the lock, so that the casts are counted before the actor can take them.
+        if let Some(count) = casts {
+            actor.note_inherited(count);
+        }
         drop(values);
-        actor.push_info(if casts.is_some() { Info::new(Inherit) } else { Info::new(Given) });
+        actor.push_info(if casts.is_some() {
+            Info::new(Inherit)
+        } else {
+            Info::new(ValueReceived)
+        });
     }
 
     /// Whether the actor handles no more messages, and is running `terminate`.
     #[must_use]
     pub fn is_terminating(&self) -> bool {
-        self.0.lock().progress == Progress::Terminating
+        self.0.lock().phase == Phase::Terminating
     }
 
-    /// Whether the actor has calls that it has begun and not answered.
+    /// Whether the actor has calls that it has started to handle, but has not answered.
     #[must_use]
     pub fn owes_replies(&self) -> bool {
-        !self.0.lock().owed.is_zero()
+        !self.0.lock().pending_replies.is_zero()
     }
 
-    /// Whether the actor has taken any message, while it is running or being torn down.
+    /// Whether the actor has taken any message. Valid while the actor is running or being torn down.
     #[must_use]
     pub fn has_taken_messages(&self) -> bool {
         let actor = self.0.lock().actor.as_ref().and_then(Weak::upgrade);
         actor.is_some_and(|actor| actor.fill().handled > 0)
     }
 
-    /// How many messages the actor has taken; `None` while it is at work, while messages or callers wait for it,
-    /// while it has tasks or one-shot timers, and before its birth.
+    /// Returns how many messages the actor has taken, if it is idle. Returns `None` before it has started, while it is
+    /// handling a message, while messages or callers wait for it, and while it has tasks or one-shot timers.
     #[must_use]
     pub fn handled_at_rest(&self) -> Option<u64> {
         let values = self.0.lock();
-        let is_free = values.owed.is_zero() && values.work.is_zero();
+        let is_free = values.pending_replies.is_zero() && values.work.is_zero();
         let actor = values.actor.as_ref().filter(|_| is_free)?.upgrade();
         drop(values);
         let fill = actor?.fill();
         (fill.is_waiting && fill.postponed == 0).then_some(fill.handled)
     }
 
-    /// Why the actor has ended, while it is being torn down.
+    /// Returns the actor's exit reason while the actor is being torn down.
     #[must_use]
     pub fn exit_reason(&self) -> Option<ExitReason> {
         let actor = self.0.lock().actor.as_ref()?.upgrade();
@@ -283,21 +295,24 @@ impl Handoff {
         self.0.lock().is_superseded = true;
     }
 
-    /// Has a drain end the actor with the reason `Idle`.
+    /// Makes the actor exit with the reason `Idle` when it is drained.
     pub fn note_idle(&self) {
         self.0.lock().is_idle = true;
     }
 
-    /// What is left for the next life, once this one has ended: its own value first.
+    /// Takes the values for the next instance, after this one has exited. The instance's own value comes first.
     #[must_use]
     pub fn take_left(&self) -> Vec<Encoded> {
         let mut values = self.0.lock();
-        let (name, progress) = (values.name.clone(), Progress::Collected);
-        let Values { given, read, left, actor, mut backlog, progress, next_history, .. } =
-            std::mem::replace(&mut *values, Values { name, progress, ..Values::default() });
+        let name = values.name.clone();
+        let phase = Phase::Collected;
+        let Values { received, read, left, actor, mut backlog, phase, next_history, .. } =
+            std::mem::replace(&mut *values, Values { name, phase, ..Values::default() });
         drop(values);
-        if progress != Progress::Waiting {
-            backlog.iter_mut().for_each(|chunk| chunk.form = FROM_STARTED);
+        if phase != Phase::Waiting {
+            for chunk in &mut backlog {
+                chunk.form = FROM_STARTED;
+            }
         }
         let casts = backlog.iter().map(Encoded::count_casts).sum();
         if let Some(first) = backlog.front_mut() {
@@ -306,38 +321,40 @@ impl Handoff {
             );
         }
         let left = left.filter(|_| actor.is_some());
-        left.into_iter().chain(read).chain(given).chain(backlog).collect()
+        left.into_iter().chain(read).chain(received).chain(backlog).collect()
     }
 }
 
-/// For the actor.
+/// Methods that the actor calls.
 impl Handoff {
     pub(crate) fn take_arrival(&self) -> Option<BoxFuture<'static, ()>> {
         self.0.lock().arrival.take()
     }
 
-    /// `init` is about to run.
+    /// Records that `init` is about to run.
     pub(crate) fn note_started(&self) {
-        self.advance(Progress::Waiting, Progress::Started);
+        self.advance(Phase::Waiting, Phase::Started);
     }
 
     pub(crate) fn note_wait(&self) {
         let act = self.0.lock().on_wait.take();
-        act.into_iter().for_each(|act| act());
+        if let Some(act) = act {
+            act();
+        }
     }
 
     pub(crate) fn note_terminating(&self) {
-        self.advance(Progress::Started, Progress::Terminating);
+        self.advance(Phase::Started, Phase::Terminating);
     }
 
     pub(crate) fn note_flushing(&self) {
-        self.advance(Progress::Terminating, Progress::Flushing);
+        self.advance(Phase::Terminating, Phase::Flushing);
     }
 
-    fn advance(&self, from: Progress, to: Progress) {
-        let progress = &mut self.0.lock().progress;
-        if *progress == from {
-            *progress = to;
+    fn advance(&self, from: Phase, to: Phase) {
+        let phase = &mut self.0.lock().phase;
+        if *phase == from {
+            *phase = to;
         }
     }
 
@@ -353,8 +370,8 @@ impl Handoff {
         self.0.lock().name.clone()
     }
 
-    pub(crate) fn owe_reply(&self) -> Busy {
-        self.0.lock().owed.add()
+    pub(crate) fn add_pending_reply(&self) -> Busy {
+        self.0.lock().pending_replies.add()
     }
 
     pub(crate) fn leave<T: Serialize + ?Sized>(
@@ -368,41 +385,44 @@ impl Handoff {
     }
 
     pub(crate) fn read<T: DeserializeOwned>(&self, node: &Node) -> Result<T, HandOnError> {
-        let first = self.0.lock().given.front().cloned();
-        // Outside of the lock: this runs the program's code.
+        let first = self.0.lock().received.front().cloned();
+        // Decode outside of the lock, because decoding runs application code.
         let value = first.ok_or(HandOnError::Nothing)?.read(node)?;
         let mut values = self.0.lock();
-        let first = values.given.pop_front().filter(|_| values.actor.is_none());
+        let first = values.received.pop_front().filter(|_| values.actor.is_none());
         values.read.extend(first);
         Ok(value)
     }
 
-    /// `init` has succeeded: what it has not read comes as events.
-    pub(crate) fn note_born(&self, actor: &Arc<dyn AnyCell>) {
+    /// Records that `init` has succeeded. The values that it has not read are delivered as events.
+    pub(crate) fn note_init_succeeded(&self, actor: &Arc<dyn AnyCell>) {
         let mut values = self.0.lock();
-        (values.actor, values.read) = (Some(Arc::downgrade(actor)), Vec::new());
+        values.actor = Some(Arc::downgrade(actor));
+        values.read = Vec::new();
         values.on_wait = None;
-        let count = values.given.len();
+        let count = values.received.len();
         if !values.backlog.is_empty() {
             actor.note_inherited(values.backlog.iter().map(Encoded::count_casts).sum());
         }
         drop(values);
-        (0..count).for_each(|_| actor.push_info(Info::new(Given)));
+        for _ in 0..count {
+            actor.push_info(Info::new(ValueReceived));
+        }
     }
 
-    /// The event for a [`Given`], unless a handler has read the value meanwhile.
+    /// Returns the event for a [`ValueReceived`] marker, unless a handler has read the value in the meantime.
     pub(crate) fn take_event(&self, node: &Node) -> Option<Info> {
-        let value = self.0.lock().given.pop_front()?;
+        let value = self.0.lock().received.pop_front()?;
         Some(Info::failure(HandedOn { node: node.clone(), value }))
     }
 
-    /// The exit reason of the actor if it is drained, unless that is the usual one.
+    /// Returns the reason with which a drain stops the actor, if that differs from the usual one.
     pub(crate) fn drain_reason(&self) -> Option<ExitReason> {
         self.0.lock().is_idle.then(passivated)
     }
 }
 
-/// For the backlog.
+/// Methods that the backlog uses.
 impl Handoff {
     pub(super) fn has_backlog(&self) -> bool {
         !self.0.lock().backlog.is_empty()
@@ -416,7 +436,7 @@ impl Handoff {
         SessionLost { _count: self.0.lock().lost_sessions.add() }
     }
 
-    /// Why the oldest remaining cast must not go to another instance, if that is so.
+    /// Returns why the oldest remaining cast must not be passed to another instance, or `None` if it may be.
     pub(super) fn why_barred(&self) -> Option<&'static str> {
         let values = self.0.lock();
         if values.is_superseded && !values.lost_sessions.is_zero() {
@@ -451,7 +471,9 @@ impl Handoff {
     fn drop_chunks(&self, node: &Node, chunks: impl IntoIterator<Item = Encoded>, why: &str) {
         let reason = DeadLetterReason::CannotHandOff(why.to_owned());
         self.with_recipient(|to| {
-            chunks.into_iter().for_each(|chunk| node.drop_backlog(to, &chunk, &reason));
+            for chunk in chunks {
+                node.drop_backlog(to, &chunk, &reason);
+            }
         });
     }
 
@@ -460,12 +482,16 @@ impl Handoff {
             return;
         }
         let mut values = self.0.lock();
-        let why = if values.progress == Progress::Collected {
+        let why = if values.phase == Phase::Collected {
             "the actor was killed together with its `Keyed` child"
         } else {
             let backlog = &mut values.backlog;
             match part {
-                Part::Taken => chunks.drain(..).rev().for_each(|chunk| backlog.push_front(chunk)),
+                Part::Taken => {
+                    for chunk in chunks.drain(..).rev() {
+                        backlog.push_front(chunk);
+                    }
+                }
                 Part::Queued => backlog.extend(chunks.drain(..)),
             }
             let mut bytes = 0;
@@ -502,7 +528,7 @@ impl fmt::Debug for HandedOn {
     }
 }
 
-/// Without the program's bytes, since events are logged.
+/// Omits the application's bytes, because events are logged.
 impl fmt::Debug for Encoded {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{} bytes", self.bytes.len())

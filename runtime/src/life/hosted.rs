@@ -60,10 +60,12 @@ impl Node {
         }
     }
 
-    /// Closes the mailbox of a local instance, which exits when it has handled what is in it.
+    /// Stops a local instance from accepting messages. The instance exits when it has handled those in its mailbox.
     #[doc(hidden)]
     pub fn drain_hosted(&self, pid: &AnyPid) {
-        self.cell_of(pid).inspect(|cell| cell.drain(ExitReason::Shutdown));
+        if let Some(cell) = self.cell_of(pid) {
+            cell.drain(ExitReason::Shutdown);
+        }
     }
 }
 

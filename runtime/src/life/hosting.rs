@@ -1,5 +1,4 @@
-//! Runs an actor as a task of tokio's pool, or on a thread of its own. Either can be ended at its next await
-//! point.
+//! Runs an actor as a task in tokio's pool, or on a thread of its own. Either can be killed at its next await point.
 
 use std::future::{Future, poll_fn};
 use std::io;
@@ -14,7 +13,7 @@ use tokio::task::{AbortHandle, JoinHandle};
 use crate::platform::Platform;
 use crate::remote::carrier::BoxFuture;
 
-/// Ends a hosted future at its next await point, by dropping it.
+/// Kills a hosted future at its next await point, by dropping it.
 #[derive(Debug)]
 pub(crate) enum KillSwitch {
     Task(AbortHandle),
@@ -30,8 +29,8 @@ impl KillSwitch {
     }
 }
 
-/// Runs a future as a task. tokio's code for a task is compiled once for each type of output, and not for each future: see
-/// D77 in `docs/contributing/decisions.md`.
+/// Runs a boxed future as a task. Boxing lets tokio's task code be compiled once for each output type, instead of once
+/// for each future: see D77 in `docs/contributing/decisions.md`.
 #[inline(never)]
 pub fn spawn_boxed<T: Send + 'static>(
     runtime: &Handle,
@@ -40,35 +39,37 @@ pub fn spawn_boxed<T: Send + 'static>(
     runtime.spawn(task)
 }
 
-/// Runs `resident` as a task.
+/// Runs `actor_task` as a task.
 pub(crate) fn host(
     platform: &Platform,
     name: &'static str,
-    resident: BoxFuture<'static, ()>,
+    actor_task: BoxFuture<'static, ()>,
 ) -> KillSwitch {
-    KillSwitch::Task(platform.spawn_actor(name, resident).abort_handle())
+    KillSwitch::Task(platform.spawn_actor(name, actor_task).abort_handle())
 }
 
-/// Runs `resident` on a thread of its own, where it may block.
+/// Runs `actor_task` on a thread of its own, where it may block.
 ///
 /// # Errors
-/// The system has no thread to give: `resident` is then dropped.
+/// Fails if the operating system cannot create a thread. `actor_task` is then dropped.
 pub(crate) fn host_on_thread(
     runtime: &Handle,
     name: &str,
-    resident: BoxFuture<'static, ()>,
+    actor_task: BoxFuture<'static, ()>,
 ) -> io::Result<KillSwitch> {
     let killed = Arc::new(Notify::new());
-    let (runtime, kill) = (runtime.clone(), Arc::clone(&killed));
-    let life = move || {
-        // Left last: the state of a killed actor is dropped here, and may start tasks.
+    let runtime = runtime.clone();
+    let kill = Arc::clone(&killed);
+    let run = move || {
+        // This guard is dropped last, because the state of a killed actor is dropped here, and may spawn tasks.
         let _entered = runtime.enter();
-        let (mut kill, mut resident) = (pin!(kill.notified()), resident);
+        let mut kill = pin!(kill.notified());
+        let mut actor_task = actor_task;
         runtime.block_on(poll_fn(|cx| match kill.as_mut().poll(cx) {
             Poll::Ready(()) => Poll::Ready(()),
-            Poll::Pending => resident.as_mut().poll(cx),
+            Poll::Pending => actor_task.as_mut().poll(cx),
         }));
     };
-    std::thread::Builder::new().name(name.to_owned()).spawn(life)?;
+    std::thread::Builder::new().name(name.to_owned()).spawn(run)?;
     Ok(KillSwitch::Thread(killed))
 }

@@ -1,4 +1,4 @@
-//! Messages that wait, in their order, until their guard holds.
+//! Postponed messages, which wait in order of arrival until their guard holds.
 
 use crate::actor::Actor;
 use crate::life::backlog::SessionLost;
@@ -7,29 +7,29 @@ use crate::message::queue::Queue;
 
 /// The postponed messages of an actor.
 ///
-/// There may be as many as the mailbox holds, with as many bytes from other nodes. A method that would add to
-/// them is then full, as a mailbox is, but by itself. It is open again when half of the postponed messages
-/// are gone, or all of its own. So the message that opens the guard still finds room. Messages that were let
-/// in before are postponed all the same.
+/// The limits on their number, and on their bytes from other nodes, are those of the mailbox. A method whose message
+/// reaches a limit is marked as full, and then behaves like a full mailbox without affecting other methods. The message
+/// that would satisfy the guard therefore still finds room. The method reopens when half of the postponed messages are
+/// gone, or all of its own. Messages that the mailbox has already accepted are postponed even above the limits.
 ///
-/// A guard looks only at the state, so all messages of one method wait or go together: finding the next
-/// message calls each guard once, however many messages wait.
+/// A guard depends only on the actor's state, so all messages of one method are either blocked or ready. Finding the
+/// next message therefore calls each guard once, however many messages wait.
 #[derive(Debug)]
 pub(crate) struct Postponed<M> {
-    /// The methods for which messages wait, in no order.
-    by_method: Vec<(usize, Queue<PutOff<M>>)>,
-    /// Messages ever put off: gives them their order.
+    /// The waiting messages of each method that has any. The methods are in no particular order.
+    by_method: Vec<(usize, Queue<Entry<M>>)>,
+    /// The number of messages that were ever postponed, which serves as their sequence number.
     count: u64,
     len: u64,
     bytes: u64,
     /// Whether the mailbox was told that a method is full.
-    is_told: bool,
-    /// The latest marker that has come behind postponed messages, with the `count` of that time.
+    has_shut_methods: bool,
+    /// The latest marker that arrived behind postponed messages, with the value of `count` at that time.
     marker: Option<(u64, SessionLost)>,
 }
 
 #[derive(Debug)]
-struct PutOff<M> {
+struct Entry<M> {
     number: u64,
     bytes: u64,
     message: Item<M>,
@@ -37,11 +37,18 @@ struct PutOff<M> {
 
 impl<M> Default for Postponed<M> {
     fn default() -> Self {
-        Self { by_method: Vec::new(), count: 0, len: 0, bytes: 0, is_told: false, marker: None }
+        Self {
+            by_method: Vec::new(),
+            count: 0,
+            len: 0,
+            bytes: 0,
+            has_shut_methods: false,
+            marker: None,
+        }
     }
 }
 
-/// The method that a message is for, if its guard does not hold.
+/// Returns the message's method if that method has a guard which does not hold.
 #[inline]
 pub(super) fn waits_for<A: Actor>(actor: &A, message: &A::Message) -> Option<usize> {
     A::guarded(message).filter(|method| !actor.admits(*method))
@@ -52,9 +59,8 @@ impl<M> Postponed<M> {
         self.by_method.is_empty()
     }
 
-    /// Postpones a message. Gives the messages that are dropped for it, if the overflow policy drops
-    /// messages.
-    pub(super) fn put_off<A: Actor<Message = M>>(
+    /// Postpones a message. Returns the messages that the overflow policy drops as a result, if any.
+    pub(super) fn postpone<A: Actor<Message = M>>(
         &mut self,
         mailbox: &Mailbox<M>,
         method: usize,
@@ -71,24 +77,24 @@ impl<M> Postponed<M> {
         {
             dropped.push(oldest);
         }
-        let bytes = mailbox.in_hand_bytes_each();
+        let bytes = mailbox.batch_bytes_each();
         self.count += 1;
         self.len += 1;
         self.bytes += bytes;
-        let message = PutOff { number: self.count, bytes, message };
+        let message = Entry { number: self.count, bytes, message };
         match self.by_method.iter_mut().find(|(known, _)| *known == method) {
             Some((_, waiting)) => waiting.push_back(message),
             None => self.by_method.push((method, Queue::from_iter([message]))),
         }
         mailbox.note_postponed(self.len);
         if matches!(A::OVERFLOW, Overflow::Refuse | Overflow::Wait) && is_full(self) {
-            self.is_told = true;
+            self.has_shut_methods = true;
             mailbox.shut_method(method);
         }
         dropped
     }
 
-    /// Keeps a marker for as long as any message that is postponed now still waits.
+    /// Keeps a marker until all currently postponed messages have been taken.
     pub(super) fn keep_marker(&mut self, marker: SessionLost) {
         self.marker = Some((self.count, marker));
         self.drop_passed_marker();
@@ -99,7 +105,7 @@ impl<M> Postponed<M> {
         self.marker.take_if(|(count, _)| firsts.map(|it| it.number).all(|number| number > *count));
     }
 
-    /// The oldest message whose guard holds.
+    /// Takes the oldest message whose guard holds.
     pub(super) fn take_ready<A: Actor<Message = M>>(
         &mut self,
         actor: &A,
@@ -108,24 +114,27 @@ impl<M> Postponed<M> {
         let (method, message) = self.take_first(&|method| actor.admits(method))?;
         self.drop_passed_marker();
         mailbox.note_postponed(self.len);
-        if self.is_told && self.has_room(mailbox.capacity() / 2 + 1, REMOTE_BYTES_MAX as u64 / 2) {
-            self.is_told = false;
+        if self.has_shut_methods
+            && self.has_room(mailbox.capacity() / 2 + 1, REMOTE_BYTES_MAX as u64 / 2)
+        {
+            self.has_shut_methods = false;
             mailbox.open_methods();
-        } else if self.is_told && self.by_method.iter().all(|(known, _)| *known != method) {
-            // Messages of the other methods may wait for one of this method.
+        } else if self.has_shut_methods && self.by_method.iter().all(|(known, _)| *known != method)
+        {
+            // The guards of the other methods may be waiting for a message to this method.
             mailbox.open_method(method);
         }
         Some(message)
     }
 
-    /// The oldest message, whatever its guard says. A marker behind it is still kept when this returns.
+    /// Takes the oldest message, regardless of its guard. A marker behind that message is still kept when this returns.
     pub(super) fn take_oldest(&mut self) -> Option<Item<M>> {
         self.drop_passed_marker();
         self.take_first(&|_| true).map(|(_, message)| message)
     }
 
     fn take_first(&mut self, is_wanted: &dyn Fn(usize) -> bool) -> Option<(usize, Item<M>)> {
-        let since = |waiting: &Queue<PutOff<M>>| waiting.front().map(|first| first.number);
+        let since = |waiting: &Queue<Entry<M>>| waiting.front().map(|first| first.number);
         let wanted =
             self.by_method.iter_mut().enumerate().filter(|(_, (method, _))| is_wanted(*method));
         let (at, &mut (method, ref mut waiting)) =

@@ -1,4 +1,4 @@
-//! How a task lets other tasks run first that are about to have work for it. Relies on `life/slice.rs`.
+//! Lets a task yield to other tasks that are about to produce work for it. Builds on `life/slice.rs`.
 
 use std::sync::Arc;
 
@@ -35,7 +35,7 @@ impl Requeue {
         Self::spawn_on(&Platform::current())
     }
 
-    /// For a task of this platform.
+    /// Spawns the helper task on the given platform.
     #[doc(hidden)]
     #[must_use]
     pub fn spawn_on(platform: &Platform) -> Self {
@@ -75,7 +75,8 @@ mod tests {
     #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
     async fn requeued_task_runs_after_all_that_were_ready() {
         tokio::spawn(async {
-            let (requeue, ran) = (Requeue::spawn(), Arc::new(AtomicU32::new(0)));
+            let requeue = Requeue::spawn();
+            let ran = Arc::new(AtomicU32::new(0));
             for round in 1..=100 {
                 for _ in 0..3 {
                     let ran = ran.clone();

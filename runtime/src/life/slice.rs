@@ -1,19 +1,18 @@
-//! The slice of time that tokio gives a task, and how a waiting task gives up the rest of it.
+//! Lets a waiting task give up the rest of its tokio time slice (its cooperative budget).
 //!
-//! A caller and the actor that it calls wake each other in turn, and so do the sender and the writer of long
-//! messages. tokio runs the task that was woken last at once, but only three times in a row. The next one
-//! goes into the queue of its thread, and tokio wakes another thread for it: a system call of 6 to 9 us,
-//! which takes longer than ten calls, for a thread that finds nothing to do. If the waking task has nothing
-//! left of its slice, tokio queues the woken task without waking another thread. Calls one after the other
-//! are twice as fast with that.
+//! A caller and the actor that it calls wake each other alternately, and so do the sender and the writer of long
+//! messages. tokio runs the most recently woken task immediately, but only three times in a row. The next task goes
+//! into the thread's queue, and tokio wakes another thread for it. That system call takes 6 to 9 us, longer than ten
+//! calls, and the woken thread finds nothing to do. If the waking task has used up its slice, however, tokio queues the
+//! woken task without waking another thread. This makes sequential calls twice as fast.
 //!
-//! Price: the woken task waits for the other tasks in the queue of its thread, at worst for one long poll.
-//! An actor keeps its slice after the first messages that it finds: its spawner often goes on at once, and
-//! another thread then handles the actor's end.
+//! The cost is that the woken task waits for the other tasks in its thread's queue, at worst for one long poll. An
+//! actor keeps its slice after its first messages, because its spawner often continues immediately, while another
+//! thread handles the actor's exit.
 //!
-//! tokio has no function for this. It relies on what `RestoreOnPending` documents; a tokio that behaves
-//! otherwise would make calls slower, but not wrong. Handling a call in the caller's own task would need
-//! no wake-up, but a handler that blocks would then keep the caller's timeout from coming.
+//! tokio has no API for this, so the module relies on the documented behaviour of `RestoreOnPending`. If tokio behaved
+//! differently, calls would be slower but still correct. Handling a call in the caller's own task would need no wake-up
+//! at all, but a blocking handler would then keep the caller's timeout from firing.
 
 use std::cell::Cell;
 use std::future::Future;
@@ -24,20 +23,20 @@ use pin_project_lite::pin_project;
 use tokio::task::coop::{RestoreOnPending, has_budget_remaining, poll_proceed};
 
 thread_local! {
-    /// Dropping it leaves the running task one unit of its budget. Spending all units one by one takes longer
-    /// than a call, so that is done only once on each thread.
+    /// Dropping this value leaves the running task one unit of its budget. Spending all units one by one takes longer
+    /// than a call, so it is done only once on each thread.
     static LAST_UNIT: Cell<Option<RestoreOnPending>> = const { Cell::new(None) };
 }
 
-/// More units than any task has. Count. tokio has 128 of them, in a byte.
+/// An upper bound on a task's budget units. tokio gives a task 128 units, and stores the number in a byte.
 const UNITS_MAX: u32 = 256;
 
 pin_project! {
-    /// Waits for a future as the last thing that a task does in its slice: a task that is woken meanwhile
-    /// runs on this thread, and no other thread is woken for it.
+    /// Waits for a future as the last thing that a task does in its slice. A task that it has woken then runs on this
+    /// thread, and no other thread is woken for it.
     ///
     /// # Cancel safety
-    /// That of the future.
+    /// This is cancel safe if the wrapped future is.
     #[derive(Debug)]
     pub struct Last<F, G> {
         #[pin]
@@ -47,8 +46,7 @@ pin_project! {
 }
 
 impl<F, G: FnMut() -> bool> Last<F, G> {
-    /// `gives_up` is called each time that the future is not ready, and says whether to give up the rest of
-    /// the slice.
+    /// `gives_up` is called whenever the future is not ready, and returns whether to give up the rest of the slice.
     pub fn new(future: F, gives_up: G) -> Self {
         Self { future, gives_up }
     }

@@ -1,4 +1,4 @@
-//! Spawning, the same on this node and on others, with link, monitor and name in one step.
+//! Spawns actors on this node or on another, and sets up their link, monitor and name in the same step.
 
 pub(crate) mod encoded;
 mod monitored;
@@ -22,7 +22,7 @@ use crate::error::SpawnError;
 use crate::identity::NodeId;
 use crate::life::cell::ActorCell;
 use crate::life::handoff::Handoff;
-use crate::life::spawn_reply::{Answer, Born, PendingChild, SpawnReply};
+use crate::life::spawn_reply::{Answer, PendingChild, SpawnReceiver, SpawnReply};
 use crate::node::Node;
 use crate::node::actors::Started;
 use crate::node::registry::{GroupName, OnConflict, SpawnName};
@@ -34,12 +34,12 @@ use crate::supervisor::handover::LentSlot;
 /// How long `init` may take if the spawn sets no `timeout`. It is 5 s, as for a call, so that no spawn waits forever.
 pub const SPAWN_TIMEOUT_DEFAULT: Duration = Duration::from_secs(5);
 
-/// How much longer a spawner waits for the answer than `init` may take. The actor's own node enforces that
-/// timeout as well, up to 128 ms late, and its answer says that the name is free again: a retry before that
-/// comes too early.
+/// How much longer than the timeout of `init` a spawner waits for the answer. The actor's own node enforces that
+/// timeout as well, up to 128 ms late, and its answer confirms that the name is free again. A retry before that answer
+/// would be too early.
 const ANSWER_TIME: Duration = Duration::from_millis(250);
 
-/// The options of a spawn, beside type and arguments.
+/// The options of a spawn, other than the actor type and its arguments.
 #[derive(Debug, Clone)]
 pub(crate) struct Options {
     pub(crate) parent: Option<AnyPid>,
@@ -48,17 +48,16 @@ pub(crate) struct Options {
     pub(crate) name: Option<SpawnName>,
     pub(crate) group: Option<GroupName>,
     pub(crate) timeout: Duration,
-    /// `init` runs in a task of its own from the start, so that the spawner's timeout works even if `init`
-    /// blocks.
+    /// Whether `init` runs in its own task from the start, so that the spawner's timeout works even if `init` blocks.
     pub(crate) apart: bool,
     pub(crate) capacity: Option<usize>,
-    /// A supervisor ends the actor, so the node's shutdown leaves that to the supervisor.
+    /// Whether a supervisor stops the actor, in which case the node's shutdown leaves that to the supervisor.
     pub(crate) supervised: bool,
-    /// The parent does not wait for the reply, but gets it as an event.
+    /// Set if the parent receives the reply as an event instead of awaiting it.
     pub(crate) request: Option<Request>,
-    /// Where the actor leaves state for its next life.
+    /// The slot in which the actor leaves state for its next instance.
     pub(crate) slot: Option<LentSlot>,
-    /// Set for the actor of a key.
+    /// Set for a keyed actor.
     pub(crate) handoff: Option<Arc<Handoff>>,
 }
 
@@ -82,12 +81,12 @@ impl Default for Options {
 }
 
 impl Options {
-    /// How long to wait for the actor, or for the error.
-    fn patience(&self) -> Duration {
+    /// How long the spawner waits for the outcome of the spawn.
+    fn answer_timeout(&self) -> Duration {
         self.timeout.saturating_add(ANSWER_TIME)
     }
 
-    /// Refuses a parent of another node. Without a parent there are no bonds.
+    /// Refuses a parent on another node. If there is no parent, clears the link and the monitor.
     fn check_parent(&mut self, node: &Node) -> Result<(), SpawnError> {
         match &self.parent {
             Some(parent) if parent.instance() != node.instance() => {
@@ -96,7 +95,10 @@ impl Options {
                 return Err(SpawnError::BadArguments(why));
             }
             Some(_) => {}
-            None => (self.link, self.monitor) = (false, None),
+            None => {
+                self.link = false;
+                self.monitor = None;
+            }
         }
         Ok(())
     }
@@ -116,7 +118,7 @@ pub struct Spawn<A: Actor> {
     on: Option<NodeId>,
     args: A::Args,
     encode: Option<EncodeArgs<A>>,
-    /// Boxed: it is moved several times before the actor is born.
+    /// Boxed, because the options are moved several times before the actor starts.
     options: Box<Options>,
 }
 
@@ -140,7 +142,7 @@ impl<A: Actor> Spawn<A> {
         self
     }
 
-    pub(crate) fn coming_with(mut self, options: Box<Options>) -> Self {
+    pub(crate) fn with_options(mut self, options: Box<Options>) -> Self {
         self.options = options;
         self
     }
@@ -164,7 +166,7 @@ impl<A: Actor> Spawn<A> {
     /// Modelled on `erlang:spawn_request/5` and `erlang:spawn_request_abandon/1`.
     pub fn request<B: Actor>(self, cx: &Cx<B>) -> TaskRef {
         let mut spawn = self.from(cx);
-        // `init` must not run in this task, since the end of this actor waits for its tasks.
+        // `init` must not run in this task, because the exit of this actor waits for its tasks.
         spawn.options.apart = true;
         cx.task_of_spawn(|request| {
             spawn.options.request = Some(request);
@@ -221,7 +223,8 @@ impl<A: Actor> Spawn<A> {
     /// and then fails with `Timeout`. If the child's thread stays blocked for longer, the name stays taken until the thread
     /// continues.
     pub fn timeout(mut self, timeout: Duration) -> Self {
-        (self.options.timeout, self.options.apart) = (timeout, true);
+        self.options.timeout = timeout;
+        self.options.apart = true;
         self
     }
 
@@ -231,45 +234,48 @@ impl<A: Actor> Spawn<A> {
         self
     }
 
-    /// Starts at once, for a spawner that does not know the type.
+    /// Starts the spawn immediately, for a spawner that does not know the actor type.
     pub(crate) fn start_untyped(self) -> BoxFuture<'static, Result<AnyPid, SpawnError>> {
         match self.start() {
-            Begun::Born(cell) => SpawnState::done(Ok(cell.core().pid().clone())).boxed(),
-            Begun::UnderWay(state, _) => state.boxed(),
+            SpawnProgress::Running(cell) => SpawnState::done(Ok(cell.core().pid().clone())).boxed(),
+            SpawnProgress::InProgress(state, _) => state.boxed(),
         }
     }
 
-    fn start(self) -> Begun<A> {
+    fn start(self) -> SpawnProgress<A> {
         let Self { node, on, args, encode, mut options } = self;
         if let Err(error) = options.check_parent(&node) {
-            return Begun::UnderWay(SpawnState::done(Err(error)), None);
+            return SpawnProgress::InProgress(SpawnState::done(Err(error)), None);
         }
         if let Some((peer, encode)) = on.filter(|peer| peer != node.name()).zip(encode) {
-            return Begun::UnderWay(SpawnState::remote(node, peer, encode(args), options), None);
+            return SpawnProgress::InProgress(
+                SpawnState::remote(node, peer, encode(args), options),
+                None,
+            );
         }
         let mut spawn_reply = SpawnReply { options, answer: Answer::Returned };
         let waiting = SpawnState::waiting(&node, &mut spawn_reply, A::ON_THREAD);
         let Started { cell, later } = node.start_actor::<A>(args, spawn_reply);
         match (waiting.or_else(|| later.map(SpawnState::Local)), cell) {
-            (Some(state), cell) => Begun::UnderWay(state, cell),
-            (None, Some(cell)) => Begun::Born(cell),
+            (Some(state), cell) => SpawnProgress::InProgress(state, cell),
+            (None, Some(cell)) => SpawnProgress::Running(cell),
             (None, None) => unreachable!("a failure comes by the channel"),
         }
     }
 }
 
-/// How far a spawn has come when it has been started.
-enum Begun<A: Actor> {
-    Born(Arc<ActorCell<A>>),
-    /// With the record of the child, if that is on this node.
-    UnderWay(SpawnState, Option<Arc<ActorCell<A>>>),
+/// The state of a spawn immediately after it was started.
+enum SpawnProgress<A: Actor> {
+    Running(Arc<ActorCell<A>>),
+    /// The spawn is in progress. Includes the child's record if the child is on this node.
+    InProgress(SpawnState, Option<Arc<ActorCell<A>>>),
 }
 
 /// The future of a [`Spawn`] that is in progress. If it is dropped before it completes, the child is killed or never
 /// started.
 #[must_use = "the child is killed if this is dropped without being awaited"]
 pub struct Spawning<A: Actor> {
-    asked: Option<Spawn<A>>,
+    unstarted: Option<Spawn<A>>,
     state: SpawnState,
     cell: Option<Arc<ActorCell<A>>>,
 }
@@ -277,9 +283,9 @@ pub struct Spawning<A: Actor> {
 enum SpawnState {
     /// Before the first poll, and after the answer.
     Idle,
-    Local(Born),
+    Local(SpawnReceiver),
     /// If `init` blocks its thread, only the spawner can enforce the timeout.
-    Apart(Timed<Born>),
+    Apart(Timed<SpawnReceiver>),
     Remote(BoxFuture<'static, Result<AnyPid, SpawnError>>),
 }
 
@@ -288,15 +294,16 @@ impl SpawnState {
         Self::Remote(Box::pin(coop::cooperative(std::future::ready(outcome))))
     }
 
-    /// The wait for a local child, if the spawner has to wait however soon the child is born.
+    /// Returns the state in which to wait for a local child, if the spawner must wait even when `init` completes
+    /// immediately.
     fn waiting(node: &Node, spawn_reply: &mut SpawnReply, on_thread: bool) -> Option<Self> {
         if on_thread || spawn_reply.options.apart {
             let born = spawn_reply.defer()?;
-            Some(Self::Apart(node.timeout(spawn_reply.options.patience(), born)))
+            Some(Self::Apart(node.timeout(spawn_reply.options.answer_timeout(), born)))
         } else if coop::has_budget_remaining() {
             None
         } else {
-            // The channel has the task yield.
+            // The task's budget is used up, and waiting on the channel makes it yield.
             spawn_reply.defer().map(Self::Local)
         }
     }
@@ -326,7 +333,7 @@ impl SpawnState {
             }
             Self::Remote(spawned) => return spawned.as_mut().poll(cx),
         };
-        // Now, and not when the spawner drops this: a child that is late learns by it that nobody waits.
+        // Drop the channel now instead of with the future, so that a late child learns that nobody is waiting.
         *self = Self::Idle;
         Poll::Ready(born.unwrap_or(Err(SpawnError::ShuttingDown)).map(PendingChild::claim))
     }
@@ -337,18 +344,21 @@ impl<A: Actor> Future for Spawning<A> {
 
     fn poll(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
         let this = self.get_mut();
-        if let Some(asked) = this.asked.take() {
-            match asked.start() {
-                Begun::Born(cell) => {
-                    // Else a loop of spawns would keep its thread from all other tasks.
+        if let Some(unstarted) = this.unstarted.take() {
+            match unstarted.start() {
+                SpawnProgress::Running(cell) => {
+                    // Spend budget, or a loop of spawns would starve all other tasks on its thread.
                     let _ = coop::poll_proceed(cx).map(|unit| unit.made_progress());
-                    return Poll::Ready(Ok(Pid::here(cell)));
+                    return Poll::Ready(Ok(Pid::local(cell)));
                 }
-                Begun::UnderWay(state, cell) => (this.state, this.cell) = (state, cell),
+                SpawnProgress::InProgress(state, cell) => {
+                    this.state = state;
+                    this.cell = cell;
+                }
             }
         }
         let child = ready!(this.state.poll(cx))?;
-        Poll::Ready(Ok(this.cell.take().map_or_else(|| Pid::typed(child), Pid::here)))
+        Poll::Ready(Ok(this.cell.take().map_or_else(|| Pid::typed(child), Pid::local)))
     }
 }
 
@@ -356,7 +366,7 @@ impl<A: Actor> Unpin for Spawning<A> {}
 
 impl<A: Actor> fmt::Debug for Spawning<A> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Spawning").field("asked", &self.asked).finish_non_exhaustive()
+        f.debug_struct("Spawning").field("asked", &self.unstarted).finish_non_exhaustive()
     }
 }
 
@@ -365,7 +375,7 @@ impl<A: Actor> IntoFuture for Spawn<A> {
     type IntoFuture = Spawning<A>;
 
     fn into_future(self) -> Spawning<A> {
-        Spawning { asked: Some(self), state: SpawnState::Idle, cell: None }
+        Spawning { unstarted: Some(self), state: SpawnState::Idle, cell: None }
     }
 }
 

@@ -1,4 +1,4 @@
-//! The outcome of a spawn: installs the bonds of the child, and answers the spawner.
+//! Handles the outcome of a spawn: installs the child's bonds, and answers the spawner.
 
 use std::sync::Arc;
 use std::task::{Context, Poll};
@@ -21,8 +21,8 @@ use crate::remote::needs::Hold;
 use crate::remote::peer::Peer;
 use crate::remote::wire::{CallRef, Header};
 
-/// A child on its way to its spawner. If this is dropped before it is claimed, the spawner has given up: the
-/// child is killed, and the parent is not bound to it.
+/// A child that its spawner has not received yet. If this is dropped before it is claimed, the spawner has given up, so
+/// the child is killed and the parent's bonds with it are removed.
 #[derive(Debug)]
 pub(crate) struct PendingChild(Option<(AnyPid, Box<Options>)>);
 
@@ -40,50 +40,51 @@ impl Drop for PendingChild {
         if let Some((pid, options)) = self.0.take()
             && let Some(node) = pid.home().owner()
         {
-            // The parent's bonds end first, so that the child's end does not reach it.
+            // Remove the parent's bonds first, so that the child's exit does not reach the parent.
             unbind_parent(&node, &options, &pid);
             node.signal(&pid, Signal::Kill);
         }
     }
 }
 
-/// The spawner that waits for the reply.
-type Asker = oneshot::Sender<Result<PendingChild, SpawnError>>;
+/// The sending end of the channel on which a local spawner waits for the reply.
+type ReplySender = oneshot::Sender<Result<PendingChild, SpawnError>>;
 
 /// The spawner's end of that channel.
-pub(crate) type Born = oneshot::Receiver<Result<PendingChild, SpawnError>>;
+pub(crate) type SpawnReceiver = oneshot::Receiver<Result<PendingChild, SpawnError>>;
 
 /// Where the outcome of a spawn goes, and the bonds to install if there is a child.
 pub(crate) struct SpawnReply {
-    /// Boxed: it is in the actor's task until the birth, and that task is kept small.
+    /// Boxed, because the options stay in the actor's task until it has started, and that task is kept small.
     pub(crate) options: Box<Options>,
     pub(crate) answer: Answer,
 }
 
 pub(crate) enum Answer {
-    /// The spawner has called `start_actor`, and takes the child from it. Most children are born by then, and need no
-    /// channel. For any other outcome, `start_actor` calls [`SpawnReply::defer`].
+    /// The spawner has called `start_actor`, and takes the child from its return value. Most children have started by
+    /// then, and need no channel. For any other outcome, `start_actor` calls [`SpawnReply::defer`].
     Returned,
-    Local(Asker),
-    /// Boxed, as the options are.
-    Remote(Box<RemoteAsker>),
-    /// The host of a keyed actor. Boxed again, to be no larger than the others.
+    Local(ReplySender),
+    /// Boxed to keep the actor's task small.
+    Remote(Box<RemoteSpawner>),
+    /// The host of a keyed actor. The callback is boxed a second time, so that this variant is no larger than the
+    /// others.
     Host(Box<OnStart>),
 }
 
 /// A spawner on another node.
-pub(crate) struct RemoteAsker {
+pub(crate) struct RemoteSpawner {
     pub(crate) peer: Arc<Peer>,
     pub(crate) call: CallRef,
-    /// A spawner that has given up still gets the child, in order to kill it: that needs the session.
+    /// Keeps the session open, because even a spawner that has given up must receive the child in order to kill it.
     pub(crate) _session: Hold,
-    /// The actor takes it.
+    /// The actor takes this permit, and holds it until it exits.
     pub(crate) permit: Permit<ACTOR>,
 }
 
 impl SpawnReply {
-    /// For a spawner on this node that waits at a channel for any outcome.
-    pub(crate) fn with_channel(options: Box<Options>) -> (Self, Born) {
+    /// Creates a reply for a spawner on this node that waits on a channel for every outcome.
+    pub(crate) fn with_channel(options: Box<Options>) -> (Self, SpawnReceiver) {
         let (sender, born) = oneshot::channel();
         (Self { options, answer: Answer::Local(sender) }, born)
     }
@@ -94,7 +95,7 @@ impl SpawnReply {
     }
 
     /// Opens a channel for the outcome, if the spawner has none yet.
-    pub(crate) fn defer(&mut self) -> Option<Born> {
+    pub(crate) fn defer(&mut self) -> Option<SpawnReceiver> {
         matches!(self.answer, Answer::Returned).then(|| {
             let (sender, born) = oneshot::channel();
             self.answer = Answer::Local(sender);
@@ -102,7 +103,7 @@ impl SpawnReply {
         })
     }
 
-    /// Ready when a spawner on this node has given up.
+    /// Returns `Ready` when a spawner on this node has given up.
     pub(crate) fn poll_given_up(&mut self, cx: &mut Context<'_>) -> Poll<()> {
         match &mut self.answer {
             Answer::Local(sender) => sender.poll_closed(cx),
@@ -110,10 +111,11 @@ impl SpawnReply {
         }
     }
 
-    /// The child runs: installs both halves of its bonds, then answers the spawner.
+    /// Called when the child has started. Installs both halves of its bonds, then answers the spawner.
     pub(crate) fn succeed(self, node: &Node, child: &dyn AnyCell) {
         let Self { mut options, answer } = self;
-        let (pid, core) = (child.core().pid(), child.core());
+        let pid = child.core().pid();
+        let core = child.core();
         let parent = options.parent.clone().filter(|_| options.link);
         let has_unlinked =
             |parent: &AnyPid| core.with_bonds(|bonds| bonds.is_unlinked(parent)).unwrap_or(false);
@@ -124,47 +126,47 @@ impl SpawnReply {
             }
             node.bond(pid, parent);
         }
-        // Runs when the parent has its half of the link, though one of the two may have ended the link
-        // before.
-        let mend = || {
+        // Runs once the parent has its half of the link. One of the two may have unlinked before that, in which case
+        // this removes the parent's half again.
+        let repair_link = || {
             if let Some(parent) = parent.filter(has_unlinked) {
-                node.signal_by(core.lane(), &parent, unlink_behind(node, core, &parent));
+                node.signal_by(core.lane(), &parent, unlink_parent_half(node, core, &parent));
             }
         };
         match answer {
             Answer::Returned => {
                 bind_parent(node, &options, pid);
-                mend();
+                repair_link();
             }
             Answer::Local(sender) => {
                 let parent = bind_parent(node, &options, pid);
-                // Before the parent learns of the child: what it does with the link afterwards is its own
-                // decision.
-                mend();
-                if let Some(newborn) = hand_over(options, pid.clone(), parent) {
-                    // If the spawner has given up, the newborn is dropped here, and killed.
-                    panics::hand_over(sender, Ok(newborn));
+                // Do this before the parent learns of the child, because any later change to the link is the parent's
+                // own decision.
+                repair_link();
+                if let Some(pending_child) = deliver_child(options, pid.clone(), parent) {
+                    // If the spawner has given up, the pending child is dropped here, which kills it.
+                    panics::send_answer(sender, Ok(pending_child));
                 }
             }
             Answer::Host(on_start) => on_start(Ok(pid)),
             Answer::Remote(asker) => {
                 let header = Header::Spawned { call: asker.call, serial: pid.serial() };
-                let told = asker.peer.answer(core.lane(), &header, &mut |_| Ok(()));
-                if told.is_err() {
-                    // The parent's node was lost before this child was noted as bonded to it.
+                let sent = asker.peer.answer(core.lane(), &header, &mut |_| Ok(()));
+                if sent.is_err() {
+                    // The parent's node was lost before this child's bond with it was recorded.
                     forget_parent(core, &options);
                 }
-                mend();
+                repair_link();
             }
         }
     }
 
-    /// There is no child.
+    /// Reports to the spawner that the spawn has failed.
     pub(crate) fn fail(self, error: SpawnError) {
         match self.answer {
-            // Only while a panic unwinds through the spawner.
+            // This happens only while a panic unwinds through the spawner.
             Answer::Returned => {}
-            Answer::Local(sender) => panics::hand_over(sender, Err(error)),
+            Answer::Local(sender) => panics::send_answer(sender, Err(error)),
             Answer::Host(on_start) => on_start(Err(error)),
             Answer::Remote(asker) => {
                 let header = Header::SpawnFailed { call: asker.call, error };
@@ -175,9 +177,9 @@ impl SpawnReply {
     }
 }
 
-/// The signal that ends the half of a link that only the other side has. Link signals from there are ignored
-/// until it is acknowledged.
-fn unlink_behind(node: &Node, core: &Core, parent: &AnyPid) -> Signal {
+/// Returns the signal that removes the half of a link that only the parent has. Link signals from the parent are
+/// ignored until it has acknowledged this signal.
+fn unlink_parent_half(node: &Node, core: &Core, parent: &AnyPid) -> Signal {
     let unlink = node.next_ref();
     let _ = core.with_bonds(|bonds| {
         bonds.link(parent.clone());
@@ -186,7 +188,7 @@ fn unlink_behind(node: &Node, core: &Core, parent: &AnyPid) -> Signal {
     Signal::Unlink { from: core.pid().clone(), unlink }
 }
 
-/// Ends the child's half of its bonds, since the parent's node is lost.
+/// Handles the loss of the parent's node: kills a linked child, and removes the parent's monitor.
 fn forget_parent(core: &Core, options: &Options) {
     if options.link {
         core.kill(ExitReason::NoConnection);
@@ -204,19 +206,19 @@ fn unbind_parent(node: &Node, options: &Options, child: &AnyPid) {
     }
 }
 
-/// Installs the parent's half of the bonds, then does as [`hand_over`]. Later signals of the child can come
-/// only after this has returned.
-pub(crate) fn tell_parent(
+/// Installs the parent's half of the bonds, then calls [`deliver_child`]. Later signals from the child can arrive only
+/// after this has returned.
+pub(crate) fn bind_and_deliver_child(
     node: &Node,
     options: Box<Options>,
     child: AnyPid,
 ) -> Option<PendingChild> {
     let parent = bind_parent(node, &options, &child);
-    hand_over(options, child, parent)
+    deliver_child(options, child, parent)
 }
 
-/// Answers a parent that gets the reply as an event. Gives the child for any other spawner.
-fn hand_over(
+/// Delivers the child to a parent that receives the reply as an event. For any other spawner, returns the child.
+fn deliver_child(
     mut options: Box<Options>,
     child: AnyPid,
     parent: Option<Arc<dyn AnyCell>>,
@@ -224,21 +226,21 @@ fn hand_over(
     let Some(request) = options.request.take() else {
         return Some(PendingChild(Some((child, options))));
     };
-    // Without a parent, the newborn is dropped here, and killed.
-    let newborn = PendingChild(Some((child.clone(), options)));
-    request.born(&*parent?, &child, newborn);
+    // If there is no parent, the pending child is dropped here, which kills it.
+    let pending_child = PendingChild(Some((child.clone(), options)));
+    request.on_started(&*parent?, &child, pending_child);
     None
 }
 
-/// Installs the parent's half of the bonds that the spawn asked for. Gives the parent, if it is on this node.
+/// Installs the parent's half of the bonds that the spawn requested. Returns the parent, if it is on this node.
 fn bind_parent(node: &Node, options: &Options, child: &AnyPid) -> Option<Arc<dyn AnyCell>> {
     let parent = options.parent.as_ref()?;
     let cell = node.cell(parent.serial()).filter(|_| parent.is_local());
     let bound = cell.as_ref().map(|cell| {
         cell.core().with_bonds(|bonds| {
             if options.link {
-                // Handled as if the child had sent a link: the parent may have learned of the child in
-                // another way, and have ended the link.
+                // Handle this as if the child had sent a link signal, because the parent may have learned of the child
+                // in another way, and may have unlinked already.
                 bonds.handle(parent, Signal::Link { from: child.clone() });
             }
             if options.supervised {
@@ -265,7 +267,7 @@ mod tests {
     use tokio::time::Instant;
 
     use super::*;
-    use crate::life::resident::Resident;
+    use crate::life::actor_task::ActorTask;
     use crate::{Incarnation, NodeInstance, NodeParts};
 
     struct Empty;
@@ -288,7 +290,7 @@ mod tests {
             let cell = |pid: &AnyPid| node.cell(pid.serial()).unwrap();
             let spawn = node.spawn::<Empty>(()).child_of(&parent).name("child").linked();
             let spawn = if is_apart { spawn.timeout(Duration::from_secs(10)) } else { spawn };
-            // The birth waits for this lock, after the child's half of the monitor is installed.
+            // The start waits for this lock, after the child's half of the monitor is installed.
             let spawned = cell(&parent).core().with_bonds(|_| {
                 let spawned = tokio::spawn(spawn.monitored().into_future());
                 let is_watched = |child: &AnyPid| {
@@ -317,9 +319,9 @@ mod tests {
     #[test]
     fn the_task_of_an_actor_without_state_fits_into_seven_cache_lines() {
         fn size_of_output<T, F>(_: fn(T) -> F) -> usize {
-            size_of::<crate::remote::sender::Acting<F>>()
+            size_of::<crate::remote::sender::AsActor<F>>()
         }
-        let bytes = size_of_output(Resident::<Empty>::live);
+        let bytes = size_of_output(ActorTask::<Empty>::live);
         assert!(bytes <= 7 * 64, "{bytes}");
     }
 }

@@ -8,7 +8,7 @@ use crate::actor::context::Cx;
 use crate::actor::{Actor, Result, Wire};
 use crate::error::SpawnError;
 use crate::life::cell::ActorCell;
-use crate::life::ending::Ending;
+use crate::life::ending::ExitReporter;
 use crate::life::hosting::KillSwitch;
 use crate::life::spawn_reply::{Answer, SpawnReply};
 use crate::message::mailbox::Item;
@@ -30,11 +30,12 @@ impl Node {
         let spawn_reply = SpawnReply { options: Box::default(), answer: Answer::Returned };
         let cell = self.add_endpoint(|pid| ActorCell::<A>::new(pid, &spawn_reply.options));
         self.counters().note_spawned();
-        let mut ending = Ending::new(self.clone(), Arc::clone(&cell) as _, spawn_reply);
-        let born = if self.is_closing() { Err(SpawnError::ShuttingDown) } else { ending.born() };
-        if let Err(error) = born {
+        let mut ending = ExitReporter::new(self.clone(), Arc::clone(&cell) as _, spawn_reply);
+        let started =
+            if self.is_closing() { Err(SpawnError::ShuttingDown) } else { ending.complete_start() };
+        if let Err(error) = started {
             ending.fail((error, ExitReason::Shutdown));
-            return Pid::here(cell);
+            return Pid::local(cell);
         }
         let cx = Cx::new(self.clone(), Arc::clone(&cell), None);
         let task = self.run(async move {
@@ -42,12 +43,12 @@ impl Node {
             ending.end(reason);
         });
         cell.core().set_kill_switch(KillSwitch::Task(task.abort_handle()));
-        Pid::here(cell)
+        Pid::local(cell)
     }
 }
 
 impl<A: Actor> Wire<A> {
-    /// The name of the method that `message` is for.
+    /// Returns the name of the method that `message` is for.
     #[doc(hidden)]
     #[must_use]
     pub fn method_name(&self, message: &A::Message) -> Option<&'static str> {
@@ -55,17 +56,18 @@ impl<A: Actor> Wire<A> {
     }
 }
 
-/// Empties the mailbox into `receive` until the actor has to stop.
+/// Passes the messages in the mailbox to `receive` until the actor has to stop.
 async fn pass_on<A: Actor>(
     mut cx: Cx<A>,
     mut receive: impl FnMut(A::Message) -> Result<()>,
 ) -> Result<Infallible> {
-    let (cell, mut batch) = (cx.cell(), Queue::default());
+    let cell = cx.cell();
+    let mut batch = Queue::default();
     loop {
         cell.mailbox.take(&mut batch).await?;
         while let Some(item) = batch.pop_front() {
             if let Item::Info(info) = item {
-                // The context acts on the marks of a drain.
+                // Unwrapping lets the context act on drain markers.
                 drop(cx.unwrap(info));
             } else if let Some(message) = item.into_message() {
                 receive(message)?;

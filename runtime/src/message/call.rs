@@ -24,9 +24,9 @@ use crate::message::reply::Reply;
 use crate::message::sending::local_only;
 use crate::node::timers::{Deadline, Timers};
 use crate::panics::discard;
-use crate::pid::{AnyPid, Pid, Place};
+use crate::pid::{AnyPid, Locality, Pid};
 use crate::reason::ExitReason;
-use crate::remote::answer::Awaited;
+use crate::remote::answer::AnswerCell;
 use crate::remote::carrier::{BoxFuture, LaneKey};
 use crate::remote::decoding::{self, Source};
 use crate::remote::envelope::Envelope;
@@ -74,14 +74,15 @@ impl<A: Actor, R: Send + 'static> Call<A, R> {
         decode: DecodeReply<R>,
         make: impl FnOnce(Reply<R>) -> A::Message,
     ) -> Self {
-        let (reply, answer) = match pid.place() {
-            Place::Local(_) => {
+        let (reply, answer) = match pid.locality() {
+            Locality::Local(_) => {
                 let (reply, answer) = Reply::pair();
                 (reply, Some(answer))
             }
-            Place::Remote(_) => (Reply::nowhere(), None),
+            Locality::Remote(_) => (Reply::nowhere(), None),
         };
-        let (message, pid) = (make(reply), pid.clone());
+        let message = make(reply);
+        let pid = pid.clone();
         Self { message, pid, answer, decode, timeout: CALL_TIMEOUT_DEFAULT }
     }
 
@@ -92,7 +93,7 @@ impl<A: Actor, R: Send + 'static> Call<A, R> {
         self
     }
 
-    /// Its timeout.
+    /// Returns the timeout of the call.
     #[doc(hidden)]
     #[must_use]
     pub fn time_limit(&self) -> Duration {
@@ -111,15 +112,15 @@ impl<A: Actor, R: Send + 'static> Call<A, R> {
 
     fn send_until(self, deadline: Deadline) -> PendingCall<R> {
         let Self { message, pid, answer, decode, timeout } = self;
-        let state = match (pid.into_place(), answer) {
-            (Place::Local(cell), Some(answer)) => send_local(cell, message, answer),
-            (Place::Remote(any), _) => {
+        let state = match (pid.into_locality(), answer) {
+            (Locality::Local(cell), Some(answer)) => send_local(cell, message, answer),
+            (Locality::Remote(any), _) => {
                 match send_remote::<A, R>(any.home(), any.serial(), &message, decode, timeout) {
                     Ok(pending) => pending,
                     Err(error) => Pending::Failed(error.into()),
                 }
             }
-            (Place::Local(_), None) => Pending::Failed(CallError::NoProc),
+            (Locality::Local(_), None) => Pending::Failed(CallError::NoProc),
         };
         PendingCall { state, deadline, detach: None }
     }
@@ -169,22 +170,22 @@ fn send_encoded<R: Send + 'static>(
     let no_connection = || CastError::NoConnection(peer.instance().node.clone());
     let node = peer.owner().ok_or_else(no_connection)?;
     let call = lane.number(node.next_call());
-    let answer = Arc::new(Awaited::new());
+    let answer = Arc::new(AnswerCell::new());
     peer.wait_for(call, Box::new(Slot { answer: Arc::clone(&answer), decode }));
     let deadline_ms = u32::try_from(timeout.as_millis().max(1)).unwrap_or(u32::MAX);
     let header = |method| Header::Call { to, method, call, deadline_ms };
     let receiver = ReceiverKey::of_actor(to);
     if let Err(error) = peer.send_method(lane, receiver, method, header, payload) {
-        // No answer comes to a call that was not sent, and its slot would keep the session open.
+        // A call that was not sent gets no answer, and its slot would keep the session open.
         drop(peer.take_slot(call));
         return Err(error);
     }
     Ok(Pending::Remote { answer, call, peer: Arc::clone(peer) })
 }
 
-/// Where the session reader puts the answer of a remote call.
+/// The slot in which the session reader puts the answer to a remote call.
 struct Slot<R> {
-    answer: Arc<Awaited<Answer<R>>>,
+    answer: Arc<AnswerCell<Answer<R>>>,
     decode: fn(&[u8]) -> Result<R, postcard::Error>,
 }
 
@@ -199,7 +200,7 @@ impl<R: Send> ReplySlot for Slot<R> {
                 .map_err(|error| CallError::BadMessage(format!("cannot decode the reply: {error}")))
         });
         let waker = self.answer.put(answer);
-        // Drops the answer too, if the caller has given up.
+        // This also drops the answer if the caller has given up.
         discard(self);
         waker
     }
@@ -213,7 +214,7 @@ impl<R: Send> ReplySlot for Slot<R> {
 pub struct PendingCall<R> {
     state: Pending<R>,
     deadline: Deadline,
-    /// What its drop does, until it is awaited.
+    /// The function that runs if this is dropped before its first poll.
     detach: Option<fn(&mut Self)>,
 }
 
@@ -225,18 +226,18 @@ impl<R: Send + 'static> PendingCall<R> {
         answer: oneshot::Receiver<Answer<R>>,
         timeout: Duration,
     ) -> Self {
-        let deadline = Deadline::patient(timeout);
+        let deadline = Deadline::from_first_poll(timeout);
         Self { state: send_local(cell, message, answer), deadline, detach: None }
     }
 
-    /// Sends a call to another node. On an error, nothing was sent.
+    /// Sends a call to another node. If this fails, nothing was sent.
     pub(crate) fn remote<A: Actor>(
         to: &AnyPid,
         message: &A::Message,
         decode: DecodeReply<R>,
         timeout: Duration,
     ) -> Result<Self, CallError> {
-        let deadline = Deadline::patient(timeout);
+        let deadline = Deadline::from_first_poll(timeout);
         let state = send_remote::<A, R>(to.home(), to.serial(), message, decode, timeout)?;
         Ok(Self { state, deadline, detach: None })
     }
@@ -250,12 +251,12 @@ impl<R: Send + 'static> PendingCall<R> {
         decode: fn(&[u8]) -> Result<R, postcard::Error>,
         timeout: Duration,
     ) -> Result<Self, CastError> {
-        let deadline = Deadline::patient(timeout);
+        let deadline = Deadline::from_first_poll(timeout);
         let state = send_encoded(to.home(), to.serial(), lane, method, payload, decode, timeout)?;
         Ok(Self { state, deadline, detach: None })
     }
 
-    /// Leaves the wait for a local call to a task, so that the actor does not take the call for given up.
+    /// Moves the wait for a local call into a task, so that the actor does not treat the call as abandoned.
     fn detach(&mut self) {
         if let Pending::Local { answer, callee } = &self.state
             && answer.is_empty()
@@ -263,7 +264,7 @@ impl<R: Send + 'static> PendingCall<R> {
         {
             let state = std::mem::replace(&mut self.state, Pending::Failed(CallError::Timeout));
             let deadline =
-                std::mem::replace(&mut self.deadline, Deadline::patient(CALL_TIMEOUT_MAX));
+                std::mem::replace(&mut self.deadline, Deadline::from_first_poll(CALL_TIMEOUT_MAX));
             node.run(Self { state, deadline, detach: None });
         }
     }
@@ -281,11 +282,11 @@ enum Pending<R> {
         callee: Arc<dyn AnyCell>,
     },
     Remote {
-        answer: Arc<Awaited<Answer<R>>>,
+        answer: Arc<AnswerCell<Answer<R>>>,
         call: CallRef,
         peer: Arc<Peer>,
     },
-    /// The actor dropped the reply unsent: it is ending, or will never answer.
+    /// The actor dropped the reply without sending it, so it is either exiting or will never answer.
     Unanswered {
         ended: oneshot::Receiver<ExitReason>,
         callee: Arc<dyn AnyCell>,
@@ -305,7 +306,7 @@ impl<R> Pending<R> {
         }
     }
 
-    /// The timers that end the wait.
+    /// Returns the timers that enforce the call's deadline.
     fn timers(&self) -> Option<&Timers> {
         let timers = match self {
             Self::Pushing { callee, .. }
@@ -345,7 +346,7 @@ impl<R> PendingCall<R> {
                 Pending::Local { answer, callee } => match Pin::new(answer).poll(cx) {
                     Poll::Ready(Ok(answer)) => return Poll::Ready(answer),
                     Poll::Ready(Err(_)) => {
-                        let ended = callee.core().when_ended();
+                        let ended = callee.core().when_exited();
                         let callee = Arc::clone(callee);
                         self.state = Pending::Unanswered { ended, callee };
                     }
@@ -358,7 +359,7 @@ impl<R> PendingCall<R> {
                         .map(|reason| Err(reason.map_or(CallError::NoProc, CallError::Down)));
                 }
                 Pending::Failed(error) => {
-                    // Else a loop that retries would keep the callee's supervisor from running.
+                    // Spend budget, or a retry loop would keep the callee's supervisor from running.
                     ready!(poll_proceed(cx)).made_progress();
                     return Poll::Ready(Err(error.clone()));
                 }
@@ -378,7 +379,7 @@ impl<R> Future for PendingCall<R> {
         }
         match this.state.timers() {
             Some(timers) => this.deadline.poll(timers, cx).map(|()| Err(this.state.overdue())),
-            // It only waits for its task's next turn.
+            // The call has failed, and is only waiting for its task to be scheduled again.
             None if matches!(this.state, Pending::Failed(_)) => Poll::Pending,
             None => Poll::Ready(Err(CallError::NoProc)),
         }
@@ -394,8 +395,7 @@ impl<R> Drop for PendingCall<R> {
             self.deadline.cancel(timers);
         }
         match &self.state {
-            // A call that was answered has no slot any more, and need not take the lock that all callers
-            // share.
+            // An answered call has no slot, so it need not take the lock that all callers share.
             Pending::Remote { answer, call, peer } if answer.is_open() => {
                 drop(peer.take_slot(*call));
             }
@@ -421,7 +421,7 @@ impl<A: Actor, R: Send + 'static> IntoFuture for Call<A, R> {
     type IntoFuture = PendingCall<R>;
 
     fn into_future(self) -> PendingCall<R> {
-        let deadline = Deadline::patient(self.time_limit());
+        let deadline = Deadline::from_first_poll(self.time_limit());
         self.send_until(deadline)
     }
 }

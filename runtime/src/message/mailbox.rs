@@ -1,12 +1,12 @@
 //! The bounded queue of one actor.
 //!
-//! Senders push under a short lock, and wake the actor only if it waits. The actor takes the whole queue at
-//! once and handles it outside of the lock. The waker is under the same lock as the queue, so no wake-up can
-//! be lost, and no order of atomics has to be argued about.
+//! Senders push under a short lock, and wake the actor only if it is waiting. The actor takes the whole queue at once,
+//! and handles that batch outside of the lock. The waker is under the same lock as the queue, so no wake-up can be
+//! lost, and correctness does not depend on the ordering of atomics.
 //!
-//! Messages count against the capacity. Infos (downs, exits, timers, node events) do not: there are never
-//! more of them than the actor has asked for. Exits sent with `exit` are the exception, and have a bound of
-//! their own.
+//! Messages count against the capacity. Events (an [`Info`], such as a down, an exit, a timer or a node event) do not,
+//! because there are never more of them than the actor has asked for. Exit signals that are sent with `exit` are the
+//! exception, and have their own limit.
 
 mod contention;
 mod guards;
@@ -23,7 +23,7 @@ use contention::Backoff;
 pub use item::Overflow;
 pub(crate) use item::{Dropped, Fill, Item, Refused};
 pub(crate) use remote::{Arrival, Verdict};
-use state::{Leave, State, append, wake};
+use state::{State, StopRequest, append, wake};
 use sync::{AtomicU64, Mutex, Ordering};
 
 use crate::actor::info::Info;
@@ -42,27 +42,26 @@ pub const CAPACITY_DEFAULT: usize = 65_536;
 /// is always accepted. The limit is 64 MiB, which is half the size of the largest message.
 pub const REMOTE_BYTES_MAX: usize = 64 << 20;
 
-/// Queued messages and infos beyond the capacity, above which an info that the actor did not ask for is
-/// dropped. Count.
+/// How many entries the queue may hold beyond its capacity before events that the actor did not ask for are dropped.
 const UNASKED_MAX: u64 = 65_536;
 
-/// Slots that the buffers of an idle mailbox keep at most. Count. A busy mailbox keeps what it needs.
+/// The most slots that each queue of an idle mailbox keeps allocated. A busy mailbox keeps as many as it needs.
 const IDLE_SLOTS_MAX: usize = 32;
 
 #[repr(C)]
 pub(crate) struct Mailbox<M> {
     state: Mutex<State<M>>,
     backoff: Backoff,
-    /// Messages handled so far. Written by the actor alone; senders read it when the queue looks full.
+    /// The number of messages handled so far. Only the actor writes it, and senders read it when the queue looks full.
     handled: AtomicU64,
-    /// Messages that wait for their guard. Written by the actor alone.
+    /// The number of messages that wait for their guard. Only the actor writes it.
     postponed: AtomicU64,
-    /// The count of `handled` from which on the actor has to check, between two messages, for a stop and for
-    /// waiting senders. Written under the lock; the actor reads it without the lock.
+    /// Once `handled` reaches this value, the actor must check between messages for a stop request and for waiting
+    /// senders. It is written under the lock, and the actor reads it without the lock.
     attention_at: AtomicU64,
     capacity: u64,
     overflow: Overflow,
-    /// The method that a message is for, if that method has a guard.
+    /// Returns the method that a message is for, if that method has a guard.
     guarded: fn(&M) -> Option<usize>,
 }
 
@@ -86,7 +85,8 @@ impl<M> Mailbox<M> {
         Self { guarded, ..self }
     }
 
-    /// Appends a message. Gives the message that the overflow policy drops, or the refused one.
+    /// Appends a message. Returns the message that the overflow policy has dropped, if any, or fails with the refused
+    /// message.
     pub(crate) fn push(
         &self,
         message: M,
@@ -95,7 +95,7 @@ impl<M> Mailbox<M> {
         self.push_sized(message, trace, 0)
     }
 
-    /// As [`Mailbox::push`], for a message from another node with this many encoded bytes.
+    /// Like [`Mailbox::push`], for a message from another node. `bytes` is its encoded size.
     pub(crate) fn push_sized(
         &self,
         message: M,
@@ -106,8 +106,9 @@ impl<M> Mailbox<M> {
         if state.is_shut {
             return Err(Refused::Closed(message));
         }
-        let (mut dropped, bytes) = (None, bytes as u64);
-        if bytes > 0 || state.pushed >= state.look_at {
+        let mut dropped = None;
+        let bytes = bytes as u64;
+        if bytes > 0 || state.pushed >= state.next_check_at {
             let has_bytes = state.has_bytes(bytes, self.handled());
             if !has_bytes || !self.has_room_for(&message, &mut state) {
                 match self.overflow {
@@ -127,12 +128,13 @@ impl<M> Mailbox<M> {
         Ok(dropped)
     }
 
-    /// Appends an info. A closed mailbox drops it: its actor has ended.
+    /// Appends an event. A closed mailbox drops the event, because its actor has exited.
     pub(crate) fn push_info(&self, info: Info) {
         self.push_info_waking_if(info, || true);
     }
 
-    /// As [`Mailbox::push_info`], but wakes the actor only if `is_urgent`, which is called under the lock, returns `true`.
+    /// Like [`Mailbox::push_info`], but wakes the actor only if `is_urgent` returns `true`. `is_urgent` is called under
+    /// the lock.
     pub(crate) fn push_info_waking_if(&self, info: Info, is_urgent: impl FnOnce() -> bool) {
         let mut state = self.state.lock();
         if !state.closed {
@@ -143,7 +145,7 @@ impl<M> Mailbox<M> {
         }
     }
 
-    /// As [`Mailbox::push_info`], for an info that the actor did not ask for; `false` if the queue is too
+    /// Like [`Mailbox::push_info`], for an event that the actor did not ask for. Returns `false` if the queue is too
     /// long.
     pub(crate) fn push_unasked(&self, info: Info) -> bool {
         let mut state = self.state.lock();
@@ -155,7 +157,7 @@ impl<M> Mailbox<M> {
         has_room
     }
 
-    /// Whether [`Mailbox::push_unasked`] would take an info.
+    /// Whether [`Mailbox::push_unasked`] would accept an event.
     pub(crate) fn has_room_unasked(&self) -> bool {
         self.takes_unasked(&self.state.lock())
     }
@@ -164,63 +166,63 @@ impl<M> Mailbox<M> {
         (state.queue.len() as u64) < self.capacity.saturating_add(UNASKED_MAX)
     }
 
-    /// Asks the actor to stop after the current message. The first reason counts.
+    /// Asks the actor to stop after the current message. The first reason wins.
     pub(crate) fn stop(&self, reason: ExitReason) {
         let mut state = self.state.lock();
-        if !state.closed && !matches!(state.leave, Leave::Now(_)) {
-            state.leave = Leave::Now(reason);
-            self.call(&state);
+        if !state.closed && !matches!(state.stop_request, StopRequest::Now(_)) {
+            state.stop_request = StopRequest::Now(reason);
+            self.update_attention(&state);
             wake(state);
         }
     }
 
-    /// Lets no more messages in; `false` if none were let in before.
+    /// Stops accepting messages. Returns `false` if the mailbox had already stopped accepting them.
     pub(crate) fn shut(&self) -> bool {
         let mut state = self.state.lock();
         if state.closed || std::mem::replace(&mut state.is_shut, true) {
             return false;
         }
-        let told = state.take_waiting();
+        let wakeups = state.take_waiting();
         drop(state);
-        told.go_on(self);
+        wakeups.wake(self);
         true
     }
 
-    /// Lets no more messages in, and asks the actor to stop when it has handled the queued ones. The first
-    /// reason counts.
+    /// Stops accepting messages, and asks the actor to stop when it has handled the queued ones. The first reason wins.
     pub(crate) fn drain(&self, reason: ExitReason) {
         self.shut();
         let mut state = self.state.lock();
-        if !state.closed && matches!(state.leave, Leave::No) {
-            state.leave = Leave::WhenDone(reason);
+        if !state.closed && matches!(state.stop_request, StopRequest::No) {
+            state.stop_request = StopRequest::WhenDone(reason);
             wake(state);
         }
     }
 
     /// Whether the actor was asked to stop after the current message.
     pub(crate) fn is_stopping(&self) -> bool {
-        matches!(self.state.lock().leave, Leave::Now(_))
+        matches!(self.state.lock().stop_request, StopRequest::Now(_))
     }
 
-    /// Whether the actor ends because it was asked to drain its mailbox, and has.
+    /// Whether the actor is exiting because it has finished draining its mailbox.
     pub(crate) fn is_drained(&self) -> bool {
         self.state.lock().is_drained
     }
 
-    /// With `DropOldest`, counts the queue as taken if the actor has nothing else in hand. Called before an answer.
+    /// With `DropOldest`, treats the queued messages as already taken if the actor has finished its batch. Called
+    /// before a reply is sent.
     ///
-    /// The answer wakes the caller, whose next message can come before or after the actor takes the queue. In the first
-    /// order it would push out a message that the actor is free to handle.
-    pub(crate) fn spare_queued(&self) {
+    /// The reply wakes the caller, whose next message can arrive before or after the actor takes the queue. If it
+    /// arrives before, it would otherwise evict a message that the actor is ready to handle.
+    pub(crate) fn protect_queued(&self) {
         if self.overflow == Overflow::DropOldest {
             let mut state = self.state.lock();
             if self.handled() >= state.taken && state.queued() <= self.capacity {
-                state.look_at = state.pushed.saturating_add(self.capacity);
+                state.next_check_at = state.pushed.saturating_add(self.capacity);
             }
         }
     }
 
-    /// Counts messages that the actor gets from elsewhere, as if it had taken them from the queue.
+    /// Counts messages that the actor inherits from another instance, as if it had taken them from the queue.
     pub(crate) fn note_inherited(&self, count: u64) {
         let mut state = self.state.lock();
         state.pushed += count;
@@ -233,13 +235,12 @@ impl<M> Mailbox<M> {
         self.handled.store(handled + 1, Ordering::Relaxed);
     }
 
-    /// Encoded bytes per message of the actor's current batch, on average. Messages of this node count as
-    /// none.
-    pub(crate) fn in_hand_bytes_each(&self) -> u64 {
-        self.state.lock().in_hand_bytes_each
+    /// Returns the average encoded size of a message in the actor's current batch. Local messages count as 0 bytes.
+    pub(crate) fn batch_bytes_each(&self) -> u64 {
+        self.state.lock().batch_bytes_each
     }
 
-    /// How many messages the mailbox holds, and how many may be postponed beside them.
+    /// How many messages the mailbox holds. The same number may be postponed in addition.
     pub(crate) fn capacity(&self) -> u64 {
         self.capacity
     }
@@ -254,102 +255,103 @@ impl<M> Mailbox<M> {
         self.state.lock().dropped += 1;
     }
 
-    /// Messages handled so far.
+    /// Returns the number of messages handled so far.
     pub(crate) fn handled(&self) -> u64 {
         self.handled.load(Ordering::Relaxed)
     }
 
-    /// Waits for messages and swaps the queue into `batch`, which must be empty. Gives the reason if the
+    /// Waits for messages, and swaps the queue into `batch`, which must be empty. Fails with the exit reason if the
     /// actor has to stop.
     ///
-    /// Only the actor's own loop calls this. Cancel safe: nothing is taken before it is ready.
+    /// Only the actor's own loop calls this. It is cancel safe, because nothing is taken until the future completes.
     pub(crate) async fn take(&self, batch: &mut Queue<Item<M>>) -> Result<(), ExitReason> {
         poll_fn(|cx| {
             let mut state = self.state.lock();
-            if let Some(reason) = state.take_leave() {
+            if let Some(reason) = state.take_exit_reason() {
                 state.closed = true;
                 return Poll::Ready(Err(reason));
             }
             let ready = !state.queue.is_empty();
-            state.in_hand_bytes_each = state.queue_bytes_each();
+            state.batch_bytes_each = state.queue_bytes_each();
             state.queue_bytes = 0;
             state.taken = state.pushed;
-            state.in_hand_at = state.queued_at.take();
-            let told = (!state.waiting.is_empty()).then(|| self.tell_the_rest(&mut state));
+            state.batch_queued_at = state.queued_at.take();
+            let wakeups =
+                (!state.waiting.is_empty()).then(|| self.take_waiters_for_batch(&mut state));
             if ready {
                 std::mem::swap(&mut state.queue, batch);
-                state.idle = None;
+                state.actor_waker = None;
             } else {
                 state.queue.shrink(IDLE_SLOTS_MAX);
                 batch.shrink(IDLE_SLOTS_MAX);
-                if !state.idle.as_ref().is_some_and(|waker| waker.will_wake(cx.waker())) {
-                    state.idle = Some(cx.waker().clone());
+                if !state.actor_waker.as_ref().is_some_and(|waker| waker.will_wake(cx.waker())) {
+                    state.actor_waker = Some(cx.waker().clone());
                 }
             }
             drop(state);
-            if let Some(told) = told {
-                told.go_on(self);
+            if let Some(wakeups) = wakeups {
+                wakeups.wake(self);
             }
             if ready { Poll::Ready(Ok(())) } else { Poll::Pending }
         })
         .await
     }
 
-    /// Refuses everything from now on, and drops what is queued. Callers learn of it, since their replies are
+    /// Refuses all further messages and events, and drops the queued ones. Callers notice, because their replies are
     /// dropped.
     #[cfg(test)]
     pub(crate) fn close(&self) {
         self.close_with(drop);
     }
 
-    /// Refuses everything from now on, and hands over what is queued.
+    /// Refuses all further messages and events, and passes the queued ones to `take`.
     pub(crate) fn close_with(&self, take: impl FnOnce(Queue<Item<M>>)) {
         let mut state = self.state.lock();
         state.closed = true;
         state.is_shut = true;
-        state.idle = None;
+        state.actor_waker = None;
         let queue = std::mem::take(&mut state.queue);
-        let told = state.take_waiting();
+        let wakeups = state.take_waiting();
         drop(state);
         take(queue);
-        told.go_on(self);
+        wakeups.wake(self);
     }
 
-    /// How full the mailbox is, and for how long the oldest message has waited.
+    /// Returns how full the mailbox is, and how long the oldest message has waited.
     pub(crate) fn fill(&self) -> Fill {
         let state = self.state.lock();
         let handled = self.handled();
         let len = state.pushed.saturating_sub(handled);
-        let in_hand = len.saturating_sub(state.queued());
-        let since = if in_hand > 0 { state.in_hand_at } else { state.queued_at };
+        let in_batch = len.saturating_sub(state.queued());
+        let since = if in_batch > 0 { state.batch_queued_at } else { state.queued_at };
         let oldest = since.filter(|_| len > 0).map(|since| since.elapsed().into());
         Fill {
             len,
             bytes: len * size_of::<Item<M>>() as u64 + state.held_bytes(handled),
             handled,
             postponed: self.postponed.load(Ordering::Relaxed),
-            is_waiting: state.idle.is_some(),
+            is_waiting: state.actor_waker.is_some(),
             dropped: state.dropped,
             capacity: self.capacity,
             oldest,
         }
     }
 
-    /// Whether there is room for a message, when the fast check of `push` cannot say so.
+    /// Whether there is room for a message. This is the slow path, for when the fast check in `push` is inconclusive.
     #[cold]
     fn has_room_for(&self, message: &M, state: &mut State<M>) -> bool {
         !state.is_full((self.guarded)(message)) && self.has_room(state)
     }
 
     fn has_room(&self, state: &mut State<M>) -> bool {
-        state.pushed < state.look_at || self.look(state)
+        state.pushed < state.next_check_at || self.recheck_room(state)
     }
 
     /// Checks for room, and sets the count of `pushed` at which the next check is due.
     #[cold]
-    fn look(&self, state: &mut State<M>) -> bool {
+    fn recheck_room(&self, state: &mut State<M>) -> bool {
         let full_at = self.full_at(state);
-        state.look_at = if state.has_full_methods() { 0 } else { full_at };
+        state.next_check_at = if state.has_full_methods() { 0 } else { full_at };
         state.pushed < full_at
     }
 

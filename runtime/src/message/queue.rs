@@ -4,22 +4,21 @@ use std::collections::VecDeque;
 
 use crate::panics::discard;
 
-/// Bytes of a block. 16 KiB: several blocks stay in a processor's cache while the sender fills one and the
-/// actor empties another.
+/// The size of a block. At 16 KiB, several blocks stay in a processor's cache while the sender fills one and the actor
+/// empties another.
 const BLOCK_BYTES: usize = 16 << 10;
 
-/// Fewest slots of a block, however large they are.
+/// The minimum number of slots in a block, however large the items are.
 const BLOCK_SLOTS_MIN: usize = 16;
 
-/// A queue in blocks: it grows without moving its items, and gives memory back while it is emptied.
+/// A queue that is stored in blocks, so that it grows without moving its items, and frees memory as it is emptied.
 ///
-/// When the queue is dropped, each item left in it is dropped by itself. A panic in the `Drop` of one item
-/// then neither skips the others, nor keeps the end of an actor from being reported. Two such panics at once
-/// would end the process.
+/// When the queue is dropped, each remaining item is dropped separately. A panic in the `Drop` of one item then neither
+/// skips the others, nor keeps an actor's exit from being reported. Two such panics at once would abort the process.
 #[derive(Debug)]
 #[repr(C)]
 pub(crate) struct Queue<T> {
-    /// The last block, to which items are appended. First in memory, since a push touches nothing else.
+    /// The last block, to which items are appended. It comes first in memory, because a push touches nothing else.
     tail: VecDeque<T>,
     /// The first block, from which items are taken.
     head: VecDeque<T>,
@@ -35,7 +34,7 @@ impl<T> Default for Queue<T> {
 }
 
 impl<T> Queue<T> {
-    /// Slots of a block.
+    /// The number of slots in a block.
     const BLOCK_SLOTS: usize = {
         let slots = match size_of::<T>() {
             0 => usize::MAX,
@@ -59,7 +58,7 @@ impl<T> Queue<T> {
         match self.head.pop_front() {
             Some(item) => Some(item),
             None => {
-                self.turn();
+                self.advance_head();
                 self.head.pop_front()
             }
         }
@@ -93,13 +92,13 @@ impl<T> Queue<T> {
         self.front().is_none()
     }
 
-    /// The number of items. Looks at each block.
+    /// Returns the number of items. This visits every block.
     pub(crate) fn len(&self) -> usize {
         let between = self.between.iter().flat_map(|between| between.iter());
         self.tail.len() + self.head.len() + between.map(VecDeque::len).sum::<usize>()
     }
 
-    /// Gives back the memory of an empty queue that has room for more than `slots` items.
+    /// Frees the memory of an empty queue if it has room for more than `slots` items.
     pub(crate) fn shrink(&mut self, slots: usize) {
         if self.tail.capacity() + self.head.capacity() > slots {
             *self = Self::default();
@@ -129,7 +128,7 @@ impl<T> Queue<T> {
 
     /// Makes the next block the first one.
     #[cold]
-    fn turn(&mut self) {
+    fn advance_head(&mut self) {
         match self.between.as_mut().and_then(|between| between.pop_front()) {
             Some(block) => self.head = block,
             None => std::mem::swap(&mut self.head, &mut self.tail),
@@ -144,7 +143,9 @@ fn remove<T>(block: &mut VecDeque<T>, is_wanted: fn(&T) -> bool) -> Option<T> {
 
 impl<T> Extend<T> for Queue<T> {
     fn extend<I: IntoIterator<Item = T>>(&mut self, items: I) {
-        items.into_iter().for_each(|item| self.push_back(item));
+        for item in items {
+            self.push_back(item);
+        }
     }
 }
 
@@ -192,7 +193,8 @@ mod tests {
 
     #[test]
     fn what_is_pushed_while_it_is_worked_off_comes_last() {
-        let (mut queue, mut taken) = (Queue::default(), Vec::new());
+        let mut queue = Queue::default();
+        let mut taken = Vec::new();
         for at in 0..MANY {
             queue.extend([3 * at, 3 * at + 1, 3 * at + 2]);
             taken.extend([queue.pop_front().unwrap(), queue.pop_front().unwrap()]);

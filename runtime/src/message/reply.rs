@@ -16,17 +16,18 @@ pub(crate) use untyped::ReturnSlot;
 
 use crate::error::{CallError, CastError};
 use crate::life::cell::AnyCell;
-use crate::life::draining::Debt;
+use crate::life::draining::PendingReplies;
 use crate::life::handoff::Busy;
 use crate::message::call::Answer;
-use crate::panics::{discard, hand_over};
+use crate::panics::{discard, send_answer};
 use crate::remote::carrier::LaneKey;
 use crate::remote::envelope::Envelope;
 use crate::remote::peer::{Peer, PutPayload};
 use crate::remote::wire::{self, CallRef, Header};
 
-/// How long a call has waited before its session is asked whether the node has stood still. 100 ms: less than any
-/// silent period that is of use, and most calls take no lock for it.
+/// How long a call must have waited before the actor checks whether this node has stalled for long enough to lose the
+/// caller's session. 100 ms is shorter than any useful silent period, and lets most calls skip the lock that the check
+/// takes.
 const STANDSTILL_MIN: Duration = Duration::from_millis(100);
 
 /// The handle with which an actor answers a call, immediately or later.
@@ -36,25 +37,25 @@ const STANDSTILL_MIN: Duration = Duration::from_millis(100);
 /// running. Modelled on OTP's `gen_server:reply/2`.
 #[must_use = "a caller is waiting for this reply"]
 pub struct Reply<R> {
-    to: Option<To<R>>,
+    to: Option<Destination<R>>,
 }
 
-enum To<R> {
+enum Destination<R> {
     Local(oneshot::Sender<Answer<R>>),
-    /// Boxed, to keep small the messages that lie beside calls in a mailbox.
+    /// Boxed to keep calls small, since they determine the size of the other messages in a mailbox.
     Remote(Box<(RemoteReply, Encode<R>)>),
-    /// A drain waits for it.
-    Owed(Box<Owed<R>>),
-    /// The caller wants its message back if the actor does not begin it.
+    /// A deferred reply, for which a drain waits.
+    Deferred(Box<Deferred<R>>),
+    /// The caller wants its message back if the actor does not start to handle it.
     Returnable(Box<(Reply<R>, ReturnSlot)>),
-    /// It passes the actor's output gate.
+    /// A reply that must pass the actor's output gate.
     Held(Box<Held<R>>),
 }
 
-struct Owed<R> {
+struct Deferred<R> {
     reply: Reply<R>,
     _busy: Option<Busy>,
-    _debt: Arc<Debt>,
+    _pending: Arc<PendingReplies>,
 }
 
 type Encode<R> = fn(&R, &mut Envelope) -> Result<(), postcard::Error>;
@@ -68,15 +69,15 @@ impl<R> Reply<R> {
     /// Sends the answer, which may be an error.
     pub(crate) fn answer(mut self, answer: Answer<R>) {
         match (self.to.take(), answer) {
-            (Some(To::Local(sender)), answer) => hand_over(sender, answer),
-            (Some(To::Remote(there)), Ok(value)) => {
-                let (remote, encode) = *there;
+            (Some(Destination::Local(sender)), answer) => send_answer(sender, answer),
+            (Some(Destination::Remote(remote_call)), Ok(value)) => {
+                let (remote, encode) = *remote_call;
                 remote.send(&mut |out| encode(&value, out));
             }
-            (Some(To::Remote(there)), Err(error)) => there.0.fail(error),
-            (Some(To::Owed(owed)), answer) => owed.reply.answer(answer),
-            (Some(To::Returnable(returnable)), answer) => returnable.0.answer(answer),
-            (Some(To::Held(held)), answer) => (held.pass)(*held, answer),
+            (Some(Destination::Remote(remote_call)), Err(error)) => remote_call.0.fail(error),
+            (Some(Destination::Deferred(deferred)), answer) => deferred.reply.answer(answer),
+            (Some(Destination::Returnable(returnable)), answer) => returnable.0.answer(answer),
+            (Some(Destination::Held(held)), answer) => (held.pass)(*held, answer),
             (None, _) => {}
         }
     }
@@ -89,32 +90,37 @@ impl<R> Reply<R> {
     #[inline]
     pub fn is_given_up(&self) -> bool {
         match &self.to {
-            Some(To::Local(sender)) => sender.is_closed(),
-            Some(To::Remote(there)) => there.0.0.is_given_up(),
-            Some(To::Owed(owed)) => owed.reply.is_given_up(),
-            Some(To::Returnable(returnable)) => returnable.0.is_given_up(),
-            Some(To::Held(held)) => held.reply.is_given_up(),
+            Some(Destination::Local(sender)) => sender.is_closed(),
+            Some(Destination::Remote(remote_call)) => remote_call.0.0.is_given_up(),
+            Some(Destination::Deferred(deferred)) => deferred.reply.is_given_up(),
+            Some(Destination::Returnable(returnable)) => returnable.0.is_given_up(),
+            Some(Destination::Held(held)) => held.reply.is_given_up(),
             None => false,
         }
     }
 
     /// Makes another actor responsible for answering a call from another node. Returns `None` for a local call.
-    pub(crate) fn transfer(mut self, to: Arc<dyn AnyCell>) -> Option<Arc<CallBack>> {
+    pub(crate) fn transfer(mut self, to: Arc<dyn AnyCell>) -> Option<Arc<RemoteCall>> {
         match self.to.take()? {
-            To::Owed(owed) => owed.reply.transfer(to),
-            To::Remote(there) => {
-                let back = &there.0.0;
-                *back.state.lock() = BackState::Sent;
-                let (peer, state) = (Arc::clone(&back.peer), Mutex::new(BackState::Arriving));
-                Some(Arc::new(CallBack { peer, callee: to, state, ..**back }))
+            Destination::Deferred(deferred) => deferred.reply.transfer(to),
+            Destination::Remote(remote_call) => {
+                let back = &remote_call.0.0;
+                *back.state.lock() = ReplyState::Sent;
+                let peer = Arc::clone(&back.peer);
+                let state = Mutex::new(ReplyState::Arriving);
+                Some(Arc::new(RemoteCall { peer, callee: to, state, ..**back }))
             }
-            To::Local(_) | To::Returnable(_) | To::Held(_) => None,
+            Destination::Local(_) | Destination::Returnable(_) | Destination::Held(_) => None,
         }
     }
 
-    pub(crate) fn set_debt(&mut self, debt: Arc<Debt>, busy: Option<Busy>) {
+    pub(crate) fn mark_deferred(&mut self, pending: Arc<PendingReplies>, busy: Option<Busy>) {
         let reply = Self { to: self.to.take() };
-        self.to = Some(To::Owed(Box::new(Owed { reply, _busy: busy, _debt: debt })));
+        self.to = Some(Destination::Deferred(Box::new(Deferred {
+            reply,
+            _busy: busy,
+            _pending: pending,
+        })));
     }
 }
 
@@ -126,24 +132,25 @@ impl<R> Reply<R> {
         self.answer(Err(error));
     }
 
-    /// A reply for a message that is only encoded: the answer comes back through the session.
+    /// Creates a placeholder for a message that will only be encoded. The answer comes back through the session
+    /// instead.
     pub(crate) fn nowhere() -> Self {
         Self { to: None }
     }
 
-    /// The reply to a call that came over the wire, which `encode` appends.
+    /// Creates the reply handle for a call from another node. `encode` appends the reply to an envelope.
     #[doc(hidden)]
     pub fn encoded(
         to: ReplyTo,
         encode: fn(&R, &mut Envelope) -> Result<(), postcard::Error>,
     ) -> Self {
-        Self { to: to.0.map(|remote| To::Remote(Box::new((remote, encode)))) }
+        Self { to: to.0.map(|remote| Destination::Remote(Box::new((remote, encode)))) }
     }
 
-    /// A reply, and the receiver of its answer.
+    /// Creates a reply handle, and the receiver of its answer.
     pub(crate) fn pair() -> (Self, oneshot::Receiver<Answer<R>>) {
         let (sender, receiver) = oneshot::channel();
-        (Self { to: Some(To::Local(sender)) }, receiver)
+        (Self { to: Some(Destination::Local(sender)) }, receiver)
     }
 }
 
@@ -157,7 +164,7 @@ impl<R: Serialize + 'static> Reply<R> {
 impl<R> Drop for Reply<R> {
     /// Wakes the caller if the reply was not sent.
     fn drop(&mut self) {
-        if let Some(To::Local(sender)) = self.to.take() {
+        if let Some(Destination::Local(sender)) = self.to.take() {
             discard(sender);
         }
     }
@@ -173,40 +180,40 @@ impl<R> fmt::Debug for Reply<R> {
 #[derive(Debug, Default)]
 pub struct ReplyTo(pub(crate) Option<RemoteReply>);
 
-/// The reply of one call from another node.
-pub(crate) struct RemoteReply(pub(crate) Arc<CallBack>);
+/// The reply handle of one call from another node.
+pub(crate) struct RemoteReply(pub(crate) Arc<RemoteCall>);
 
-/// Shared by the reply and the session reader that delivers its call.
-pub(crate) struct CallBack {
+/// The state of a call from another node, shared by its reply handle and the session reader that delivers the call.
+pub(crate) struct RemoteCall {
     peer: Arc<Peer>,
     call: CallRef,
     callee: Arc<dyn AnyCell>,
     arrived: Instant,
     deadline: Instant,
-    /// [`Peer::breaks`] when the call came.
+    /// The value of [`Peer::breaks`] when the call arrived.
     breaks: u64,
-    state: Mutex<BackState>,
+    state: Mutex<ReplyState>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum BackState {
+enum ReplyState {
     /// The call is being decoded and enqueued. If that fails, the session reader answers.
     Arriving,
-    /// The call is in the mailbox. If its reply is dropped unsent, the caller gets an error when the actor
-    /// has ended.
+    /// The call is in the mailbox. If its reply is dropped unsent, the caller gets an error when the actor has exited.
     Enqueued,
     Sent,
     Dropped,
 }
 
-impl CallBack {
+impl RemoteCall {
     pub(crate) fn new(
         peer: Arc<Peer>,
         call: CallRef,
         callee: Arc<dyn AnyCell>,
         time_left: Duration,
     ) -> Arc<Self> {
-        let (breaks, state) = (peer.breaks(), Mutex::new(BackState::Arriving));
+        let breaks = peer.breaks();
+        let state = Mutex::new(ReplyState::Arriving);
         let arrived = Instant::now();
         Arc::new(Self { peer, call, callee, arrived, deadline: arrived + time_left, breaks, state })
     }
@@ -218,7 +225,7 @@ impl CallBack {
     fn is_given_up(&self) -> bool {
         let now = Instant::now();
         let is_in_doubt = || self.peer.session().is_some_and(|it| it.outlet.is_in_doubt());
-        // The breaks last: they rise before a session that was in doubt is gone.
+        // Read `breaks` last, because it is incremented before a session that was in doubt is removed.
         self.deadline <= now
             || (self.arrived + STANDSTILL_MIN <= now && is_in_doubt())
             || self.breaks != self.peer.breaks()
@@ -229,13 +236,13 @@ impl CallBack {
         let before = {
             let mut state = self.state.lock();
             let before = *state;
-            if before == BackState::Arriving {
-                *state = BackState::Enqueued;
+            if before == ReplyState::Arriving {
+                *state = ReplyState::Enqueued;
             }
             before
         };
-        if before == BackState::Dropped {
-            self.tell_when_ended();
+        if before == ReplyState::Dropped {
+            self.refuse_on_exit();
         }
     }
 
@@ -246,15 +253,16 @@ impl CallBack {
     }
 
     fn refuse_by(&self, lane: LaneKey, error: CallError) {
-        // Peers that are older than `TooLarge` cannot decode it, and it is not meant for answers.
+        // Peers from before `TooLarge` was added cannot decode it, and it is not meant for answers.
         let is_new = matches!(error, CallError::TooLarge { .. });
         let error = if is_new { CallError::BadMessage(error.to_string()) } else { error };
         let header = Header::ReplyError { call: self.call, error };
         let _ = self.peer.answer(lane, &header, &mut |_| Ok(()));
     }
 
-    fn tell_when_ended(self: &Arc<Self>) {
-        let (late, deadline) = (Arc::clone(self), self.deadline);
+    fn refuse_on_exit(self: &Arc<Self>) {
+        let late = Arc::clone(self);
+        let deadline = self.deadline;
         self.callee.core().on_end(
             Box::new(move |reason| late.refuse(CallError::Down(reason.clone()))),
             Box::new(move || Instant::now() >= deadline),
@@ -264,13 +272,14 @@ impl CallBack {
 
 impl RemoteReply {
     fn fail(self, error: CallError) {
-        *self.0.state.lock() = BackState::Sent;
+        *self.0.state.lock() = ReplyState::Sent;
         self.0.refuse_by(LaneKey::of_sender(), error);
     }
 
     fn send(self, encode: PutPayload<'_>) {
-        let (back, lane) = (&self.0, LaneKey::of_sender());
-        *back.state.lock() = BackState::Sent;
+        let back = &self.0;
+        let lane = LaneKey::of_sender();
+        *back.state.lock() = ReplyState::Sent;
         let header = Header::Reply { call: back.call };
         let sent = back.peer.answer(lane, &header, encode);
         if let Some(why) = sent.err().and_then(CastError::unsendable) {
@@ -286,13 +295,13 @@ impl Drop for RemoteReply {
         let before = {
             let mut state = self.0.state.lock();
             let before = *state;
-            if before != BackState::Sent {
-                *state = BackState::Dropped;
+            if before != ReplyState::Sent {
+                *state = ReplyState::Dropped;
             }
             before
         };
-        if before == BackState::Enqueued {
-            self.0.tell_when_ended();
+        if before == ReplyState::Enqueued {
+            self.0.refuse_on_exit();
         }
     }
 }

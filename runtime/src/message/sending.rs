@@ -8,13 +8,13 @@ use crate::actor::{Actor, Wire};
 use crate::error::CastError;
 use crate::message::call::Call;
 use crate::message::reply::Reply;
-use crate::pid::{Pid, Place};
+use crate::pid::{Locality, Pid};
 use crate::remote::carrier::LaneKey;
 use crate::remote::envelope::Envelope;
 use crate::remote::pause::ReceiverKey;
 use crate::remote::wire::{Header, MethodId};
 
-/// Takes the casts of a pid that stands for a key or a cluster name.
+/// Receives the casts that are sent through a pid which represents a key or a cluster name.
 pub(crate) trait Redirect<M>: Send + Sync {
     fn cast(self: Arc<Self>, message: M) -> Result<(), CastError>;
 }
@@ -34,9 +34,9 @@ impl<A: Actor> Pid<A> {
         if let Some(router) = self.redirect() {
             return Arc::clone(router).cast(message);
         }
-        match self.place() {
-            Place::Local(cell) => cell.push(message),
-            Place::Remote(_) => self.cast_remote(&message),
+        match self.locality() {
+            Locality::Local(cell) => cell.push(message),
+            Locality::Remote(_) => self.cast_remote(&message),
         }
     }
 
@@ -52,11 +52,11 @@ impl<A: Actor> Pid<A> {
     /// If the future is dropped early, the message is not sent.
     pub async fn cast_wait(&self, message: A::Message) -> Result<(), CastError> {
         consume_budget().await;
-        match self.place() {
-            Place::Local(cell) => {
+        match self.locality() {
+            Locality::Local(cell) => {
                 cell.mailbox.push_wait(message, cell.trace()).await.map_err(|_| CastError::NoProc)
             }
-            Place::Remote(any) => loop {
+            Locality::Remote(any) => loop {
                 match self.cast_remote(&message) {
                     Err(CastError::Overloaded) => {
                         let (_, method) = method::<A>(&message)?;
@@ -91,7 +91,7 @@ impl<A: Actor> Pid<A> {
     }
 }
 
-/// The wire functions of the actor, and the method that a message is for.
+/// Returns the actor's wire functions, and the method that a message is for.
 pub(crate) fn method<A: Actor>(message: &A::Message) -> Result<(Wire<A>, MethodId), CastError> {
     let wire = A::wire().ok_or_else(local_only::<A>)?;
     let method = wire.identify(message).ok_or_else(local_only::<A>)?;

@@ -1,11 +1,10 @@
 //! The trace of a message: the chain of messages to which it belongs, across nodes.
 //!
-//! Traces exist only if a subscriber takes the target `starlings::trace` at level `TRACE`. Then every message
-//! carries a [`TraceContext`], and its handler runs in a span with the fields
-//! `node pid kind trace span parent trace_id`.
-//! What the handler causes belongs to the same trace, also on other nodes: messages, actors and their `init`,
-//! functions, tasks, and the actor's own events. Without such a subscriber, the only cost is the check for
-//! one.
+//! Traces exist only if a subscriber enables the target `starlings::trace` at level `TRACE`. Every message then carries
+//! a [`TraceContext`], and its handler runs in a span with the fields `node pid kind trace span parent trace_id`.
+//! Everything that the handler causes belongs to the same trace, even on other nodes: messages, actors and their
+//! `init`, remote functions, tasks, and the actor's own events. Without such a subscriber, the only cost is the check
+//! for one.
 
 use std::cell::Cell;
 use std::fmt;
@@ -46,12 +45,12 @@ thread_local! {
     static CURRENT: Cell<Option<Current>> = const { Cell::new(None) };
 }
 
-/// What this thread works on.
+/// The traced message that this thread is working on.
 #[derive(Clone, Copy)]
 enum Current {
-    /// It polls the handler of this message: messages that are sent meanwhile follow from it.
+    /// The thread is polling this message's handler. Messages that are sent in the meantime become its children.
     Handles(TraceContext),
-    /// It delivers this message, which came from another node.
+    /// The thread is delivering this message, which came from another node.
     Delivers(TraceContext),
 }
 
@@ -70,13 +69,13 @@ impl fmt::Display for Trace {
     }
 }
 
-/// Whether a subscriber wants traces.
+/// Whether a subscriber has enabled traces.
 pub(crate) fn is_wanted() -> bool {
     tracing::enabled!(target: TRACE_TARGET, tracing::Level::TRACE)
 }
 
-/// The trace of a message that is sent now: the next in the chain of the message that is being handled, or
-/// the first of a new chain.
+/// Returns the trace context for a message that is being sent: a child of the message that is being handled, or the
+/// root of a new trace.
 pub(crate) fn outgoing(node: &Node) -> TraceContext {
     match CURRENT.get() {
         Some(Current::Delivers(context)) => context,
@@ -85,15 +84,15 @@ pub(crate) fn outgoing(node: &Node) -> TraceContext {
     }
 }
 
-/// The same, on the node to which a pid is bound.
+/// Like [`outgoing`], on the node to which a pid is bound.
 pub(crate) fn outgoing_to(pid: &AnyPid) -> Option<TraceContext> {
     pid.home().owner().map(|node| outgoing(&node))
 }
 
-/// Restores, when dropped, what this thread worked on before.
+/// Restores this thread's previous trace context when it is dropped.
 pub(crate) struct Entered(Option<Current>);
 
-/// Notes that this thread delivers a message from another node, until the result is dropped.
+/// Records that this thread is delivering a message from another node, until the result is dropped.
 pub(crate) fn deliver(context: TraceContext) -> Entered {
     Entered(CURRENT.replace(Some(Current::Delivers(context))))
 }
@@ -104,10 +103,10 @@ impl Drop for Entered {
     }
 }
 
-/// What this thread works on, for work that runs elsewhere on its behalf.
-pub(crate) struct Chain(Option<Current>);
+/// A captured trace context, for work that runs elsewhere on behalf of the current thread.
+pub(crate) struct CapturedTrace(Option<Current>);
 
-impl Chain {
+impl CapturedTrace {
     pub(crate) fn current() -> Self {
         Self(CURRENT.get())
     }
@@ -116,7 +115,7 @@ impl Chain {
         Entered(CURRENT.replace(self.0))
     }
 
-    /// Runs a future as part of what this thread works on.
+    /// Wraps a future so that it runs in this thread's current trace context.
     pub(crate) fn carry<F>(future: F) -> Carried<F> {
         Carried { chain: Self::current(), future }
     }
@@ -124,7 +123,7 @@ impl Chain {
 
 pin_project! {
     pub(crate) struct Carried<F> {
-        chain: Chain,
+        chain: CapturedTrace,
         #[pin]
         future: F,
     }
@@ -140,9 +139,9 @@ impl<F: Future> Future for Carried<F> {
     }
 }
 
-/// The trace of an event, which follows from the message `follows` if there is one.
+/// Returns the trace context for an event. It is a child of `follows`, if that is set.
 pub(crate) fn of_event(node: &Node, follows: Option<TraceContext>) -> TraceContext {
-    let _entered = Chain(follows.map(Current::Handles)).enter();
+    let _entered = CapturedTrace(follows.map(Current::Handles)).enter();
     outgoing(node)
 }
 
@@ -157,7 +156,8 @@ pub(crate) fn within<'a, F: Future + Send + 'a>(
 }
 
 fn span_of(context: TraceContext, core: &Core) -> Span {
-    let (pid, kind) = (core.pid(), core.type_name());
+    let pid = core.pid();
+    let kind = core.type_name();
     let Trace { trace, span, parent } = context.place;
     let node = pid.node();
     tracing::trace_span!(

@@ -1,4 +1,4 @@
-//! The beginning and the end of actors.
+//! Starting, stopping and tearing down actors.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -12,23 +12,23 @@ use crate::actor::info::{Event, Info};
 use crate::bond::monitor::Monitor;
 use crate::bond::signal::Signal;
 use crate::error::SpawnError;
+use crate::life::actor_task::ActorTask;
 use crate::life::cell::{ActorCell, AnyCell};
-use crate::life::core::{Core, End};
-use crate::life::draining::HURRY;
-use crate::life::ending::Ending;
+use crate::life::core::{Core, ExitCleanup};
+use crate::life::draining::SKIP_PENDING_REPLIES;
+use crate::life::ending::ExitReporter;
 use crate::life::handoff::Handoff;
 use crate::life::hosting;
-use crate::life::resident::Resident;
 use crate::life::spawn::Options;
-use crate::life::spawn_reply::{Born, SpawnReply};
-use crate::message::trace::Chain;
-use crate::node::timers::{Ring, TimerKey, moment};
+use crate::life::spawn_reply::{SpawnReceiver, SpawnReply};
+use crate::message::trace::CapturedTrace;
+use crate::node::timers::{TimerAction, TimerKey, saturating_add};
 use crate::panics::discard;
 use crate::pid::{AnyPid, Pid};
-use crate::proto::bonds::Farewell;
+use crate::proto::bonds::ExitNotifications;
 use crate::reason::ExitReason;
 use crate::remote::carrier::{BoxFuture, LaneKey};
-use crate::remote::sender::{self, Acting};
+use crate::remote::sender::{self, AsActor};
 use crate::supervisor::is_supervisor;
 
 /// Stopping actors.
@@ -50,7 +50,7 @@ impl Node {
     ) -> ExitReason {
         let ended = self.monitor(pid);
         self.stop(pid, reason);
-        self.end_within(pid.as_ref(), ended, [within; 2]).await
+        self.wait_or_kill(pid.as_ref(), ended, within, within).await
     }
 
     /// Stops an actor gracefully: closes its mailbox, lets it handle the queued messages, and stops it with `Shutdown`.
@@ -62,22 +62,24 @@ impl Node {
     /// If the actor has tasks or timers, the drain also waits for its unanswered calls, for up to nine tenths of `within`.
     /// The actor's supervisor does not restart it, just as after `terminate_child`.
     pub async fn drain(&self, pid: &impl AsRef<AnyPid>, within: Duration) -> ExitReason {
-        let (pid, mut ended) = (self.bind(pid.as_ref()), self.monitor(pid));
+        let pid = self.bind(pid.as_ref());
+        let mut ended = self.monitor(&pid);
         self.signal(&pid, Signal::Drain { reason: ExitReason::Shutdown });
         let rest = within / 10;
         if let Some(down) = self.timeout(within - rest, &mut ended).await {
             return down.reason;
         }
-        self.signal(&pid, Signal::Drain { reason: HURRY });
-        self.end_within(&pid, ended, [rest, within]).await
+        self.signal(&pid, Signal::Drain { reason: SKIP_PENDING_REPLIES });
+        self.wait_or_kill(&pid, ended, rest, within).await
     }
 
-    /// Waits for the end of an actor, before and after it is killed.
-    async fn end_within(
+    /// Waits up to `before` for an actor to exit, then kills it and waits up to `after`.
+    async fn wait_or_kill(
         &self,
         pid: &AnyPid,
         mut ended: Monitor,
-        [before, after]: [Duration; 2],
+        before: Duration,
+        after: Duration,
     ) -> ExitReason {
         if let Some(down) = self.timeout(before, &mut ended).await {
             return down.reason;
@@ -96,17 +98,19 @@ impl Node {
         after: Duration,
         message: A::Message,
     ) -> DelayedCast {
-        let (node, pid) = (self.clone(), pid.clone());
-        // A task of its own: encoding and dropping a message is the program's code, which may panic.
-        let cast = Chain::carry(async move {
+        let node = self.clone();
+        let pid = pid.clone();
+        // Cast in a separate task, because encoding and dropping a message run the program's code, which may panic.
+        let cast = CapturedTrace::carry(async move {
             if let Err(error) = pid.cast(message) {
                 let node = pid.any().node();
                 tracing::debug!(%node, %pid, %error, "cannot send a delayed cast");
             }
         });
         let cast = move || drop(node.run(cast));
-        let (due, cast) = (moment(Instant::now(), after), Box::new(cast));
-        DelayedCast { node: self.clone(), key: self.set_timer(due, Ring::Act(cast)) }
+        let due = saturating_add(Instant::now(), after);
+        let cast = Box::new(cast);
+        DelayedCast { node: self.clone(), key: self.set_timer(due, TimerAction::Run(cast)) }
     }
 
     /// Kills a local or remote actor at its next await point.
@@ -117,7 +121,9 @@ impl Node {
     /// Kills a local actor at its next await point, with this reason.
     #[doc(hidden)]
     pub fn kill_for(&self, pid: &AnyPid, reason: ExitReason) {
-        self.cell_of(pid).inspect(|cell| cell.core().kill(reason));
+        if let Some(cell) = self.cell_of(pid) {
+            cell.core().kill(reason);
+        }
     }
 
     /// Sends an exit signal on behalf of the node. An actor that does not trap exits stops with this reason. Modelled
@@ -128,8 +134,8 @@ impl Node {
         self.signal(&self.bound(pid.as_ref()), Signal::Exit { from, reason, linked: false });
     }
 
-    /// Like [`Node::exit`] for a local actor, but where that would kill it, the actor has `within` to stop in order.
-    /// A supervisor stops too, in the time of its children.
+    /// Like [`Node::exit`] for a local actor, except that an actor that the signal would kill gets `within` to stop
+    /// gracefully. A supervisor is stopped too, and takes as long as the shutdown times of its children allow.
     #[doc(hidden)]
     pub fn exit_within(&self, pid: &AnyPid, reason: ExitReason, within: Duration) {
         let Some(cell) = self.cell_of(pid) else {
@@ -142,7 +148,7 @@ impl Node {
             return self.exit(pid, reason);
         }
         cell.stop(reason.clone());
-        let ended = self.timeout(within, cell.core().when_ended());
+        let ended = self.timeout(within, cell.core().when_exited());
         self.run(async move {
             if ended.await.is_none() {
                 cell.core().kill(reason);
@@ -176,15 +182,15 @@ impl Node {
         self.push_info(pid, Info::failure(event))
     }
 
-    /// Like [`Node::notify`], but only if few events wait in the actor's mailbox; `false` if too many do, or if
-    /// there is no such actor.
+    /// Like [`Node::notify`], but only if few events are waiting in the actor's mailbox. Returns `false` if too many
+    /// are, or if the actor does not exist.
     #[doc(hidden)]
     pub fn offer(&self, pid: &AnyPid, event: impl Event) -> bool {
         let cell = self.cell_of(pid);
         cell.is_some_and(|cell| cell.push_unasked(Info::new(event)))
     }
 
-    /// Whether [`Node::offer`] would take an event at this moment: for an event that costs much to make.
+    /// Whether [`Node::offer`] would accept an event right now. Check this before building an expensive event.
     #[doc(hidden)]
     #[must_use]
     pub fn has_room(&self, pid: &AnyPid) -> bool {
@@ -197,8 +203,8 @@ impl Node {
         cell.map(|cell| cell.push_info(info)).is_some()
     }
 
-    /// Sets the supervisor of the node's own services, once; `false` if there is one already. It is shut
-    /// down after the program's actors.
+    /// Sets the supervisor of the node's built-in services, which is shut down after the program's actors. Returns
+    /// `false` if it is already set.
     #[doc(hidden)]
     pub fn set_system(&self, supervisor: &impl AsRef<AnyPid>) -> bool {
         self.0.system.set(supervisor.as_ref().clone()).is_ok()
@@ -226,15 +232,23 @@ impl DelayedCast {
     }
 }
 
-/// What there is of an actor when [`Node::start_actor`] returns.
+/// The state of an actor when [`Node::start_actor`] returns.
 pub(crate) struct Started<A: Actor> {
-    /// Its record, unless its start has failed already.
+    /// The actor's cell, unless the start has already failed.
     pub(crate) cell: Option<Arc<ActorCell<A>>>,
-    /// Where the outcome comes for a spawner that had no channel, unless the actor is born already.
-    pub(crate) later: Option<Born>,
+    /// Receives the outcome of the start for a spawner that brought no channel. `None` if the actor has already
+    /// started.
+    pub(crate) later: Option<SpawnReceiver>,
 }
 
-/// Actors.
+/// The threads that an actor type asks to run on.
+#[derive(Clone, Copy)]
+struct Threads {
+    on_thread: bool,
+    on_service_thread: bool,
+}
+
+/// Starting and tearing down actors.
 impl Node {
     /// Starts an actor on this node. `spawn_reply` gets the outcome of `init`. If a caller on this node is
     /// about to await that outcome, the first part of `init` runs at once, on the caller's stack.
@@ -253,60 +267,60 @@ impl Node {
         let cell = self.add_endpoint(|pid| ActorCell::<A>::new(pid, &spawn_reply.options));
         self.0.counters.note_spawned();
         let prepared = self.prepare(&*cell, &spawn_reply.options);
-        let by_asker = spawn_reply.is_awaited() && !A::ON_THREAD && self.is_entered();
-        // Nobody waits for the service thread: the timeout of a program whose clock is paused would be over at once.
-        let by_asker = by_asker || A::ON_SERVICE_THREAD;
-        let mut ending = Ending::new(self.clone(), Arc::clone(&cell) as _, spawn_reply);
-        let mut resident = match prepared {
-            Ok(handoff) => Resident::new(ending, Arc::clone(&cell), args, handoff),
+        let runs_inline = spawn_reply.is_awaited() && !A::ON_THREAD && self.is_entered();
+        // A caller should not have to wait for the service thread: under a paused clock, its timeout would expire at
+        // once.
+        let runs_inline = runs_inline || A::ON_SERVICE_THREAD;
+        let mut ending = ExitReporter::new(self.clone(), Arc::clone(&cell) as _, spawn_reply);
+        let mut actor_task = match prepared {
+            Ok(handoff) => ActorTask::new(ending, Arc::clone(&cell), args, handoff),
             Err(error) => {
                 discard(args);
                 return Started { cell: None, later: ending.fail((error, ExitReason::Normal)) };
             }
         };
         let serial = cell.core().pid().serial();
-        let begin = || resident.begin().map_err(|failed| resident.ending.fail(failed));
-        if by_asker && let Some(Err(later)) = sender::begin(serial, begin) {
+        let begin = || actor_task.begin().map_err(|failed| actor_task.ending.fail(failed));
+        if runs_inline && let Some(Err(later)) = sender::begin(serial, begin) {
             return Started { cell: None, later };
         }
-        let later = resident.ending.defer();
-        let life = Box::pin(Acting::new(serial, resident.live()));
-        self.host(cell.core(), life, (A::ON_THREAD, A::ON_SERVICE_THREAD));
+        let later = actor_task.ending.defer();
+        let task = Box::pin(AsActor::new(serial, actor_task.live()));
+        let threads = Threads { on_thread: A::ON_THREAD, on_service_thread: A::ON_SERVICE_THREAD };
+        self.host(cell.core(), task, threads);
         Started { cell: Some(cell), later }
     }
 
     /// Whether an actor may start although the shutdown is stopping actors.
     ///
-    /// The host of a key ends its actor, and serves the children that stop before it does. The shutdown needs the node's own
-    /// services, so they are restarted until their supervisor stops.
+    /// An actor with a handoff may start: the host of a key stops that actor itself, and serves the children that stop
+    /// before the host does. The node's built-in services may start too: the shutdown needs them, so they are restarted
+    /// until their supervisor stops.
     fn starts_while_closing(&self, options: &Options) -> bool {
         let supervisor = options.parent.as_ref().filter(|pid| options.supervised && pid.is_local());
         let supervisor = supervisor.and_then(|pid| self.cell(pid.serial()));
         options.handoff.is_some() || supervisor.is_some_and(|cell| self.is_service(&cell))
     }
 
-    /// Runs the life of an actor on the threads that its type asks for.
-    fn host(
-        &self,
-        core: &Core,
-        life: BoxFuture<'static, ()>,
-        (on_thread, on_service_thread): (bool, bool),
-    ) {
+    /// Runs an actor's task on the threads that its type asks for.
+    fn host(&self, core: &Core, task: BoxFuture<'static, ()>, threads: Threads) {
+        let Threads { on_thread, on_service_thread } = threads;
         let platform = self.platform();
         // A program's actor keeps its thread under a paused clock, since it may block until the test acts.
         let is_threadless =
             platform.simulator().is_some() || on_service_thread && platform.has_paused_clock();
         let switch = if on_thread && !is_threadless {
-            hosting::host_on_thread(platform.runtime(), core.type_name(), life)
+            hosting::host_on_thread(platform.runtime(), core.type_name(), task)
         } else if on_service_thread {
-            Ok(hosting::host(&self.service_platform(), core.type_name(), life))
+            Ok(hosting::host(&self.service_platform(), core.type_name(), task))
         } else {
-            Ok(hosting::host(platform, core.type_name(), life))
+            Ok(hosting::host(platform, core.type_name(), task))
         };
         match switch {
             Ok(switch) => core.set_kill_switch(switch),
             Err(error) => {
-                let (node, pid) = (self.name(), core.pid());
+                let node = self.name();
+                let pid = core.pid();
                 tracing::error!(%node, %pid, %error, "cannot start a thread for an actor");
             }
         }
@@ -325,19 +339,19 @@ impl Node {
     ) -> Result<Option<Arc<Handoff>>, SpawnError> {
         let pid = cell.core().pid();
         let handoff = match &options.name {
-            Some(name) => self.name_spawned(name, pid)?,
+            Some(name) => self.register_spawn_name(name, pid)?,
             None => options.handoff.clone(),
         };
         if let Some(parent) = options.parent.as_ref().filter(|_| options.link) {
-            // If the parent ends during `init`, so does the child.
+            // If the parent exits during `init`, so does the child.
             let _ = cell.core().with_bonds(|bonds| bonds.link(parent.clone()));
             self.bond(pid, parent);
         }
         Ok(handoff)
     }
 
-    /// Ends an actor: frees everything that it held, and notifies all actors bound to it. Downs and
-    /// demonitors to other nodes go by `lane`. Returns whether this call was the first for the actor.
+    /// Cleans up after an actor: frees everything that it held, and notifies its links and monitors. Downs and
+    /// demonitors to other nodes are sent on `lane`. Returns `false` if the actor was already torn down.
     pub(crate) fn tear_down(&self, cell: &dyn AnyCell, lane: LaneKey, reason: ExitReason) -> bool {
         let pid = cell.core().pid();
         let Some(mut end) = cell.core().end(reason) else {
@@ -351,42 +365,44 @@ impl Node {
             self.0.names.forget(pid.serial());
             self.unsubscribe_nodes(pid.serial());
         }
-        end.tell_first();
-        // Not before: whoever monitors an actor that is not found gets the `Down` at once.
+        end.notify_services();
+        // The cell must not be removed earlier, because monitoring an actor that is not found yields a `Down` at once.
         self.0.cells.remove(&pid.serial());
-        let End { reason, farewell, .. } = end;
-        let (node, kind) = (self.name(), cell.core().type_name());
+        let ExitCleanup { reason, farewell, .. } = end;
+        let node = self.name();
+        let kind = cell.core().type_name();
         tracing::debug!(%node, %pid, kind, %reason, "actor exited");
         self.platform().note_exit(kind, &reason);
         if let Some(farewell) = farewell {
-            self.end_bonds(cell, lane, farewell, &reason);
+            self.notify_bonds(cell, lane, farewell, &reason);
         }
-        // Last: observers of the end find the name free, the mailbox closed and the signals sent.
-        cell.core().tell_end(&reason);
+        // This comes last, so that observers of the exit find the name free, the mailbox closed and the signals sent.
+        cell.core().notify_exit_waiters(&reason);
         true
     }
 
-    /// Tells the other sides of an actor's links and monitors of its end.
-    fn end_bonds(
+    /// Notifies the other side of each of an actor's links and monitors that the actor has exited.
+    fn notify_bonds(
         &self,
         cell: &dyn AnyCell,
         lane: LaneKey,
-        mut farewell: Farewell,
+        mut farewell: ExitNotifications,
         reason: &ExitReason,
     ) {
         let pid = cell.core().pid();
-        // Other nodes first: a local actor that is notified may be the one that the shutdown of the node
-        // waits for before it ends the sessions.
+        // Notify other nodes first. The node's shutdown may be waiting for one of the local actors, and closes the
+        // sessions as soon as that actor exits.
         farewell.links.sort_by_key(AnyPid::is_local);
         farewell.watchers.sort_by_key(|(watcher, _)| watcher.is_local());
         let exits = farewell.links.into_iter().map(|other| {
-            let reason = self.reason_for(&other, cell.core(), reason);
+            let reason = self.exit_reason_for(&other, cell.core(), reason);
             (other, Signal::Exit { from: pid.clone(), reason, linked: true })
         });
         let exits = exits.collect();
-        cell.core().say_farewell(self, exits);
+        cell.core().send_exit_signals(self, exits);
         for (watcher, monitor) in farewell.watchers {
-            let (target, reason) = (pid.clone(), reason.clone());
+            let target = pid.clone();
+            let reason = reason.clone();
             self.signal_by(lane, &watcher, Signal::Down { monitor, target, reason });
         }
         for (monitor, target) in farewell.monitors {
@@ -399,10 +415,11 @@ impl Node {
 }
 
 impl Node {
-    /// The reason that the linked actor `other` gets for the end of an actor. A supervisor on another node
-    /// takes `Shutdown` to mean that the work is done. It is not done if the node's shutdown stops the
-    /// actor: then the reason is `Killed`.
-    pub(crate) fn reason_for(
+    /// Returns the exit reason to send to the linked actor `other`.
+    ///
+    /// A supervisor on another node takes `Shutdown` to mean that the work is done. That is not true if this node's
+    /// shutdown stopped the actor, so such a supervisor gets `Killed` instead.
+    pub(crate) fn exit_reason_for(
         &self,
         other: &AnyPid,
         ended: &Core,

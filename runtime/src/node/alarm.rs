@@ -10,21 +10,21 @@ use crate::node::Node;
 use crate::platform::Platform;
 use crate::remote::carrier::BoxFuture;
 
-/// Runs an action once at a given time, unless it is set anew before. Drivers use it for the deadline of
-/// their state machine.
+/// Runs an action once at a given time, unless the alarm is reset first. Drivers use it for the deadline of their state
+/// machine.
 ///
-/// Dropping it cancels.
+/// Dropping the alarm cancels it.
 #[derive(Debug, Default)]
 pub struct Alarm(Mutex<Option<(Instant, AbortHandle)>>);
 
 impl Alarm {
-    /// Sets the alarm to `at`, in place of the earlier time; `None` cancels it. Setting the same future time
-    /// again costs nothing. `ring` runs on the node's runtime.
+    /// Sets the alarm to `at`, replacing the previous time; `None` cancels it. Setting the same future time again does
+    /// nothing. `ring` runs on the node's runtime.
     pub fn set(&self, node: &Node, at: Option<Instant>, ring: impl FnOnce() + Send + 'static) {
         self.set_on_platform(node.platform(), at, ring);
     }
 
-    /// As [`Alarm::set`]; `ring` runs on this runtime.
+    /// Like [`Alarm::set`], but `ring` runs on the given runtime.
     pub fn set_on(
         &self,
         runtime: &Handle,
@@ -34,7 +34,7 @@ impl Alarm {
         self.replace(at, |at| spawn_boxed(runtime, ring_at(at, Box::new(ring))).abort_handle());
     }
 
-    /// As [`Alarm::set`]; `ring` runs on this platform.
+    /// Like [`Alarm::set`], but `ring` runs on the given platform.
     #[doc(hidden)]
     pub fn set_on_platform(
         &self,
@@ -47,7 +47,7 @@ impl Alarm {
 
     fn replace(&self, at: Option<Instant>, spawn: impl FnOnce(Instant) -> AbortHandle) {
         let mut set = self.0.lock();
-        // An alarm whose time has come may have rung already, so it is set anew.
+        // An alarm that is due may have fired already, so it is set again even if the time is the same.
         if set.as_ref().map(|(at, _)| *at) == at && at.is_none_or(|at| at > Instant::now()) {
             return;
         }

@@ -14,7 +14,7 @@ pub struct Counters {
     overflows: AtomicU64,
     given_up: AtomicU64,
     over_limit: AtomicU64,
-    /// Of the transport, if there is one.
+    /// Shared with the transport, if there is one.
     refused_connections: OnceLock<Arc<AtomicU64>>,
 }
 
@@ -72,12 +72,12 @@ impl Counters {
         self.given_up.fetch_add(1, Ordering::Relaxed);
     }
 
-    /// Returns how many there have been.
+    /// Returns the new count.
     pub(crate) fn note_over_limit(&self) -> u64 {
         self.over_limit.fetch_add(1, Ordering::Relaxed) + 1
     }
 
-    /// Has a transport count the connections that it refuses. Set once.
+    /// Registers the counter in which the transport counts refused connections. Only the first call has an effect.
     #[doc(hidden)]
     pub fn set_refused_connections(&self, count: Arc<AtomicU64>) {
         let _ = self.refused_connections.set(count);

@@ -1,7 +1,8 @@
-//! Notifies the node's own services of the end of an actor or session, before any actor is notified.
+//! Notifies the node's built-in services when an actor exits or a session closes, before any actor is notified.
 //!
-//! A program that has got an actor's `Down` may go on to register its name anew. So the services that keep
-//! names and groups are called first, on the thread that noticed the end: they must not block.
+//! A program that has received an actor's `Down` may immediately register that actor's name again. The services that
+//! track names and groups are therefore called first. They run on the thread that noticed the event, and must not
+//! block.
 
 use std::future::pending;
 use std::sync::Arc;
@@ -15,36 +16,37 @@ use crate::node::Node;
 use crate::pid::AnyPid;
 use crate::reason::ExitReason;
 
-/// Longest time that [`Node::connect`] waits for what the services of the other node share. 5 s: enough for some
-/// million names; a node whose services do not answer is connected all the same.
+/// The longest time that [`Node::connect`] waits for the state that the other node's services share. 5 s is enough for
+/// a few million names. If those services do not answer, the connection still succeeds.
 const SHARED_WAIT_MAX: Duration = Duration::from_secs(5);
 
-/// Longest time between two looks at what is still missing.
-const LOOK_MAX: Duration = Duration::from_millis(4);
+/// The longest interval between two checks for that state.
+const POLL_INTERVAL_MAX: Duration = Duration::from_millis(4);
 
-/// A service that keeps facts about actors and nodes.
+/// A lifecycle listener: a service that tracks state about actors and nodes. It is unrelated to a Raft follower.
 pub trait Follower: Send + Sync {
-    /// A session with another node is up, or has ended. Links and monitors that depended on it fail after
-    /// this call.
+    /// Called when a session with another node opens or closes. Links and monitors that depended on a closed session
+    /// fail after this call.
     fn on_node(&self, event: &NodeEvent);
 
-    /// An actor of another node has ended. Local actors that are linked to it or monitor it are notified
+    /// Called when an actor on another node has exited. Local actors that are linked to it or monitor it are notified
     /// after this call.
     fn on_end(&self, pid: &AnyPid);
 
-    /// Whether facts of this connected node are still on their way.
+    /// Whether the service is still waiting for state from this connected node.
     fn lacks(&self, peer: &NodeInstance) -> bool;
 }
 
 impl Node {
-    /// Notifies a service of sessions and of the ends of remote actors, for as long as the node runs. The
+    /// Subscribes a service to session events and to the exits of remote actors, for as long as the node runs. The
     /// service first gets an `Up` for each current session.
     #[doc(hidden)]
     pub fn follow(&self, follower: Arc<dyn Follower>) {
         Arc::make_mut(&mut *self.followers().write()).push(Arc::clone(&follower));
         for up in self.sessions() {
             follower.on_node(&up);
-            // The session may have ended in between: then its `Down` came before this `Up`.
+            // The session may have closed in the meantime, in which case its `Down` came before this `Up` and must be
+            // repeated.
             if let NodeEvent::Up { peer, hidden } = up
                 && self.connected_instance(&peer.node).as_ref() != Some(&peer)
             {
@@ -54,15 +56,15 @@ impl Node {
         }
     }
 
-    /// Calls `act` when a local actor has ended, before anything else is notified; at once if there is no
-    /// such actor.
+    /// Calls `act` when a local actor exits, before anything else is notified. If the actor does not exist, `act` is
+    /// called immediately.
     #[doc(hidden)]
     pub fn at_end(&self, pid: &AnyPid, act: impl FnOnce() + Send + 'static) {
         self.at_end_unless(pid, || false, act);
     }
 
-    /// As [`Node::at_end`], but `act` may be dropped once `is_obsolete` holds, so that a long-lived actor does not collect
-    /// callbacks without limit. `is_obsolete` and that drop run under the actor's lock.
+    /// Like [`Node::at_end`], but `act` may be dropped once `is_obsolete` returns `true`, so that a long-lived actor
+    /// does not collect callbacks without limit. Both `is_obsolete` and that drop run under the actor's lock.
     #[doc(hidden)]
     pub fn at_end_unless(
         &self,
@@ -76,8 +78,8 @@ impl Node {
         }
     }
 
-    /// Has a local actor do something before it stops: when it is asked to or drained for the first time, `act` is called in
-    /// place of that, and has to ask again. Kills, and the end of its parent, are not held up.
+    /// Intercepts the first request to stop or drain a local actor: `act` is called instead, and must repeat the
+    /// request. Kills and the exit of the actor's parent are not intercepted.
     #[doc(hidden)]
     pub fn at_stop(&self, pid: &AnyPid, act: impl FnOnce(&ExitReason) + Send + 'static) {
         if let Some(cell) = self.cell_of(pid) {
@@ -85,31 +87,34 @@ impl Node {
         }
     }
 
-    /// Waits until the services know what those of a connected node share, for at most [`SHARED_WAIT_MAX`].
-    pub(super) async fn followers_know(&self, node: &NodeId) {
-        let (end, mut pause) = (Instant::now() + SHARED_WAIT_MAX, Duration::from_micros(250));
-        while self.lacks_facts_of(node) && Instant::now() < end {
+    /// Waits until the services have received the shared state of a connected node, for at most [`SHARED_WAIT_MAX`].
+    pub(super) async fn wait_for_shared_state(&self, node: &NodeId) {
+        let end = Instant::now() + SHARED_WAIT_MAX;
+        let mut pause = Duration::from_micros(250);
+        while self.awaits_state_of(node) && Instant::now() < end {
             self.timeout(pause, pending::<()>()).await;
-            pause = LOOK_MAX.min(2 * pause);
+            pause = POLL_INTERVAL_MAX.min(2 * pause);
         }
     }
 
-    /// Whether the services know what those of all connected nodes share.
+    /// Whether the services have received the shared state of all connected nodes.
     #[doc(hidden)]
     #[must_use]
     pub fn is_informed(&self) -> bool {
-        !self.nodes().iter().any(|node| self.lacks_facts_of(node))
+        !self.nodes().iter().any(|node| self.awaits_state_of(node))
     }
 
-    fn lacks_facts_of(&self, node: &NodeId) -> bool {
+    fn awaits_state_of(&self, node: &NodeId) -> bool {
         let Some(peer) = self.connected_instance(node) else { return false };
         let followers = self.followers().read().clone();
         followers.iter().any(|follower| follower.lacks(&peer))
     }
 
-    pub(crate) fn tell_followers(&self, tell: impl Fn(&dyn Follower)) {
-        // Outside of the lock: followers send, and a send that fails may come back here.
+    pub(crate) fn notify_followers(&self, notify: impl Fn(&dyn Follower)) {
+        // Call the followers outside of the lock: they send messages, and a failed send may re-enter this function.
         let followers = self.followers().read().clone();
-        followers.iter().for_each(|follower| tell(&**follower));
+        for follower in &*followers {
+            notify(&**follower);
+        }
     }
 }

@@ -1,4 +1,4 @@
-//! The state of an actor, for people who look at it.
+//! Snapshots of actors, for inspection and debugging.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -47,28 +47,30 @@ pub struct ActorInfo {
     pub names: Vec<String>,
 }
 
-/// What is cheap to know of an actor; the fields are those of [`ActorInfo`].
+/// The facts about an actor that are cheap to read. The fields correspond to those of [`ActorInfo`].
 #[derive(Debug)]
 #[expect(missing_docs, reason = "as those of `ActorInfo`")]
 pub struct Seen<'a> {
     pub serial: u64,
     pub type_name: &'static str,
     pub mailbox_len: u64,
-    /// What the messages in its mailbox take, without what those of this node point to.
+    /// The size of the messages in the mailbox, not counting the heap memory that local messages point to.
     pub bytes: u64,
     pub oldest: Option<Duration>,
     pub handled: u64,
     pub dropped: u64,
-    /// Whether it is at work, or waits for a thread. Never of the node's own services: some run in one handler for ever.
+    /// Whether the actor is running, or is waiting for a thread. Always `false` for the node's built-in services,
+    /// because some of them stay in one handler forever.
     pub is_busy: bool,
-    of: (&'a Node, &'a dyn AnyCell),
+    node: &'a Node,
+    cell: &'a dyn AnyCell,
 }
 
 impl Seen<'_> {
-    /// All that is known of it; `None` if it has ended.
+    /// Returns the full snapshot of the actor, or `None` if it has exited.
     #[must_use]
     pub fn info(&self) -> Option<ActorInfo> {
-        self.of.0.info_of(self.of.1)
+        self.node.info_of(self.cell)
     }
 }
 
@@ -81,13 +83,14 @@ impl Node {
         self.info_of(&*cell)
     }
 
-    /// Visits each actor of this node, in no order. No lock is held meanwhile.
+    /// Visits each actor of this node, in no particular order. No lock is held while `visit` runs.
     #[doc(hidden)]
     pub fn each_actor(&self, mut visit: impl FnMut(Seen<'_>)) {
         let mut actors = Vec::new();
         self.each_cell(|cell| actors.extend(cell.is_actor().then(|| Arc::clone(cell))));
         for cell in actors {
-            let (core, fill) = (cell.core(), cell.fill());
+            let core = cell.core();
+            let fill = cell.fill();
             visit(Seen {
                 serial: core.pid().serial(),
                 type_name: core.type_name(),
@@ -97,12 +100,13 @@ impl Node {
                 handled: fill.handled,
                 dropped: fill.dropped,
                 is_busy: !fill.is_waiting && !self.is_service(&cell),
-                of: (self, &*cell),
+                node: self,
+                cell: &*cell,
             });
         }
     }
 
-    /// How many receivers on a connected node have paused the senders of this one.
+    /// The number of receivers on a connected node that have paused this node's senders.
     #[doc(hidden)]
     #[must_use]
     pub fn paused_on(&self, peer: &NodeId) -> usize {
@@ -110,7 +114,8 @@ impl Node {
     }
 
     fn info_of(&self, cell: &dyn AnyCell) -> Option<ActorInfo> {
-        let (pid, fill) = (cell.core().pid(), cell.fill());
+        let pid = cell.core().pid();
+        let fill = cell.fill();
         let names = self.0.names.of(pid.serial());
         cell.core().read_bonds(|bonds| ActorInfo {
             pid: pid.clone(),
@@ -137,7 +142,7 @@ impl Node {
         self.timers().len()
     }
 
-    /// The number of answers that this node waits for from others: to calls, spawns and runs.
+    /// The number of answers to calls, spawns and remote function calls that this node is awaiting from other nodes.
     #[must_use]
     #[expect(clippy::disallowed_methods, reason = "a view of all peers; their order is no matter")]
     #[doc(hidden)]

@@ -1,7 +1,7 @@
-//! What has happened on a node lately, for people who ask afterwards.
+//! A log of recent events on a node, for diagnosing problems afterwards.
 //!
-//! Each topic has a ring of its own, so that a crash loop does not push out why a node left. Entries are counted by
-//! their kind, also those that the ring has dropped. Nothing is kept of an actor that ends in order.
+//! Each topic has its own ring buffer, so that a crash loop does not evict the reason why a node left. Entries are
+//! counted by kind, and the counts include evicted entries. An actor that exits normally leaves no entry.
 
 use std::collections::VecDeque;
 use std::fmt::{self, Write as _};
@@ -13,61 +13,65 @@ use crate::node::Node;
 use crate::pid::AnyPid;
 use crate::reason::ExitReason;
 
-/// Entries of one topic that a node keeps; the oldest is dropped. Count. Some 100 KB.
+/// The number of entries that a node keeps per topic, about 100 KB. Beyond it, the oldest entry is evicted.
 const ENTRIES_MAX: usize = 256;
 
-/// Each text of an entry is cut to this. Bytes. A hundred entries fit into one short message.
+/// The length in bytes to which each text of an entry is truncated, so that a hundred entries fit into one short
+/// message.
 const TEXT_BYTES_MAX: usize = 256;
 
 /// What an entry is about.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Topic {
-    /// Sessions that began and ended.
+    /// Sessions that opened or closed.
     Sessions,
     /// Actors that failed.
     Failures,
-    /// What supervisors saw and did.
+    /// Events that supervisors saw, and the actions that they took.
     Children,
     /// Cluster names that changed their owner.
     Names,
-    /// Leaders and halts of the tables.
+    /// Leader changes and halts of the tables.
     Tables,
 }
 
-/// One thing that has happened.
+/// One event in the journal.
 #[derive(Debug, Clone)]
 pub struct Entry {
-    /// When.
+    /// When the event happened.
     pub at: Instant,
-    /// One of few words, by which entries are counted.
+    /// The kind of event, from a small fixed set. Entries are counted by kind.
     pub kind: &'static str,
     /// The name of a node, a type or a child, or a cluster name.
     pub about: String,
-    /// The serial of the local actor that it happened to.
+    /// The serial of the local actor that the event concerns.
     pub serial: Option<u64>,
     /// The reason; may be empty.
     pub why: String,
 }
 
-/// The rings of one node.
+/// The ring buffers of one node.
 #[derive(Debug)]
 pub struct Journal {
     began: Instant,
-    /// In the order of the topics.
+    /// Sorted by topic.
     rings: Mutex<Vec<(Topic, Ring)>>,
 }
 
 #[derive(Debug, Default)]
 struct Ring {
     entries: VecDeque<Entry>,
-    /// In the order of the kinds.
+    /// Sorted by kind.
     counts: Vec<(&'static str, u64)>,
 }
 
 impl Ring {
-    /// Drops the oldest entry of sessions. While nodes that come and go in order fill half of the ring, it is the oldest of theirs, so
-    /// that a deployment does not push out a loss. What that entry has made up for goes with it.
-    fn make_room(&mut self) {
+    /// Evicts one entry from the ring of sessions, normally the oldest.
+    ///
+    /// If routine entries (`Up` and `Shutdown`) fill more than half of the ring, the oldest of those is evicted
+    /// instead, so that a deployment does not evict the loss of a node. Older entries about the same node are evicted
+    /// with it, because it had superseded them.
+    fn evict_session_entry(&mut self) {
         let is_routine = |entry: &Entry| matches!(entry.kind, "Up" | "Shutdown");
         let is_crowded = 2 * self.entries.iter().filter(|it| is_routine(it)).count() > ENTRIES_MAX;
         let at = self.entries.iter().position(|it| !is_crowded || is_routine(it)).unwrap_or(0);
@@ -79,7 +83,7 @@ impl Ring {
 }
 
 impl Topic {
-    /// Its name in reports.
+    /// The topic's name in reports.
     #[must_use]
     pub const fn name(self) -> &'static str {
         match self {
@@ -103,7 +107,7 @@ impl Journal {
         self.began
     }
 
-    /// Adds an entry. The texts are written under the lock of the journal.
+    /// Adds an entry. The texts are formatted under the journal's lock.
     pub fn note(
         &self,
         (topic, kind): (Topic, &'static str),
@@ -117,23 +121,25 @@ impl Journal {
         *entry_of(&mut ring.counts, kind) += 1;
         let dropped = match ring.entries.len() {
             ENTRIES_MAX if topic == Topic::Sessions => {
-                ring.make_room();
+                ring.evict_session_entry();
                 None
             }
             ENTRIES_MAX => ring.entries.pop_front(),
             _ => None,
         };
-        // A crash loop allocates nothing.
-        let texts = dropped.map(|entry| (entry.about, entry.why)).unwrap_or_default();
-        let (about, why) = (cut_into(texts.0, about), cut_into(texts.1, why));
+        // Reuse the strings of the evicted entry, so that a crash loop allocates nothing.
+        let (about_buffer, why_buffer) =
+            dropped.map(|entry| (entry.about, entry.why)).unwrap_or_default();
+        let about = format_truncated(about_buffer, about);
+        let why = format_truncated(why_buffer, why);
         ring.entries.push_back(Entry { at: Instant::now(), kind, about, serial, why });
     }
 
-    /// Adds the end of an actor, unless that was in order.
+    /// Records the exit of an actor, unless it was a normal one.
     pub(crate) fn note_end(&self, type_name: &str, pid: &AnyPid, reason: &ExitReason) {
         let kind = match reason {
             ExitReason::Normal | ExitReason::Shutdown => return,
-            // Of a keyed actor without work, and of an actor of ractor that was stopped with a reason.
+            // `Idle` is a passivated keyed actor, and `Stopped` is a ractor actor that was stopped with a reason.
             ExitReason::Custom { kind, .. } if kind == "Idle" || kind == "Stopped" => return,
             ExitReason::Custom { kind, .. } if kind == ExitReason::REPLACED => return,
             ExitReason::Killed => "Killed",
@@ -146,7 +152,7 @@ impl Journal {
         self.note((Topic::Failures, kind), &type_name, Some(pid), reason);
     }
 
-    /// The entries of all topics, the latest first.
+    /// Returns the entries of all topics, newest first.
     #[must_use]
     pub fn entries(&self) -> Vec<(Topic, Entry)> {
         let mut all = Vec::new();
@@ -157,7 +163,7 @@ impl Journal {
         all
     }
 
-    /// How many entries of each kind there have been.
+    /// Returns the total number of entries of each kind, including evicted ones.
     #[must_use]
     pub fn counts(&self) -> Vec<(Topic, &'static str, u64)> {
         let mut all = Vec::new();
@@ -169,7 +175,7 @@ impl Journal {
 }
 
 impl Node {
-    /// What has happened on the node lately.
+    /// The journal of recent events on this node.
     #[doc(hidden)]
     #[must_use]
     pub fn journal(&self) -> &Journal {
@@ -177,7 +183,7 @@ impl Node {
     }
 }
 
-/// The value of a key in a short list that is in the order of its keys. A new key gets the default.
+/// Returns the value of a key in a short list that is sorted by key. A missing key is inserted with the default value.
 #[expect(clippy::indexing_slicing, reason = "the place was found or made")]
 fn entry_of<K: Ord, V: Default>(list: &mut Vec<(K, V)>, key: K) -> &mut V {
     let at = list.iter().position(|(known, _)| *known == key).unwrap_or_else(|| {
@@ -188,8 +194,8 @@ fn entry_of<K: Ord, V: Default>(list: &mut Vec<(K, V)>, key: K) -> &mut V {
     &mut list[at].1
 }
 
-/// Writes the beginning of a text into the memory of another one; the rest is not written.
-fn cut_into(mut memory: String, text: &dyn fmt::Display) -> String {
+/// Formats `text` into a reused buffer, truncated to [`TEXT_BYTES_MAX`]. Formatting stops at the limit.
+fn format_truncated(mut buffer: String, text: &dyn fmt::Display) -> String {
     struct Bounded(String);
 
     impl fmt::Write for Bounded {
@@ -200,8 +206,8 @@ fn cut_into(mut memory: String, text: &dyn fmt::Display) -> String {
         }
     }
 
-    memory.clear();
-    let mut bounded = Bounded(memory);
+    buffer.clear();
+    let mut bounded = Bounded(buffer);
     if write!(bounded, "{text}").is_err() {
         bounded.0.push('…');
     }
@@ -252,8 +258,11 @@ mod tests {
 
     #[test]
     fn a_long_text_is_cut_between_characters() {
-        let text = cut_into(String::new(), &format_args!("{}{}", "é".repeat(100), "é".repeat(100)));
+        let text = format_truncated(
+            String::new(),
+            &format_args!("{}{}", "é".repeat(100), "é".repeat(100)),
+        );
         assert!(text.len() <= TEXT_BYTES_MAX && text.ends_with("é…"), "{text}");
-        assert_eq!(cut_into(text, &"short"), "short");
+        assert_eq!(format_truncated(text, &"short"), "short");
     }
 }

@@ -1,4 +1,5 @@
-//! The interface through which keyed actors record their kept keys in the tables, on which they do not depend.
+//! The interface through which keyed actors record their kept keys in the tables, without depending on the tables
+//! crate.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -7,12 +8,13 @@ use crate::node::Node;
 use crate::pid::AnyPid;
 use crate::remote::carrier::BoxFuture;
 
-/// Receives keys whose record may have changed. It must not block.
+/// A callback that receives the keys whose record may have changed. It must not block.
 pub type OnKeptChanged = Box<dyn Fn(&Node, Vec<String>) + Send + Sync>;
 
 /// The durable record of the kept keys of each keyed actor type. A node with tables has one as an extension.
 pub trait KeptStore: Send + Sync {
-    /// Reports the keys that are recorded now, and then each change. This replaces the earlier subscriber of the kind.
+    /// Reports the keys that are currently recorded, and then each change. This replaces the kind's previous
+    /// subscriber.
     fn subscribe(&self, kind: &str, on_changed: OnKeptChanged);
 
     /// The [time](KeptChange::at) of the `keep` that this node's replica has recorded for the key.
@@ -24,7 +26,7 @@ pub trait KeptStore: Send + Sync {
     /// Compares the result of [`KeptStore::mark`] on any node with this node's replica.
     fn compare(&self, mark: &[u8]) -> KeptMark;
 
-    /// Whether this node has no rows yet, and will get them.
+    /// Whether this node has no rows yet, but expects to receive them.
     fn awaits_rows(&self) -> bool;
 
     /// Whether all these nodes have a replica.
@@ -33,8 +35,8 @@ pub trait KeptStore: Send + Sync {
     /// Whether a write can be expected to succeed now.
     fn is_writable(&self) -> bool;
 
-    /// Applies each change, unless the key's record is of a later `keep`. Returns `false` if the write has failed, or if
-    /// its outcome is unknown.
+    /// Applies each change, unless the key's record comes from a later `keep`. Returns `false` if the write failed, or
+    /// if its outcome is unknown.
     fn write(
         &self,
         kind: &str,
@@ -47,17 +49,18 @@ pub trait KeptStore: Send + Sync {
 pub struct KeptChange {
     /// Whether it is a `keep`.
     pub is_kept: bool,
-    /// When it was accepted, in nanoseconds since 1970. It is later than every change of the key that its host had seen.
+    /// When the change was accepted, in nanoseconds since 1970. This is later than every change of the key that its
+    /// host had seen.
     pub at: u64,
 }
 
 /// How a mark relates to this node's replica.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum KeptMark {
-    /// It is empty, or belongs to another Raft group.
+    /// The mark is empty, or belongs to another Raft group.
     Unrelated,
-    /// The replica is older.
+    /// The mark is ahead of the replica.
     Ahead,
-    /// The replica is at least as recent.
+    /// The replica is at least as recent as the mark.
     Reached,
 }

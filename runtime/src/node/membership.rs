@@ -1,7 +1,7 @@
-//! The connected nodes, and the subscribers to their comings and goings.
+//! The connected nodes, and the subscribers to node events.
 //!
-//! One lock covers both. So a subscriber's snapshot and its later events have no gap and no duplicate, and
-//! events come in the order in which nodes came and went.
+//! One lock covers both. As a result, there is no gap or duplicate between a subscriber's snapshot and its later
+//! events, and events arrive in the order in which nodes connected and disconnected.
 
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
@@ -18,23 +18,24 @@ use crate::node::journal::Topic;
 use crate::reason::DownReason;
 use crate::remote::peer::{Peer, Session};
 
-/// Node events kept for a [`Node::node_events`] receiver that lags. Count. Beyond it, the receiver gets the
-/// number of events that it missed.
+/// The number of events that are buffered for a lagging [`Node::node_events`] receiver. Beyond it, the receiver is told
+/// how many events it missed.
 const NODE_EVENTS_KEPT: usize = 1024;
 
-/// Disconnected nodes that can still be sent to by their name alone. Count. Beyond it, the node that
-/// disconnected first is forgotten.
-const GONE_KEPT: usize = 4096;
+/// The number of disconnected nodes that can still be addressed by name alone. Beyond it, the node that disconnected
+/// first is forgotten.
+const DISCONNECTED_MAX: usize = 4096;
 
 #[derive(Debug)]
 pub(crate) struct Membership {
     up: BTreeMap<NodeId, Connected>,
-    /// The serials of the actors that monitor nodes, each with the value of `gone` when it subscribed. An
-    /// actor that subscribed after a node had gone did not see its `Up`, and must not get its `Down`.
+    /// The serials of the actors that monitor nodes, each with the value of `disconnects` when it subscribed. An actor
+    /// that subscribed after a node disconnected did not see that node's `Up`, and must not get its `Down`.
     subscribers: BTreeMap<u64, u64>,
-    gone: u64,
-    /// The last life of each node that has gone.
-    last: BTreeMap<NodeId, Gone>,
+    /// The number of sessions that have closed so far.
+    disconnects: u64,
+    /// The last incarnation of each disconnected node.
+    last: BTreeMap<NodeId, Disconnected>,
     events: broadcast::Sender<NodeEvent>,
 }
 
@@ -45,11 +46,11 @@ struct Connected {
 }
 
 #[derive(Debug)]
-struct Gone {
+struct Disconnected {
     peer: Arc<Peer>,
-    /// The value of `Membership::gone` then.
-    moment: u64,
-    /// Why its last session ended.
+    /// The value of `Membership::disconnects` just after this node disconnected.
+    sequence: u64,
+    /// Why the node's last session closed.
     reason: DownReason,
 }
 
@@ -63,38 +64,41 @@ impl Default for Membership {
     fn default() -> Self {
         let (events, _) = broadcast::channel(NODE_EVENTS_KEPT);
         let (up, subscribers, last) = Default::default();
-        Self { up, subscribers, gone: 0, last, events }
+        Self { up, subscribers, disconnects: 0, last, events }
     }
 }
 
 impl Membership {
-    /// Notes that a node has gone, and returns the new value of `gone`.
+    /// Records that a node has disconnected, and returns the new value of `disconnects`.
     fn remove(&mut self, peer: &Arc<Peer>, reason: &DownReason) -> u64 {
         let node = &peer.instance().node;
-        self.gone += 1;
+        self.disconnects += 1;
         if self.up.get(node).is_some_and(|up| Arc::ptr_eq(&up.peer, peer)) {
             self.up.remove(node);
-            let (peer, reason) = (Arc::clone(peer), reason.clone());
-            self.last.insert(node.clone(), Gone { peer, moment: self.gone, reason });
+            let peer = Arc::clone(peer);
+            let reason = reason.clone();
+            self.last
+                .insert(node.clone(), Disconnected { peer, sequence: self.disconnects, reason });
         }
-        if self.last.len() > GONE_KEPT {
-            let first = self.last.iter().min_by_key(|(_, gone)| gone.moment);
-            let first = first.map(|(node, _)| node.clone());
-            first.and_then(|node| self.last.remove(&node));
+        if self.last.len() > DISCONNECTED_MAX {
+            let first = self.last.iter().min_by_key(|(_, gone)| gone.sequence);
+            if let Some(node) = first.map(|(node, _)| node.clone()) {
+                self.last.remove(&node);
+            }
         }
-        self.gone
+        self.disconnects
     }
 
-    /// Whether the last session with this life of a node was closed because it was idle.
+    /// Whether the last session with this incarnation was closed for being idle.
     fn is_idle(&self, peer: &Arc<Peer>) -> bool {
         let last = self.last.get(&peer.instance().node);
         last.is_some_and(|gone| gone.reason == DownReason::Idle && Arc::ptr_eq(&gone.peer, peer))
     }
 
-    /// Sends an event to the actors that subscribed before `gone` had the value `moment`.
-    fn publish(&mut self, node: &Node, event: &NodeEvent, moment: u64) {
+    /// Sends an event to the actors that subscribed before `disconnects` reached `sequence`.
+    fn publish(&mut self, node: &Node, event: &NodeEvent, sequence: u64) {
         let _ = self.events.send(event.clone());
-        for (serial, _) in self.subscribers.iter().filter(|(_, since)| **since < moment) {
+        for (serial, _) in self.subscribers.iter().filter(|(_, since)| **since < sequence) {
             if let Some(cell) = node.cell(*serial) {
                 cell.push_info(Info::new(event.clone()));
             }
@@ -102,7 +106,7 @@ impl Membership {
     }
 }
 
-/// Whether a session has ended although both nodes wanted to keep it.
+/// Whether a session closed although both nodes wanted to keep it.
 const fn is_failure(reason: &DownReason) -> bool {
     !matches!(reason, DownReason::Idle | DownReason::Shutdown)
 }
@@ -120,7 +124,7 @@ impl Node {
         self.connected(|hidden| hidden)
     }
 
-    /// An `Up` for each current session.
+    /// Returns an `Up` for each current session.
     pub(crate) fn sessions(&self) -> Vec<NodeEvent> {
         let membership = self.membership().lock();
         membership.up.values().map(Connected::event).collect()
@@ -155,7 +159,7 @@ impl Node {
         Some(session.schemas.types.iter().cloned().collect())
     }
 
-    /// Whether a connected life of a node announced all methods of `A`.
+    /// Whether this incarnation is connected, and has announced all methods of `A`.
     #[doc(hidden)]
     #[must_use]
     pub fn knows_methods_of<A: Remote>(&self, peer: &NodeInstance) -> bool {
@@ -168,41 +172,44 @@ impl Node {
         self.membership().lock().up.get(node).map(|connected| Arc::clone(&connected.peer))
     }
 
-    /// The life of `node` that this node is connected with, or was last. Sending to it establishes a
-    /// session, where that is allowed.
+    /// Returns the incarnation of `node` that is connected, or that was connected last. Sending to it opens a session,
+    /// if that is allowed.
     pub(crate) fn last_peer(&self, node: &NodeId) -> Option<Arc<Peer>> {
         let membership = self.membership().lock();
         let up = membership.up.get(node).map(|connected| &connected.peer);
         up.or_else(|| membership.last.get(node).map(|gone| &gone.peer)).cloned()
     }
 
-    /// Whether a node that is not hidden is connected, or any node has been.
+    /// Whether a visible node is connected, or any node has disconnected.
     pub(super) fn has_had_peers(&self) -> bool {
         let membership = self.membership().lock();
         membership.up.values().any(|up| !up.hidden) || !membership.last.is_empty()
     }
 
-    /// How many sessions have ended so far.
+    /// The number of sessions that have closed so far.
     pub(super) fn count_ended_sessions(&self) -> u64 {
-        self.membership().lock().gone
+        self.membership().lock().disconnects
     }
 
-    /// Whether a node has fallen silent after [`Node::count_ended_sessions`] returned `count`, and is not back.
-    pub(super) fn misses_node_since(&self, count: u64) -> bool {
-        let is_missed = |it: &Gone| it.moment > count && it.reason == DownReason::HeartbeatTimeout;
+    /// Whether a node missed its heartbeats after [`Node::count_ended_sessions`] returned `count`, and has not
+    /// reconnected.
+    pub(super) fn has_silent_node_since(&self, count: u64) -> bool {
+        let is_missed =
+            |it: &Disconnected| it.sequence > count && it.reason == DownReason::HeartbeatTimeout;
         self.membership().lock().last.values().any(is_missed)
     }
 
-    /// Whether this life of a node is out of reach, and is not known to have shut down.
+    /// Whether the node of this incarnation is unreachable, and is not known to have shut down.
     pub(crate) fn has_lost(&self, instance: &NodeInstance) -> bool {
-        let (membership, node) = (self.membership().lock(), &instance.node);
-        let has_shut_down = |gone: &Gone| gone.reason == DownReason::Shutdown;
+        let membership = self.membership().lock();
+        let node = &instance.node;
+        let has_shut_down = |gone: &Disconnected| gone.reason == DownReason::Shutdown;
         node != self.name()
             && !membership.up.contains_key(node)
             && !membership.last.get(node).is_some_and(has_shut_down)
     }
 
-    /// Whether pids of this life can no longer reach an actor: a later life of the node is connected.
+    /// Whether pids of this incarnation can no longer reach an actor, because a later incarnation is connected.
     pub(crate) fn is_superseded(&self, instance: &NodeInstance) -> bool {
         instance.node == *self.name()
             || self
@@ -210,13 +217,16 @@ impl Node {
                 .is_some_and(|peer| peer.instance().incarnation > instance.incarnation)
     }
 
-    pub(crate) fn subscribe_nodes(&self, serial: u64, tell: impl Fn(NodeEvent)) {
+    pub(crate) fn subscribe_nodes(&self, serial: u64, notify: impl Fn(NodeEvent)) {
         let mut membership = self.membership().lock();
-        let Membership { up, subscribers, gone, .. } = &mut *membership;
-        // An actor that subscribes again keeps its place: a node whose `Up` it saw may be about to go.
+        let Membership { up, subscribers, disconnects, .. } = &mut *membership;
+        // An actor that subscribes again keeps its original entry, because it may still be owed the `Down` of a node
+        // whose `Up` it saw.
         if let Entry::Vacant(free) = subscribers.entry(serial) {
-            free.insert(*gone);
-            up.values().map(Connected::event).for_each(tell);
+            free.insert(*disconnects);
+            for connected in up.values() {
+                notify(connected.event());
+            }
         }
     }
 
@@ -225,8 +235,8 @@ impl Node {
     }
 
     pub(crate) fn session_up(&self, peer: &Arc<Peer>, hidden: bool, session: Session) {
-        // First, so that actors that see the `Up` can send to the node.
-        peer.set_up(session);
+        // This comes first, so that actors that see the `Up` can send to the node.
+        peer.install_session(session);
         let event = NodeEvent::Up { peer: peer.instance().clone(), hidden };
         let is_routine = self.membership().lock().is_idle(peer);
         self.log(&event, is_routine);
@@ -236,30 +246,34 @@ impl Node {
         membership.up.insert(node, Connected { peer: Arc::clone(peer), hidden });
         membership.publish(self, &event, u64::MAX);
         drop(membership);
-        self.tell_leaving(peer);
-        self.tell_stopping(peer);
-        self.tell_followers(|follower| follower.on_node(&event));
+        self.send_leaving(peer);
+        self.send_stopping(peer);
+        self.notify_followers(|follower| follower.on_node(&event));
     }
 
     pub(crate) fn session_down(&self, peer: &Arc<Peer>, hidden: bool, reason: DownReason) {
-        let moment = self.membership().lock().remove(peer, &reason);
-        let (is_routine, why) = (reason == DownReason::Idle, reason.clone());
+        let sequence = self.membership().lock().remove(peer, &reason);
+        let is_routine = reason == DownReason::Idle;
+        let why = reason.clone();
         if is_failure(&reason) && self.0.has_routed_actors.load(Ordering::Relaxed) {
             self.mark_lost_session();
         }
         let event = NodeEvent::Down { peer: peer.instance().clone(), hidden, reason };
-        self.tell_followers(|follower| follower.on_node(&event));
+        self.notify_followers(|follower| follower.on_node(&event));
         peer.lost(self, &why);
         self.log(&event, is_routine);
-        self.membership().lock().publish(self, &event, moment);
+        self.membership().lock().publish(self, &event, sequence);
         self.prune_peers();
     }
 
-    /// Called under no lock, as a tracing subscriber may ask for the connected nodes. What a node sees
-    /// while it shuts down, and sessions that open and close with their use, are no news to an operator.
+    /// Logs a node event. No lock may be held, because a tracing subscriber may ask for the connected nodes.
+    ///
+    /// Events during a shutdown, and sessions that open and close on demand, are of no interest to an operator, so they
+    /// are logged at debug level.
     fn log(&self, event: &NodeEvent, is_routine: bool) {
-        let (node, peer) = (self.name(), event.node());
-        // Shells come and go: they would push out the nodes.
+        let node = self.name();
+        let peer = event.node();
+        // Hidden nodes are left out of the journal: shells connect often, and would evict the entries of real nodes.
         match event {
             NodeEvent::Up { hidden: false, .. } if !is_routine => {
                 self.journal().note((Topic::Sessions, "Up"), peer, None, &"");

@@ -1,5 +1,4 @@
-//! The local names of one node: `register`, `whereis`, `unregister`. The registry has the names of the
-//! cluster.
+//! The local names of one node: `register`, `whereis`, `unregister`. Cluster names are in the registry crate.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,7 +7,7 @@ use parking_lot::Mutex;
 
 use crate::pid::AnyPid;
 
-/// Longest local name. Bytes. Longer ones are refused.
+/// The maximum length of a local name, in bytes. Longer names are refused.
 pub const NAME_BYTES_MAX: usize = 255;
 
 /// Why a name was not registered. The names are unchanged.
@@ -68,7 +67,7 @@ impl NameTable {
         self.pids.get(name).map(|pid| pid.clone())
     }
 
-    /// Frees all names of an actor that has ended.
+    /// Frees all names of an actor that has exited.
     pub(crate) fn forget(&self, serial: u64) {
         let mut held = self.held.lock();
         for name in held.remove(&serial).into_iter().flatten() {
@@ -76,12 +75,12 @@ impl NameTable {
         }
     }
 
-    /// The names of an actor, in order.
+    /// Returns the sorted names of an actor.
     pub(crate) fn of(&self, serial: u64) -> Vec<String> {
         self.held.lock().get(&serial).into_iter().flatten().cloned().collect()
     }
 
-    /// All names and the actors that hold them, by name.
+    /// Returns all names and their actors, sorted by name.
     pub(crate) fn list(&self) -> Vec<(String, AnyPid)> {
         let held = self.held.lock();
         let names: BTreeSet<&String> = held.values().flatten().collect();

@@ -1,7 +1,7 @@
-//! Ends a node whose tokio runtime is dropped without a shutdown, as when a test fails or `main` returns.
+//! Cleans up a node whose tokio runtime is dropped without a shutdown, as when a test fails or `main` returns.
 //!
-//! The runtime drops its own tasks only. Actors on other threads would live on, and the node's services would keep
-//! the node, and with it its files, ports and threads.
+//! The runtime drops only its own tasks. Without this module, actors on other threads would keep running, and the
+//! node's services would keep the node alive, along with its files, ports and threads.
 
 use std::sync::{Arc, Weak};
 
@@ -10,8 +10,8 @@ use super::{Node, NodeInner};
 use crate::reason::ExitReason;
 
 impl Node {
-    /// Starts a task that ends the node when the runtime drops that task. It does not keep the node in memory.
-    pub(super) fn end_with_runtime(&self) {
+    /// Starts a task that cleans up the node when the runtime drops the task. The task does not keep the node alive.
+    pub(super) fn release_on_runtime_drop(&self) {
         let guard = RuntimeGuard(Arc::downgrade(&self.0));
         let mut is_shut_down = self.0.is_shut_down.subscribe();
         self.run(async move {
@@ -21,7 +21,7 @@ impl Node {
     }
 }
 
-/// When it is dropped, it kills the actors of a node that has not shut down, and releases what the node holds.
+/// On drop, kills the actors of a node that has not shut down, and releases the node's resources.
 struct RuntimeGuard(Weak<NodeInner>);
 
 impl Drop for RuntimeGuard {
@@ -37,7 +37,7 @@ impl Drop for RuntimeGuard {
         for actor in node.actors() {
             actor.core().kill(ExitReason::Killed);
         }
-        node.let_go();
+        node.release_resources();
         node.0.is_shut_down.send_replace(true);
     }
 }

@@ -1,4 +1,4 @@
-//! Other nodes: connecting to them, and the peers that this node keeps.
+//! Connecting to other nodes, the table of peers, and the node's extensions.
 
 use std::any::{Any, TypeId};
 use std::sync::Arc;
@@ -13,26 +13,27 @@ use crate::remote::carrier::{Carrier, ConnectError};
 use crate::remote::ingress::Ingress;
 use crate::remote::peer::Peer;
 
-/// Number of peers at which unreferenced ones are forgotten. Count. The next time is when there are twice as
-/// many as remained.
-pub(super) const PEERS_PRUNE: usize = 1024;
+/// The number of peers at which unreferenced ones are first pruned. The next pruning happens at twice the number that
+/// remained.
+pub(super) const PEERS_PRUNE_MIN: usize = 1024;
 
 /// Other nodes.
 impl Node {
-    /// The port that a transport hands its sessions to.
+    /// Returns the port through which a transport hands its sessions to the node.
     #[doc(hidden)]
     #[must_use]
     pub fn ingress(&self) -> Ingress {
         Ingress::new(self.clone())
     }
 
-    /// Gives the node its transport, once; `false` if it has one. The node drops it when it has shut down.
+    /// Sets the node's transport. Returns `false` if it already has one. The node drops the transport after its
+    /// shutdown.
     #[doc(hidden)]
     pub fn set_carrier(&self, carrier: Arc<dyn Carrier>) -> bool {
-        let mut place = self.0.carrier.write();
-        let is_free = place.is_none();
+        let mut slot = self.0.carrier.write();
+        let is_free = slot.is_none();
         if is_free {
-            *place = Some(carrier);
+            *slot = Some(carrier);
         }
         is_free
     }
@@ -53,7 +54,7 @@ impl Node {
         consume_budget().await;
         let carrier = self.carrier_to(node)?;
         carrier.connect(node.clone(), address.map(ToOwned::to_owned)).await?;
-        self.followers_know(node).await;
+        self.wait_for_shared_state(node).await;
         Ok(())
     }
 
@@ -72,25 +73,28 @@ impl Node {
     pub fn disconnect(&self, node: &NodeId) -> bool {
         let had_session = self.carrier().is_some_and(|carrier| carrier.disconnect(node));
         #[expect(clippy::disallowed_methods, reason = "they are few, and disconnecting is rare")]
-        let lives = self.0.peers.iter().filter(|peer| peer.instance().node == *node);
-        // Collected first: pending requests are notified of this, and the code that waits for them may look
-        // up peers. Not left to the task of the dial: messages sent from now on would be kept for that
+        let incarnations = self.0.peers.iter().filter(|peer| peer.instance().node == *node);
+        // Collect the peers first: `abandon_dial` fails pending requests, and the code that waits for those may look up
+        // peers. This cannot be left to the dialling task, because messages sent from now on would be buffered for that
         // dial, and lost with it.
-        let mut peers: Vec<_> = lives.map(|peer| Arc::clone(&peer)).collect();
+        let mut peers: Vec<_> = incarnations.map(|peer| Arc::clone(&peer)).collect();
         peers.sort_unstable_by_key(|peer| peer.instance().incarnation);
         for peer in peers {
-            peer.given_up(self);
+            peer.abandon_dial(self);
         }
         had_session
     }
 
-    /// A value that a service keeps with the node, by its type. `make` creates it if it does not exist, and may ask
-    /// for others. If several tasks create it at once, all get the first, and the others are dropped.
+    /// Returns the value of type `T` that a service stores with the node. If there is none, `make` creates it, and may
+    /// itself ask for other extensions. If several tasks create it at once, all get the first value, and the others are
+    /// dropped.
     #[doc(hidden)]
     pub fn extension<T: Any + Send + Sync>(&self, make: impl FnOnce() -> T) -> Arc<T> {
-        let (extensions, key) = (&self.0.extensions, TypeId::of::<T>());
+        let extensions = &self.0.extensions;
+        let key = TypeId::of::<T>();
         let found = extensions.get(&key).map(|found| Arc::clone(&found));
-        // Not by `or_insert_with`, nor dropped there: the program's code runs under no lock of ours.
+        // Neither call `make` nor drop its result inside `or_insert_with`: the program's code must not run under our
+        // locks.
         let any = found.unwrap_or_else(|| {
             let made: Arc<dyn Any + Send + Sync> = Arc::new(make());
             Arc::clone(&*extensions.entry(key).or_insert_with(|| Arc::clone(&made)))
@@ -101,7 +105,7 @@ impl Node {
         }
     }
 
-    /// The value of a type that [`Node::extension`] has made, if it has.
+    /// Returns the value of type `T`, if [`Node::extension`] has created one.
     #[doc(hidden)]
     #[must_use]
     pub fn find_extension<T: Any + Send + Sync>(&self) -> Option<Arc<T>> {
@@ -109,7 +113,7 @@ impl Node {
         found.downcast().ok()
     }
 
-    /// The peer of the session with a node; connects first if necessary.
+    /// Returns the connected peer for a node, connecting first if necessary.
     pub(crate) async fn reach(&self, node: &NodeId) -> Result<Arc<Peer>, ConnectError> {
         if let Some(peer) = self.connected_peer(node) {
             return Ok(peer);
@@ -123,17 +127,19 @@ impl Node {
         self.connected_peer(node).ok_or_else(|| ConnectError::NoAddress(node.clone()))
     }
 
-    /// Starts to connect for the envelopes that `peer` keeps. Returns the number of the dial, or `None` if
-    /// this node cannot dial.
+    /// Starts connecting, in order to send the envelopes that `peer` has buffered. Returns the id of the dial, or
+    /// `None` if this node cannot dial.
     pub(crate) fn dial(&self, peer: &Arc<Peer>) -> Option<u64> {
         let target = peer.instance().node.clone();
         let carrier = self.carrier().filter(|carrier| carrier.may_connect(&target))?;
-        let (dialled, dial) = (carrier.reach(target), self.next_ref());
-        let (node, peer) = (self.clone(), Arc::clone(peer));
+        let dialled = carrier.reach(target);
+        let dial = self.next_ref();
+        let node = self.clone();
+        let peer = Arc::clone(peer);
         self.run(async move {
             let superseded = dialled.await.is_ok() && node.is_superseded(peer.instance());
             let reason = if superseded { ExitReason::NoProc } else { ExitReason::NoConnection };
-            peer.dialled(&node, dial, &reason);
+            peer.on_dial_finished(&node, dial, &reason);
         });
         Some(dial)
     }
@@ -151,16 +157,18 @@ impl Node {
         let make = || {
             let timers = Some(Arc::clone(self.timers()));
             let peer = Peer::new(instance.clone(), false, Arc::downgrade(&self.0), timers);
-            Arc::new(peer.limited(self.0.peer_limits))
+            Arc::new(peer.with_limits(self.0.peer_limits))
         };
         Arc::clone(&*self.0.peers.entry(instance.clone()).or_insert_with(make))
     }
 
-    /// Forgets peers that nothing refers to. A message may refer to as many as fit into it: if each of them
-    /// caused this, the reader of the message would walk the table for ever.
+    /// Forgets peers that nothing refers to.
+    ///
+    /// The threshold for the next pruning doubles, because one message can refer to very many peers. If each of them
+    /// triggered a pruning, the reader of that message would scan the table almost endlessly.
     pub(crate) fn prune_peers(&self) {
         self.0.peers.retain(|_, peer| Arc::strong_count(peer) > 1);
-        let again_at = PEERS_PRUNE.max(2 * self.0.peers.len());
+        let again_at = PEERS_PRUNE_MIN.max(2 * self.0.peers.len());
         self.0.prune_at.store(again_at, Ordering::Relaxed);
     }
 }
@@ -175,15 +183,15 @@ mod tests {
     use crate::node::parts::NodeParts;
     use crate::pid::AnyPid;
 
-    /// Goal: an actor that monitors one life after the other of a node that never connects keeps few of
-    /// them.
+    /// An actor that monitors many incarnations of a node that never connects must not make the node retain them all.
     #[tokio::test]
     async fn lives_that_are_never_met_are_forgotten_though_somebody_watched_them() {
         let life = |node: &str, life| NodeInstance {
             node: node.parse().unwrap(),
             incarnation: Incarnation(life),
         };
-        let (node, heard) = (NodeParts::new(life("a@h", 1)).start(), Arc::<AtomicU64>::default());
+        let node = NodeParts::new(life("a@h", 1)).start();
+        let heard = Arc::<AtomicU64>::default();
         let hears = Arc::clone(&heard);
         let listener = DownListener::new(&node, move |_| _ = hears.fetch_add(1, Ordering::Relaxed));
         (1..=10_000).for_each(|number| listener.monitor(&AnyPid::unbound(life("b@h", number), 1)));

@@ -15,7 +15,7 @@ use crate::node::counters::Counters;
 use crate::node::journal::Journal;
 use crate::node::leaving::Progress;
 use crate::node::names::NameTable;
-use crate::node::others::PEERS_PRUNE;
+use crate::node::others::PEERS_PRUNE_MIN;
 use crate::node::timers::Timers;
 use crate::node::types::{DuplicateType, TypeTable};
 use crate::platform::Platform;
@@ -45,7 +45,7 @@ impl NodeParts {
     /// Lets other nodes spawn `A` on this one.
     ///
     /// # Errors
-    /// Another type has the same name; the parts are unchanged but for that name.
+    /// Fails if another type has the same name. Only the entry for that name has changed.
     pub fn add_spawnable<A: Spawnable>(&mut self) -> Result<(), DuplicateType> {
         self.types.add::<A>()
     }
@@ -53,7 +53,7 @@ impl NodeParts {
     /// Lets other nodes run `F` on this one, and spawn it.
     ///
     /// # Errors
-    /// A type or another function has the same name; the parts are unchanged but for that name.
+    /// Fails if a type or another function has the same name. Only the entry for that name has changed.
     pub fn add_function<F: RemoteFunction>(&mut self) -> Result<(), DuplicateType> {
         self.types.add_function::<F>()
     }
@@ -72,19 +72,21 @@ impl NodeParts {
         self.types.interfaces()
     }
 
-    /// Limits which peers may spawn or run what. `allows` is called for each request of another node, with
-    /// that node and the wire name of the type or function. A request that it refuses is answered with
-    /// `NotAllowed`. It is called on the thread that reads from the peer, and must not block.
+    /// Restricts which peers may spawn which types and run which functions.
+    ///
+    /// `allows` is called for each request from another node, with that node and the wire name of the type or function.
+    /// A refused request is answered with `NotAllowed`. `allows` runs on the thread that reads from the peer, and must
+    /// not block.
     pub fn allow_spawn(&mut self, allows: impl Fn(&NodeId, &str) -> bool + Send + Sync + 'static) {
         self.types.set_rule(allows);
     }
 
-    /// Sets what each other node may cause on this one.
+    /// Sets the limits on the resources that each peer may use on this node.
     pub fn peer_limits(&mut self, limits: PeerLimits) {
         self.peer_limits = limits;
     }
 
-    /// Sets how long a shutdown waits for the work that the node has, before it stops any actor. Zero by default.
+    /// Sets how long a shutdown waits for work in progress before it stops any actor. The default is zero.
     pub fn drain_within(&mut self, time: Duration) {
         self.drain_time = time;
     }
@@ -94,11 +96,11 @@ impl NodeParts {
         self.has_named_values = true;
     }
 
-    /// Starts the node, without a transport. Its actors run on the tokio runtime that this is called
-    /// in. If that runtime is dropped first, the actors are killed, and the node releases what it holds.
+    /// Starts the node, without a transport. Its actors run on the current tokio runtime. If that runtime is dropped
+    /// before the node shuts down, the actors are killed, and the node releases its resources.
     ///
     /// # Panics
-    /// Outside of a tokio runtime.
+    /// Panics if called outside of a tokio runtime.
     #[must_use]
     pub fn start(self) -> Node {
         self.start_on(Platform::current())
@@ -115,7 +117,7 @@ impl NodeParts {
             refs: AtomicU64::new(1),
             cells: Table::default(),
             peers: Table::default(),
-            prune_at: AtomicUsize::new(PEERS_PRUNE),
+            prune_at: AtomicUsize::new(PEERS_PRUNE_MIN),
             membership: Mutex::default(),
             names: NameTable::default(),
             types: self.types.sealed(),
@@ -129,14 +131,14 @@ impl NodeParts {
             has_named_values: self.has_named_values,
             stage: Progress::default(),
             has_routed_actors: false.into(),
-            kills_at: Mutex::default(),
+            kill_deadline: Mutex::default(),
             is_shut_down: watch::Sender::new(false),
             needs: Needs::default(),
             followers: RwLock::default(),
             platform,
             system: OnceLock::new(),
         }));
-        node.end_with_runtime();
+        node.release_on_runtime_drop();
         if cfg!(panic = "abort") {
             tracing::warn!(
                 node = %node.name(),

@@ -1,5 +1,7 @@
-//! The port to process groups and cluster names, which the registry has. By it a spawn joins a group and takes a name,
-//! standbys take turns, values are handed on, and a node that leaves gives up its work.
+//! The runtime's interface to process groups and cluster names, which the registry crate implements.
+//!
+//! Through it, a spawned actor joins a group or takes a name, standbys are elected, state is handed off, and a draining
+//! node gives up its work.
 
 use std::fmt;
 use std::sync::Arc;
@@ -14,12 +16,12 @@ use crate::pid::AnyPid;
 use crate::remote::carrier::BoxFuture;
 use crate::routing::locator::{Locator, Namespace};
 
-/// What the runtime needs of groups and cluster names.
+/// The operations on process groups and cluster names that the runtime needs.
 pub trait RegistryPort: Send + Sync + fmt::Debug + 'static {
     /// Joins a local actor to a group of a scope; `None` is the default scope.
     ///
     /// # Errors
-    /// Why the scope or the group is refused. Nothing has changed.
+    /// Returns the reason why the scope or the group was refused. Nothing has changed.
     fn join(
         &self,
         node: &Node,
@@ -39,7 +41,7 @@ pub trait RegistryPort: Send + Sync + fmt::Debug + 'static {
         )))
     }
 
-    /// The actor that has a cluster name of the default scope.
+    /// Returns the actor that owns a cluster name in the default scope.
     fn owner(&self, node: &Node, name: &str) -> Option<AnyPid> {
         let _ = (node, name);
         None
@@ -71,10 +73,10 @@ pub trait RegistryPort: Send + Sync + fmt::Debug + 'static {
         false
     }
 
-    /// As [`RegistryPort::register`], with a choice of what a lost conflict does.
+    /// Like [`RegistryPort::register`], with a choice of what happens if the actor loses a conflict.
     ///
     /// # Errors
-    /// As there.
+    /// The same as for [`RegistryPort::register`].
     fn register_with(
         &self,
         node: &Node,
@@ -86,10 +88,10 @@ pub trait RegistryPort: Send + Sync + fmt::Debug + 'static {
         self.register(node, name, pid)
     }
 
-    /// As [`RegistryPort::register_with`], and gives the actor its handoff.
+    /// Like [`RegistryPort::register_with`], and also returns the actor's handoff.
     ///
     /// # Errors
-    /// As there.
+    /// The same as for [`RegistryPort::register`].
     #[doc(hidden)]
     fn register_successor(
         &self,
@@ -101,8 +103,8 @@ pub trait RegistryPort: Send + Sync + fmt::Debug + 'static {
         self.register_with(node, name, pid, on_conflict).map(|()| None)
     }
 
-    /// Gives a strong name to a local actor that is about to start, within [`STRONG_NAME_WAIT`]. `NameTaken` also if there
-    /// is no quorum.
+    /// Gives a strong name to a local actor that is about to start, within [`STRONG_NAME_WAIT`]. It fails with
+    /// `NameTaken` if the name is taken, and also if there is no quorum.
     fn register_strong(
         &self,
         node: &Node,
@@ -115,32 +117,33 @@ pub trait RegistryPort: Send + Sync + fmt::Debug + 'static {
         )))))
     }
 
-    /// Whether the last owner of a free name may still have it: its node is lost and that of another candidate sees it,
-    /// or its node is back and its claims are on their way.
+    /// Whether the last owner of a seemingly free name may still hold it. That is so if the owner's node is unreachable
+    /// from here but another candidate's node can see it, or if it has reconnected and its claims have not arrived yet.
     fn is_in_doubt(&self, node: &Node, name: &str, last: &NodeInstance) -> bool {
         let _ = (node, name, last);
         false
     }
 
-    /// How many values that actors have handed on are on this node, and are not known to be on another one.
+    /// The number of handoff values that this node holds, and that are not known to be on another node.
     fn count_values(&self, node: &Node) -> usize {
         let _ = node;
         0
     }
 
-    /// Reports the casts that wait on this node for a next instance as dead letters, because the node shuts down.
+    /// Reports the casts that are waiting on this node for an actor's next instance as dead letters. Called at
+    /// shutdown.
     fn drop_backlogs(&self, node: &Node) {
         let _ = node;
     }
 
-    /// Whether values that actors of this node have handed on wait for a successor that is to be expected.
+    /// Whether any handoff state from this node's actors is waiting for a successor that is expected to appear.
     fn is_handing_on(&self, node: &Node) -> bool {
         let _ = node;
         false
     }
 
-    /// Makes a supervisor a candidate for a cluster name. `on_change` is called at each change of the owner, and
-    /// does not block.
+    /// Makes a supervisor a candidate for a cluster name. `on_change` is called whenever the owner changes, and must
+    /// not block.
     fn stand(
         &self,
         node: &Node,
@@ -152,18 +155,19 @@ pub trait RegistryPort: Send + Sync + fmt::Debug + 'static {
         None
     }
 
-    /// The candidates of all connected nodes for a cluster name, with what they have published.
+    /// Returns the candidates for a cluster name on all connected nodes, each with the standing that it has published.
     fn candidates(&self, node: &Node, name: &str) -> Vec<(AnyPid, u8)> {
         let _ = (node, name);
         Vec::new()
     }
 
-    /// Takes those actors of this node that are about to end out of the groups that have other members.
+    /// Removes the local actors that are about to exit, as selected by `ends`, from those groups that have other
+    /// members.
     fn withdraw(&self, node: &Node, ends: &dyn Fn(&AnyPid) -> bool) {
         let _ = (node, ends);
     }
 
-    /// Whether all connected nodes know the names and groups of this one as they are.
+    /// Whether all connected nodes have the current state of this node's names and groups.
     fn is_known(&self, node: &Node) -> bool {
         let _ = node;
         true
@@ -172,7 +176,7 @@ pub trait RegistryPort: Send + Sync + fmt::Debug + 'static {
 
 /// A supervisor is a candidate for a cluster name until this is dropped.
 pub trait Candidacy: Send + Sync + fmt::Debug {
-    /// Shows it to the other candidates, with its standing.
+    /// Announces the candidate and its standing to the other candidates.
     fn publish(&mut self, standing: u8);
 }
 
@@ -191,23 +195,23 @@ pub enum OnConflict {
     Notify,
 }
 
-/// The name that an actor has from before its `init`. On the wire it is one text, for which the request of a spawn has
-/// room: the name behind a prefix.
+/// A name that an actor is given before its `init` runs. On the wire it is a single string, because a spawn request has
+/// one field for it: cluster names are marked by a prefix.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum SpawnName {
-    /// Of the node that it runs on.
+    /// A name on the actor's own node.
     Local(String),
-    /// Of the cluster.
+    /// A cluster name.
     Cluster(String, OnConflict),
-    /// Of the cluster, and agreed on by a quorum before `init`. It is not sent.
+    /// A cluster name that a quorum agrees on before `init`. It is never sent to another node.
     Strong(String),
 }
 
-/// How long a start waits for its strong name, beyond its own timeout. 4 s: a node that is to take over asks again and
-/// again until the name of a lost one is free.
+/// How long a start waits for its strong name, in addition to its own timeout. 4 s is enough, because a node that takes
+/// over keeps retrying until the lost node's name is free.
 pub const STRONG_NAME_WAIT: Duration = Duration::from_secs(4);
 
-/// The prefixes of cluster names on the wire. Frozen.
+/// The prefixes of cluster names. They are part of the wire format, and must not change.
 const PREFIXES: [(&str, OnConflict); 2] =
     [("\u{1}cluster:", OnConflict::Exit), ("\u{1}cluster-notify:", OnConflict::Notify)];
 
@@ -219,7 +223,7 @@ impl SpawnName {
         }
     }
 
-    /// Its text on the wire, unless it stays on its node.
+    /// Returns the wire form of the name, or `None` for a strong name, which is never sent.
     pub(crate) fn encode(&self) -> Option<String> {
         match self {
             Self::Local(name) => Some(name.clone()),
@@ -239,18 +243,19 @@ impl SpawnName {
     }
 }
 
-/// A group that a spawn joins: its scope, unless it is the default one, and its key.
+/// A group that a spawned actor joins: the scope (`None` for the default scope), and the group's name.
 pub(crate) type GroupName = (Option<String>, String);
 
 impl Node {
-    /// Gives the node its process groups, once; `false` if it has them already.
+    /// Sets the node's registry. Returns `false` if it is already set.
     #[doc(hidden)]
     pub fn set_groups(&self, groups: Arc<dyn RegistryPort>) -> bool {
         self.0.registry.set(groups).is_ok()
     }
 
-    /// Gives an actor that is about to start its name, of this node or of the cluster. A handoff comes with the latter.
-    pub(crate) fn name_spawned(
+    /// Registers the local or cluster name of an actor that is about to start. For a cluster name, returns the actor's
+    /// handoff.
+    pub(crate) fn register_spawn_name(
         &self,
         name: &SpawnName,
         pid: &AnyPid,

@@ -1,4 +1,4 @@
-//! The shutdown of a node: in order, or within a given time.
+//! Shutting a node down, gracefully or with a deadline.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -10,7 +10,7 @@ use tokio::time::Instant;
 use super::Node;
 use super::leaving::Stage;
 use crate::life::cell::AnyCell;
-use crate::node::timers::moment;
+use crate::node::timers::saturating_add;
 use crate::reason::ExitReason;
 use crate::remote::carrier::BoxFuture;
 use crate::supervisor::is_supervisor;
@@ -18,7 +18,7 @@ use crate::supervisor::is_supervisor;
 /// How long actors without a supervisor may take to stop when the node shuts down.
 const SHUTDOWN_GRACE: Duration = Duration::from_secs(5);
 
-/// How long to wait for killed actors. One that never awaits cannot be killed.
+/// How long to wait for killed actors to exit. An actor that never awaits cannot be killed.
 const KILL_GRACE: Duration = Duration::from_secs(1);
 
 /// A step of the shutdown. It is a plain function, so it cannot keep its node in memory.
@@ -46,17 +46,18 @@ impl Node {
     /// Once polled, the shutdown continues even if the future is dropped.
     pub async fn shutdown(&self) {
         self.begin_shutdown(self.0.drain_time);
-        self.is_shut_down().await;
+        self.wait_for_shutdown().await;
     }
 
-    /// Adds a step that the shutdown awaits after the node's services and sessions have ended. The step depends on no actor,
-    /// so it runs even if the services have failed. [`Node::shutdown_within`] does not wait for it beyond its time.
+    /// Adds a step that the shutdown awaits after the node's services and sessions have stopped. The step depends on no
+    /// actor, so it runs even if the services have failed. [`Node::shutdown_within`] does not wait for it beyond the
+    /// deadline.
     #[doc(hidden)]
     pub fn after_services(&self, step: Step) {
         self.extension(LastSteps::default).0.lock().push(step);
     }
 
-    /// Runs the shutdown in a task of its own, so that stopping the caller does not end it.
+    /// Runs the shutdown in a separate task, so that it continues when the caller is stopped.
     fn begin_shutdown(&self, drain_time: Duration) {
         let is_first = self.0.stage.advance(Stage::Leaving);
         if drain_time.is_zero() {
@@ -65,11 +66,11 @@ impl Node {
         if is_first {
             tracing::info!(node = %self.name(), "node shutting down");
             let shutdown = Shutdown(self.clone());
-            self.run(async move { shutdown.0.shut_down_in_order(drain_time).await });
+            self.run(async move { shutdown.0.shut_down_gracefully(drain_time).await });
         }
     }
 
-    async fn is_shut_down(&self) {
+    async fn wait_for_shutdown(&self) {
         // The node owns the sender, so this does not fail.
         let _ = self.0.is_shut_down.subscribe().wait_for(|is_over| *is_over).await;
     }
@@ -82,37 +83,37 @@ impl Node {
     /// # Cancel safety
     /// Once polled, the shutdown continues even if the future is dropped.
     pub async fn shutdown_within(&self, time: Duration) {
-        self.note_deadline(moment(Instant::now(), time));
+        self.note_deadline(saturating_add(Instant::now(), time));
         self.begin_shutdown(self.0.drain_time.min(time - time / 3));
         let node = self.clone();
-        // In a task of its own as well: the caller may be an actor, which is stopped first.
-        let _ = self.run(async move { node.end_shutdown_within(time).await }).await;
+        // This needs a separate task too, because the caller may be an actor, which the shutdown stops first.
+        let _ = self.run(async move { node.enforce_deadline(time).await }).await;
     }
 
     fn note_deadline(&self, at: Instant) {
-        let mut kills_at = self.0.kills_at.lock();
-        *kills_at = Some(kills_at.map_or(at, |before| before.min(at)));
+        let mut kill_deadline = self.0.kill_deadline.lock();
+        *kill_deadline = Some(kill_deadline.map_or(at, |before| before.min(at)));
     }
 
-    /// How long it is until a shutdown kills the actors that are left, if one will.
+    /// Returns the time until the shutdown kills the remaining actors, if it has a deadline.
     #[doc(hidden)]
     #[must_use]
     pub fn time_to_kill(&self) -> Option<Duration> {
-        self.0.kills_at.lock().map(|at| at.saturating_duration_since(Instant::now()))
+        self.0.kill_deadline.lock().map(|at| at.saturating_duration_since(Instant::now()))
     }
 
-    async fn end_shutdown_within(&self, time: Duration) {
-        if self.timeout(time, self.is_shut_down()).await.is_some() {
+    async fn enforce_deadline(&self, time: Duration) {
+        if self.timeout(time, self.wait_for_shutdown()).await.is_some() {
             return;
         }
         self.0.stage.advance(Stage::Closing);
         let (services, left) = self.actors().into_iter().partition(|cell| self.is_service(cell));
         self.kill_all(left).await;
-        // The shutdown in order may be waiting for an actor that cannot be killed. Sessions end before the
-        // services are killed: they are among the services, and other nodes have to see an orderly end.
-        self.end_sessions().await;
+        // The graceful shutdown may be stuck on an actor that cannot be killed. Close the sessions before killing the
+        // services: the sessions are among those services, and other nodes must see a graceful close.
+        self.close_sessions().await;
         self.kill_all(services).await;
-        self.let_go();
+        self.release_resources();
     }
 
     /// Whether an actor is the supervisor of the node's own services, or a descendant of it.
@@ -123,8 +124,8 @@ impl Node {
             let pid = cell.core().parent().filter(|pid| pid.is_local())?;
             self.cell(pid.serial())
         };
-        let mut line = std::iter::successors(Some(Arc::clone(cell)), parent);
-        line.any(|cell| cell.core().pid() == system)
+        let mut ancestors = std::iter::successors(Some(Arc::clone(cell)), parent);
+        ancestors.any(|cell| cell.core().pid() == system)
     }
 
     async fn kill_all(&self, mut left: Vec<Arc<dyn AnyCell>>) {
@@ -132,13 +133,16 @@ impl Node {
         if left.is_empty() {
             return;
         }
-        let (node, ended) = (self.name(), ends(&left));
+        let node = self.name();
+        let ended = all_exited(&left);
         tracing::warn!(%node, left = left.len(), "killing the remaining actors: the shutdown took too long");
-        left.iter().for_each(|cell| cell.core().kill(ExitReason::Killed));
+        for cell in &left {
+            cell.core().kill(ExitReason::Killed);
+        }
         let _ = self.timeout(KILL_GRACE, ended).await;
     }
 
-    async fn shut_down_in_order(&self, drain_time: Duration) {
+    async fn shut_down_gracefully(&self, drain_time: Duration) {
         let sessions_ended_before = self.count_ended_sessions();
         self.announce_stopping();
         if !drain_time.is_zero() {
@@ -151,37 +155,42 @@ impl Node {
         self.announce_stopping();
         self.flush_routers().await;
         if self.is_draining() {
-            // A call that meets the end of its session is not safe to repeat.
-            self.peers_know().await;
+            // A call that is cut off when its session closes is not safe to retry, so wait until peers have stopped
+            // calling.
+            self.wait_for_peer_acks().await;
         }
-        self.handed_on(sessions_ended_before).await;
+        self.wait_for_handoffs(sessions_ended_before).await;
         // The answers also show a voter which of its peers have begun to shut down at the same moment.
         if self.0.has_routed_actors.load(Ordering::Relaxed) || self.is_voter() {
             self.say_farewell_to_routers().await;
         }
         self.close_routers();
-        self.stay_for_stopping_peers().await;
+        self.wait_for_stopping_peers().await;
         self.stop_all(is_system).await;
-        self.end_sessions().await;
+        self.close_sessions().await;
         let steps = self.find_extension::<LastSteps>().map(|steps| steps.0.lock().clone());
         for step in steps.unwrap_or_default() {
             step(self.clone()).await;
         }
         self.stop_all(|_| true).await;
-        self.let_go();
+        self.release_resources();
     }
 
-    async fn end_sessions(&self) {
+    async fn close_sessions(&self) {
         if let Some(carrier) = self.carrier() {
             carrier.shutdown().await;
         }
     }
 
-    /// Drops everything that refers back to the node, and would keep it in memory for ever.
-    pub(super) fn let_go(&self) {
+    /// Drops everything that refers back to the node, and would otherwise keep it in memory forever.
+    pub(super) fn release_resources(&self) {
         self.0.stage.advance(Stage::Released);
         self.close_routers();
-        self.registry().filter(|it| it.count_values(self) > 0).inspect(|it| it.drop_backlogs(self));
+        if let Some(registry) = self.registry()
+            && registry.count_values(self) > 0
+        {
+            registry.drop_backlogs(self);
+        }
         if let count @ 1.. = self.registry().map_or(0, |registry| registry.count_values(self)) {
             let why = "this node shut down before another node took over";
             tracing::warn!(node = %self.name(), count, why, "an actor's handoff state was lost before a successor received it");
@@ -191,27 +200,31 @@ impl Node {
             extensions.push(Arc::clone(extension));
             false
         });
-        // Outside of the table's locks: a drop may look for another extension.
+        // Drop them outside of the table's locks, because a drop may look up another extension.
         drop(extensions);
-        self.timers().forget_acts();
+        self.timers().cancel_acts();
         let carrier = self.0.carrier.write().take();
-        // Outside of the lock: the drop may read the carrier.
+        // Drop it outside of the lock, because the drop may read `carrier`.
         drop(carrier);
     }
 
-    /// Stops actors. Supervisors get the time that they need, others 5 s.
+    /// Stops the selected actors. Supervisors get as long as they need; other actors are killed after
+    /// [`SHUTDOWN_GRACE`].
     async fn stop_all(&self, which: impl Fn(&Arc<dyn AnyCell>) -> bool) {
         let chosen = self.actors().into_iter().filter(which);
         let (supervisors, others): (Vec<_>, Vec<_>) =
             chosen.partition(|cell| is_supervisor(cell.core()));
-        let (supervisors_end, others_end) = (ends(&supervisors), ends(&others));
+        let supervisors_exited = all_exited(&supervisors);
+        let others_exited = all_exited(&others);
         for cell in supervisors.iter().chain(&others) {
             cell.stop(ExitReason::Shutdown);
         }
-        if self.timeout(SHUTDOWN_GRACE, others_end).await.is_none() {
-            others.iter().for_each(|cell| cell.core().kill(ExitReason::Killed));
+        if self.timeout(SHUTDOWN_GRACE, others_exited).await.is_none() {
+            for cell in &others {
+                cell.core().kill(ExitReason::Killed);
+            }
         }
-        supervisors_end.await;
+        supervisors_exited.await;
     }
 
     pub(super) fn actors(&self) -> Vec<Arc<dyn AnyCell>> {
@@ -219,7 +232,8 @@ impl Node {
     }
 }
 
-/// A shutdown under way. Its drop reports that it is over, also if the runtime ended first.
+/// A guard for a shutdown in progress. Dropping it reports that the shutdown is over, even if the runtime was dropped
+/// first.
 struct Shutdown(Node);
 
 impl Drop for Shutdown {
@@ -228,12 +242,12 @@ impl Drop for Shutdown {
     }
 }
 
-/// Resolves when all these actors have ended. They are observed from this call on.
-pub(super) fn ends(cells: &[Arc<dyn AnyCell>]) -> impl Future<Output = ()> + use<> {
-    let ends: Vec<_> = cells.iter().map(|cell| cell.core().when_ended()).collect();
+/// Resolves when all these actors have exited. They are observed from the time of this call, not from the first poll.
+pub(super) fn all_exited(cells: &[Arc<dyn AnyCell>]) -> impl Future<Output = ()> + use<> {
+    let exits: Vec<_> = cells.iter().map(|cell| cell.core().when_exited()).collect();
     async move {
-        for end in ends {
-            let _ = end.await;
+        for exit in exits {
+            let _ = exit.await;
         }
     }
 }

@@ -1,5 +1,5 @@
-//! Nodes that shut down at the same time. Their actors save state while they stop, which needs a quorum, so a voter keeps
-//! its services running until the actors of those nodes have stopped.
+//! Coordinates nodes that shut down at the same time. Their actors save state while they stop, which needs a quorum, so
+//! a voter keeps its services running until the actors of those nodes have stopped.
 //!
 //! A node reports that its own actors have stopped before it waits, so two voters cannot wait for each other.
 
@@ -13,26 +13,28 @@ use crate::remote::carrier::LaneKey;
 use crate::remote::peer::Peer;
 use crate::remote::wire::Header;
 
-/// The longest wait of a voter. Kubernetes kills a process 30 s after it has asked it to stop.
+/// The longest time that a voter waits for other nodes. Kubernetes kills a process 30 s after asking it to stop.
 const STAY_MAX: Duration = Duration::from_secs(20);
 
-/// If the shutdown has a deadline, a voter keeps one part in this many of the remaining time for its own services.
+/// If the shutdown has a deadline, a voter reserves the remaining time divided by this number for its own services.
 const OWN_TIME_DIVISOR: u32 = 8;
 
 impl Node {
-    /// Tells all peers how far the shutdown has come.
+    /// Tells all visible peers how far the shutdown has progressed.
     pub(super) fn announce_stopping(&self) {
-        self.visible_peers().for_each(|peer| self.tell_stopping(&peer));
-    }
-
-    pub(super) fn tell_stopping(&self, peer: &Arc<Peer>) {
-        if self.is_leaving() && peer.returns_casts() {
-            let has_actors = !self.0.stage.has_reached(Stage::Stopped);
-            peer.give_notice(LaneKey::RETURNS, &Header::Stopping { has_actors });
+        for peer in self.visible_peers() {
+            self.send_stopping(&peer);
         }
     }
 
-    pub(super) async fn stay_for_stopping_peers(&self) {
+    pub(super) fn send_stopping(&self, peer: &Arc<Peer>) {
+        if self.is_leaving() && peer.returns_casts() {
+            let has_actors = !self.0.stage.has_reached(Stage::Stopped);
+            peer.send_notice(LaneKey::RETURNS, &Header::Stopping { has_actors });
+        }
+    }
+
+    pub(super) async fn wait_for_stopping_peers(&self) {
         let has_stopped = |peer: Arc<Peer>| !peer.is_stopping_actors.load(Ordering::Acquire);
         let have_stopped = || self.visible_peers().all(has_stopped);
         if !have_stopped() && self.is_voter() {

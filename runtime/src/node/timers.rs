@@ -1,14 +1,14 @@
-//! The timers of one node: deadlines of calls and of `init`, timers of actors.
+//! The timers of one node: the deadlines of calls and of `init`, and the timers of actors.
 //!
-//! One task sleeps for all of them. Setting and cancelling a timer takes a short lock and no system call.
-//! So a call that waits needs no timer of tokio, which would take longer than the call.
+//! One task sleeps on behalf of all of them. Setting or cancelling a timer takes a short lock and no system call. A
+//! pending call therefore needs no tokio timer, which would cost more than the call itself.
 //!
 //! There is one table under one lock. If the lock shows in a profile of many cores, split the table by
 //! thread.
 
 mod deadline;
-mod together;
 mod waits;
+mod wake_batch;
 mod wheel;
 
 use std::fmt;
@@ -18,7 +18,7 @@ use std::time::Duration;
 
 pub(crate) use deadline::{Deadline, Timed};
 use parking_lot::Mutex;
-use together::Together;
+use wake_batch::DeferredWakes;
 
 use tokio::sync::Notify;
 use tokio::task::AbortHandle;
@@ -33,22 +33,22 @@ use crate::node::Node;
 use crate::panics::{discard, wake};
 use crate::platform::Platform;
 
-/// Timers that ring before the task yields. Count.
-const RUNG_AT_ONCE: usize = 1024;
+/// The number of timers that fire before the timer task yields.
+const FIRED_PER_YIELD: usize = 1024;
 
-/// Replaces a time that no clock can represent: some thirty years.
-const FAR: Duration = Duration::from_secs(1_000_000_000);
+/// About thirty years. It replaces a duration that would overflow the clock.
+const FAR_FUTURE: Duration = Duration::from_secs(1_000_000_000);
 
-/// The time `after` the time `from`, or [`FAR`] from it if no clock can represent that.
-pub(crate) fn moment(from: Instant, after: Duration) -> Instant {
-    from.checked_add(after).unwrap_or(from + FAR)
+/// Returns `from + after`, or `from` plus [`FAR_FUTURE`] if that would overflow.
+pub(crate) fn saturating_add(from: Instant, after: Duration) -> Instant {
+    from.checked_add(after).unwrap_or(from + FAR_FUTURE)
 }
 
 /// What happens when a timer is due.
-pub(crate) enum Ring {
+pub(crate) enum TimerAction {
     Wake(Waker),
     Timer(Arc<dyn AnyCell>, TimerRef),
-    Act(Box<dyn FnOnce() + Send>),
+    Run(Box<dyn FnOnce() + Send>),
 }
 
 /// All timers of a node. Dropping it stops them.
@@ -61,14 +61,14 @@ pub(crate) struct Timers {
 
 struct Shared {
     epoch: Instant,
-    together: Together,
-    set: Mutex<Set>,
+    deferred: DeferredWakes,
+    set: Mutex<Pending>,
     earlier: Notify,
 }
 
 #[derive(Default)]
-struct Set {
-    wheel: Wheel<Ring>,
+struct Pending {
+    wheel: Wheel<TimerAction>,
     waits: Waits,
 }
 
@@ -76,29 +76,32 @@ impl Timers {
     pub(crate) fn new(platform: Platform) -> Self {
         let shared = Shared {
             epoch: Instant::now(),
-            together: Together::default(),
+            deferred: DeferredWakes::default(),
             set: Mutex::default(),
             earlier: Notify::new(),
         };
         Self { shared: Arc::new(shared), platform, ticker: OnceLock::new() }
     }
 
-    /// Sets a timer. It rings within a millisecond after `at`, on the node's runtime.
-    pub(crate) fn set(&self, at: Instant, ring: Ring) -> TimerKey {
+    /// Sets a timer. It fires within a millisecond after `at`, on the node's runtime.
+    pub(crate) fn set(&self, at: Instant, ring: TimerAction) -> TimerKey {
         self.set_tick(self.tick(at), ring)
     }
 
-    /// Cancels a timer; `false` if it has rung.
+    /// Cancels a timer. Returns `false` if it has already fired.
     pub(crate) fn cancel(&self, key: TimerKey) -> bool {
         let cancelled = self.shared.set.lock().wheel.cancel(key);
         cancelled.is_some()
     }
 
-    /// Cancels all `Ring::Act` timers, as they refer to the node.
-    pub(crate) fn forget_acts(&self) {
-        let acts = self.shared.set.lock().wheel.take_all(|ring| matches!(ring, Ring::Act(_)));
-        // Outside of the lock: this drops values of the program.
-        acts.into_iter().for_each(discard);
+    /// Cancels all `TimerAction::Run` timers, because they keep the node alive.
+    pub(crate) fn cancel_acts(&self) {
+        let acts =
+            self.shared.set.lock().wheel.take_all(|ring| matches!(ring, TimerAction::Run(_)));
+        // Drop them outside of the lock, because they hold values of the program.
+        for act in acts {
+            discard(act);
+        }
     }
 
     /// The number of timers that are set.
@@ -107,22 +110,22 @@ impl Timers {
         set.wheel.len() + set.waits.len()
     }
 
-    /// Ticks are milliseconds; a timer rings after its time, never before.
+    /// Converts a time to a tick of one millisecond, rounding up so that a timer never fires early.
     fn tick(&self, at: Instant) -> u64 {
         let after = at.saturating_duration_since(self.shared.epoch);
         u64::try_from(after.as_nanos().div_ceil(1_000_000)).unwrap_or(u64::MAX)
     }
 
-    fn set_tick(&self, tick: u64, ring: Ring) -> TimerKey {
+    fn set_tick(&self, tick: u64, ring: TimerAction) -> TimerKey {
         let (key, is_first) = self.shared.set.lock().wheel.set(tick, ring);
         if is_first {
-            self.rouse();
+            self.wake_task();
         }
         key
     }
 
-    /// Has the task compute anew when it has to wake.
-    fn rouse(&self) {
+    /// Makes the timer task recompute its wake-up time, and starts the task if necessary.
+    fn wake_task(&self) {
         let ticker =
             || self.platform.spawn(Box::pin(drive(Arc::clone(&self.shared)))).abort_handle();
         self.ticker.get_or_init(ticker);
@@ -145,25 +148,25 @@ async fn drive(shared: Arc<Shared>) {
             let now = Instant::now();
             let is_sweep = sweep_at.is_none_or(|at| at <= now);
             if is_sweep {
-                shared.together.wake_all();
+                shared.deferred.wake_all();
             }
             let ticks = now.saturating_duration_since(shared.epoch).as_millis();
             let mut set = shared.set.lock();
             let mut due = set.wheel.take_due(u64::try_from(ticks).unwrap_or(u64::MAX));
             if is_sweep {
-                due.extend(set.waits.sweep(now).into_iter().map(Ring::Wake));
-                sweep_at = set.waits.is_swept().then(|| now + SWEEP);
+                due.extend(set.waits.sweep(now).into_iter().map(TimerAction::Wake));
+                sweep_at = set.waits.is_sweeping().then(|| now + SWEEP);
             }
             let next = set.wheel.next().and_then(|tick| shared.at(tick));
             (due, next.into_iter().chain(sweep_at).min())
         };
-        for (rung, ring) in due.into_iter().enumerate() {
+        for (fired, ring) in due.into_iter().enumerate() {
             match ring {
-                Ring::Wake(waker) => wake(waker),
-                Ring::Timer(cell, timer) => timing::ring(&*cell, timer),
-                Ring::Act(act) => act(),
+                TimerAction::Wake(waker) => wake(waker),
+                TimerAction::Timer(cell, timer) => timing::ring(&*cell, timer),
+                TimerAction::Run(act) => act(),
             }
-            if rung % RUNG_AT_ONCE == RUNG_AT_ONCE - 1 {
+            if fired % FIRED_PER_YIELD == FIRED_PER_YIELD - 1 {
                 tokio::task::yield_now().await;
             }
         }
@@ -176,7 +179,7 @@ async fn drive(shared: Arc<Shared>) {
 }
 
 impl Shared {
-    /// The time of a tick; `None` if no clock can represent it.
+    /// Converts a tick to a time. Returns `None` if that would overflow.
     fn at(&self, tick: u64) -> Option<Instant> {
         self.epoch.checked_add(Duration::from_millis(tick))
     }
@@ -189,7 +192,7 @@ impl fmt::Debug for Shared {
 }
 
 impl Node {
-    pub(crate) fn set_timer(&self, at: Instant, ring: Ring) -> TimerKey {
+    pub(crate) fn set_timer(&self, at: Instant, ring: TimerAction) -> TimerKey {
         self.timers().set(at, ring)
     }
 

@@ -1,5 +1,4 @@
-//! The types that a node can spawn for others and the functions that it runs for them, by name, and the
-//! types of its peers.
+//! The actor types and functions that a node offers to other nodes, by name, and those that its peers have announced.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::fmt;
@@ -27,11 +26,11 @@ pub(crate) struct TypeTable {
     types: BTreeMap<&'static str, Arc<dyn SpawnableType>>,
     /// The methods of the node's own services, which no node can spawn.
     services: Vec<MethodId>,
-    /// The keys of [`TypeTable::announced`], in order: other nodes refer to them by position.
+    /// The sorted keys of [`TypeTable::announced`]. Other nodes refer to them by index.
     listed: Vec<MethodKey>,
 }
 
-/// Which peer may spawn or run what, by wire name. By default every peer may spawn and run everything.
+/// Decides which peer may spawn which type or run which function, by wire name. By default, everything is allowed.
 #[derive(Clone, Default)]
 pub(crate) struct SpawnRule(Option<Arc<Allows>>);
 
@@ -129,16 +128,16 @@ impl TypeTable {
         wanted.map(|(name, _)| (*name).to_owned()).collect()
     }
 
-    /// Completes the table: from here on, the schemas for other nodes are fixed.
+    /// Finishes the table. From here on, the schemas that are announced to other nodes are fixed.
     pub(crate) fn sealed(mut self) -> Self {
         self.listed = self.announced().into_keys().collect();
         self
     }
 
-    /// The method that another node refers to; `None` if it does not exist.
+    /// Resolves a method reference from another node. Returns `None` if the method does not exist.
     pub(crate) fn method(&self, method: MethodRef) -> Option<MethodKey> {
         match method {
-            MethodRef::Listed(place) => self.listed.get(usize::try_from(place).ok()?).copied(),
+            MethodRef::Listed(index) => self.listed.get(usize::try_from(index).ok()?).copied(),
             MethodRef::Keyed(key) => Some(key),
         }
     }
@@ -150,7 +149,7 @@ impl TypeTable {
         Schemas { types, keys: self.listed.iter().copied().collect() }
     }
 
-    /// The checks that belong to the keys of [`TypeTable::schemas`], in their order.
+    /// Returns the check of each key in [`TypeTable::schemas`], in the order of the keys.
     pub(crate) fn checks(&self) -> Vec<&'static [u8]> {
         self.announced().into_values().map(|check| check.0).collect()
     }
@@ -167,49 +166,49 @@ impl TypeTable {
     }
 }
 
-/// An entry among the names of types in a greeting that is no type. It says that this node accepts spawns
-/// and runs within a trace. A node without it ends the session when it gets one.
+/// A capability flag, sent among the type names in a greeting: this node accepts spawns and remote function calls that
+/// carry a trace. A node without this capability closes the session when it receives one.
 const TRACED_REQUESTS: &str = ".traced-requests";
 
-/// Another such entry: this node accepts trace ids of more than 64 bits.
+/// A capability flag: this node accepts trace ids of more than 64 bits.
 const WIDE_TRACES: &str = ".wide-traces";
 
-/// Another such entry: this node understands that a node or a child drains, that a link or monitor is refused, and
-/// that a spawn is to be notified of a conflict.
+/// A capability flag: this node understands the notices that a node or a child is draining and that a link or monitor
+/// was refused, and spawn requests that ask to be notified of a name conflict.
 const NOTICES: &str = ".notices";
 
-/// Another such entry: this node returns routed casts that reach a closed mailbox, and answers flushes.
+/// A capability flag: this node returns routed casts that reach a closed mailbox, and answers flushes.
 const RETURNS: &str = ".returns";
 
-/// What a node announces of its types when a session opens: their names, and the keys of all their methods.
+/// The type names and method keys that a node announces when a session opens.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Schemas {
     pub(crate) types: BTreeSet<String>,
     pub(crate) keys: BTreeSet<MethodKey>,
 }
 
-/// The [`Schemas`] of a peer, indexed for a lookup with every message.
+/// The [`Schemas`] of a peer, indexed because every message needs a lookup.
 #[derive(Debug)]
 pub(crate) struct PeerSchemas {
     pub(crate) types: BTreeSet<String>,
-    /// Whether the peer accepts spawns and runs within a trace.
-    pub(crate) takes_traced_requests: bool,
+    /// Whether the peer accepts spawns and remote function calls that carry a trace.
+    pub(crate) accepts_traced_requests: bool,
     /// Whether the peer accepts trace ids of more than 64 bits.
-    pub(crate) takes_wide_traces: bool,
+    pub(crate) accepts_wide_traces: bool,
     /// See [`NOTICES`].
-    pub(crate) takes_notices: bool,
+    pub(crate) accepts_notices: bool,
     /// See [`RETURNS`].
     pub(crate) returns_casts: bool,
     /// Whether the peer accepts envelopes that begin with a check.
-    takes_checks: bool,
+    accepts_checks: bool,
     methods: HashMap<MethodKey, Listed, foldhash::fast::RandomState>,
 }
 
 /// A method in the greeting of a peer.
 #[derive(Debug)]
 struct Listed {
-    /// The position of its key in the order of all keys.
-    place: u32,
+    /// The index of the method's key among all sorted keys.
+    index: u32,
     check: Box<[u8]>,
 }
 
@@ -226,56 +225,58 @@ impl PeerSchemas {
     }
 
     pub(crate) fn new(Schemas { mut types, keys }: Schemas, checks: Option<Vec<&[u8]>>) -> Self {
-        let takes_traced_requests = types.remove(TRACED_REQUESTS);
-        let takes_wide_traces = types.remove(WIDE_TRACES);
-        let takes_notices = types.remove(NOTICES);
+        let accepts_traced_requests = types.remove(TRACED_REQUESTS);
+        let accepts_wide_traces = types.remove(WIDE_TRACES);
+        let accepts_notices = types.remove(NOTICES);
         let returns_casts = types.remove(RETURNS);
-        let takes_checks = checks.is_some();
+        let accepts_checks = checks.is_some();
         let mut checks = checks.into_iter().flatten();
-        let listed = |place| Listed { place, check: checks.next().unwrap_or_default().into() };
+        let listed = |index| Listed { index, check: checks.next().unwrap_or_default().into() };
         let methods = keys.into_iter().zip((0..).map(listed)).collect();
         Self {
             types,
-            takes_traced_requests,
-            takes_wide_traces,
-            takes_notices,
+            accepts_traced_requests,
+            accepts_wide_traces,
+            accepts_notices,
             returns_casts,
-            takes_checks,
+            accepts_checks,
             methods,
         }
     }
 
-    /// Whether the peer has this method, as it announced.
+    /// Whether the peer has announced this method.
     pub(crate) fn has(&self, key: MethodKey) -> bool {
         self.methods.contains_key(&key)
     }
 
-    /// Whether the peer has announced no other check for this key.
+    /// Returns `false` if the peer has announced a conflicting check for this key.
     pub(crate) fn agrees(&self, key: MethodKey, check: Check<'_>) -> bool {
         self.methods.get(&key).is_none_or(|listed| check.agrees_with(Check(&listed.check)))
     }
 
-    /// How to refer to a method on that peer; `None` if the peer does not have it. A type that is not
-    /// listed may exist without being spawnable; then the receiver checks.
+    /// Returns how to refer to a method on this peer, or `None` if the peer does not have it. A type that the peer has
+    /// not announced may still exist there without being spawnable, so its methods are sent by key and checked by the
+    /// receiver.
     #[inline]
     pub(crate) fn find(&self, MethodId { type_name, key, check }: MethodId) -> Option<MethodRef> {
         match self.methods.get(&key) {
             Some(listed) => {
-                check.agrees_with(Check(&listed.check)).then_some(MethodRef::Listed(listed.place))
+                check.agrees_with(Check(&listed.check)).then_some(MethodRef::Listed(listed.index))
             }
             None => (!self.types.contains(type_name)).then_some(MethodRef::Keyed(key)),
         }
     }
 
-    /// The check to send to that peer: none if it is an earlier build.
+    /// Returns the check to send to this peer, which is empty if the peer is an older build that does not accept
+    /// checks.
     #[inline]
     pub(crate) fn sendable<'a>(&self, check: Check<'a>) -> Check<'a> {
-        if self.takes_checks { check } else { Check::default() }
+        if self.accepts_checks { check } else { Check::default() }
     }
 
     /// Adapts an envelope that was encoded before the peer's greeting was known.
     pub(crate) fn adapt<'a>(&self, envelope: &'a [u8]) -> &'a [u8] {
-        if self.takes_checks { envelope } else { Check::split(envelope).1 }
+        if self.accepts_checks { envelope } else { Check::split(envelope).1 }
     }
 }
 
@@ -309,7 +310,7 @@ pub(crate) trait SpawnableType: Send + Sync + fmt::Debug {
     /// Decodes the arguments and starts the actor; `spawn_reply` gets the outcome.
     fn start(&self, source: Source<'_>, args: &[u8], spawn_reply: SpawnReply);
 
-    /// The function that this is, if it is one.
+    /// Returns `Some` if this is a function and not an actor type.
     fn function(&self) -> Option<&dyn RunnableFunction> {
         None
     }

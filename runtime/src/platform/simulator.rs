@@ -1,4 +1,4 @@
-//! What a simulator provides to one incarnation of a node. `starlings-testing` implements it.
+//! The interface through which a simulator controls one incarnation of a node. `starlings-testing` implements it.
 
 use std::fmt::Debug;
 use std::io;
@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use crate::remote::carrier::BoxFuture;
 
-/// Replaces the surroundings of a node.
+/// Replaces a node's environment: task scheduling, the wall clock, random numbers and files.
 pub trait Simulator: Send + Sync + Debug {
     /// Registers a task.
     fn add_task(&self, origin: TaskOrigin) -> Box<dyn ScheduledTask>;
@@ -18,7 +18,7 @@ pub trait Simulator: Send + Sync + Debug {
     /// Reports a panic in an actor of this type, or in one of its tasks. The runtime has caught it.
     fn note_panic(&self, actor: &str, message: &str);
 
-    /// The time since 1970.
+    /// The time since the Unix epoch.
     fn wall_clock(&self) -> Duration;
 
     /// The next number of the node's random stream.
@@ -49,7 +49,7 @@ pub trait ScheduledTask: Send {
     /// Called whenever tokio polls the task. Calls `poll` if it is this task's turn.
     fn poll(&mut self, context: &mut Context<'_>, poll: &mut dyn FnMut(&mut Context<'_>));
 
-    /// Takes the future of a task that was aborted, in order to drop it when its node is running.
+    /// Takes the future of an aborted task, so that the simulator can drop it while the task's node is running.
     fn dispose(&mut self, future: Box<dyn Send>);
 }
 
@@ -71,7 +71,7 @@ pub trait SimulatedFile: Send + Sync + Debug {
     /// Makes all earlier changes survive a crash.
     fn sync(&self) -> io::Result<()>;
 
-    /// Gives a new file its name, durably and in one step.
+    /// Gives a new file its name, durably and atomically.
     fn link(&self) -> io::Result<()>;
 }
 

@@ -1,12 +1,12 @@
-//! The links and monitors of one actor: pure tables that turn signals into effects.
+//! The links and monitors (*bonds*) of one actor, as pure tables that turn signals into effects.
 //!
-//! The signal that ends a bond stays noted until the actor has *handled* it. So `unlink` and `demonitor`
-//! also withdraw a queued `Exit` or `Down`: when the actor reads the event, the note is gone, and the event
-//! is dropped (OTP's `demonitor(Ref, [flush])`).
+//! A signal that ends a bond stays recorded here until the actor has *handled* it. This lets `unlink` and `demonitor`
+//! cancel an `Exit` or `Down` that is already in the mailbox: when the actor reads the event, the record is gone, so
+//! the event is dropped (like OTP's `demonitor(Ref, [flush])`).
 //!
-//! An unlink is acknowledged, as in Erlang's link protocol. The entry stays until the acknowledgement, so
-//! that a `Link` from the other side that crossed the unlink is not taken for a new link. The other side
-//! removes its entry when the unlink arrives, and both sides agree that there is no link.
+//! An unlink is acknowledged, as in Erlang's link protocol. The entry stays until the acknowledgement arrives, so that
+//! a `Link` from the other side that crossed the unlink is not mistaken for a new link. The other side removes its
+//! entry when the unlink arrives, and both sides then agree that there is no link.
 
 mod exits;
 mod loss;
@@ -14,9 +14,9 @@ mod loss;
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 
-use exits::Exits;
+use exits::PendingExits;
 pub(crate) use exits::QueuedExit;
-use loss::EPOCH_OF_OTHERS;
+use loss::EPOCH_REMOTE_REQUEST;
 pub(crate) use loss::LostMonitors;
 
 use crate::actor::info::{Down, Exit, MonitorRef};
@@ -26,38 +26,38 @@ use crate::pid::AnyPid;
 use crate::reason::ExitReason;
 use crate::remote::limits::{BOND, Permit};
 
-/// Number of peers that have this actor noted as bonded, above which outdated notes are removed. Count. The
-/// next time is when there are twice as many as remained.
-const BONDED_SWEEP: usize = 64;
+/// The size of `Bonds::bonded` at which stale entries are first removed. Later sweeps also wait until the map is twice
+/// as large as the previous sweep left it.
+const BONDED_SWEEP_MIN: usize = 64;
 
 /// The bonds of one actor.
 #[derive(Debug, Default)]
 pub(crate) struct Bonds {
     links: BTreeMap<AnyPid, Link>,
-    /// The monitors on this actor. The pid is part of the key, as refs are unique only on the monitoring
+    /// The monitors on this actor. The key includes the watcher's pid, because a ref is unique only on the watcher's
     /// node.
     watchers: BTreeMap<(AnyPid, MonitorRef), Permit<BOND>>,
     /// The monitors that this actor has on others.
-    monitors: BTreeMap<MonitorRef, Watch>,
-    /// How often it lost a node.
-    losses: u64,
-    /// A pid of each peer that has this actor noted as bonded.
+    monitors: BTreeMap<MonitorRef, MonitorEntry>,
+    /// How many session losses this actor has seen. The count identifies each loss.
+    loss_count: u64,
+    /// One pid for each `Peer` that lists this actor as bonded, in order to notify it when the session is lost.
     bonded: BTreeMap<NodeInstance, AnyPid>,
-    /// How many of those the last sweep left.
-    bonded_left: usize,
+    /// The size of `bonded` after the last sweep.
+    bonded_after_sweep: usize,
     on_exit: OnExit,
-    exits: Exits,
+    exits: PendingExits,
 }
 
 /// What the exit of a linked actor does to this one.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 enum OnExit {
-    /// This actor ends too, unless the exit was normal.
+    /// This actor exits too, unless the reason is `Normal`.
     #[default]
-    Ends,
-    /// This actor gets an event.
+    Propagated,
+    /// This actor receives the exit as an event.
     Trapped,
-    /// Nothing, as this actor reads no more events.
+    /// The exit is ignored, because this actor reads no more events.
     Ignored,
 }
 
@@ -65,15 +65,20 @@ enum OnExit {
 struct Link {
     state: LinkState,
     epoch: u64,
-    /// Whether the other side has requested the link in the current session, after the last signal about it
-    /// from this side.
-    is_asked: bool,
+    /// Whether the other side has requested the link in the current session, since this side last sent a signal about
+    /// the link.
+    is_requested_by_other: bool,
     _permit: Permit<BOND>,
 }
 
 impl Link {
     fn new(epoch: u64) -> Self {
-        Self { state: LinkState::Active, epoch, is_asked: false, _permit: Permit::default() }
+        Self {
+            state: LinkState::Active,
+            epoch,
+            is_requested_by_other: false,
+            _permit: Permit::default(),
+        }
     }
 }
 
@@ -85,82 +90,84 @@ enum LinkState {
 }
 
 #[derive(Debug)]
-struct Watch {
+struct MonitorEntry {
     target: AnyPid,
-    state: WatchState,
+    state: MonitorState,
     epoch: u64,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum WatchState {
+enum MonitorState {
     Active,
-    /// The `Down` waits in the mailbox.
+    /// The `Down` is in the mailbox.
     Fired,
-    /// The target's node was lost, in the loss with this number. One notice in the mailbox stands for all
-    /// `Down`s of that loss.
+    /// The target's node was lost, in the loss with this number. A single `LostMonitors` in the mailbox represents all
+    /// the `Down`s of that loss.
     Lost(u64),
 }
 
-/// The effect of a signal, beside the change of the tables.
+/// The action that the caller must take after a signal has updated the tables.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum Effect {
     Nothing,
-    /// The actor ends at its next await point, for this reason.
+    /// The actor exits at its next await point, with this reason.
     Ends(ExitReason),
-    /// The actor gets an event.
+    /// A linked actor has exited, and this actor receives the exit as an event.
     LinkEnded(QueuedExit),
     Exit(Exit),
     Down(Down),
-    /// This signal has to be sent to this actor.
+    /// The signal must be sent to the given actor.
     Answer(AnyPid, Signal),
-    /// There is a bond with this actor, so the loss of its node has to be noticed.
+    /// There is a bond with the given actor, so this actor must be notified if that actor's node is lost.
     Bonded(AnyPid),
-    /// The node of the other actor has too many bonds with this one: this link or monitor is not made.
+    /// The link or monitor is refused, because the other actor's node has too many bonds with this node.
     Refused(Signal),
 }
 
-/// The actors to notify when this actor ends.
+/// The actors to notify when this actor exits.
 #[derive(Debug, Default, PartialEq, Eq)]
-pub(crate) struct Farewell {
+pub(crate) struct ExitNotifications {
     pub(crate) links: Vec<AnyPid>,
     pub(crate) watchers: Vec<(AnyPid, MonitorRef)>,
     pub(crate) monitors: Vec<(MonitorRef, AnyPid)>,
-    /// A pid of each peer that has this actor noted as bonded.
+    /// One pid for each `Peer` that lists this actor as bonded, in order to notify it when the session is lost.
     pub(crate) bonded: Vec<AnyPid>,
 }
 
 impl Bonds {
     pub(crate) fn set_trap_exits(&mut self, traps: bool) {
-        self.on_exit = if traps { OnExit::Trapped } else { OnExit::Ends };
+        self.on_exit = if traps { OnExit::Trapped } else { OnExit::Propagated };
     }
 
-    /// Ignores exits from here on. Linked actors are still notified of this actor's end.
+    /// Ignores all further exit signals. Linked actors are still notified when this actor exits.
     pub(crate) fn ignore_exits(&mut self) {
         self.on_exit = OnExit::Ignored;
     }
 
-    /// Notes that the peer of `other` has this actor noted as bonded. Returns a pid of each peer whose note
-    /// is outdated. Most of those nodes were never connected, so no loss of a session removes the note.
+    /// Records that the `Peer` of `other` lists this actor as bonded. If that triggers a sweep, returns one pid for
+    /// each peer with which this actor has no bond any more, so that the caller can remove it from their lists. The
+    /// sweep is needed because most of those nodes were never connected, so no session loss cleans up after them.
     #[must_use]
     pub(crate) fn note_bonded(&mut self, other: AnyPid) -> Vec<AnyPid> {
-        let mut over = Vec::new();
-        if self.bonded.len() >= BONDED_SWEEP.max(2 * self.bonded_left) {
+        let mut stale = Vec::new();
+        if self.bonded.len() >= BONDED_SWEEP_MIN.max(2 * self.bonded_after_sweep) {
             let mut bonded = std::mem::take(&mut self.bonded);
-            let reached: BTreeSet<_> = self.reached().collect();
-            let ended = bonded.extract_if(.., |node, _| !reached.contains(node));
-            over.extend(ended.map(|(_, pid)| pid));
-            (self.bonded_left, self.bonded) = (bonded.len(), bonded);
+            let in_use: BTreeSet<_> = self.bonded_nodes().collect();
+            let removed = bonded.extract_if(.., |node, _| !in_use.contains(node));
+            stale.extend(removed.map(|(_, pid)| pid));
+            self.bonded_after_sweep = bonded.len();
+            self.bonded = bonded;
         }
         self.bonded.entry(other.instance().clone()).or_insert(other);
-        over
+        stale
     }
 
-    /// Adds a link from this side; `false` if there is one already.
+    /// Adds a link from this side. Returns `false` if the link already exists.
     pub(crate) fn link(&mut self, other: AnyPid) -> bool {
         if self.is_linked(&other) {
             return false;
         }
-        self.links.insert(other, Link::new(EPOCH_OF_OTHERS));
+        self.links.insert(other, Link::new(EPOCH_REMOTE_REQUEST));
         true
     }
 
@@ -169,18 +176,19 @@ impl Bonds {
         self.exits.hold(child);
     }
 
-    /// Ends a `hold`. Returns the exit that came meanwhile, for the mailbox.
+    /// Ends a `hold`. If the child's exit has arrived in the meantime, returns it to be put in the mailbox.
     pub(crate) fn release(&mut self, child: &AnyPid) -> Option<QueuedExit> {
         self.exits.release(child)
     }
 
-    /// Ends a link from this side, and withdraws its exit if that is queued. Returns whether the other side
-    /// has to get an unlink, with `unlink` as the ref that it acknowledges.
+    /// Removes a link from this side, and cancels its exit if one is queued. Returns whether an `Unlink` must be sent
+    /// to the other side, which will acknowledge it with the ref `unlink`.
     pub(crate) fn unlink(&mut self, other: &AnyPid, unlink: u64) -> bool {
-        self.exits.take_back(other);
+        self.exits.cancel(other);
         let link = self.links.get_mut(other).filter(|link| link.state == LinkState::Active);
         let Some(link) = link else { return false };
-        (link.state, link.is_asked) = (LinkState::Unlinking(unlink), false);
+        link.state = LinkState::Unlinking(unlink);
+        link.is_requested_by_other = false;
         true
     }
 
@@ -190,7 +198,9 @@ impl Bonds {
             Signal::Link { from } => self.on_link(from),
             Signal::Unlink { from, unlink } => {
                 match self.links.get_mut(&from) {
-                    Some(link) if link.state != LinkState::Active => link.is_asked = false,
+                    Some(link) if link.state != LinkState::Active => {
+                        link.is_requested_by_other = false;
+                    }
                     Some(_) | None => drop(self.links.remove(&from)),
                 }
                 Effect::Answer(from, Signal::UnlinkAck { from: me.clone(), unlink })
@@ -214,7 +224,7 @@ impl Bonds {
                 Effect::Nothing
             }
             Signal::Down { monitor, target, reason } => self.on_down(monitor, target, reason),
-            // Commands, whichever actor sent them: they do not concern the bonds.
+            // These commands do not affect bonds, whichever actor sent them.
             Signal::Stop { .. } | Signal::Drain { .. } | Signal::Kill => Effect::Nothing,
         }
     }
@@ -222,12 +232,12 @@ impl Bonds {
     fn on_link(&mut self, from: AnyPid) -> Effect {
         let link = match self.links.entry(from.clone()) {
             Entry::Occupied(link) => link.into_mut(),
-            Entry::Vacant(place) => match from.home().permit() {
-                Some(_permit) => place.insert(Link { _permit, ..Link::new(EPOCH_OF_OTHERS) }),
+            Entry::Vacant(vacant) => match from.home().permit() {
+                Some(_permit) => vacant.insert(Link { _permit, ..Link::new(EPOCH_REMOTE_REQUEST) }),
                 None => return Effect::Refused(Signal::Link { from }),
             },
         };
-        link.is_asked = true;
+        link.is_requested_by_other = true;
         if link.state == LinkState::Active { Effect::Bonded(from) } else { Effect::Nothing }
     }
 
@@ -235,7 +245,7 @@ impl Bonds {
         self.links.get(other).map(|link| link.state)
     }
 
-    /// Notes that `watcher` monitors this actor.
+    /// Records that `watcher` monitors this actor.
     pub(crate) fn add_watcher(&mut self, watcher: AnyPid, monitor: MonitorRef) {
         self.watchers.insert((watcher, monitor), Permit::default());
     }
@@ -244,8 +254,7 @@ impl Bonds {
         self.watchers.remove(&(watcher, monitor));
     }
 
-    /// Drops the bonds of this actor with a child whose spawn it has given up. The child ends, and is not
-    /// notified.
+    /// Removes this actor's bonds with a child whose spawn it has abandoned. The child exits, and is not notified.
     pub(crate) fn forget(&mut self, child: &AnyPid, monitor: Option<MonitorRef>) {
         self.links.remove(child);
         self.exits.forget(child);
@@ -254,22 +263,24 @@ impl Bonds {
         }
     }
 
-    /// Notes that this actor monitors `target`.
+    /// Records that this actor monitors `target`.
     pub(crate) fn monitor(&mut self, monitor: MonitorRef, target: AnyPid) {
-        let (state, epoch) = (WatchState::Active, EPOCH_OF_OTHERS);
-        self.monitors.insert(monitor, Watch { target, state, epoch });
+        let state = MonitorState::Active;
+        let epoch = EPOCH_REMOTE_REQUEST;
+        self.monitors.insert(monitor, MonitorEntry { target, state, epoch });
     }
 
-    /// Ends a monitor, and withdraws its down if that is queued. Returns the monitored actor, if the
-    /// monitor existed.
+    /// Removes a monitor, and cancels its `Down` if one is queued. Returns the monitored actor, if the monitor existed.
     pub(crate) fn demonitor(&mut self, monitor: MonitorRef) -> Option<AnyPid> {
-        self.monitors.remove(&monitor).map(|watch| watch.target)
+        self.monitors.remove(&monitor).map(|entry| entry.target)
     }
 
-    /// Handles an exit signal. `linked` says that it came because of a link, and was not sent by hand.
+    /// Handles an exit signal. `linked` is `true` if a link caused the signal, and `false` if it was sent explicitly
+    /// with `exit`.
     fn on_exit(&mut self, from: AnyPid, reason: ExitReason, linked: bool) -> Effect {
-        let is_over = |link: Option<Link>| link.is_none_or(|link| link.state != LinkState::Active);
-        if linked && is_over(self.links.remove(&from)) {
+        let is_inactive =
+            |link: Option<Link>| link.is_none_or(|link| link.state != LinkState::Active);
+        if linked && is_inactive(self.links.remove(&from)) {
             return Effect::Nothing;
         }
         if self.traps_exits() {
@@ -277,73 +288,73 @@ impl Bonds {
             if !linked {
                 return Effect::Exit(exit);
             }
-            let queued = self.exits.arrived(exit);
+            let queued = self.exits.on_arrival(exit);
             return queued.map_or(Effect::Nothing, Effect::LinkEnded);
         }
-        let ends = self.on_exit == OnExit::Ends && !reason.is_normal();
-        if ends { Effect::Ends(reason) } else { Effect::Nothing }
+        let must_exit = self.on_exit == OnExit::Propagated && !reason.is_normal();
+        if must_exit { Effect::Ends(reason) } else { Effect::Nothing }
     }
 
-    /// Handles a down. It becomes an event only if this actor monitors `pid` with this ref, and the monitor
-    /// has not fired. A third node could otherwise end the monitor by guessing the ref.
+    /// Handles a `Down`. It becomes an event only if this actor monitors `pid` with this ref, and the monitor has not
+    /// fired yet. Otherwise a third node could end the monitor by guessing the ref.
     fn on_down(&mut self, monitor: MonitorRef, pid: AnyPid, reason: ExitReason) -> Effect {
         match self.monitors.get_mut(&monitor) {
-            Some(watch) if watch.state == WatchState::Active && watch.target == pid => {
-                watch.state = WatchState::Fired;
+            Some(entry) if entry.state == MonitorState::Active && entry.target == pid => {
+                entry.state = MonitorState::Fired;
                 Effect::Down(Down { monitor, pid, reason })
             }
             Some(_) | None => Effect::Nothing,
         }
     }
 
-    /// Called when the actor reads a queued exit of a link. Returns whether the actor still wants it.
+    /// Called when the actor reads a link's exit from its mailbox. Returns `false` if the exit has been cancelled.
     pub(crate) fn take_exit(&mut self, queued: &QueuedExit) -> bool {
         self.exits.take(queued)
     }
 
-    /// Called when the actor reads a queued down. Returns whether the actor still wants it.
+    /// Called when the actor reads a `Down` from its mailbox. Returns `false` if the monitor has been removed.
     pub(crate) fn take_down(&mut self, monitor: MonitorRef) -> bool {
         self.monitors.remove(&monitor).is_some()
     }
 
-    /// Whether there is a link or monitor, in either direction, with an actor of this life of a node.
+    /// Whether there is a link or monitor, in either direction, with an actor on this incarnation of a node.
     pub(crate) fn reach(&self, peer: &NodeInstance) -> bool {
-        self.reached().any(|reached| reached == peer)
+        self.bonded_nodes().any(|node| node == peer)
     }
 
-    /// For each link and monitor, the life of the node that the other actor is on.
-    fn reached(&self) -> impl Iterator<Item = &NodeInstance> {
-        let monitors = self.monitors.values().filter(|watch| watch.state == WatchState::Active);
+    /// Returns the other actor's node incarnation for each link and monitor.
+    fn bonded_nodes(&self) -> impl Iterator<Item = &NodeInstance> {
+        let monitors = self.monitors.values().filter(|entry| entry.state == MonitorState::Active);
         let others = self.links.keys().chain(self.watchers.keys().map(|(pid, _)| pid));
-        others.chain(monitors.map(|watch| &watch.target)).map(AnyPid::instance)
+        others.chain(monitors.map(|entry| &entry.target)).map(AnyPid::instance)
     }
 
-    /// Clears the tables of an actor that has ended. Returns the actors to notify.
-    pub(crate) fn take_all(&mut self) -> Farewell {
-        self.exits = Exits::default();
+    /// Clears the tables of an actor that has exited. Returns the actors to notify.
+    pub(crate) fn take_all(&mut self) -> ExitNotifications {
+        self.exits = PendingExits::default();
         let links = std::mem::take(&mut self.links);
         let watchers = std::mem::take(&mut self.watchers);
         let monitors = std::mem::take(&mut self.monitors);
-        Farewell {
+        ExitNotifications {
             links: links
                 .into_iter()
-                // An actor that has requested the link again may not have got the unlink.
-                .filter(|(_, link)| link.state == LinkState::Active || link.is_asked)
+                // An actor that has requested the link again may not have received the unlink.
+                .filter(|(_, link)| link.state == LinkState::Active || link.is_requested_by_other)
                 .map(|(pid, _)| pid)
                 .collect(),
             watchers: watchers.into_keys().collect(),
             monitors: monitors
                 .into_iter()
-                .filter(|(_, watch)| watch.state == WatchState::Active)
-                .map(|(monitor, watch)| (monitor, watch.target))
+                .filter(|(_, entry)| entry.state == MonitorState::Active)
+                .map(|(monitor, entry)| (monitor, entry.target))
                 .collect(),
             bonded: std::mem::take(&mut self.bonded).into_values().collect(),
         }
     }
 
-    /// Whether there is neither a link with `other`, nor a waiting exit of an earlier link.
+    /// Whether there is neither a link with `other`, nor an unhandled exit from an earlier link with it.
     pub(crate) fn is_unlinked(&self, other: &AnyPid) -> bool {
-        !self.is_linked(other) && !self.exits.waits(other)
+        !self.is_linked(other) && !self.exits.is_pending(other)
     }
 
     pub(crate) fn is_linked(&self, other: &AnyPid) -> bool {

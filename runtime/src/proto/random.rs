@@ -1,4 +1,4 @@
-//! Random numbers for the simulations of tests: splitmix64.
+//! A seeded random number generator (splitmix64) for simulation tests.
 
 #[derive(Default)]
 pub(super) struct Random(pub(super) u64);

@@ -1,4 +1,4 @@
-//! The order in which one node sends casts to the successive instances of one key or cluster name.
+//! Keeps in order the casts that one node sends to the successive instances of one key or cluster name.
 //!
 //! ```text
 //!   bound ── the instance returns a cast, or is replaced ──▶ flush ──▶ locate ──▶ bound
@@ -24,7 +24,7 @@ pub(crate) struct Route<T, R, C, W> {
     in_flight: Option<R>,
     returned: Vec<C>,
     queue: VecDeque<Numbered<C>>,
-    /// Each has the number of the last cast that was accepted before it.
+    /// The waiting callers. Each has the number of the last cast that was accepted before it.
     callers: VecDeque<Numbered<W>>,
     accepted: u64,
     /// Whether a task is running [`Route::step`]. Meanwhile, only that task sends and binds.
@@ -46,9 +46,9 @@ pub(crate) enum Step<T, R, C, W> {
     Locate,
     /// Send the cast, then call [`Route::sent`] or [`Route::put_back`].
     Send(T, C),
-    /// Let the caller proceed: to this instance, or to one that it locates itself.
+    /// Let the caller proceed with this instance. If there is none, the caller locates one itself.
     Admit(Option<T>, W),
-    /// Nothing is left to do, and the task ends.
+    /// Nothing is left to do, and the task exits.
     Idle,
 }
 
@@ -66,7 +66,7 @@ impl<T, R, C, W> Default for Route<T, R, C, W> {
     }
 }
 
-/// For senders.
+/// Methods for senders.
 impl<T: Clone, R: Clone, C, W> Route<T, R, C, W> {
     pub(crate) const fn target(&self) -> Option<&T> {
         self.target.as_ref()
@@ -80,7 +80,7 @@ impl<T: Clone, R: Clone, C, W> Route<T, R, C, W> {
         self.in_flight.as_ref()
     }
 
-    /// The instance to which a sender may send directly, because nothing waits here.
+    /// Returns the instance if a sender may send to it directly, which is when no task is draining the queue.
     pub(crate) fn direct(&self) -> Option<&T> {
         self.target.as_ref().filter(|_| !self.is_driven)
     }
@@ -110,19 +110,19 @@ impl<T: Clone, R: Clone, C, W> Route<T, R, C, W> {
         self.in_flight = Some(receipt);
     }
 
-    /// Queues a cast. [`Route::needs_driver`] must follow.
+    /// Queues a cast. Call [`Route::needs_driver`] afterwards.
     pub(crate) fn enqueue(&mut self, cast: C) {
         self.accepted += 1;
         self.queue.push_back(Numbered { number: self.accepted, item: cast });
     }
 
-    /// Queues a caller behind the accepted casts. [`Route::needs_driver`] must follow.
+    /// Queues a caller behind the accepted casts. Call [`Route::needs_driver`] afterwards.
     pub(crate) fn wait(&mut self, caller: W, has_given_up: impl Fn(&W) -> bool) {
         while self.callers.pop_front_if(|first| has_given_up(&first.item)).is_some() {}
         self.callers.push_back(Numbered { number: self.accepted, item: caller });
     }
 
-    /// Takes back a cast that the instance has refused. [`Route::needs_driver`] must follow.
+    /// Takes back a cast that the instance has refused. Call [`Route::needs_driver`] afterwards.
     pub(crate) fn on_returned(&mut self, cast: C) {
         self.target = None;
         self.returned.push(cast);
@@ -138,12 +138,14 @@ impl<T: Clone, R: Clone, C, W> Route<T, R, C, W> {
     }
 }
 
-/// For the driving task.
+/// Methods for the driving task.
 impl<T: Clone, R: Clone, C, W> Route<T, R, C, W> {
     pub(crate) fn step(&mut self) -> Step<T, R, C, W> {
         if self.queued() == 0 && self.callers.is_empty() {
-            // A burst leaves no memory behind.
-            (self.queue, self.callers, self.is_driven) = (VecDeque::new(), VecDeque::new(), false);
+            // Free the memory that a burst has allocated.
+            self.queue = VecDeque::new();
+            self.callers = VecDeque::new();
+            self.is_driven = false;
             return Step::Idle;
         }
         if self.target.is_none() {

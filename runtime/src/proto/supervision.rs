@@ -1,35 +1,35 @@
-//! The decisions of a supervisor: pure, so that they can be compared with OTP's rules.
+//! The state machine of a supervisor. It is pure, so that tests can compare it with OTP's rules.
 //!
-//! Inputs say what happened to children, and what callers request; outputs say what to do and what to
-//! answer. The driver (the `Supervisor` actor) starts, stops and answers, and reports back. Each `Start` is
-//! reported by `Started`, `Ignored` or `StartFailed`. Each `Stop` is reported by `Stopped`, even if the
-//! exit of that child was seen before.
+//! Inputs are events of children and requests from callers. Outputs are commands and replies. The driver (the
+//! `Supervisor` actor) performs the outputs and reports their results as inputs. It reports each `Start` with
+//! `Started`, `Ignored` or `StartFailed`, and each `Stop` with `Stopped`, even if it has already reported that child's
+//! exit.
 //!
 //! | file | what it decides |
 //! |---|---|
 //! | `children` | the children, by key, id and pid, and their states |
-//! | `tracks` | the operations under way, and the work that waits for them |
-//! | `operations` | a series of stops and starts, one after another |
-//! | `restarting` | whether a child that ended is restarted, and which others with it |
-//! | `restart_intensity`, `departures`, `backoff` | limit of restarts, which count as one, and their delays |
-//! | `standby` | what differs for children whose cluster name another actor has |
-//! | `turns` | a machine of its own: which of the standbys of all nodes starts such a child, and when |
+//! | `tracks` | the operations in progress, and the work that is queued behind them |
+//! | `operations` | how a sequence of stops and starts is run |
+//! | `restart` | whether a child that exited is restarted, and which siblings are restarted with it |
+//! | `restart_intensity`, `departures`, `backoff` | the restart limit, which restarts count towards it, and restart delays |
+//! | `standby` | the rules for children whose cluster name is held by another actor |
+//! | `turns` | a separate state machine, the standby election: which node starts such a child, and when |
 //! | `requests` | the requests of callers |
-//! | `ending` | giving up, auto-shutdown, and the stop of all children |
-//! | `stops` | a machine of its own: how a child is stopped, and when it is killed for being late |
+//! | `shutdown` | giving up, auto-shutdown, and stopping all children |
+//! | `stops` | a separate state machine: how a child is stopped, and when it is killed for taking too long |
 //!
-//! Source: OTP `supervisor.erl`; `tests/model` is an independent model of the same rules, and this is
-//! run against it.
+//! Source: OTP's `supervisor.erl`. The tests compare this state machine with an independent model of the same rules, in
+//! `tests/model`.
 
 mod backoff;
 mod children;
 mod departures;
-mod ending;
 mod operations;
 mod requests;
+mod restart;
 mod restart_intensity;
-mod restarting;
 mod rules;
+mod shutdown;
 mod standby;
 mod stops;
 mod tracks;
@@ -39,17 +39,17 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 pub use backoff::Backoff;
-use backoff::Chance;
-pub(crate) use children::{Child, ChildKey, Children, Life};
+use backoff::JitterRng;
+pub(crate) use children::{Child, ChildKey, ChildStatus, Children};
 use departures::Departures;
-pub(crate) use ending::EndCause;
-use ending::Phase;
 use restart_intensity::RecentRestarts;
 pub use rules::{AutoShutdown, ChildError, Intensity, Restart, Shutdown, SpecError, Strategy};
 pub(crate) use rules::{ChildRules, Rules};
+pub(crate) use shutdown::ExitCause;
+use shutdown::Phase;
 pub(crate) use stops::{StopInput, StopOutput, Stops};
+pub(crate) use tracks::{ChildSelector, Request, RequestId};
 use tracks::{Purpose, REQUESTS_WAITING_MAX, Tracks, Work};
-pub(crate) use tracks::{Request, RequestId, Whom};
 pub use turns::{Sight, Standing, Turns};
 
 use crate::error::SpawnError;
@@ -59,9 +59,9 @@ use crate::reason::ExitReason;
 
 #[derive(Debug)]
 pub(crate) enum Input {
-    /// The supervisor begins with these children, in this order. This input comes first, and once.
-    Begin(Vec<(ChildKey, ChildRules)>),
-    Asked(RequestId, Request),
+    /// Starts these children, in this order. This must be the first input, and occurs only once.
+    Init(Vec<(ChildKey, ChildRules)>),
+    Requested(RequestId, Request),
     /// A requested start succeeded.
     Started {
         key: ChildKey,
@@ -75,33 +75,34 @@ pub(crate) enum Input {
         key: ChildKey,
         error: SpawnError,
     },
-    /// A linked actor ended. The exit of a child comes after the report of its start: it is held back until
-    /// that report is taken (`proto::bonds`).
+    /// A linked actor exited. A child's exit always follows the report of its start, because `proto::bonds` holds the
+    /// exit back until the supervisor has handled that report.
     Exited {
         pid: AnyPid,
         reason: ExitReason,
     },
-    /// A requested stop is done.
+    /// A requested stop has finished.
     Stopped {
         key: ChildKey,
         pid: AnyPid,
     },
-    /// A linked actor is drained. This comes before its exit.
+    /// A linked actor is being drained. This input precedes the actor's exit.
     Drained {
         pid: AnyPid,
     },
-    /// A linked actor was handling a cast that it had inherited. This comes before its exit.
+    /// A linked actor crashed on a cast that it inherited from its previous instance. This input precedes the actor's
+    /// exit.
     InheritedCrash {
         pid: AnyPid,
     },
-    /// The cluster name of a child is free, and it is this supervisor's turn.
-    Freed {
+    /// A child's cluster name is free, and it is this supervisor's turn to start the child.
+    NameFreed {
         key: ChildKey,
     },
-    /// The deadline has come.
+    /// The time that `State::deadline` returned has been reached.
     Elapsed,
-    /// The supervisor has to end.
-    End(ExitReason),
+    /// The supervisor must stop its children and exit.
+    Terminate(ExitReason),
 }
 
 #[derive(Debug, Clone, PartialEq)]
@@ -109,8 +110,8 @@ pub(crate) enum Output {
     Start {
         key: ChildKey,
     },
-    /// A start that is under way is no longer wanted. It may be given up after this time, and must still be
-    /// reported.
+    /// A start in progress is no longer wanted. The driver may abandon it after the `shutdown` time, but must still
+    /// report its outcome.
     Cancel {
         key: ChildKey,
         shutdown: Shutdown,
@@ -120,18 +121,18 @@ pub(crate) enum Output {
         pid: AnyPid,
         shutdown: Shutdown,
     },
-    /// The child will not be started again and its spec is gone.
-    Forget {
+    /// The child has been removed, so the driver must drop its spec.
+    SlotGuard {
         key: ChildKey,
     },
     Answer {
-        request: RequestId,
+        request_id: RequestId,
         answer: Answer,
     },
-    /// All children have ended, and the supervisor ends with this reason.
-    End {
+    /// All children have stopped, and the supervisor exits with this reason.
+    Exit {
         reason: ExitReason,
-        cause: EndCause,
+        cause: ExitCause,
     },
 }
 
@@ -143,66 +144,69 @@ pub(crate) enum Answer {
     Ignored,
     /// The child did not start.
     Failed(SpawnError),
-    /// The child is stopped, or forgotten.
+    /// The child has been stopped or removed.
     Done,
     Refused(ChildError),
 }
 
 pub(crate) type Outbox = Vec<Output>;
 
-/// A supervisor's children, what is being done with them, and their recent restarts.
+/// A supervisor's children, the operations in progress on them, and their recent restarts.
 #[derive(Debug)]
 pub(crate) struct State {
     /// The supervisor's own node.
-    own: NodeId,
+    own_node: NodeId,
     rules: Rules,
     phase: Phase,
     children: Children,
     tracks: Tracks,
-    recent: RecentRestarts,
+    recent_restarts: RecentRestarts,
     departures: Departures,
     /// The children whose restart is delayed, by the time at which it is due.
-    alarms: BTreeSet<(Duration, ChildKey)>,
-    /// The delays of standbys.
-    standby: Backoff,
-    chance: Chance,
-    keys: u64,
+    delayed_restarts: BTreeSet<(Duration, ChildKey)>,
+    /// The backoff between the start attempts of a standby.
+    standby_backoff: Backoff,
+    rng: JitterRng,
+    last_key: u64,
 }
 
 impl State {
-    /// A supervisor of the node `own` that has not begun. `seed` is for the jitter of delays.
-    pub(crate) fn new(own: NodeId, rules: Rules, seed: u64) -> Self {
-        Self::with_requests_max(own, rules, seed, REQUESTS_WAITING_MAX)
+    /// Creates the state of a supervisor on `own_node`, which then waits for `Input::Init`. `seed` determines the
+    /// jitter of restart delays.
+    pub(crate) fn new(own_node: NodeId, rules: Rules, seed: u64) -> Self {
+        Self::with_requests_max(own_node, rules, seed, REQUESTS_WAITING_MAX)
     }
 
-    /// As `new`, with another limit of waiting requests: tests use small ones.
-    fn with_requests_max(own: NodeId, rules: Rules, seed: u64, requests_max: usize) -> Self {
+    /// Like `new`, but with a custom limit on waiting requests, so that tests can use a small one.
+    fn with_requests_max(own_node: NodeId, rules: Rules, seed: u64, requests_max: usize) -> Self {
         Self {
-            own,
+            own_node,
             rules,
-            phase: Phase::Beginning,
+            phase: Phase::Initializing,
             children: Children::default(),
             tracks: Tracks::new(requests_max),
-            recent: RecentRestarts::new(rules.intensity),
+            recent_restarts: RecentRestarts::new(rules.intensity),
             departures: Departures::new(rules.intensity.period),
-            alarms: BTreeSet::new(),
-            standby: standby::backoff(),
-            chance: Chance::new(seed),
-            keys: 0,
+            delayed_restarts: BTreeSet::new(),
+            standby_backoff: standby::backoff(),
+            rng: JitterRng::new(seed),
+            last_key: 0,
         }
     }
 
-    /// A key for a new child.
+    /// Allocates the key for a new child.
     pub(crate) fn next_key(&mut self) -> ChildKey {
-        self.keys += 1;
-        ChildKey(self.keys)
+        self.last_key += 1;
+        ChildKey(self.last_key)
     }
 
-    /// Handles one event at `now`, a time that never goes back.
+    /// Handles one input. `now` must never decrease.
     pub(crate) fn handle(&mut self, now: Duration, input: Input, outbox: &mut Outbox) {
         match input {
-            Input::Begin(children) => self.on_begin(now, children, outbox),
-            Input::Asked(request, what) => self.on_asked(now, request, what, outbox),
+            Input::Init(children) => self.on_init(now, children, outbox),
+            Input::Requested(request_id, request) => {
+                self.on_requested(now, request_id, request, outbox);
+            }
             Input::Started { key, pid } => self.on_started(now, key, pid, outbox),
             Input::Ignored { key } => self.on_ignored(now, key, outbox),
             Input::StartFailed { key, error } => self.on_start_failed(now, key, error, outbox),
@@ -210,80 +214,84 @@ impl State {
             Input::Stopped { key, pid } => self.on_stopped(now, key, &pid, outbox),
             Input::Drained { pid } => self.on_drained(&pid),
             Input::InheritedCrash { pid } => self.on_inherited_crash(&pid),
-            Input::Freed { key } => self.on_freed(now, key, outbox),
+            Input::NameFreed { key } => self.on_name_freed(now, key, outbox),
             Input::Elapsed => self.on_elapsed(now, outbox),
-            Input::End(reason) => self.end(reason, EndCause::Asked, outbox),
+            Input::Terminate(reason) => self.shut_down(reason, ExitCause::Asked, outbox),
         }
     }
 
-    /// When `Elapsed` is due: at once while there are children to stop.
+    /// When the driver must send `Elapsed`. This is immediately if a dynamic supervisor that is shutting down has more
+    /// children to stop.
     pub(crate) fn deadline(&self) -> Option<Duration> {
         let at_once = self.has_more_to_stop().then_some(Duration::ZERO);
-        at_once.or_else(|| self.alarms.first().map(|(at, _)| *at))
+        at_once.or_else(|| self.delayed_restarts.first().map(|(at, _)| *at))
     }
 
     pub(crate) fn children(&self) -> &Children {
         &self.children
     }
 
-    /// Whether the initial children are up, and the supervisor is not ending.
-    pub(crate) fn has_begun(&self) -> bool {
+    /// Whether the initial children have started, and the supervisor is not shutting down.
+    pub(crate) fn is_running(&self) -> bool {
         matches!(self.phase, Phase::Running)
     }
 
-    /// The child that an input is about, as long as the input has not been handled.
+    /// Returns the child that an input refers to. Call this before `handle`, which may remove the child or its pid.
     pub(crate) fn child_of(&self, input: &Input) -> Option<ChildKey> {
         match input {
             Input::Started { key, .. }
             | Input::Ignored { key }
             | Input::StartFailed { key, .. }
-            | Input::Freed { key }
+            | Input::NameFreed { key }
             | Input::Stopped { key, .. } => Some(*key),
             Input::Exited { pid, .. } | Input::Drained { pid } | Input::InheritedCrash { pid } => {
                 self.children.by_pid(pid)
             }
-            Input::Asked(_, Request::Terminate(whom)) => self.find(whom),
-            Input::Begin(_) | Input::Asked(..) | Input::Elapsed | Input::End(_) => None,
+            Input::Requested(_, Request::Terminate(selector)) => self.find(selector),
+            Input::Init(_) | Input::Requested(..) | Input::Elapsed | Input::Terminate(_) => None,
         }
     }
 
     /// Whether this child is being started by a restart.
     pub(crate) fn is_restarting(&self, key: ChildKey) -> bool {
         let operation = self.tracks.operation(self.track_of(key));
-        let restarts = operation.is_some_and(|one| matches!(one.purpose, Purpose::Restart));
+        let restarts =
+            operation.is_some_and(|operation| matches!(operation.purpose, Purpose::Restart));
         restarts && self.is_starting(key)
     }
 
-    fn is_beginning(&self) -> bool {
-        matches!(self.phase, Phase::Beginning)
+    fn is_initializing(&self) -> bool {
+        matches!(self.phase, Phase::Initializing)
     }
 
-    /// Whether all children have ended for good.
-    pub(crate) fn has_ended(&self) -> bool {
-        matches!(self.phase, Phase::Ended)
+    /// Whether the shutdown has finished, so that all children have stopped.
+    pub(crate) fn has_stopped(&self) -> bool {
+        matches!(self.phase, Phase::Stopped)
     }
 
     fn on_exited(&mut self, now: Duration, pid: AnyPid, reason: ExitReason, outbox: &mut Outbox) {
-        // An actor that is not known is no child: it linked itself, or was reported as stopped before.
+        // An unknown pid is not a child: the actor linked itself to the supervisor, or was already reported as stopped.
         let Some(key) = self.children.by_pid(&pid) else { return };
-        // Also if the child is being stopped with its group: it finds the name taken when it is started.
+        // Record the reason even if the child is being stopped for a group restart, because after a name conflict its
+        // next start will find the name taken.
         if let Some(child) = self.children.get_mut(key) {
-            child.note_end(&reason);
+            child.note_exit(&reason);
         }
-        match self.children.get(key).map(|child| &child.life) {
-            Some(Life::Running { since, .. }) => {
+        match self.children.get(key).map(|child| &child.status) {
+            Some(ChildStatus::Running { since, .. }) => {
                 let since = *since;
-                let arrived = self.tracks.arrival();
-                self.children.set_life(key, Life::Ended { pid: pid.clone(), reason, since });
-                self.take(now, arrived, Work::Ended(key, pid), outbox);
+                let sequence = self.tracks.next_sequence();
+                self.children
+                    .set_status(key, ChildStatus::Exited { pid: pid.clone(), reason, since });
+                self.dispatch(now, sequence, Work::Exited(key, pid), outbox);
             }
-            Some(Life::Stopping { .. }) => self.on_stopped(now, key, &pid, outbox),
+            Some(ChildStatus::Stopping { .. }) => self.on_stopped(now, key, &pid, outbox),
             Some(
-                Life::Starting
-                | Life::Ended { .. }
-                | Life::Retrying
-                | Life::Waiting { .. }
-                | Life::Stopped,
+                ChildStatus::Starting
+                | ChildStatus::Exited { .. }
+                | ChildStatus::Retrying
+                | ChildStatus::Waiting { .. }
+                | ChildStatus::Stopped,
             )
             | None => {}
         }
@@ -291,33 +299,37 @@ impl State {
 
     fn on_elapsed(&mut self, now: Duration, outbox: &mut Outbox) {
         if self.has_more_to_stop() {
-            return self.end_next(None, outbox);
+            return self.continue_shutdown(None, outbox);
         }
-        while let Some((at, key)) = self.alarms.first().copied().filter(|(at, _)| *at <= now) {
-            self.alarms.remove(&(at, key));
-            let arrived = self.tracks.arrival();
-            self.take(now, arrived, Work::Due(key, at), outbox);
+        while let Some((at, key)) =
+            self.delayed_restarts.first().copied().filter(|(at, _)| *at <= now)
+        {
+            self.delayed_restarts.remove(&(at, key));
+            let sequence = self.tracks.next_sequence();
+            self.dispatch(now, sequence, Work::Due(key, at), outbox);
         }
     }
 
-    /// Does a piece of work, or queues it behind the operation under way.
-    fn take(&mut self, now: Duration, arrived: u64, work: Work, outbox: &mut Outbox) {
-        if self.phase.is_over() {
-            if let Work::Asked(request, what) = &work {
-                requests::refuse(*request, what, ChildError::Ending, outbox);
+    /// Performs the work, or queues it if an operation is in progress on its track.
+    fn dispatch(&mut self, now: Duration, sequence: u64, work: Work, outbox: &mut Outbox) {
+        if self.phase.is_shutting_down() {
+            if let Work::Request(request_id, request) = &work {
+                requests::refuse(*request_id, request, ChildError::Ending, outbox);
             }
             return;
         }
         let track = self.track_for(&work);
         if self.tracks.is_busy(track) {
-            self.tracks.wait(track, arrived, work);
+            self.tracks.wait(track, sequence, work);
             return;
         }
         match work {
-            Work::Ended(key, pid) => self.deal_with_end(now, key, &pid, outbox),
-            Work::TryAgain(key) => self.try_again(now, key, outbox),
+            Work::Exited(key, pid) => self.handle_exit(now, key, &pid, outbox),
+            Work::Retry(key) => self.retry_start(now, key, outbox),
             Work::Due(key, at) => self.start_delayed(now, key, at, outbox),
-            Work::Asked(request, what) => self.carry_out(now, request, what, outbox),
+            Work::Request(request_id, request) => {
+                self.execute_request(now, request_id, request, outbox);
+            }
         }
     }
 }

@@ -1,4 +1,4 @@
-//! Answers from other nodes: where they are put, and how the callers that wait for them are woken.
+//! Storing the answers from other nodes, and waking the callers that wait for them.
 
 use std::sync::Arc;
 use std::task::{Context, Poll, Waker, ready};
@@ -9,10 +9,9 @@ use tokio::task::coop::poll_proceed;
 use crate::node::timers::Timers;
 use crate::panics::wake;
 
-/// Holds one answer for its caller. The caller can take the answer as soon as it is put, even before it is
-/// woken.
+/// Holds one answer for its caller. The caller can take the answer as soon as it is stored, even before being woken.
 #[derive(Debug)]
-pub(crate) struct Awaited<T>(Mutex<State<T>>);
+pub(crate) struct AnswerCell<T>(Mutex<State<T>>);
 
 #[derive(Debug)]
 enum State<T> {
@@ -21,12 +20,12 @@ enum State<T> {
     Taken,
 }
 
-impl<T> Awaited<T> {
+impl<T> AnswerCell<T> {
     pub(crate) fn new() -> Self {
         Self(Mutex::new(State::Open(None)))
     }
 
-    /// Puts the answer, and returns the waker of the caller that waits for it.
+    /// Stores the answer, and returns the waker of the caller that waits for it.
     pub(crate) fn put(&self, answer: T) -> Option<Waker> {
         let before = std::mem::replace(&mut *self.0.lock(), State::Ready(answer));
         match before {
@@ -35,10 +34,10 @@ impl<T> Awaited<T> {
         }
     }
 
-    /// Takes the answer; ready once.
+    /// Takes the answer. This returns `Ready` only once.
     pub(crate) fn poll(&self, cx: &mut Context<'_>) -> Poll<T> {
         let turn = ready!(poll_proceed(cx));
-        // Cloned outside of the lock: the waker may belong to the program's own executor.
+        // Clone outside of the lock, because the waker may belong to the program's own executor.
         let waker = cx.waker().clone();
         let before = {
             let mut state = self.0.lock();
@@ -57,51 +56,55 @@ impl<T> Awaited<T> {
         }
     }
 
-    /// Whether no answer has come.
+    /// Whether the answer has yet to arrive.
     pub(crate) fn is_open(&self) -> bool {
         matches!(&*self.0.lock(), State::Open(_))
     }
 }
 
-/// The callers whose answers came in one read. If the read holds nothing but answers, they are woken
-/// together when this is dropped. Any other envelope may let its receiver block this thread, so the callers
-/// are woken before it.
+/// The callers whose answers arrived in one read. If the read contains only answers, the callers are woken together
+/// when this is dropped. Delivering any other envelope may block this thread, so the callers are woken before that.
 #[derive(Debug)]
-pub(crate) struct Askers<'a> {
+pub(crate) struct WakeBatch<'a> {
     timers: &'a Arc<Timers>,
     waiting: Vec<Waker>,
-    are_alone: bool,
+    is_batching: bool,
 }
 
-impl<'a> Askers<'a> {
+impl<'a> WakeBatch<'a> {
     pub(crate) fn new(timers: &'a Arc<Timers>) -> Self {
-        Self { timers, waiting: Vec::new(), are_alone: true }
+        Self { timers, waiting: Vec::new(), is_batching: true }
     }
 
-    /// Adds the caller of an answer that has been put.
+    /// Adds the caller of an answer that has just been stored.
     pub(crate) fn add(&mut self, waker: Option<Waker>) {
-        if self.are_alone {
+        if self.is_batching {
             self.waiting.extend(waker);
         } else if let Some(waker) = waker {
             wake(waker);
         }
     }
 
-    /// Wakes the callers so far: something other than an answer is about to be delivered.
-    pub(crate) fn part(&mut self) {
-        if std::mem::replace(&mut self.are_alone, false) {
-            self.waiting.drain(..).for_each(wake);
+    /// Wakes the callers collected so far, and stops batching. Call this before delivering anything other than an
+    /// answer.
+    pub(crate) fn stop_batching(&mut self) {
+        if std::mem::replace(&mut self.is_batching, false) {
+            for waker in self.waiting.drain(..) {
+                wake(waker);
+            }
         }
     }
 }
 
-impl Drop for Askers<'_> {
+impl Drop for WakeBatch<'_> {
     fn drop(&mut self) {
         let waiting = std::mem::take(&mut self.waiting);
         if waiting.len() > 1 {
-            self.timers.wake_together(waiting);
+            self.timers.wake_batched(waiting);
         } else {
-            waiting.into_iter().for_each(wake);
+            for waker in waiting {
+                wake(waker);
+            }
         }
     }
 }
@@ -117,7 +120,8 @@ mod tests {
     /// Goal: a caller that polls finds its answer before anything that was sent after it.
     #[test]
     fn answer_is_there_before_anybody_is_woken_for_it() {
-        let (answer, woken) = (Awaited::new(), Arc::<Woken>::default());
+        let answer = AnswerCell::new();
+        let woken = Arc::<Woken>::default();
         let waker = Waker::from(Arc::clone(&woken));
         assert!(answer.poll(&mut Context::from_waker(&waker)).is_pending());
         assert!(answer.is_open());
@@ -131,13 +135,14 @@ mod tests {
 
     #[tokio::test]
     async fn askers_are_woken_together_unless_something_else_came_with_their_answers() {
-        let (timers, woken) = (Arc::new(Timers::new(Platform::current())), Arc::<Woken>::default());
+        let timers = Arc::new(Timers::new(Platform::current()));
+        let woken = Arc::<Woken>::default();
         let asker = || Some(Waker::from(Arc::clone(&woken)));
         let read = |answers: usize, others: usize| {
-            let mut askers = Askers::new(&timers);
-            (0..answers).for_each(|_| askers.add(asker()));
-            (0..others).for_each(|_| askers.part());
-            askers.add(asker());
+            let mut wakes = WakeBatch::new(&timers);
+            (0..answers).for_each(|_| wakes.add(asker()));
+            (0..others).for_each(|_| wakes.stop_batching());
+            wakes.add(asker());
         };
         read(0, 0);
         assert_eq!(woken.take(), 1, "a single one");

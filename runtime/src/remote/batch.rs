@@ -1,10 +1,10 @@
-//! Envelopes that arrive together: their common receiver is looked up once.
+//! Delivers envelopes that arrive together, so that consecutive casts to one receiver share one lookup.
 
 use bytes::Bytes;
 
 use crate::life::arrival::Cast;
 use crate::message::trace;
-use crate::remote::answer::Askers;
+use crate::remote::answer::WakeBatch;
 use crate::remote::decoding::{self, Decoding};
 use crate::remote::ingress::{ProtocolViolation, SessionIngress};
 use crate::remote::pause::ReceiverKey;
@@ -14,19 +14,19 @@ impl SessionIngress {
     /// Delivers one envelope to its receiver: see [`Batch::deliver_all`].
     ///
     /// # Errors
-    /// As [`Batch::deliver_all`].
+    /// The same as for [`Batch::deliver_all`].
     pub fn deliver(&self, envelope: &[u8]) -> Result<(), ProtocolViolation> {
         self.batch().deliver_all([envelope])
     }
 
-    /// As [`SessionIngress::deliver`], for an envelope that the caller gives away. A [`Bytes`] that is most
-    /// of the envelope is not copied; it keeps the whole envelope in memory.
+    /// Like [`SessionIngress::deliver`], but takes ownership of the envelope. A [`Bytes`] argument that makes up most
+    /// of the envelope is then not copied, and keeps the whole envelope in memory.
     ///
     /// # Errors
-    /// As [`Batch::deliver_all`].
+    /// The same as for [`Batch::deliver_all`].
     pub fn deliver_whole(&self, envelope: Vec<u8>) -> Result<(), ProtocolViolation> {
         let envelope = Bytes::from(envelope);
-        let _keeping = decoding::keeping(envelope.clone());
+        let _shared = decoding::share_envelope(envelope.clone());
         self.deliver(&envelope)
     }
 
@@ -34,66 +34,69 @@ impl SessionIngress {
     #[must_use]
     pub fn batch(&self) -> Batch<'_> {
         let _decoding = decoding::decoding(self.source());
-        Batch { session: self, _decoding, askers: Askers::new(self.node().timers()) }
+        Batch { session: self, _decoding, wakes: WakeBatch::new(self.node().timers()) }
     }
 }
 
-/// Envelopes of one lane that arrived together. Do not keep it over an await: it marks its thread as
-/// decoding for this session. Callers whose answers are in the batch are woken by its drop at the latest.
+/// Envelopes that arrived together on one lane.
+///
+/// Do not hold a batch across an await, because it marks its thread as decoding for this session. Callers whose answers
+/// are in the batch are woken no later than when it is dropped.
 #[derive(Debug)]
 pub struct Batch<'a> {
     session: &'a SessionIngress,
     _decoding: Decoding,
-    askers: Askers<'a>,
+    wakes: WakeBatch<'a>,
 }
 
-/// Limit of casts to one receiver that are handed over at once. Count. Enough to make the cost of finding the
-/// receiver and locking its mailbox negligible, few enough that the receiver can begin.
-const TOGETHER_MAX: usize = 256;
+/// The maximum number of casts that are delivered to one receiver at once. It is large enough to amortize finding the
+/// receiver and locking its mailbox, and small enough that the receiver can start working soon.
+const RUN_CASTS_MAX: usize = 256;
 
 /// Consecutive casts to the same receiver.
 #[derive(Default)]
-struct Together<'e> {
+struct CastRun<'e> {
     to: u64,
     casts: Vec<Cast<'e>>,
 }
 
 impl Batch<'_> {
-    /// Delivers envelopes to their receivers. Readers of different lanes may do so at the same time; each
-    /// lane has to be delivered in order.
+    /// Delivers envelopes to their receivers. The readers of different lanes may call this concurrently, but each lane
+    /// must be delivered in order.
     ///
     /// # Errors
-    /// An envelope does not decode, or names something that this session does not know; the envelopes
-    /// before it are delivered. A payload that does not decode is no violation: it is answered.
+    /// Fails if an envelope cannot be decoded, or refers to something that this session does not know. The envelopes
+    /// before it have been delivered. A payload that cannot be decoded is not a protocol violation, and is answered
+    /// instead.
     pub fn deliver_all<'e>(
         &mut self,
         envelopes: impl IntoIterator<Item = &'e [u8]>,
     ) -> Result<(), ProtocolViolation> {
-        let mut together = Together::default();
+        let mut run = CastRun::default();
         let outcome = envelopes.into_iter().try_for_each(|envelope| {
             let (check, envelope) = Check::split(envelope);
             let Some((to, method, payload)) = wire::split_cast(envelope) else {
-                self.hand_over(&mut together);
+                self.deliver_run(&mut run);
                 return self.deliver_one(check, envelope);
             };
-            self.askers.part();
-            if to != together.to || together.casts.len() >= TOGETHER_MAX {
-                self.hand_over(&mut together);
-                together.to = to;
+            self.wakes.stop_batching();
+            if to != run.to || run.casts.len() >= RUN_CASTS_MAX {
+                self.deliver_run(&mut run);
+                run.to = to;
             }
-            together.casts.push(Cast { key: self.session.method(method)?, check, payload });
+            run.casts.push(Cast { key: self.session.method(method)?, check, payload });
             Ok(())
         });
-        self.hand_over(&mut together);
+        self.deliver_run(&mut run);
         outcome
     }
 
-    fn hand_over(&self, together: &mut Together<'_>) {
-        if !together.casts.is_empty() {
-            let cell = self.session.node().cell(together.to);
-            let to = ReceiverKey::of_actor(together.to);
-            self.session.on_casts(to, cell.as_ref(), &together.casts);
-            together.casts.clear();
+    fn deliver_run(&self, run: &mut CastRun<'_>) {
+        if !run.casts.is_empty() {
+            let cell = self.session.node().cell(run.to);
+            let to = ReceiverKey::of_actor(run.to);
+            self.session.on_casts(to, cell.as_ref(), &run.casts);
+            run.casts.clear();
         }
     }
 
@@ -103,7 +106,7 @@ impl Batch<'_> {
             header,
             Header::Reply { .. } | Header::ReplyError { .. } | Header::Spawned { .. }
         ) {
-            self.askers.part();
+            self.wakes.stop_batching();
         }
         let Some(context) = header.context() else {
             if !check.0.is_empty() && !header.has_trace() {
@@ -112,7 +115,7 @@ impl Batch<'_> {
                         .to_owned(),
                 ));
             }
-            return self.session.on_header(header, check, tail, &mut self.askers);
+            return self.session.on_header(header, check, tail, &mut self.wakes);
         };
         let _delivers = trace::is_wanted().then(|| trace::deliver(context));
         let (header, tail) = split(tail)?;
@@ -121,7 +124,7 @@ impl Batch<'_> {
                 "received a trace context on a type of message that cannot carry one".to_owned(),
             ));
         }
-        self.session.on_header(header, check, tail, &mut self.askers)
+        self.session.on_header(header, check, tail, &mut self.wakes)
     }
 }
 

@@ -8,13 +8,13 @@
 //!   Ingress::session_up            ◀───────  a session is established
 //!   SessionIngress::deliver        ◀───────  one envelope came in
 //!   SessionIngress::is_needed      ◀───────  may the idle session be closed?
-//!   SessionIngress::resumed        ◀───────  it stays open: kept envelopes are sent
+//!   SessionIngress::resumed        ◀───────  it stays open: buffered envelopes are sent
 //!   SessionIngress::down           ◀───────  the session ended, once
 //! ```
 //!
-//! The runtime decides what envelopes mean. The transport only moves them, in order per lane, and reports
-//! when it no longer can. Envelopes are opaque to the transport, and so is the greeting that both sides
-//! exchange when a session opens.
+//! The runtime decides what envelopes mean. The transport only moves them, in order within each lane, and reports when
+//! it no longer can. Envelopes are opaque to the transport, and so is the greeting that both sides exchange when a
+//! session opens.
 
 use std::fmt;
 use std::future::Future;
@@ -33,9 +33,8 @@ pub type BoxFuture<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
 pub trait Carrier: Send + Sync + fmt::Debug + 'static {
     /// Establishes a session with `node`, or finds the existing one.
     ///
-    /// Resolves after [`Ingress::session_up`](crate::Ingress::session_up) has returned for it.
-    /// An `address` that leads to the node is remembered for later connects. Without an `address`, the
-    /// known ones are tried.
+    /// Resolves after [`Ingress::session_up`](crate::Ingress::session_up) has returned for the session. An `address`
+    /// that reaches the node is remembered for later connections. Without an `address`, the known addresses are tried.
     ///
     /// # Errors
     /// Any [`ConnectError`]; no session exists then, and no subscriber has seen `NodeUp`.
@@ -48,19 +47,19 @@ pub trait Carrier: Send + Sync + fmt::Debug + 'static {
         address: Option<String>,
     ) -> BoxFuture<'static, Result<(), ConnectError>>;
 
-    /// Like [`Carrier::connect`], for a message to `node` at whatever address is known. If earlier dials
-    /// got no answer, the caller does not wait as long again; the dial goes on.
+    /// Like [`Carrier::connect`] without an address, in order to send a message to `node`. If earlier dials got no
+    /// answer, the caller waits for a shorter time, while the dial continues.
     ///
     /// # Errors
-    /// As of [`Carrier::connect`].
+    /// The same as for [`Carrier::connect`].
     ///
     /// # Cancel safety
-    /// As of [`Carrier::connect`].
+    /// The same as for [`Carrier::connect`].
     fn reach(&self, node: NodeId) -> BoxFuture<'static, Result<(), ConnectError>> {
         self.connect(node, None)
     }
 
-    /// Ends the session with `node` for [`DownReason::Disconnected`]; `false` if there is none.
+    /// Closes the session with `node` with [`DownReason::Disconnected`]. Returns `false` if there is none.
     fn disconnect(&self, node: &NodeId) -> bool;
 
     /// Whether [`Carrier::connect`] without an address could find `node`.
@@ -76,10 +75,10 @@ pub trait Carrier: Send + Sync + fmt::Debug + 'static {
         None
     }
 
-    /// Ends all sessions for [`DownReason::Shutdown`], flushed first, and stops listening.
+    /// Flushes all sessions, closes them with [`DownReason::Shutdown`], and stops listening.
     fn shutdown(&self) -> BoxFuture<'static, ()>;
 
-    /// Ends all sessions at once and without a goodbye, so that peers do not take the end for a graceful shutdown.
+    /// Closes all sessions at once and without a goodbye, so that peers do not mistake this for a graceful shutdown.
     #[doc(hidden)]
     fn abort(&self) {}
 }
@@ -88,8 +87,8 @@ pub trait Carrier: Send + Sync + fmt::Debug + 'static {
 pub trait Outlet: Send + Sync + fmt::Debug + 'static {
     /// Appends one envelope to a lane, written by `encode` straight into the outgoing buffer.
     ///
-    /// Never waits. Envelopes with the same [`LaneKey`] arrive in the order sent. When `encode` fails, what
-    /// it wrote is removed.
+    /// This never waits. Envelopes with the same [`LaneKey`] arrive in the order sent. If `encode` fails, its partial
+    /// output is removed.
     ///
     /// # Errors
     /// Any [`OutletError`]; the envelope is then not sent.
@@ -103,7 +102,7 @@ pub trait Outlet: Send + Sync + fmt::Debug + 'static {
     /// Waits until the lane of this key is below its soft limit, or the session is closed.
     fn ready(self: Arc<Self>, lane: LaneKey) -> BoxFuture<'static, ()>;
 
-    /// Ends the session. [`SessionIngress::down`](crate::SessionIngress::down) follows.
+    /// Closes the session. [`SessionIngress::down`](crate::SessionIngress::down) is called afterwards.
     fn close(&self, reason: DownReason);
 
     /// Returns keys such that one envelope for each of them arrives after everything that was sent so far.
@@ -114,7 +113,7 @@ pub trait Outlet: Send + Sync + fmt::Debug + 'static {
         vec![LaneKey(0)]
     }
 
-    /// Whether this node has stood still for so long that the peer may have ended the session.
+    /// Whether this node was stalled for so long that the peer may have closed the session.
     fn is_in_doubt(&self) -> bool {
         false
     }
@@ -131,10 +130,10 @@ pub struct LaneKey(pub u64);
 /// How an envelope is treated when its lane is full.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Urgency {
-    /// Above the soft limit it is refused with [`OutletError::Overloaded`]: casts and calls.
+    /// For casts and calls. Above the soft limit, the envelope is refused with [`OutletError::Overloaded`].
     Refusable,
-    /// Only the hard limit stops it: signals and replies. Beyond that limit a long reply is refused, and
-    /// any other envelope ends the session.
+    /// For signals and replies, to which only the hard limit applies. Beyond that limit, a long reply is refused, and
+    /// any other envelope closes the session.
     Forced,
 }
 
@@ -148,9 +147,9 @@ pub enum OutletError {
     /// The envelope is larger than a frame may be. The lane is unchanged.
     #[error("the message has {bytes} bytes, but the limit between nodes is {bytes_max}")]
     TooLarge {
-        /// Its size.
+        /// The size of the envelope in bytes.
         bytes: usize,
-        /// The limit.
+        /// The limit in bytes.
         bytes_max: usize,
     },
     /// The lane is above its soft limit. The lane is unchanged.
@@ -159,10 +158,9 @@ pub enum OutletError {
     /// The session has ended.
     #[error("the session with the target node is closed")]
     Closed,
-    /// The session is being closed because it is idle. Keep this envelope and all that follow it until
-    /// [`SessionIngress::resumed`](crate::SessionIngress::resumed). If the session ends with
-    /// [`DownReason::Idle`] instead, as [`down`](crate::SessionIngress::down) reports, keep them for the
-    /// next session.
+    /// The session is being closed because it is idle. Buffer this envelope and all that follow it until
+    /// [`SessionIngress::resumed`](crate::SessionIngress::resumed). If [`down`](crate::SessionIngress::down) reports
+    /// [`DownReason::Idle`] instead, buffer them for the next session.
     #[error("the session is being closed because it is idle")]
     Idle,
 }
@@ -227,12 +225,12 @@ pub enum ConnectError {
     Disconnected(NodeId),
 }
 
-/// What a transport reports of the other side of a new session.
+/// A transport's description of the other side of a new session.
 #[derive(Debug, Clone)]
 pub struct SessionInfo {
     /// The node at the other end.
     pub peer: NodeInstance,
-    /// Whether one of the two nodes is hidden: such sessions are not in `nodes()`.
+    /// Whether either node is hidden. Such a peer is not listed by `nodes()`.
     pub hidden: bool,
     /// The other side's [`Ingress::greeting`](crate::Ingress::greeting).
     pub greeting: Vec<u8>,

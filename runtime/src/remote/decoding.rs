@@ -1,5 +1,5 @@
-//! The context in which bytes are decoded. It binds pids in messages to the node that received them, tells
-//! a message which session it came by, and lets long bytes stay in the envelope instead of being copied.
+//! The thread-local context in which messages are decoded. It binds pids to the node that received them, tells a
+//! message which session it arrived on, and lets large byte strings stay in the envelope instead of being copied.
 
 use std::cell::RefCell;
 use std::marker::PhantomData;
@@ -14,11 +14,11 @@ use crate::node::Node;
 use crate::remote::peer::Peer;
 
 thread_local! {
-    /// The node that this thread decodes for, and the peer that sent the bytes. serde has no context, and
-    /// postcard decodes without awaiting, so a guard on the stack of the decoder is enough.
+    /// The node that this thread is decoding for, and the peer that sent the bytes. serde cannot pass a context, but
+    /// postcard never awaits, so a guard on the decoder's stack is enough.
     static DECODING: RefCell<Option<(Node, Arc<Peer>)>> = const { RefCell::new(None) };
 
-    /// The envelope that this thread decodes, if decoded values may keep a part of it.
+    /// The envelope that this thread is decoding, if decoded values may share its memory.
     static ENVELOPE: RefCell<Bytes> = const { RefCell::new(Bytes::new()) };
 }
 
@@ -29,11 +29,11 @@ pub(crate) struct Source<'a> {
     pub(crate) from: &'a Arc<Peer>,
 }
 
-/// Marks this thread as decoding, until it is dropped. Nests.
+/// Marks this thread as decoding, until it is dropped. Guards can be nested.
 #[derive(Debug)]
 pub(crate) struct Decoding {
     before: Option<(Node, Arc<Peer>)>,
-    /// Stays on its thread.
+    /// Makes the guard `!Send`.
     _thread: PhantomData<*const ()>,
 }
 
@@ -50,7 +50,7 @@ impl Drop for Decoding {
     }
 }
 
-/// Runs `decode` with pids bound to the source's node. Cheap if the thread already decodes for that source.
+/// Runs `decode` with pids bound to the source's node. This is cheap if the thread is already decoding for that source.
 pub(crate) fn decode_from<T>(source: Source<'_>, decode: impl FnOnce() -> T) -> T {
     let is_set = DECODING.with(|slot| {
         let here = slot.borrow();
@@ -63,8 +63,8 @@ pub(crate) fn decode_from<T>(source: Source<'_>, decode: impl FnOnce() -> T) -> 
     decode()
 }
 
-/// As [`decode_from`], for values of the program's own types. The error says why the value does not decode,
-/// and covers a panic of its decoding.
+/// Like [`decode_from`], for the program's own types. The error says why the value cannot be decoded, and a panic
+/// during decoding becomes an error too.
 pub(crate) fn decode_value_from<T>(
     source: Source<'_>,
     decode: impl FnOnce() -> Result<T, postcard::Error>,
@@ -72,12 +72,12 @@ pub(crate) fn decode_value_from<T>(
     decode_from(source, || decode_value(decode))
 }
 
-/// As [`decode_value_from`], on a thread whose source is set already.
+/// Like [`decode_value_from`], on a thread whose source is already set.
 #[inline]
 pub(crate) fn decode_value<T>(
     decode: impl FnOnce() -> Result<T, postcard::Error>,
 ) -> Result<T, String> {
-    // Not by `catch_panic`: its outcome is much larger than a message, and would be moved for each.
+    // This avoids `catch_panic`, whose result is much larger than a message, and would be moved for every message.
     match catch_unwind(AssertUnwindSafe(decode)) {
         Ok(Ok(value)) => Ok(value),
         Ok(Err(error)) => Err(error.to_string()),
@@ -85,29 +85,31 @@ pub(crate) fn decode_value<T>(
     }
 }
 
-/// Lets decoded values keep a part of the envelope that this thread decodes, until this is dropped.
+/// Lets decoded values share the memory of the envelope that this thread is decoding, until it is dropped.
 #[derive(Debug)]
-pub(crate) struct Keeping {
+pub(crate) struct SharingEnvelope {
     before: Bytes,
-    /// Stays on its thread.
+    /// Makes the guard `!Send`.
     _thread: PhantomData<*const ()>,
 }
 
-pub(crate) fn keeping(envelope: Bytes) -> Keeping {
-    Keeping { before: ENVELOPE.replace(envelope), _thread: PhantomData }
+pub(crate) fn share_envelope(envelope: Bytes) -> SharingEnvelope {
+    SharingEnvelope { before: ENVELOPE.replace(envelope), _thread: PhantomData }
 }
 
-impl Drop for Keeping {
+impl Drop for SharingEnvelope {
     fn drop(&mut self) {
         ENVELOPE.set(std::mem::take(&mut self.before));
     }
 }
 
-/// This part of the envelope, without a copy. It keeps the whole envelope in memory, so it is `None` unless
-/// `part` is most of the envelope. It is also `None` if `part` lies outside.
-pub(crate) fn kept(part: &[u8]) -> Option<Bytes> {
+/// Returns `part` as a slice of the current envelope, without copying it. Such a slice keeps the whole envelope in
+/// memory, so this returns `None` unless `part` is more than half of the envelope. It also returns `None` if `part`
+/// lies outside the envelope.
+pub(crate) fn shared_slice(part: &[u8]) -> Option<Bytes> {
     ENVELOPE.with_borrow(|envelope| {
-        let (all, here) = (envelope.as_ptr_range(), part.as_ptr_range());
+        let all = envelope.as_ptr_range();
+        let here = part.as_ptr_range();
         let is_within = all.start <= here.start && here.end <= all.end;
         (is_within && part.len() > envelope.len() / 2).then(|| envelope.slice_ref(part))
     })
@@ -147,7 +149,7 @@ impl<'de> Deserialize<'de> for Origin {
         struct Nothing;
 
         Nothing::deserialize(deserializer)?;
-        // Never an error: the schema of a type must not depend on where it is derived.
+        // This must never fail, because the schema of a type must not depend on where it is computed.
         let instance = |(node, from): &(Node, Arc<Peer>)| {
             from.is_owned_by(node).then(|| from.instance().clone())
         };
@@ -155,7 +157,7 @@ impl<'de> Deserialize<'de> for Origin {
     }
 }
 
-/// The node that this thread decodes for, if any.
+/// Returns the node that this thread is decoding for, if any.
 pub(crate) fn decoding_node() -> Option<Node> {
     DECODING.with(|slot| slot.borrow().as_ref().map(|(node, _)| node.clone()))
 }

@@ -1,11 +1,11 @@
 //! An envelope in its encoded form.
 //!
-//! The first long [`Bytes`] of an envelope is not copied, but shared with its sender until it is written.
-//! That saves the sender the time of the copy, and half of the memory. The memory of such a `Bytes` must
-//! not change until then. The writer drops it, under no lock of ours; a panic in that drop is logged.
+//! The first large [`Bytes`] in an envelope is not copied, but shared with the sender until it is written. That saves
+//! the time of the copy, and half of the memory. The memory of such a `Bytes` must not change until then. The writer
+//! drops it outside of our locks, and a panic in that drop is logged.
 //!
-//! Still copied are envelopes that are kept for a later session, the arguments of spawns and functions, and
-//! the optional arguments of `#[evolve]`.
+//! Envelopes that are buffered for a later session are always copied, and so are the arguments of spawns and functions,
+//! and the optional arguments of `#[evolve]`.
 
 use std::ops::Range;
 
@@ -14,16 +14,16 @@ use bytes::Bytes;
 use crate::panics::discard;
 use crate::remote::wire::{Refused, append_bytes};
 
-/// Length from which on a [`Bytes`] is shared instead of copied. Bytes. A shorter one is copied into the
-/// buffer of a lane in any case, and sharing it until then is no faster.
+/// The minimum length in bytes at which a [`Bytes`] is shared instead of copied. A shorter one is copied into the
+/// lane's buffer anyway, and sharing it until then is no faster.
 pub(super) const SHARED_BYTES_MIN: usize = if cfg!(starlings_fuzz) { 16 } else { 64 << 10 };
 
-/// Length from which on `take` moves the copied bytes out with their buffer. Bytes. Shorter ones are copied
-/// once more, as keeping the buffer for the next envelope is worth more than that.
+/// The minimum length in bytes at which `take` moves the buffer out. Shorter contents are copied instead, because
+/// reusing the buffer for the next envelope saves more than the copy costs.
 const MOVED_BYTES_MIN: usize = 4 << 10;
 
-/// Largest capacity that `clear` keeps for the next envelope. Bytes. Two short envelopes need as much.
-const ROOM_BYTES_MAX: usize = 128 << 10;
+/// The largest capacity in bytes that `clear` retains for the next envelope. It is enough for two short envelopes.
+const CAPACITY_BYTES_MAX: usize = 128 << 10;
 
 /// The buffer that holds an encoded message for another node. One large [`Bytes`] value in it can be shared with the
 /// sender instead of copied.
@@ -31,14 +31,14 @@ const ROOM_BYTES_MAX: usize = 128 << 10;
 pub struct Envelope {
     copied: Vec<u8>,
     shared: Option<Shared>,
-    /// Why a value is not in it, until the sender takes that out. The error of postcard has no room for it.
+    /// Why a value could not be encoded, until the sender takes the text. postcard's error type cannot carry it.
     refusal: Option<Box<str>>,
 }
 
-/// Memory of the program. Dropping it may run the program's code.
+/// Memory that belongs to the program. Dropping it may run the program's code.
 #[derive(Debug, Clone, PartialEq, Eq)]
 struct Shared {
-    /// Its position in the copied bytes.
+    /// The offset in `copied` at which these bytes belong.
     at: usize,
     bytes: Bytes,
 }
@@ -84,7 +84,11 @@ impl Envelope {
     pub fn copy_to(&self, out: &mut Vec<u8>) {
         match &self.shared {
             None => append_bytes(&self.copied, out),
-            Some(_) => self.range(0..self.len()).iter().for_each(|part| append_bytes(part, out)),
+            Some(_) => {
+                for part in self.range(0..self.len()) {
+                    append_bytes(part, out);
+                }
+            }
         }
     }
 
@@ -96,24 +100,25 @@ impl Envelope {
             Some(Shared { at, bytes }) => (*at, &bytes[..]),
             None => (self.copied.len(), &[][..]),
         };
-        let (before, behind) = self.copied.split_at(at);
+        let (before, after) = self.copied.split_at(at);
         let mut begins = 0;
-        [before, shared, behind].map(|part| {
+        [before, shared, after].map(|part| {
             let within = |place: usize| place.saturating_sub(begins).min(part.len());
-            let (start, end) = (within(range.start), within(range.end));
+            let start = within(range.start);
+            let end = within(range.end);
             begins += part.len();
             part.get(start..end).unwrap_or_default()
         })
     }
 
-    /// Notes why a value is not appended.
+    /// Records why a value could not be encoded, and converts the reason to a postcard error.
     #[cold]
     pub(crate) fn refuse(&mut self, refused: Refused) -> postcard::Error {
         self.refusal = Some(refused.to_string().into());
         refused.into()
     }
 
-    /// Why encoding failed with `error`, as far as it is known.
+    /// Returns the recorded reason why encoding failed, or else the text of `error`.
     #[cold]
     pub(crate) fn take_refusal(&mut self, error: &postcard::Error) -> String {
         self.refusal.take().map_or_else(|| error.to_string(), String::from)
@@ -134,7 +139,7 @@ impl Envelope {
     #[inline]
     pub fn clear(&mut self) {
         self.copied.clear();
-        if self.shared.is_some() || self.copied.capacity() > ROOM_BYTES_MAX {
+        if self.shared.is_some() || self.copied.capacity() > CAPACITY_BYTES_MAX {
             *self = Self::default();
         }
     }
@@ -168,7 +173,8 @@ mod tests {
     /// Goal: shared bytes keep the position at which they were appended, however the envelope is read.
     #[test]
     fn shared_bytes_keep_their_place() {
-        let (first, second) = (long(), long());
+        let first = long();
+        let second = long();
         let mut envelope = Envelope::from(vec![1, 2, 3]);
         envelope.append_shared(&first);
         envelope.end().push(4);
@@ -177,8 +183,9 @@ mod tests {
         let whole = [&[1, 2, 3][..], &first, &[4], &second].concat();
         assert_eq!((envelope.len(), Vec::from(envelope.clone())), (whole.len(), whole.clone()));
         for cut in [0, 1, 3, 4, 2000, whole.len() - 1, whole.len()] {
-            let (before, behind) = (envelope.range(0..cut), envelope.range(cut..usize::MAX));
-            assert_eq!([before.concat(), behind.concat()], [&whole[..cut], &whole[cut..]]);
+            let before = envelope.range(0..cut);
+            let after = envelope.range(cut..usize::MAX);
+            assert_eq!([before.concat(), after.concat()], [&whole[..cut], &whole[cut..]]);
         }
         assert_eq!(Vec::from(envelope.take()), whole);
         assert!(envelope.is_empty());

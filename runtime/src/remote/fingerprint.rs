@@ -1,12 +1,12 @@
-//! Fingerprints of argument and reply schemas, made from what serde says of a type.
+//! Fingerprints of argument and reply schemas, derived from a type's serde implementation.
 //!
-//! postcard is not self-describing: bytes of a changed type decode silently as the wrong value. So
-//! every method is identified on the wire by a hash over its actor's name, its own name and the
-//! shapes of its arguments and reply: struct and variant names, fields in order, primitive types.
-//! The shape is read by running the type's own `Deserialize` against a deserializer that makes up
-//! values and notes what it is asked for. A type that refuses the made-up values is described as far
-//! as it went, which is the same in every build. The fields after that point are covered by a second
-//! hash: see `checks`.
+//! postcard is not self-describing, so the bytes of a changed type silently decode as the wrong value. Every method is
+//! therefore identified on the wire by a hash of its actor's name, its own name, and the shapes of its arguments and
+//! reply. A shape consists of the struct and variant names, the fields in order, and the primitive types.
+//!
+//! The shape is found by running the type's own `Deserialize` against a deserializer that generates sample values and
+//! records what it is asked for. If a type rejects a sample, it is described up to that point, which is the same in
+//! every build. The fields after that point are covered by a second hash: see `checks`.
 
 mod checks;
 mod digest;
@@ -32,10 +32,10 @@ use tracer::Tracer;
 
 use crate::remote::wire::MethodKey;
 
-/// Values a shape may ask for in all. Bounds types that recurse or fan out. Count.
-const ASKS_MAX: usize = 4096;
+/// The total number of values that a shape may request. This bounds types that recurse or fan out.
+const REQUESTS_MAX: usize = 4096;
 
-/// How deep a shape is followed. Recursive types end here.
+/// The depth to which a shape is followed. Recursive types are cut off here.
 const DEPTH_MAX: usize = 12;
 
 /// Computes the key of a method: a hash of the actor's name, the method's name, and the schemas of the arguments and
@@ -48,13 +48,13 @@ pub fn method_key<Args: DeserializeOwned, R: DeserializeOwned>(
     key_of(actor, method, &Shape::of::<Args>(), &Shape::of::<R>())
 }
 
-/// The same, of arguments one by one: the key is that of their tuple.
+/// Like [`method_key`], with the arguments given one by one. The key is the same as for their tuple.
 #[must_use]
 pub fn method_key_of(actor: &str, method: &str, args: &[Shape], reply: &Shape) -> MethodKey {
     let args = described(&|mut probe| {
         let what = if args.is_empty() { "unit".to_owned() } else { format!("tuple{}", args.len()) };
         let depth = probe.depth + 1;
-        // As serde reads a tuple, it ends with the first that is refused.
+        // Stop at the first rejected argument, as serde does when it reads a tuple.
         probe.note(&what).is_ok()
             && args.iter().all(|shape| (shape.probe)(Probe { notes: &mut *probe.notes, depth }))
     });
@@ -73,9 +73,9 @@ fn hashed(actor: &str, method: &str, args: &str, reply: &str) -> MethodKey {
 /// Runs the `Deserialize` of a type, to learn its schema.
 #[derive(Clone, Copy)]
 pub struct Shape {
-    /// For keys: returns whether the type accepts the made-up values.
+    /// Used for keys. Returns whether the type accepts the sample values.
     probe: fn(Probe<'_>) -> bool,
-    /// For checks.
+    /// Used for checks.
     trace: fn(Tracer<'_>),
     type_name: &'static str,
 }
@@ -117,15 +117,15 @@ pub fn shape<T: DeserializeOwned>() -> String {
     described(&Shape::of::<T>().probe)
 }
 
-/// What is noted of a type, or of several, as `look` asks for made-up values of it.
-fn described(look: &dyn Fn(Probe<'_>) -> bool) -> String {
+/// Returns the schema text that is recorded while `probe_all` requests sample values of one or more types.
+fn described(probe_all: &dyn Fn(Probe<'_>) -> bool) -> String {
     let mut notes = Notes::default();
-    // Each pass visits one more variant of every enum it comes to, so that all are described.
+    // Each pass visits the next variant of every enum that it reaches, so that all variants are described.
     for pass in 0..VARIANT_PASSES_MAX {
         notes.pass = pass;
-        notes.again = false;
-        look(Probe { notes: &mut notes, depth: 0 });
-        if !notes.again {
+        notes.has_unvisited_variants = false;
+        probe_all(Probe { notes: &mut notes, depth: 0 });
+        if !notes.has_unvisited_variants {
             break;
         }
         notes.text.push('|');
@@ -133,23 +133,23 @@ fn described(look: &dyn Fn(Probe<'_>) -> bool) -> String {
     notes.text
 }
 
-/// Variants of one enum that are described. Those beyond still count by name. Count.
+/// The number of variants of one enum whose contents are described. Further variants contribute only their names.
 const VARIANT_PASSES_MAX: usize = 64;
 
 #[derive(Default)]
 struct Notes {
     text: String,
-    asks: usize,
+    requests: usize,
     pass: usize,
-    /// An enum has more variants than passes were made.
-    again: bool,
-    /// Where the values count that are made up, and not their description.
+    /// Whether some enum has variants that no pass has visited yet.
+    has_unvisited_variants: bool,
+    /// Set when the goal is the sample values themselves, and not their description.
     survey: Option<Survey>,
-    /// Where any value will do that the type accepts.
+    /// Set when the goal is to find any value that the type accepts.
     samples: Option<Samples>,
 }
 
-/// Asked for a value, it makes one up and notes what it was asked for.
+/// A deserializer that answers each request with a sample value, and records the request.
 pub(crate) struct Probe<'a> {
     notes: &'a mut Notes,
     depth: usize,
@@ -174,13 +174,17 @@ impl de::Error for Stop {
 
 impl Probe<'_> {
     fn note(&mut self, what: &str) -> Result<(), Stop> {
-        self.notes.asks += 1;
+        self.notes.requests += 1;
         self.notes.text.push_str(what);
         self.notes.text.push(' ');
-        if self.notes.asks > ASKS_MAX || self.depth > DEPTH_MAX { Err(Stop) } else { Ok(()) }
+        if self.notes.requests > REQUESTS_MAX || self.depth > DEPTH_MAX {
+            Err(Stop)
+        } else {
+            Ok(())
+        }
     }
 
-    /// The made-up text. That of a description never changes: keys of methods depend on it.
+    /// Returns the next sample string. The one for descriptions must never change, because method keys depend on it.
     fn text(&mut self) -> &'static str {
         if let Some(samples) = &mut self.notes.samples {
             return samples.text();
@@ -195,7 +199,7 @@ impl Probe<'_> {
         self.notes.survey.as_mut().map_or(b"a", Survey::bytes)
     }
 
-    /// How many elements there are where any number could be.
+    /// Returns the number of elements to generate for a sequence, map or `Option`.
     fn len(&mut self) -> usize {
         if let Some(samples) = &mut self.notes.samples {
             return samples.choose(2);
@@ -203,7 +207,7 @@ impl Probe<'_> {
         if self.notes.survey.is_some() { Survey::len_at(self.depth) } else { 1 }
     }
 
-    /// What decodes only from a format that says what follows.
+    /// Rejects a request that only a self-describing format can answer.
     fn refuse_any(&mut self, what: &str) -> Stop {
         if let Some(survey) = &mut self.notes.survey {
             survey.asks_any = true;
@@ -244,7 +248,7 @@ impl<'de> Deserializer<'de> for Probe<'_> {
 
     fn deserialize_bool<V: Visitor<'de>>(mut self, visitor: V) -> Result<V::Value, Stop> {
         self.note("visit_bool")?;
-        visitor.visit_bool(self.notes.survey.as_ref().is_some_and(|survey| survey.made_up_bool))
+        visitor.visit_bool(self.notes.survey.as_ref().is_some_and(|survey| survey.sample_bool))
     }
 
     fn deserialize_str<V: Visitor<'de>>(mut self, visitor: V) -> Result<V::Value, Stop> {
@@ -356,7 +360,7 @@ impl<'de> Deserializer<'de> for Probe<'_> {
         visitor: V,
     ) -> Result<V::Value, Stop> {
         self.note(&format!("{name}<{}>", variants.join(",")))?;
-        self.notes.again |= self.notes.pass + 1 < variants.len();
+        self.notes.has_unvisited_variants |= self.notes.pass + 1 < variants.len();
         let index = match (&mut self.notes.survey, &mut self.notes.samples) {
             (Some(survey), _) => survey.choose::<V>(name, variants, self.depth),
             (None, Some(samples)) => samples.choose(variants.len()),
@@ -370,7 +374,7 @@ impl<'de> Deserializer<'de> for Probe<'_> {
     }
 }
 
-/// The made-up elements of a sequence, tuple, struct or map.
+/// The sample elements of a sequence, tuple, struct or map.
 struct Items<'a> {
     notes: &'a mut Notes,
     depth: usize,
@@ -407,7 +411,7 @@ impl<'de> MapAccess<'de> for Items<'_> {
     }
 }
 
-/// The variant of an enum that this pass is at.
+/// The enum variant that the current pass visits.
 struct Variant<'a> {
     index: usize,
     notes: &'a mut Notes,

@@ -1,4 +1,4 @@
-//! The receiving side of the port: sessions and envelopes from other nodes.
+//! The receiving side of the transport interface: sessions and envelopes from other nodes.
 
 use std::sync::Arc;
 use std::task::Waker;
@@ -16,14 +16,14 @@ use crate::life::arrival::Cast;
 use crate::life::cell::AnyCell;
 use crate::life::spawn::Options;
 use crate::life::spawn::encoded::start_encoded;
-use crate::life::spawn_reply::{Answer, RemoteAsker, SpawnReply};
-use crate::message::reply::CallBack;
+use crate::life::spawn_reply::{Answer, RemoteSpawner, SpawnReply};
+use crate::message::reply::RemoteCall;
 use crate::node::Node;
 use crate::node::registry::SpawnName;
 use crate::node::types::PeerSchemas;
 use crate::pid::AnyPid;
 use crate::reason::{DownReason, ExitReason};
-use crate::remote::answer::Askers;
+use crate::remote::answer::WakeBatch;
 use crate::remote::carrier::{LaneKey, Outlet, SessionInfo};
 use crate::remote::decoding::Source;
 use crate::remote::envelope::Envelope;
@@ -32,7 +32,7 @@ use crate::remote::pause::ReceiverKey;
 use crate::remote::peer::{Peer, Session};
 use crate::remote::wire::{self, CallRef, Check, Header, MethodKey, MethodRef, SpawnRequest};
 use crate::routing::returns::ReturnAddress;
-use crate::supervisor::tell_drained;
+use crate::supervisor::report_drained;
 
 /// The runtime's side of the port to other nodes. A transport hands it sessions and envelopes.
 #[derive(Debug, Clone)]
@@ -40,8 +40,8 @@ pub struct Ingress {
     node: Node,
 }
 
-/// An envelope or a greeting that does not decode. The session it came by must be closed with
-/// [`DownReason::ProtocolError`]; nothing else is touched.
+/// The error for an envelope or a greeting that cannot be decoded. The session that it arrived on must be closed with
+/// [`DownReason::ProtocolError`]. Nothing else is affected.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{0}")]
 pub struct ProtocolViolation(pub String);
@@ -57,21 +57,22 @@ impl Ingress {
         self.node.instance()
     }
 
-    /// The platform of this node, in the runtime in which this is called.
+    /// Returns this node's platform, bound to the current tokio runtime.
     #[doc(hidden)]
     #[must_use]
     pub fn platform(&self) -> crate::Platform {
         self.node.platform().here()
     }
 
-    /// Opaque bytes that the transport gives to the other side when a session opens. Every build reads them.
+    /// Returns the opaque bytes that the transport sends to the other side when a session opens. Every build can read
+    /// them.
     #[must_use]
     pub fn greeting(&self) -> Vec<u8> {
         self.encoded(&self.node.types().schemas())
     }
 
-    /// Like [`Ingress::greeting`], for a peer that is known to read checks, as each does that speaks version 8 of
-    /// the session protocol. If both nodes greet like this, they compare all fields of their messages.
+    /// Like [`Ingress::greeting`], for a peer that is known to read checks, which is any peer that speaks version 8 of
+    /// the session protocol. If both nodes send this greeting, they compare all fields of their messages.
     #[must_use]
     pub fn greeting_with_checks(&self) -> Vec<u8> {
         let types = self.node.types();
@@ -90,7 +91,7 @@ impl Ingress {
     /// delivered. The previous session with the same node must have been taken down.
     ///
     /// # Errors
-    /// The greeting does not decode: there is no session, and no subscriber has seen `NodeUp`.
+    /// Fails if the greeting cannot be decoded. No session exists then, and no subscriber has seen `NodeUp`.
     pub fn session_up(
         &self,
         info: SessionInfo,
@@ -116,22 +117,22 @@ pub struct SessionIngress {
 }
 
 impl SessionIngress {
-    /// Whether this node needs the session, or has used it since the last call of this method: see
-    /// [`Node::hold`]. Call it once the outlet takes no more envelopes, before the two sides agree to end
-    /// the session with [`DownReason::Idle`].
+    /// Whether this node needs the session, or has used it since the last call of this method: see [`Node::hold`]. Call
+    /// it after the outlet has stopped accepting envelopes, and before the two sides agree to close the session with
+    /// [`DownReason::Idle`].
     #[must_use]
     pub fn is_needed(&self) -> bool {
         self.peer.is_needed(&self.node)
     }
 
-    /// Reports that the outlet takes envelopes again, after it refused some with
-    /// [`OutletError::Idle`](crate::OutletError::Idle). The kept envelopes are sent when this returns.
+    /// Reports that the outlet accepts envelopes again, after it refused some with
+    /// [`OutletError::Idle`](crate::OutletError::Idle). The buffered envelopes have been sent when this returns.
     pub fn resumed(&self) {
         self.peer.resumed();
     }
 
-    /// Reports the end of the session; call it after the last `deliver`. Everything that depended on the
-    /// session fails, and subscribers see `NodeDown`. Only the first call counts.
+    /// Reports that the session has closed. Call it after the last `deliver`. Everything that depended on the session
+    /// fails, and subscribers see `NodeDown`. Only the first call has an effect.
     pub fn down(&self, reason: DownReason) {
         if std::mem::take(&mut *self.open.lock()) {
             self.node.session_down(&self.peer, self.hidden, reason);
@@ -150,8 +151,11 @@ impl SessionIngress {
                 self.peer.on_verdict(&self.node, &**cell, verdict);
             }
             None => {
-                casts.iter().for_each(|_| self.node.counters().note_undeliverable());
-                let (node, to) = (self.node.name(), to.0);
+                for _ in casts {
+                    self.node.counters().note_undeliverable();
+                }
+                let node = self.node.name();
+                let to = to.0;
                 tracing::trace!(%node, to, "casts from another node: no such actor");
             }
         }
@@ -162,7 +166,7 @@ impl SessionIngress {
         header: Header,
         check: Check<'_>,
         tail: &[u8],
-        askers: &mut Askers<'_>,
+        wakes: &mut WakeBatch<'_>,
     ) -> Result<(), ProtocolViolation> {
         match header {
             Header::Cast { to, method } => {
@@ -196,22 +200,22 @@ impl SessionIngress {
                 }
             }
             Header::Resume { key } => self.peer.pauses.resume(ReceiverKey(key)),
-            Header::Reply { call } => askers.add(self.answer(call, Ok(tail))),
-            Header::ReplyError { call, error } => askers.add(self.answer(call, Err(error))),
+            Header::Reply { call } => wakes.add(self.answer(call, Ok(tail))),
+            Header::ReplyError { call, error } => wakes.add(self.answer(call, Err(error))),
             Header::Spawn(request) => self.on_spawn(*request, check, tail),
             Header::Spawned { call, serial } => match self.on_spawned(call, Ok(serial)) {
-                // An actor may have been woken for it.
-                None => askers.part(),
-                spawner => askers.add(spawner),
+                // An actor may have been woken for this answer, so stop batching wake-ups.
+                None => wakes.stop_batching(),
+                spawner => wakes.add(spawner),
             },
-            Header::SpawnFailed { call, error } => askers.add(self.on_spawned(call, Err(error))),
+            Header::SpawnFailed { call, error } => wakes.add(self.on_spawned(call, Err(error))),
             Header::WhereIs { call, name } => self.on_where_is(call, &name),
             Header::Run(request) => registered::on_run(self.source(), request, check, tail),
             Header::RunFailed { call, error } => self.on_run_failed(call, error),
             Header::Stopping { has_actors } => self.peer.on_stopping(has_actors),
             Header::Leaving => self.node.on_leaving(&self.peer),
             Header::Drained { from, to } => {
-                tell_drained(&self.node.own_pid(to), AnyPid::new(Arc::clone(&self.peer), from));
+                report_drained(&self.node.own_pid(to), AnyPid::new(Arc::clone(&self.peer), from));
             }
             Header::Link { .. }
             | Header::Unlink { .. }
@@ -223,7 +227,7 @@ impl SessionIngress {
             | Header::Monitor { .. }
             | Header::Demonitor { .. }
             | Header::Down { .. } => self.on_signal(header),
-            // `Batch` has unwrapped it.
+            // `Batch` has already unwrapped these.
             Header::Traced(_) | Header::TracedWide(_) => {}
             Header::Checked => {
                 return Err(ProtocolViolation(
@@ -236,10 +240,10 @@ impl SessionIngress {
 
     #[inline]
     fn on_call(&self, to: u64, cast: Cast<'_>, call: CallRef, time_left: Duration) {
-        let Some(cell) = self.node.cell(to).filter(|cell| self.node.takes_calls(cell)) else {
+        let Some(cell) = self.node.cell(to).filter(|cell| self.node.accepts_calls(cell)) else {
             return self.node.refuse_call(&self.peer, to, call);
         };
-        let back = CallBack::new(Arc::clone(&self.peer), call, Arc::clone(&cell), time_left);
+        let back = RemoteCall::new(Arc::clone(&self.peer), call, Arc::clone(&cell), time_left);
         let verdict = cell.deliver_call(self.source(), ReceiverKey::of_actor(to), cast, back);
         self.peer.on_verdict(&self.node, &*cell, verdict);
     }
@@ -288,7 +292,8 @@ impl SessionIngress {
             }
             Header::Down { watcher, monitor, from, reason } => {
                 self.ended(from, &reason);
-                let (target, reason) = (remote(from), reason.bounded());
+                let target = remote(from);
+                let reason = reason.bounded();
                 (watcher, Signal::Down { monitor, target, reason })
             }
             Header::Cast { .. }
@@ -318,18 +323,18 @@ impl SessionIngress {
         self.node.signal(&self.node.own_pid(to), signal);
     }
 
-    /// One of the other node's actors has ended, as that node reports.
+    /// Tells the followers that the other node has reported the exit of one of its actors.
     fn ended(&self, serial: u64, reason: &ExitReason) {
         if is_too_many_bonds(reason) {
             return;
         }
         let pid = AnyPid::new(Arc::clone(&self.peer), serial);
-        self.node.tell_followers(|follower| follower.on_end(&pid));
+        self.node.notify_followers(|follower| follower.on_end(&pid));
     }
 
     /// Hands an answer to its caller. Returns the caller's waker if it is still to be woken.
     fn answer(&self, call: CallRef, answer: Result<&[u8], CallError>) -> Option<Waker> {
-        // No slot: the caller has given up, and never sees a late reply.
+        // Without a slot, the caller has given up, and the late reply is dropped.
         self.peer.take_slot(call)?.fill(self.source(), answer)
     }
 
@@ -371,10 +376,12 @@ impl SessionIngress {
             ..Options::default()
         };
         let peer = &self.peer.instance().node;
-        let (asker, session) = (Arc::clone(&self.peer), self.node.hold(peer));
+        let asker = Arc::clone(&self.peer);
+        let session = self.node.hold(peer);
         let permit = self.peer.permit();
-        let (has_room, permit) = (permit.is_some(), permit.unwrap_or_default());
-        let asker = RemoteAsker { peer: asker, call: request.call, _session: session, permit };
+        let has_room = permit.is_some();
+        let permit = permit.unwrap_or_default();
+        let asker = RemoteSpawner { peer: asker, call: request.call, _session: session, permit };
         let answer = Answer::Remote(Box::new(asker));
         let spawn_reply = SpawnReply { options: Box::new(options), answer };
         // Any peer may learn that a type does not exist, even one that may not spawn.

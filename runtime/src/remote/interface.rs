@@ -1,4 +1,4 @@
-//! What nodes compare of an actor type or a function, as values. The schema lock of `starlings-testing` records them.
+//! The parts of an actor type or a function that nodes compare. The schema lock of `starlings-testing` records them.
 
 use std::any::type_name;
 
@@ -24,11 +24,11 @@ pub struct Interface {
 pub struct Operation {
     /// Which request it is.
     pub kind: OperationKind,
-    /// Its address.
+    /// The fingerprint by which the request is addressed.
     pub key: MethodKey,
-    /// Its second fingerprint.
+    /// The second fingerprint, which covers the fields that the key misses.
     pub check: Check<'static>,
-    /// Its types; `None` if the trait is implemented by hand.
+    /// The argument and reply types, or `None` if the trait is implemented by hand.
     pub signature: Option<&'static Signature>,
 }
 
@@ -39,7 +39,7 @@ pub enum OperationKind {
     Spawn,
     /// A message for the method with this name.
     Method(&'static str),
-    /// A run of the function.
+    /// A call of the remote function.
     Run,
 }
 
@@ -57,7 +57,8 @@ impl Interface {
     }
 
     pub(crate) fn of_spawnable<A: Spawnable>() -> Self {
-        let (mut interface, init) = (Self::of::<A>(), init_of::<A>());
+        let mut interface = Self::of::<A>();
+        let init = init_of::<A>();
         interface.operations.push(Operation {
             kind: OperationKind::Spawn,
             key: init.key,

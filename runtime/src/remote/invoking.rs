@@ -1,6 +1,6 @@
-//! Messages whose method and arguments are known only when the program runs, as when somebody types them.
+//! Sends messages whose method and arguments are known only at run time, as when a user types them into a shell.
 //!
-//! The macro's part is generic, so a program that has no [`Invoker`] gets no code for it.
+//! The code that the macro generates for this is generic, so it costs nothing in a program without an [`Invoker`].
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -10,9 +10,9 @@ use crate::message::reply::Reply;
 use crate::node::Node;
 use crate::remote::decoding::{Origin, Source, decode_from};
 
-/// Gives the arguments of one method in their order, and sends its message.
+/// Supplies the arguments of one method in order, and sends the resulting message.
 pub trait Invoker<A: Actor> {
-    /// The next argument; `None` if there is none of this type, and then nothing is sent.
+    /// Returns the next argument, or `None` if there is no argument of this type. In that case, nothing is sent.
     fn argument<T: DeserializeOwned>(&mut self, name: &'static str) -> Option<T>;
 
     /// Sends a cast.
@@ -23,7 +23,7 @@ pub trait Invoker<A: Actor> {
 }
 
 impl Node {
-    /// Runs a decoder, and binds the pids that it reads to this node. An [`Origin`] that it reads is `from`.
+    /// Runs `decode`, and binds the pids that it reads to this node. Any [`Origin`] that it reads decodes to `from`.
     #[doc(hidden)]
     pub fn binding<T>(&self, from: &Origin, decode: impl FnOnce() -> T) -> T {
         let from = self.peer(from.instance().unwrap_or_else(|| self.instance()));

@@ -1,4 +1,5 @@
-//! What one peer may cause on this node at a time. Each run, actor and bond holds a permit of its peer.
+//! Limits on the resources that one peer may use on this node. Each remote function call, spawned actor, link and
+//! monitor holds a permit from its peer's quota.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -55,16 +56,16 @@ pub(crate) const ACTOR: u8 = 1;
 pub(crate) const BOND: u8 = 2;
 
 /// The permits that a peer has left, by kind.
-pub(super) struct Room([AtomicUsize; 3]);
+pub(super) struct Quota([AtomicUsize; 3]);
 
-impl Default for Room {
-    /// Without limits.
+impl Default for Quota {
+    /// An unlimited quota.
     fn default() -> Self {
         Self([usize::MAX; 3].map(AtomicUsize::new))
     }
 }
 
-impl Room {
+impl Quota {
     const fn of(&self, kind: u8) -> &AtomicUsize {
         let [runs, actors, bonds] = &self.0;
         match kind {
@@ -75,45 +76,47 @@ impl Room {
     }
 }
 
-/// Goes back to its peer when it is dropped. The kind is part of the type, so that a bond keeps only a pointer.
+/// A unit of a peer's quota, which is returned on drop. The kind is part of the type, so that a bond stores only a
+/// pointer.
 #[derive(Debug, Default)]
 pub(crate) struct Permit<const KIND: u8>(Option<Arc<Peer>>);
 
 impl<const KIND: u8> Drop for Permit<KIND> {
     fn drop(&mut self) {
         if let Some(peer) = &self.0 {
-            peer.room.of(KIND).fetch_add(1, Ordering::Relaxed);
+            peer.quota.of(KIND).fetch_add(1, Ordering::Relaxed);
         }
     }
 }
 
 impl Peer {
-    pub(crate) fn limited(mut self, PeerLimits { runs, actors, bonds }: PeerLimits) -> Self {
-        self.room = Room([runs, actors, bonds].map(AtomicUsize::new));
+    pub(crate) fn with_limits(mut self, PeerLimits { runs, actors, bonds }: PeerLimits) -> Self {
+        self.quota = Quota([runs, actors, bonds].map(AtomicUsize::new));
         self
     }
 
-    /// A permit, if the peer has one left. The local node needs none.
+    /// Takes a permit, if the peer has one left. The local node always gets one.
     pub(crate) fn permit<const KIND: u8>(self: &Arc<Self>) -> Option<Permit<KIND>> {
         if self.is_own() {
             return Some(Permit(None));
         }
         let take = |left: usize| left.checked_sub(1);
-        self.room.of(KIND).fetch_update(Ordering::Relaxed, Ordering::Relaxed, take).ok()?;
+        self.quota.of(KIND).fetch_update(Ordering::Relaxed, Ordering::Relaxed, take).ok()?;
         Some(Permit(Some(Arc::clone(self))))
     }
 
-    /// Counts a refusal. Logs the first of a node, and then each time that their number has doubled.
+    /// Counts a refusal. Logs the node's first refusal, and then each time that the count has doubled.
     pub(crate) fn note_over_limit(&self, node: &Node, limit: &str) {
         let refused = node.counters().note_over_limit();
         if refused.is_power_of_two() {
-            let (node, peer) = (node.name(), &self.instance().node);
+            let node = node.name();
+            let peer = &self.instance().node;
             tracing::warn!(%node, %peer, limit, refused, "refused a request from a peer that has reached one of the `peer_limits`");
         }
     }
 }
 
-/// The reason with which a link or monitor is refused. The actor lives on.
+/// The exit reason with which a link or monitor is refused. The actor itself keeps running.
 pub(crate) fn too_many_bonds() -> ExitReason {
     ExitReason::custom("Overloaded", TOO_MANY_BONDS)
 }

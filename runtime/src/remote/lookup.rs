@@ -12,7 +12,7 @@ use crate::identity::NodeId;
 use crate::life::arrival::Cast;
 use crate::message::sending::local_only;
 use crate::node::Node;
-use crate::panics::hand_over;
+use crate::panics::send_answer;
 use crate::pid::AnyPid;
 use crate::remote::carrier::LaneKey;
 use crate::remote::decoding::Source;
@@ -22,23 +22,23 @@ use crate::remote::route::SendOptions;
 use crate::remote::slots::ReplySlot;
 use crate::remote::wire::{self, Check, Header, MethodKey};
 
-/// Asks a node which actor holds a name, for as long as the caller waits.
+/// Asks a node which actor holds a name. This has no timeout of its own.
 pub(crate) async fn whereis(
     node: &Node,
-    place: &NodeId,
+    target: &NodeId,
     name: &str,
     lane: LaneKey,
 ) -> Result<Option<AnyPid>, CallError> {
     consume_budget().await;
-    if place == node.name() {
+    if target == node.name() {
         return Ok(node.whereis(name));
     }
-    let no_connection = || CallError::NoConnection(place.clone());
-    let peer = node.reach(place).await.map_err(|_| no_connection())?;
+    let no_connection = || CallError::NoConnection(target.clone());
+    let peer = node.reach(target).await.map_err(|_| no_connection())?;
     let call = lane.number(node.next_call());
     let (sender, answer) = oneshot::channel();
     peer.wait_for(call, Box::new(SerialSlot(sender)));
-    let _forget = peer.forget_later(call);
+    let _forget = peer.slot_guard(call);
     let header = Header::WhereIs { call, name: name.to_owned() };
     peer.send(SendOptions::message_by(lane), &header, &mut |_| Ok(()))?;
     let serial = answer.await.map_err(|_closed| no_connection())??;
@@ -52,34 +52,34 @@ impl ReplySlot for SerialSlot {
         let serial = answer.and_then(|bytes| {
             wire::decode(bytes).map_err(|error| CallError::BadMessage(error.to_string()))
         });
-        hand_over(self.0, serial);
+        send_answer(self.0, serial);
         None
     }
 }
 
-/// The purpose of a cast. Upkeep of shared state does not keep an idle session from being closed.
+/// The purpose of a cast. Background traffic for shared state (`Background`) does not keep an idle session open.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Purpose {
     Message,
-    Upkeep,
+    Background,
 }
 
 pub(super) fn cast_named<A: Remote>(
     node: &Node,
-    place: &NodeId,
+    target: &NodeId,
     name: &str,
     message: A::Message,
     purpose: Purpose,
 ) -> Result<(), CastError> {
-    if place == node.name() {
+    if target == node.name() {
         let pid = node.whereis(name).ok_or(CastError::NoProc)?;
         return node.pid::<A>(&pid).cast(message);
     }
     let peer = match purpose {
-        Purpose::Message => node.last_peer(place),
-        Purpose::Upkeep => node.connected_peer(place),
+        Purpose::Message => node.last_peer(target),
+        Purpose::Background => node.connected_peer(target),
     };
-    let peer = peer.ok_or_else(|| CastError::NoConnection(place.clone()))?;
+    let peer = peer.ok_or_else(|| CastError::NoConnection(target.clone()))?;
     let method = Wire::<A>::of().identify(&message).ok_or_else(local_only::<A>)?;
     let to = name.to_owned();
     let mut payload = |out: &mut Envelope| A::encode(&message, out);
@@ -89,8 +89,8 @@ pub(super) fn cast_named<A: Remote>(
             let lane = LaneKey::of_sender().to::<A>();
             peer.send_method(lane, ReceiverKey::of_name(name), method, header, &mut payload)
         }
-        // Its messages keep their order whichever task sends them.
-        Purpose::Upkeep => peer.send_upkeep(
+        // Use the service's own lane key, so that its messages stay in order whichever task sends them.
+        Purpose::Background => peer.send_background(
             LaneKey::of_service(name).to::<A>(),
             name,
             method,
@@ -103,7 +103,7 @@ pub(super) fn cast_named<A: Remote>(
 /// Encodes a cast, so that it can be delivered to many actors of one type.
 ///
 /// # Errors
-/// [`CastError::BadMessage`]: the message does not serialize.
+/// Fails with [`CastError::BadMessage`] if the message cannot be serialized.
 pub fn encode_cast<A: Remote>(message: &A::Message) -> Result<(MethodKey, Vec<u8>), CastError> {
     let key = Wire::<A>::of().identify(message).ok_or_else(local_only::<A>)?.key;
     let mut payload = Envelope::default();
@@ -119,8 +119,8 @@ pub fn check_of<A: Remote>(message: &A::Message) -> Check<'static> {
 }
 
 impl Node {
-    /// Delivers an encoded cast to a local actor; `false` if the actor does not exist. A cast that does not
-    /// decode, or meets a full mailbox, is counted and dropped.
+    /// Delivers an encoded cast to a local actor. Returns `false` if the actor does not exist. A cast that cannot be
+    /// decoded, or finds the mailbox full, is counted and dropped.
     #[doc(hidden)]
     pub fn deliver_encoded(
         &self,
@@ -131,6 +131,6 @@ impl Node {
     ) -> bool {
         let cell = self.cell_of(pid);
         let source = Source { node: self, from: pid.home() };
-        cell.map(|cell| cell.deliver_here(source, Cast { key, check, payload })).is_some()
+        cell.map(|cell| cell.deliver_broadcast(source, Cast { key, check, payload })).is_some()
     }
 }

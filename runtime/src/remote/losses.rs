@@ -1,8 +1,8 @@
-//! How calls, links and monitors fail with the session that they depend on.
+//! Fails calls, links and monitors when the session that they depend on is lost.
 //!
-//! Actors are notified of a loss one after the other. Some of them send again before the others are
-//! notified, and the next session carries that. So each peer counts epochs. A bond belongs to the epoch in
-//! which its request was sent. The loss of a session ends the bonds of its epoch and of earlier ones.
+//! Actors are notified of a loss one after another. Some of them send again before the rest are notified, and those
+//! envelopes belong to the next session. To tell the two apart, each peer counts epochs. A link or monitor belongs to
+//! the epoch in which its request was sent, and the loss of a session breaks only those of its own and earlier epochs.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -14,38 +14,39 @@ use crate::remote::peer::Peer;
 use crate::remote::route::Route;
 
 impl Peer {
-    /// The number of the current epoch, from 1 on. An epoch ends when a session is lost, or could not be
-    /// established, and everything that depended on it fails. What is sent now belongs to the current
-    /// epoch, though its session may be yet to come. A session that ends by agreement leaves nothing
-    /// behind, and its epoch goes on.
+    /// Returns the number of the current epoch, starting at 1.
+    ///
+    /// An epoch ends when a session is lost or cannot be established, and everything that depended on that session
+    /// fails. Anything sent now belongs to the current epoch, even if its session is not up yet. If both sides agree to
+    /// close an idle session, nothing depends on it, so the epoch continues.
     pub(crate) fn epoch(&self) -> u64 {
         self.epoch.load(Ordering::SeqCst)
     }
 
-    /// How many sessions have ended for another reason than a shutdown, or that they were idle.
+    /// The number of sessions that have closed for a reason other than a shutdown or idleness.
     pub(crate) fn breaks(&self) -> u64 {
         self.breaks.load(Ordering::Relaxed)
     }
 
-    /// Handles the end of the session. If both sides agreed on it, nothing depended on the session, and the
-    /// kept envelopes go over the next one. Otherwise everything that depended on it fails.
+    /// Handles the end of the session. If both sides agreed to close it as idle, nothing depended on it, and the
+    /// buffered envelopes are sent over the next session. Otherwise, everything that depended on it fails.
     pub(crate) fn lost(self: &Arc<Self>, node: &Node, reason: &DownReason) {
         self.pauses.clear();
         if !matches!(reason, DownReason::Idle | DownReason::Shutdown) {
             self.breaks.fetch_add(1, Ordering::Relaxed);
         }
-        if *reason == DownReason::Idle && self.moves_on(node) {
+        if *reason == DownReason::Idle && self.redial_if_needed(node) {
             return;
         }
         let epoch = self.route.change(|route| self.end_epoch(route));
         self.fail(node, epoch, &ExitReason::NoConnection);
     }
 
-    /// Dials again if kept envelopes need a session; `false` if that is not possible.
-    fn moves_on(self: &Arc<Self>, node: &Node) -> bool {
+    /// Dials again if the buffered envelopes need a session. Returns `false` if that is not possible.
+    fn redial_if_needed(self: &Arc<Self>, node: &Node) -> bool {
         self.route.change(|route| {
-            let kept = match route.take() {
-                Route::Holding(_, kept) if kept.dials() => kept,
+            let buffer = match route.take() {
+                Route::Holding(_, buffer) if buffer.dials() => buffer,
                 Route::Holding(..) | Route::Up(_) | Route::Down => return true,
                 connecting @ Route::Connecting(..) => {
                     *route = connecting;
@@ -55,37 +56,44 @@ impl Peer {
             let Some(dial) = node.dial(self) else {
                 return false;
             };
-            *route = Route::Connecting(dial, kept);
+            *route = Route::Connecting(dial, buffer);
             true
         })
     }
 
-    /// Handles the end of a dial. If kept envelopes still wait for this dial, no session with this life of
-    /// the node was established, and everything that depended on one fails. A session that came up
-    /// otherwise, or a later dial, is left alone.
-    pub(crate) fn dialled(self: &Arc<Self>, node: &Node, dial: u64, reason: &ExitReason) {
-        self.not_made(node, |waiting| waiting == dial, reason);
+    /// Handles the end of a dial. If envelopes are still buffered for this dial, no session with this incarnation was
+    /// established, so everything that depended on one fails. A session that came up in another way, or a later dial,
+    /// is not affected.
+    pub(crate) fn on_dial_finished(self: &Arc<Self>, node: &Node, dial: u64, reason: &ExitReason) {
+        self.fail_dial(node, |waiting| waiting == dial, reason);
     }
 
-    /// As `dialled`, for whichever dial is under way: the program has disconnected this node.
-    pub(crate) fn given_up(self: &Arc<Self>, node: &Node) {
-        let (peer, its) = (Arc::clone(self), node.clone());
-        let give_up = move || peer.not_made(&its, |_| true, &ExitReason::NoConnection);
-        if self.telling.is_locked() {
-            // Perhaps by this thread: notifying actors wakes tasks, and wakers can run the program's code.
+    /// Like `on_dial_finished`, for whichever dial is in progress. Called when the program has disconnected this peer.
+    pub(crate) fn abandon_dial(self: &Arc<Self>, node: &Node) {
+        let peer = Arc::clone(self);
+        let owned_node = node.clone();
+        let give_up = move || peer.fail_dial(&owned_node, |_| true, &ExitReason::NoConnection);
+        if self.notifying_loss.is_locked() {
+            // This thread may be the one that holds the lock: notifying actors wakes tasks, and wakers can run the
+            // program's code. So retry from another task.
             drop(node.run(async move { give_up() }));
         } else {
             give_up();
         }
     }
 
-    fn not_made(self: &Arc<Self>, node: &Node, is_it: impl Fn(u64) -> bool, reason: &ExitReason) {
-        let _next_session_waits = self.telling.lock();
-        let over = self.route.change(|route| {
-            let waits = matches!(route, Route::Connecting(dial, _) if is_it(*dial));
+    fn fail_dial(
+        self: &Arc<Self>,
+        node: &Node,
+        is_failed_dial: impl Fn(u64) -> bool,
+        reason: &ExitReason,
+    ) {
+        let _next_session_waits = self.notifying_loss.lock();
+        let ended_epoch = self.route.change(|route| {
+            let waits = matches!(route, Route::Connecting(dial, _) if is_failed_dial(*dial));
             waits.then(|| self.end_epoch(route))
         });
-        if let Some(epoch) = over {
+        if let Some(epoch) = ended_epoch {
             self.fail(node, epoch, reason);
         }
     }
@@ -104,13 +112,13 @@ impl Peer {
         }
     }
 
-    /// Local actors that have or had a link or monitor to an actor of this peer, by serial.
+    /// Returns the serials of the local actors that have or had a link or monitor to an actor of this peer.
     pub(crate) fn bonded_serials(&self) -> BTreeSet<u64> {
         self.bonded.lock().clone()
     }
 
-    /// Notes that a local actor has a link or monitor to an actor of this peer, and is to be notified of
-    /// its loss.
+    /// Records that a local actor has a link or monitor to an actor of this peer, and must be notified if the peer is
+    /// lost.
     pub(crate) fn bond(&self, serial: u64) {
         self.bonded.lock().insert(serial);
     }

@@ -65,12 +65,12 @@ impl Node {
     ) -> Vec<Result<R, CallError>> {
         let deadline = Instant::now() + timeout.min(CALL_TIMEOUT_MAX);
         let call = &call;
-        let ask = |place: &NodeId| -> BoxFuture<'_, Result<R, CallError>> {
-            let place = place.clone();
+        let ask = |target: &NodeId| -> BoxFuture<'_, Result<R, CallError>> {
+            let target = target.clone();
             Box::pin(async move {
                 let asked = async {
                     let lane = LaneKey::of_sender().to::<A>();
-                    let found = lookup::whereis(self, &place, name, lane).await?;
+                    let found = lookup::whereis(self, &target, name, lane).await?;
                     let pid = self.pid::<A>(&found.ok_or(CallError::NoProc)?);
                     let left = deadline.saturating_duration_since(Instant::now());
                     call(&pid).timeout(left).await

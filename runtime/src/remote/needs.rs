@@ -11,10 +11,10 @@ use crate::identity::{NodeId, NodeInstance};
 use crate::node::Node;
 use crate::remote::peer::Peer;
 
-/// Needs for sessions other than those of actors.
+/// The reasons to keep a session open, apart from the calls, links and monitors of actors.
 #[derive(Default)]
 pub(crate) struct Needs {
-    /// The number of [`Hold`]s of each node.
+    /// The number of [`Hold`]s for each node.
     holds: Mutex<BTreeMap<NodeId, usize>>,
     services: Mutex<Vec<Arc<Service>>>,
 }
@@ -37,9 +37,11 @@ impl Node {
         Hold { node: self.clone(), peer: peer.clone() }
     }
 
-    /// For services that share state with other nodes: an idle session is not closed while `needs` returns
-    /// `true` for its peer. `needs` is called now and then, on a thread that it must not block, and may
-    /// itself send messages. It is kept for as long as the node runs.
+    /// Keeps an idle session open for as long as `needs` returns `true` for its peer. This is for services that share
+    /// state with other nodes.
+    ///
+    /// `needs` is called periodically. It must not block, but may send messages. It is retained for as long as the node
+    /// runs.
     #[doc(hidden)]
     pub fn hold_while(&self, needs: impl Fn(&NodeInstance) -> bool + Send + Sync + 'static) {
         self.needs().services.lock().push(Arc::new(needs));
@@ -69,16 +71,16 @@ impl Needs {
         if self.holds.lock().contains_key(&peer.node) {
             return true;
         }
-        // Outside of the lock: each service looks into its shared state.
+        // Call the services outside of the lock, because each one reads its own shared state.
         let services = self.services.lock().clone();
         services.iter().any(|needs| needs(peer))
     }
 }
 
 impl Peer {
-    /// Notes that something other than the upkeep of shared state was sent.
+    /// Records that something other than background traffic was sent.
     pub(super) fn note_used(&self) {
-        // Usually it is set already, and a store for each message would slow all senders to this peer down.
+        // The flag is usually set already, and a store for each message would slow down all senders to this peer.
         if !self.used.load(Ordering::Relaxed) {
             self.used.store(true, Ordering::Relaxed);
         }
@@ -86,8 +88,8 @@ impl Peer {
 
     /// Whether this node needs the session, or has used it since the last call of this method.
     ///
-    /// A sender sets `used` before it sends. So a caller that first stops new envelopes, and then calls
-    /// this, misses none.
+    /// A sender sets `used` before it sends. A caller that first blocks new envelopes and then calls this therefore
+    /// misses none.
     pub(crate) fn is_needed(&self, node: &Node) -> bool {
         self.used.swap(false, Ordering::Relaxed)
             || self.awaited() > 0

@@ -1,4 +1,4 @@
-//! A node as a place: actors are spawned on it, and found by their local names.
+//! Selecting a node, in order to spawn actors on it or find them by their local names.
 
 use crate::actor::{Remote, Spawnable};
 use crate::error::{CallError, CastError};
@@ -66,6 +66,6 @@ impl On {
         name: &str,
         message: A::Message,
     ) -> Result<(), CastError> {
-        lookup::cast_named::<A>(&self.node, &self.place, name, message, Purpose::Upkeep)
+        lookup::cast_named::<A>(&self.node, &self.place, name, message, Purpose::Background)
     }
 }

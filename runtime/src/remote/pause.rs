@@ -1,16 +1,16 @@
-//! Receivers on another node whose mailboxes are full, as the node of their senders knows them.
+//! Backpressure between nodes: the sender's record of the remote receivers whose mailboxes are full.
 //!
 //! ```text
 //!   sender's node                                receiver's node
-//!   cast, cast, …            ──────────────▶     mailbox is full: takes it, and
+//!   cast, cast, …            ──────────────▶     mailbox is full: accepts the cast, and
 //!   Overloaded from now on   ◀── Pause ─────     tells each node that still sends, once
-//!   cast_wait goes on        ◀── Resume ────     mailbox is half empty
+//!   cast_wait continues      ◀── Resume ────     mailbox is half empty
 //! ```
 //!
-//! Messages that are on their way when the mailbox fills up are still taken, so nothing between two actors
-//! is lost. The lanes bound how much that is. A peer that goes on sending for much longer loses its
-//! session. Signals and replies are not held up. A method that is full by itself, because too many of its
-//! messages wait for their guard, has a key of its own.
+//! Messages that are in flight when the mailbox fills up are still accepted, so nothing is lost between two actors. The
+//! lanes bound how many there are, and a peer that keeps sending far beyond that loses its session. Signals and replies
+//! are never paused. A single method can be paused too, under a key of its own, if its guard has postponed too many
+//! messages.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -27,8 +27,8 @@ use crate::remote::carrier::LaneKey;
 use crate::remote::peer::Peer;
 use crate::remote::wire::{Header, MethodKey};
 
-/// Receivers on one node that may be paused at once. Count. More is a violation of the protocol; a node
-/// with a million actors that are all full has other troubles.
+/// The number of receivers on one node that may be paused at once. Exceeding it is a protocol violation: a node with a
+/// million full mailboxes has bigger problems.
 pub(crate) const PAUSED_MAX: usize = 1 << 20;
 
 /// Identifies a receiver in pauses. A [`LaneKey`], in contrast, identifies a sender.
@@ -46,20 +46,21 @@ impl ReceiverKey {
         Self(xxhash_rust::xxh3::xxh3_64(name.as_bytes()))
     }
 
-    /// The same receiver, for messages of one method.
+    /// The key for one method of this receiver.
     pub(crate) const fn of_method(self, MethodKey(method): MethodKey) -> Self {
         Self(self.0 ^ u64::from_le_bytes(method))
     }
 }
 
 impl Peer {
-    /// Acts on what a mailbox has decided about messages from this peer.
+    /// Acts on a mailbox's verdict about messages from this peer.
     pub(crate) fn on_verdict(self: &Arc<Self>, node: &Node, cell: &dyn AnyCell, verdict: Verdict) {
         match verdict {
             Verdict::Go => {}
             Verdict::Pause(to) => cell.tell_pause(self, to),
             Verdict::Flooding => {
-                let (node, peer) = (node.name(), &self.instance().node);
+                let node = node.name();
+                let peer = &self.instance().node;
                 tracing::warn!(%node, %peer, "closing the session: the peer ignores backpressure, and keeps sending to a full mailbox");
                 if let Some(session) = self.session() {
                     session.outlet.close(DownReason::Overflow);
@@ -68,8 +69,8 @@ impl Peer {
         }
     }
 
-    /// Tells this peer that its senders to a receiver are to pause, or can go on. This fails only if the
-    /// session ends, which clears the pause in any case.
+    /// Tells this peer to pause or resume its senders to a receiver. Sending fails only if the session is closing,
+    /// which clears the pause anyway.
     pub(crate) fn tell_pause(self: &Arc<Self>, ReceiverKey(key): ReceiverKey, pauses: bool) {
         let header = if pauses { Header::Pause { key } } else { Header::Resume { key } };
         let _ = self.answer(LaneKey::PAUSES, &header, &mut |_| Ok(()));
@@ -89,7 +90,7 @@ impl Pauses {
         self.keys.lock().len()
     }
 
-    /// Whether the receiver can take no more messages of this method, or none at all.
+    /// Whether the receiver is paused, either entirely or for this method.
     pub(crate) fn is_paused(&self, key: ReceiverKey, method: MethodKey) -> bool {
         self.any.load(Ordering::Acquire) && {
             let keys = self.keys.lock();
@@ -102,7 +103,7 @@ impl Pauses {
         self.any.load(Ordering::Acquire)
     }
 
-    /// Notes that the receiver is full; `false` if too many are.
+    /// Records that the receiver is full. Returns `false` if too many receivers are paused.
     pub(crate) fn pause(&self, key: ReceiverKey) -> bool {
         let mut keys = self.keys.lock();
         if keys.len() >= PAUSED_MAX {
@@ -113,7 +114,7 @@ impl Pauses {
         true
     }
 
-    /// Notes that the receiver has room again.
+    /// Records that the receiver has room again.
     pub(crate) fn resume(&self, key: ReceiverKey) {
         let mut keys = self.keys.lock();
         keys.remove(&key);
@@ -122,7 +123,7 @@ impl Pauses {
         self.resumed.notify_waiters();
     }
 
-    /// Forgets all pauses, as their session has ended.
+    /// Clears all pauses, because their session has closed.
     pub(crate) fn clear(&self) {
         let mut keys = self.keys.lock();
         keys.clear();
@@ -131,11 +132,11 @@ impl Pauses {
         self.resumed.notify_waiters();
     }
 
-    /// Waits until the receiver can take more.
+    /// Waits until the receiver is no longer paused for this method.
     pub(crate) async fn ready(&self, key: ReceiverKey, method: MethodKey) {
         loop {
             let mut resumed = std::pin::pin!(self.resumed.notified());
-            // Before the check: a resume between check and wait is not missed.
+            // Register before checking, so that a resume between the check and the wait is not missed.
             resumed.as_mut().enable();
             if !self.is_paused(key, method) {
                 return;

@@ -1,7 +1,7 @@
-//! One life of one node, as another node sees it: the route to it, and what depends on its answers.
+//! One incarnation of a node, as seen from this node: the route to it, and the requests that await its answers.
 //!
-//! Every bound pid of that life shares one `Peer`. A `Peer` stays the same over several sessions with that
-//! life. Calls, links and monitors depend on one session, and fail when it does.
+//! All bound pids of that incarnation share one `Peer`, which outlives individual sessions. Calls, links and monitors
+//! depend on one session, and fail when it is lost.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -20,10 +20,10 @@ use crate::node::{Node, NodeInner};
 use crate::reason::ExitReason;
 use crate::remote::carrier::{LaneKey, OutletError, Urgency};
 use crate::remote::envelope::Envelope;
-use crate::remote::limits::Room;
+use crate::remote::limits::Quota;
 use crate::remote::pause::{Pauses, ReceiverKey};
 pub(crate) use crate::remote::route::Session;
-use crate::remote::route::{CurrentRoute, Kept, Route, SendOptions, copied};
+use crate::remote::route::{CurrentRoute, Route, SendBuffer, SendOptions, copied};
 use crate::remote::slots::Slots;
 use crate::remote::wire::{self, Check, Header, MethodId, MethodKey, MethodRef};
 use crate::routing::returns::Flushes;
@@ -46,14 +46,14 @@ pub(crate) struct Peer {
     instance: NodeInstance,
     own: bool,
     node: Weak<NodeInner>,
-    /// Timers of the local node; `None` if this is unbound.
+    /// The timers of the local node, or `None` if this peer is not bound to a node.
     timers: Option<Arc<Timers>>,
     pub(super) route: CurrentRoute,
-    /// Local requests that this peer has to answer.
+    /// The local requests that await an answer from this peer.
     pub(super) slots: Slots,
     /// Serials of local actors that have links or monitors to actors of this peer.
     pub(super) bonded: Mutex<BTreeSet<u64>>,
-    /// The receivers on this peer that can take no more messages for the moment.
+    /// The receivers on this peer that cannot accept more messages at the moment.
     pub(crate) pauses: Pauses,
     pub(crate) flushes: Flushes,
     /// Number of sessions so far.
@@ -62,18 +62,17 @@ pub(crate) struct Peer {
     pub(super) epoch: AtomicU64,
     /// See [`Peer::breaks`].
     pub(super) breaks: AtomicU64,
-    /// What this peer may still cause on the local node.
-    pub(super) room: Room,
-    /// Whether this life of the node has said that it drains.
+    /// The permits that this peer has left on the local node.
+    pub(super) quota: Quota,
+    /// Whether this incarnation has announced that it is draining.
     pub(crate) is_leaving: AtomicBool,
-    /// Whether it has said that it shuts down, and not yet that its actors have stopped.
+    /// Whether the peer has announced its shutdown, but not yet that its actors have stopped.
     pub(crate) is_stopping_actors: AtomicBool,
-    /// The serial of one actor on its service thread, whose pid has a type that does not say so.
+    /// The serial of one actor that runs on the peer's service thread, although the type of its pid does not say so.
     pub(crate) apart: AtomicU64,
-    /// Held while actors are notified that no session could be established: the next session waits for
-    /// that.
-    pub(super) telling: Mutex<()>,
-    /// Whether anything but upkeep was sent since [`Peer::is_needed`] last looked.
+    /// Held while actors are notified that a dial has failed. The next session waits for this lock.
+    pub(super) notifying_loss: Mutex<()>,
+    /// Whether anything but background traffic was sent since the last call of [`Peer::is_needed`].
     pub(super) used: AtomicBool,
 }
 
@@ -97,11 +96,11 @@ impl Peer {
             sessions: AtomicU64::new(0),
             epoch: AtomicU64::new(1),
             breaks: AtomicU64::new(0),
-            room: Room::default(),
+            quota: Quota::default(),
             is_leaving: AtomicBool::new(false),
             is_stopping_actors: AtomicBool::new(false),
             apart: AtomicU64::new(u64::MAX),
-            telling: Mutex::default(),
+            notifying_loss: Mutex::default(),
             used: AtomicBool::new(false),
         }
     }
@@ -118,7 +117,7 @@ impl Peer {
         self.own
     }
 
-    /// The timers of the local node; `None` if this is unbound.
+    /// Returns the timers of the local node, or `None` if this peer is not bound to a node.
     pub(crate) fn timers(&self) -> Option<&Arc<Timers>> {
         self.timers.as_ref()
     }
@@ -139,8 +138,8 @@ impl Peer {
         self.owner()?.cell(serial)
     }
 
-    /// Sends a cast or call of a method. It is refused before anything is sent if the receiver is paused,
-    /// or if the peer's schema, as far as it is known, does not have that method.
+    /// Sends a cast or a call. It is refused before anything is sent if the receiver is paused, or if the peer's schema
+    /// is known and lacks the method.
     pub(crate) fn send_method(
         self: &Arc<Self>,
         lane: LaneKey,
@@ -153,9 +152,9 @@ impl Peer {
         self.send_method_by(SendOptions::message_by(lane), to, method, header, payload)
     }
 
-    /// Like [`Peer::send_method`], for a service that has this name on both nodes. Its messages do not count
-    /// as use of the session.
-    pub(crate) fn send_upkeep(
+    /// Like [`Peer::send_method`], for background traffic of a service that has this name on both nodes. These messages
+    /// do not count as use of the session.
+    pub(crate) fn send_background(
         self: &Arc<Self>,
         lane: LaneKey,
         name: &str,
@@ -164,7 +163,7 @@ impl Peer {
         payload: PutPayload<'_>,
     ) -> Result<(), CastError> {
         let options =
-            SendOptions { lane, urgency: Urgency::Refusable, dials: false, outlives: true };
+            SendOptions { lane, urgency: Urgency::Refusable, dials: false, outlives_session: true };
         self.send_method_by(options, ReceiverKey::of_name(name), method, header, payload)
     }
 
@@ -182,7 +181,7 @@ impl Peer {
         let open = self.route.open();
         let found = match &*open {
             Some(session) => session.schemas.find(method),
-            // A session on hold takes nothing for the moment, but its schemas are known.
+            // A session on hold accepts nothing at the moment, but its schemas are known.
             None => match self.session() {
                 Some(session) => session.schemas.find(method),
                 None => Some(MethodRef::Keyed(method.key)),
@@ -211,7 +210,7 @@ impl Peer {
     ) -> Result<(), CastError> {
         self.note_used();
         let open = self.route.open();
-        if open.as_ref().is_some_and(|session| session.schemas.takes_traced_requests) {
+        if open.as_ref().is_some_and(|session| session.schemas.accepts_traced_requests) {
             return self.send_traced(
                 open.as_deref(),
                 SendOptions::message(),
@@ -237,7 +236,7 @@ impl Peer {
         let Some(node) = traced else {
             return self.send_by(open, options, check, header, payload).map(drop);
         };
-        let takes_wide = open.is_some_and(|session| session.schemas.takes_wide_traces);
+        let takes_wide = open.is_some_and(|session| session.schemas.accepts_wide_traces);
         let traced = trace::outgoing(&node).into_header(takes_wide);
         let mut inner = |out: &mut Envelope| put_envelope(header, payload, out);
         self.send_by(open, options, check, &traced, &mut inner).map(drop)
@@ -255,8 +254,8 @@ impl Peer {
         self.send_by(open.as_deref(), options, Check::default(), header, payload)
     }
 
-    /// Sends an envelope that matters only while the other node is connected: an answer, or a pause of its
-    /// senders. No session is established for it, as the program may just have ended the last one.
+    /// Sends an envelope that matters only while the peer is connected: an answer, a pause or a resume. This does not
+    /// open a session, because the program may just have closed the last one.
     pub(crate) fn answer(
         self: &Arc<Self>,
         lane: LaneKey,
@@ -268,30 +267,34 @@ impl Peer {
         } else {
             lane
         };
-        // If the requester has given up, its node kills the child when this answer arrives.
-        let outlives = matches!(header, Header::Spawned { .. });
-        let options = SendOptions { lane, urgency: Urgency::Forced, dials: false, outlives };
+        // `Spawned` is still useful in a later session: if the requester has given up, its node kills the child when
+        // this answer arrives.
+        let outlives_session = matches!(header, Header::Spawned { .. });
+        let options =
+            SendOptions { lane, urgency: Urgency::Forced, dials: false, outlives_session };
         self.send(options, header, payload).map(drop)
     }
 
-    /// Sends a header behind what was sent on its lane before. No session is established for it.
-    pub(crate) fn send_behind(
+    /// Sends a header after everything that was sent on its lane before. This does not open a session.
+    pub(crate) fn send_in_order(
         self: &Arc<Self>,
         lane: LaneKey,
         header: &Header,
     ) -> Result<(), CastError> {
-        let options = SendOptions { lane, urgency: Urgency::Forced, dials: false, outlives: true };
+        let options =
+            SendOptions { lane, urgency: Urgency::Forced, dials: false, outlives_session: true };
         self.send(options, header, &mut |_| Ok(())).map(drop)
     }
 
-    /// Sends a header that earlier builds do not know, if the peer is connected and takes it.
-    pub(crate) fn give_notice(self: &Arc<Self>, lane: LaneKey, header: &Header) {
-        if self.session().is_some_and(|session| session.schemas.takes_notices) {
+    /// Sends a header that older builds do not know, if the peer is connected and has announced support for it.
+    pub(crate) fn send_notice(self: &Arc<Self>, lane: LaneKey, header: &Header) {
+        if self.session().is_some_and(|session| session.schemas.accepts_notices) {
             let _ = self.answer(lane, header, &mut |_| Ok(()));
         }
     }
 
-    /// Sends a signal to the actor with this serial. Returns its epoch, or why the signal cannot arrive.
+    /// Sends a signal to the actor with this serial. Returns the signal's epoch, or the reason why it cannot be
+    /// delivered.
     pub(crate) fn signal(
         self: &Arc<Self>,
         lane: LaneKey,
@@ -302,7 +305,7 @@ impl Peer {
             lane,
             urgency: Urgency::Forced,
             dials: signal.connects(),
-            outlives: true,
+            outlives_session: true,
         };
         let sent = self.send(options, &signal.header(to), &mut |_| Ok(()));
         sent.map_err(|error| {
@@ -311,7 +314,7 @@ impl Peer {
         })
     }
 
-    /// Sends over the open session if it takes the envelope; else keeps the envelope for later.
+    /// Sends an envelope over the open session, or buffers it if no session accepts it.
     fn send_by(
         self: &Arc<Self>,
         open: Option<&Session>,
@@ -342,11 +345,11 @@ impl Peer {
         if let Err(error) = encode(&mut envelope) {
             return Err(CastError::BadMessage(refusal.unwrap_or_else(|| error.to_string())));
         }
-        // Copied before the route is locked: dropping shared bytes may run the program's code.
+        // Copy the envelope before locking the route, because dropping shared bytes may run the program's code.
         self.send_later(options, envelope.into())
     }
 
-    /// Keeps an envelope until a session takes it, and dials if it may and has to.
+    /// Buffers an envelope until a session accepts it, and dials if that is necessary and allowed.
     fn send_later(
         self: &Arc<Self>,
         options: SendOptions,
@@ -361,8 +364,8 @@ impl Peer {
             match &*route {
                 Route::Up(session) => {
                     let session = Arc::clone(session);
-                    // Under the lock of the route: if the outlet refuses, `resumed` runs after the envelope
-                    // is kept.
+                    // Send under the route's lock, so that if the outlet refuses, `resumed` runs only after the
+                    // envelope is buffered.
                     let adapted = session.schemas.adapt(&envelope);
                     match session.outlet.send(options.lane, options.urgency, &mut copied(adapted)) {
                         Ok(()) => return Ok(session.epoch),
@@ -374,7 +377,7 @@ impl Peer {
                             return Err(CastError::from_outlet(error, &self.instance.node));
                         }
                     }
-                    *route = Route::Holding(session, Kept::default());
+                    *route = Route::Holding(session, SendBuffer::default());
                 }
                 Route::Down => {
                     let dial = options
@@ -382,9 +385,9 @@ impl Peer {
                         .then(|| node.dial(self))
                         .flatten()
                         .ok_or_else(no_connection)?;
-                    *route = Route::Connecting(dial, Kept::default());
+                    *route = Route::Connecting(dial, SendBuffer::default());
                 }
-                Route::Connecting(..) if !options.outlives => return Err(no_connection()),
+                Route::Connecting(..) if !options.outlives_session => return Err(no_connection()),
                 Route::Connecting(..) | Route::Holding(..) => {}
             }
             route.keep(options, envelope).unwrap_or_else(|| Err(no_connection()))?;
@@ -392,8 +395,7 @@ impl Peer {
         })
     }
 
-    /// Waits until a refused envelope is worth another try: the receiver and the lane have room, or there
-    /// is no session.
+    /// Waits until a refused envelope is worth retrying: the receiver and the lane have room, or there is no session.
     pub(crate) async fn ready(&self, to: ReceiverKey, method: MethodKey) {
         self.ready_on(LaneKey::of_sender(), to, method).await;
     }
@@ -413,33 +415,33 @@ impl Peer {
         self.sessions.load(Ordering::Acquire)
     }
 
-    /// Installs a new session. It sends the kept envelopes first.
-    pub(crate) fn set_up(&self, mut session: Session) {
+    /// Installs a new session, and first sends the buffered envelopes over it.
+    pub(crate) fn install_session(&self, mut session: Session) {
         self.sessions.fetch_add(1, Ordering::AcqRel);
         self.flushes.is_supported.store(session.schemas.returns_casts, Ordering::Relaxed);
-        let _nobody_is_told = self.telling.lock();
+        let _no_loss_in_progress = self.notifying_loss.lock();
         self.route.change(|route| {
             session.epoch = self.epoch();
             let session = Arc::new(session);
             *route = match route.take() {
-                Route::Connecting(_, kept) => Self::flushed(session, kept),
+                Route::Connecting(_, buffer) => Self::flushed(session, buffer),
                 Route::Down | Route::Up(_) | Route::Holding(..) => Route::Up(session),
             };
         });
     }
 
-    /// The session takes envelopes again. It sends the kept ones first.
+    /// Handles the session accepting envelopes again, and first sends the buffered ones.
     pub(crate) fn resumed(&self) {
         self.route.change(|route| {
             *route = match route.take() {
-                Route::Holding(session, kept) => Self::flushed(session, kept),
+                Route::Holding(session, buffer) => Self::flushed(session, buffer),
                 other @ (Route::Down | Route::Connecting(..) | Route::Up(_)) => other,
             };
         });
     }
 
-    fn flushed(session: Arc<Session>, kept: Kept) -> Route {
-        match kept.flush(&*session.outlet, &session.schemas) {
+    fn flushed(session: Arc<Session>, buffer: SendBuffer) -> Route {
+        match buffer.flush(&*session.outlet, &session.schemas) {
             Some(left) => Route::Holding(session, left),
             None => Route::Up(session),
         }
@@ -451,7 +453,8 @@ impl Peer {
 }
 
 impl crate::pid::AnyPid {
-    /// Has calls to this actor take the service lane, whatever the type of their pid. For one actor of each node.
+    /// Makes calls to this actor use the service lane, whatever the type of its pid. This works for only one actor per
+    /// node.
     #[doc(hidden)]
     pub fn note_on_service_thread(&self) {
         self.home().apart.store(self.serial(), Ordering::Relaxed);

@@ -1,17 +1,19 @@
-//! Whether values arrive as what they were.
+//! Checks that a value survives the round trip through serialization before it is sent.
 //!
-//! serde does not promise that `Deserialize` reads what `Serialize` writes into a format without names:
-//! `#[serde(skip)]` on a variant shifts the indices of those behind it at one end only, and untagged enums
-//! decode from no such format at all. So each type is looked at once, with values that are made up: each
-//! is encoded, decoded and encoded again. Where all variants come back as they were, nothing more is done.
-//! Where one does not, each value of the program's takes that trip before it is sent. Where a type refuses what
-//! is made up for it, those do that have made a [choice](choices) which none before them had.
+//! serde does not promise that `Deserialize` reads what `Serialize` writes in a format without names. For example,
+//! `#[serde(skip)]` on a variant shifts the indices of later variants on one side only, and untagged enums cannot be
+//! decoded from such a format at all. So each type is tested once with sample values, each of which is encoded, decoded
+//! and encoded again. There are three outcomes:
+//!
+//! - If all variants survive, the type needs no further checks.
+//! - If one does not, every value of the type is checked before it is sent.
+//! - If the type rejects the samples, a value is checked if it makes a [choice](choices) that no earlier value made.
 
 mod choices;
 
 use std::sync::OnceLock;
 
-use choices::{Choices, Known};
+use choices::{Choices, ChosenVariant, Known};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
@@ -19,58 +21,58 @@ use crate::panics::catch_panic;
 use crate::remote::fingerprint::{Probe, Survey};
 use crate::remote::wire::{self, Refused};
 
-/// What is known of how the values of one type travel. The macros keep one for each.
+/// Caches whether the values of one type survive the round trip. The macros keep one for each type.
 #[derive(Debug, Default)]
 pub struct RoundTrip(OnceLock<Verdict>);
 
 #[derive(Debug)]
 enum Verdict {
-    /// All its values travel.
+    /// All values survive.
     Always,
-    /// It refuses what is made up for it. These choices of its values came back.
+    /// The type rejects the samples. These are the choices that have survived in real values so far.
     Learning(Box<Known>),
-    /// Some of its values do not travel.
+    /// Some values do not survive.
     NotAlways,
 }
 
-/// A value that is sent. What is done with it beside sending it is compiled once for all types.
-trait Sent {
+/// A type-erased value, so that the checking code is compiled once for all types.
+trait ErasedValue {
     fn put(&self, out: &mut Vec<u8>, choices: &mut Choices<'_>) -> Result<(), Refused>;
 }
 
-impl<T: Serialize> Sent for T {
+impl<T: Serialize> ErasedValue for T {
     fn put(&self, out: &mut Vec<u8>, choices: &mut Choices<'_>) -> Result<(), Refused> {
-        wire::append_noting(self, out, choices)
+        wire::append_observed(self, out, choices)
     }
 }
 
-/// How values of a type come to be.
-struct Source {
+/// The ways to construct a value of one type: from samples, or from bytes.
+struct Constructors {
     type_name: &'static str,
-    made_up: fn(Probe<'_>) -> Option<Box<dyn Sent>>,
-    read: fn(&[u8]) -> Option<Box<dyn Sent>>,
+    make_sample: fn(Probe<'_>) -> Option<Box<dyn ErasedValue>>,
+    read: fn(&[u8]) -> Option<Box<dyn ErasedValue>>,
 }
 
-impl Source {
+impl Constructors {
     fn of<T: Serialize + DeserializeOwned + 'static>() -> Self {
         Self {
             type_name: std::any::type_name::<T>(),
-            made_up: |probe| Some(Box::new(T::deserialize(probe).ok()?)),
+            make_sample: |probe| Some(Box::new(T::deserialize(probe).ok()?)),
             read: |bytes| Some(Box::new(wire::decode::<T>(bytes).ok()?)),
         }
     }
 
-    /// What is encoded of the value that these bytes are read as.
-    fn returned(&self, bytes: &[u8]) -> Option<Vec<u8>> {
+    /// Decodes these bytes, and encodes the resulting value again.
+    fn reencoded(&self, bytes: &[u8]) -> Option<Vec<u8>> {
         encoded(&*(self.read)(bytes)?).ok()
     }
 
     fn verdict(&self) -> Verdict {
         let mut is_shifted = false;
-        let (_, is_done) = Survey::of(self.made_up, |value| {
-            // One that does not serialize says nothing: that may be the fault of the value.
+        let (_, is_done) = Survey::of(self.make_sample, |value| {
+            // A sample that cannot be serialized proves nothing about the type, because the sample may be at fault.
             let Ok(bytes) = encoded(&**value) else { return false };
-            is_shifted = self.returned(&bytes).is_none_or(|again| again != bytes);
+            is_shifted = self.reencoded(&bytes).is_none_or(|again| again != bytes);
             !is_shifted
         });
         match (is_done, is_shifted) {
@@ -82,13 +84,13 @@ impl Source {
 }
 
 impl RoundTrip {
-    /// Of a type that was not looked at.
+    /// Creates the cache for a type that has not been tested yet.
     #[must_use]
     pub const fn new() -> Self {
         Self(OnceLock::new())
     }
 
-    /// Appends a value that will arrive as what it is.
+    /// Appends a value, or refuses it if it would not survive the round trip.
     #[inline]
     pub(crate) fn append<T: Serialize + DeserializeOwned + 'static>(
         &self,
@@ -96,20 +98,21 @@ impl RoundTrip {
         out: &mut Vec<u8>,
     ) -> Result<(), Refused> {
         match self.0.get() {
-            Some(Verdict::Always) => wire::append_noting(value, out, ()),
-            _ => self.append_doubted(value, &Source::of::<T>(), out),
+            Some(Verdict::Always) => wire::append_observed(value, out, ()),
+            _ => self.append_verified(value, &Constructors::of::<T>(), out),
         }
     }
 
-    fn append_doubted(
+    fn append_verified(
         &self,
-        value: &dyn Sent,
-        source: &Source,
+        value: &dyn ErasedValue,
+        constructors: &Constructors,
         out: &mut Vec<u8>,
     ) -> Result<(), Refused> {
         let verdict = self.0.get().unwrap_or_else(|| {
-            // Outside of the lock: the program's code runs, which may send such a value itself.
-            let found = catch_panic(|| source.verdict());
+            // Compute this outside of `get_or_init`, because it runs the program's code, which may itself send such a
+            // value.
+            let found = catch_panic(|| constructors.verdict());
             self.0.get_or_init(|| found.unwrap_or_else(|_| Verdict::Learning(Box::default())))
         });
         let begins = out.len();
@@ -120,27 +123,29 @@ impl RoundTrip {
             return Ok(());
         }
         let bytes = out.get(begins..).unwrap_or_default();
-        let again = source.returned(bytes);
+        let again = constructors.reencoded(bytes);
         let is_same = again.is_some_and(|again| match verdict {
-            // A type may tidy its values up as they are decoded: what it has tidied up has to stay as it is.
-            Verdict::Learning(_) => {
-                source.returned(&again).is_some_and(|settled| are_alike(&again, &settled))
-            }
-            Verdict::Always | Verdict::NotAlways => are_alike(bytes, &again),
+            // A type may normalize its values while decoding, so require only that a second round trip changes nothing.
+            Verdict::Learning(_) => constructors
+                .reencoded(&again)
+                .is_some_and(|settled| have_same_bytes(&again, &settled)),
+            Verdict::Always | Verdict::NotAlways => have_same_bytes(bytes, &again),
         });
         if !is_same {
-            return Err(why(&choices, source));
+            return Err(explain(&choices, constructors));
         }
         value.put(&mut Vec::new(), &mut Choices::added_to(known))
     }
 }
 
-/// Encodes a value that will arrive as what it is, or says why it is not.
+/// Encodes a value. Fails with the reason if the value would not survive the round trip.
 pub(crate) fn encode<T: Serialize + DeserializeOwned + 'static>(
     trip: Option<&RoundTrip>,
     value: &T,
 ) -> Result<Vec<u8>, String> {
-    let (mut bytes, mut why, unknown) = (Vec::new(), None, RoundTrip::new());
+    let mut bytes = Vec::new();
+    let mut why = None;
+    let unknown = RoundTrip::new();
     let encoded = wire::encoded(|| {
         trip.unwrap_or(&unknown).append(value, &mut bytes).map_err(|refused| {
             why = Some(refused.to_string());
@@ -153,17 +158,19 @@ pub(crate) fn encode<T: Serialize + DeserializeOwned + 'static>(
     }
 }
 
-/// Why a value with these choices does not travel.
+/// Explains why a value with these choices does not survive the round trip.
 #[cold]
-fn why(choices: &Choices<'_>, source: &Source) -> Refused {
-    let (survey, _) = Survey::of(source.made_up, |_| true);
-    let is_shifted = |(name, index, variant): &&(&str, u32, &str)| {
-        let index = usize::try_from(*index).unwrap_or(usize::MAX);
-        let mut read = survey.enums.iter().filter(|read| read.name == *name).peekable();
-        read.peek().is_some() && read.all(|read| read.variants.get(index) != Some(variant))
+fn explain(choices: &Choices<'_>, constructors: &Constructors) -> Refused {
+    let (survey, _) = Survey::of(constructors.make_sample, |_| true);
+    let is_shifted = |chosen: &&ChosenVariant| {
+        let index = usize::try_from(chosen.index).unwrap_or(usize::MAX);
+        let mut read = survey.enums.iter().filter(|read| read.name == chosen.enum_name).peekable();
+        read.peek().is_some() && read.all(|read| read.variants.get(index) != Some(&chosen.name))
     };
-    let type_name = source.type_name;
-    if let Some((name, _, variant)) = choices.variants.iter().find(is_shifted) {
+    let type_name = constructors.type_name;
+    if let Some(ChosenVariant { enum_name: name, name: variant, .. }) =
+        choices.variants.iter().find(is_shifted)
+    {
         return Refused::new(format_args!(
             "`{name}::{variant}` in `{type_name}` would be read as another variant, or fail to \
              decode: variants with `#[serde(skip)]` must come after all others"
@@ -182,14 +189,14 @@ fn why(choices: &Choices<'_>, source: &Source) -> Refused {
     ))
 }
 
-fn encoded(value: &dyn Sent) -> Result<Vec<u8>, Refused> {
+fn encoded(value: &dyn ErasedValue) -> Result<Vec<u8>, Refused> {
     let mut bytes = Vec::new();
     value.put(&mut bytes, &mut Choices::of(None))?;
     Ok(bytes)
 }
 
-/// Whether they are the same, but for the order in which a `HashMap` gives what is in it.
-pub(crate) fn are_alike(first: &[u8], second: &[u8]) -> bool {
+/// Whether two encodings have the same bytes in any order. The order is ignored because that of a `HashMap` varies.
+pub(crate) fn have_same_bytes(first: &[u8], second: &[u8]) -> bool {
     let sorted = |bytes: &[u8]| {
         let mut bytes = bytes.to_vec();
         bytes.sort_unstable();

@@ -1,15 +1,15 @@
 //! The current route of envelopes to another node: over the session, or into a buffer for the next one.
 //!
 //! ```text
-//!            something is sent                    session up: what is kept goes first
-//!     down ───────────────────▶ connecting, keeps ──────────────────────────▶ up
-//!      ▲                              ▲ ended by agreement: dials                │ ▲
+//!            something is sent                    session up: buffer is sent first
+//!     down ───────────────────▶ connecting, buffers ────────────────────────▶ up
+//!      ▲                              ▲ closed by agreement: dials               │ ▲
 //!      │                              │                     refused with `Idle`  ▼ │ resumed
-//!      └──── lost, or nothing kept ───┴─────────────────────────────────── holding, keeps
+//!      └──── lost, or buffer empty ───┴─────────────────────────────────── holding, buffers
 //! ```
 //!
-//! A session that is being closed because it is idle takes nothing (`OutletError::Idle`). What is sent
-//! meanwhile is kept. It goes over the same session if that stays open after all, or over the next one.
+//! A session that is being closed because it is idle accepts nothing (`OutletError::Idle`). Envelopes sent meanwhile
+//! are buffered. They go over the same session if it stays open after all, and over the next one otherwise.
 
 use std::sync::Arc;
 
@@ -24,27 +24,29 @@ use crate::remote::carrier::{LaneKey, Outlet, OutletError, Urgency};
 use crate::remote::envelope::Envelope;
 use crate::remote::wire::{append_bytes, shorten_call};
 
-/// Limit of envelopes kept for a node while no session takes them. Count. Further ones are refused with
+/// The number of envelopes that are buffered for a node while no session accepts them. Further ones are refused with
 /// `Overloaded`, unless they are signals or answers.
 const KEPT_ENVELOPES_MAX: usize = 4096;
 
-/// Limit of bytes kept for a node, with the same effect; a single envelope may be larger. 1 MiB.
+/// The number of bytes that are buffered for a node, 1 MiB, with the same effect. A single envelope may be larger.
 const KEPT_BYTES_SOFT: usize = 1 << 20;
 
-/// Limit of bytes of signals and answers, which may not be refused, kept for a node. Half of the hard limit of
-/// a lane, which has to take them all at once. Beyond it, a session that is about to close as idle ends
-/// with `Overflow`; if there is none, the next session does.
+/// The number of bytes of signals and answers that are buffered for a node. It is half of the hard limit of a lane,
+/// which must accept them all at once.
+///
+/// Signals and answers cannot be refused, so exceeding this limit closes the session with `Overflow`: either the one
+/// that is about to close as idle or, if there is none, the next one.
 const KEPT_BYTES_HARD: usize = 32 << 20;
 
-/// Largest envelope that is kept. Bytes. Each transport has to make sure that its sessions take as much, or
-/// more.
+/// The size in bytes of the largest envelope that is buffered for a later session. Every transport must accept
+/// envelopes of at least this size.
 pub const KEPT_ENVELOPE_BYTES_MAX: usize = 128 << 20;
 
 /// A session that is up.
 pub(crate) struct Session {
     pub(crate) outlet: Arc<dyn Outlet>,
     pub(crate) schemas: PeerSchemas,
-    /// The epoch of its peer when it was set up.
+    /// The peer's epoch when the session was installed.
     pub(super) epoch: u64,
 }
 
@@ -54,32 +56,34 @@ impl Session {
     }
 }
 
-/// The current route, and the part of it that each sender needs.
+/// The current route, with a lock-free copy of the part that senders need.
 #[derive(Default)]
 pub(super) struct CurrentRoute {
     route: Mutex<Route>,
-    /// The open session, for senders: a lock and a reference count for each send would be a tenth of the
+    /// The open session, for senders. Taking a lock and a reference count for each send would make up a tenth of the
     /// cost of a small cast.
     open: ArcSwapOption<Session>,
 }
 
 impl CurrentRoute {
-    /// The session that takes envelopes, as far as is known.
+    /// Returns the session that was last known to accept envelopes.
     #[inline]
     pub(super) fn open(&self) -> Guard<Option<Arc<Session>>> {
         self.open.load()
     }
 
-    /// The current session, whether or not it takes envelopes.
+    /// Returns the current session, whether or not it accepts envelopes.
     pub(super) fn session(&self) -> Option<Arc<Session>> {
         self.route.lock().session().cloned()
     }
 
-    /// Changes the route. A sender may still use the session that was open before: its outlet then refuses.
+    /// Changes the route. A sender may still be using the previously open session, whose outlet then refuses the
+    /// envelope.
     pub(super) fn change<T>(&self, change: impl FnOnce(&mut Route) -> T) -> T {
         let mut route = self.route.lock();
         let outcome = change(&mut route);
-        // Under the lock: kept envelopes go before anything that is sent over the session opened here.
+        // Publish under the lock, so that buffered envelopes precede anything that is sent over the session opened
+        // here.
         self.open.store(route.open().cloned());
         outcome
     }
@@ -90,28 +94,30 @@ impl CurrentRoute {
 pub(super) struct SendOptions {
     pub(super) lane: LaneKey,
     pub(super) urgency: Urgency,
-    /// Whether a session is established for it if there is none.
+    /// Whether to open a session for the envelope if there is none.
     pub(super) dials: bool,
-    /// Whether it makes sense in the next session, too. An answer does not: its request failed with the
-    /// session that carried it.
-    pub(super) outlives: bool,
+    /// Whether the envelope is still meaningful in the next session. An answer is not, because its request failed with
+    /// the session that carried it.
+    pub(super) outlives_session: bool,
 }
 
 impl SendOptions {
-    /// For a message of an actor or a task, which may be refused.
+    /// The options for a message from the current actor or task. Such a message may be refused.
     #[inline]
     pub(super) fn message() -> Self {
         Self::message_by(LaneKey::of_sender())
     }
 
-    /// The same, with the key of its lane.
+    /// Like [`SendOptions::message`], on the given lane.
     #[inline]
     pub(super) const fn message_by(lane: LaneKey) -> Self {
-        Self { lane, urgency: Urgency::Refusable, dials: true, outlives: true }
+        Self { lane, urgency: Urgency::Refusable, dials: true, outlives_session: true }
     }
 
-    /// Whether it is a signal that may make a link or a monitor. A session that is ending takes it: the bond ends with
-    /// the session, after the services of this node have learned of the loss. Other such signals have no answer.
+    /// Whether this is a signal that may create a link or a monitor.
+    ///
+    /// A closing session counts as having accepted such a signal. The bond then breaks with the session, after this
+    /// node's services have learned of the loss. The other signals that match have no answer.
     pub(super) fn makes_bond(self) -> bool {
         self.dials && self.urgency == Urgency::Forced
     }
@@ -122,36 +128,42 @@ impl SendOptions {
 pub(super) enum Route {
     #[default]
     Down,
-    /// Keeps envelopes for the session that this dial establishes.
-    Connecting(u64, Kept),
+    /// Buffers envelopes for the session that the dial with this id establishes.
+    Connecting(u64, SendBuffer),
     Up(Arc<Session>),
-    /// Keeps envelopes, as the session may be about to close because it is idle.
-    Holding(Arc<Session>, Kept),
+    /// Buffers envelopes, because the session may be about to close as idle.
+    Holding(Arc<Session>, SendBuffer),
 }
 
-/// Envelopes that wait for a session, in order.
+/// The envelopes that are buffered until a session accepts them, in order.
 #[derive(Default)]
-pub(super) struct Kept {
-    /// Each with the time since which it waits.
-    envelopes: Vec<(SendOptions, Vec<u8>, Instant)>,
+pub(super) struct SendBuffer {
+    envelopes: Vec<Buffered>,
     bytes: usize,
-    /// The bytes of signals and answers among them.
+    /// The part of `bytes` that signals and answers take.
     forced_bytes: usize,
-    /// Whether a signal or an answer was refused for want of room.
+    /// Whether a signal or an answer was refused for lack of space.
     has_gap: bool,
 }
 
-impl Kept {
+struct Buffered {
+    options: SendOptions,
+    envelope: Vec<u8>,
+    /// When the envelope was buffered.
+    since: Instant,
+}
+
+impl SendBuffer {
     fn is_empty(&self) -> bool {
         self.envelopes.is_empty()
     }
 
-    /// Whether a session has to be established for them.
+    /// Whether any of the envelopes requires a session to be opened.
     pub(super) fn dials(&self) -> bool {
-        self.envelopes.iter().any(|(options, ..)| options.dials)
+        self.envelopes.iter().any(|buffered| buffered.options.dials)
     }
 
-    /// Keeps one more envelope.
+    /// Buffers an envelope, unless that would exceed a limit.
     pub(super) fn keep(
         &mut self,
         options: SendOptions,
@@ -181,18 +193,18 @@ impl Kept {
         if options.urgency == Urgency::Forced {
             self.forced_bytes += envelope.len();
         }
-        self.envelopes.push((options, envelope, Instant::now()));
+        self.envelopes.push(Buffered { options, envelope, since: Instant::now() });
     }
 
-    /// Sends all envelopes in order. Returns those that are left if the outlet takes no more.
+    /// Sends all envelopes in order. Returns the remainder if the outlet stops accepting them.
     pub(super) fn flush(self, outlet: &dyn Outlet, schemas: &PeerSchemas) -> Option<Self> {
         if self.has_gap {
-            // The refused signal may have revoked one that is kept.
+            // The refused signal may have revoked one that is buffered.
             outlet.close(DownReason::Overflow);
             return None;
         }
         let mut left = Self::default();
-        for (options, mut envelope, since) in self.envelopes {
+        for Buffered { options, mut envelope, since } in self.envelopes {
             shorten_call(&mut envelope, since.elapsed());
             let sent = match left.is_empty() {
                 true => outlet.send(
@@ -205,7 +217,7 @@ impl Kept {
             match sent {
                 Ok(()) => {}
                 Err(OutletError::Idle) => left.put(options, envelope),
-                // Everything that depends on the session fails with it.
+                // Everything that depends on the session fails when it closes.
                 Err(OutletError::Closed) => return None,
                 Err(
                     OutletError::Overloaded | OutletError::TooLarge { .. } | OutletError::Encode(_),
@@ -231,7 +243,7 @@ pub(crate) fn copied(
 }
 
 impl Route {
-    /// The current session, whether or not it takes envelopes.
+    /// Returns the current session, whether or not it accepts envelopes.
     fn session(&self) -> Option<&Arc<Session>> {
         match self {
             Self::Up(session) | Self::Holding(session, _) => Some(session),
@@ -239,7 +251,7 @@ impl Route {
         }
     }
 
-    /// The session that takes envelopes, as far as is known.
+    /// Returns the session that was last known to accept envelopes.
     fn open(&self) -> Option<&Arc<Session>> {
         match self {
             Self::Up(session) => Some(session),
@@ -247,19 +259,18 @@ impl Route {
         }
     }
 
-    /// Keeps one more envelope; `None` if this route keeps none.
+    /// Buffers an envelope. Returns `None` if the route has no buffer in its current state.
     pub(super) fn keep(
         &mut self,
         options: SendOptions,
         envelope: Vec<u8>,
     ) -> Option<Result<(), CastError>> {
         match self {
-            Self::Connecting(_, kept) => Some(kept.keep(options, envelope)),
-            Self::Holding(session, kept) => {
-                let outcome = kept.keep(options, envelope);
+            Self::Connecting(_, buffer) => Some(buffer.keep(options, envelope)),
+            Self::Holding(session, buffer) => {
+                let outcome = buffer.keep(options, envelope);
                 if options.urgency == Urgency::Forced && outcome == Err(CastError::Overloaded) {
-                    // The session may stay open after all, and neither side would notice the missing
-                    // envelope.
+                    // Close the session. If it stayed open after all, neither side would notice the missing envelope.
                     session.outlet.close(DownReason::Overflow);
                 }
                 Some(outcome)
@@ -282,7 +293,7 @@ mod tests {
     use crate::node::types::Schemas;
     use crate::remote::carrier::BoxFuture;
 
-    /// The reason that it was closed for, if it was.
+    /// Records the reason for which it was closed, if any.
     #[derive(Debug, Default)]
     struct Closed(OnceLock<DownReason>);
 
@@ -306,18 +317,19 @@ mod tests {
     }
 
     fn options(urgency: Urgency) -> SendOptions {
-        SendOptions { lane: LaneKey(1), urgency, dials: true, outlives: true }
+        SendOptions { lane: LaneKey(1), urgency, dials: true, outlives_session: true }
     }
 
     /// Goal: when there is no room for a signal, both ends see it as the end of the session.
     #[test]
     fn session_ends_if_not_all_was_kept_for_it() {
         for has_room in [true, false] {
-            let (mut kept, outlet) = (Kept::default(), Closed::default());
-            let mut keep = |bytes| kept.keep(options(Urgency::Forced), vec![0; bytes]);
+            let mut buffer = SendBuffer::default();
+            let outlet = Closed::default();
+            let mut keep = |bytes| buffer.keep(options(Urgency::Forced), vec![0; bytes]);
             assert_eq!(keep(KEPT_BYTES_HARD - 1), Ok(()));
             assert_eq!(keep(if has_room { 1 } else { 2 }).is_ok(), has_room);
-            assert!(kept.flush(&outlet, &PeerSchemas::new(Schemas::default(), None)).is_none());
+            assert!(buffer.flush(&outlet, &PeerSchemas::new(Schemas::default(), None)).is_none());
             assert_eq!(outlet.0.get(), (!has_room).then_some(&DownReason::Overflow));
         }
     }
@@ -326,12 +338,12 @@ mod tests {
     /// because it is the first one.
     #[test]
     fn signal_is_kept_behind_a_long_message() {
-        let mut kept = Kept::default();
-        let mut keep = |urgency, bytes| kept.keep(options(urgency), vec![0; bytes]);
+        let mut buffer = SendBuffer::default();
+        let mut keep = |urgency, bytes| buffer.keep(options(urgency), vec![0; bytes]);
         assert_eq!(keep(Urgency::Refusable, KEPT_BYTES_HARD + 1), Ok(()));
         assert_eq!(keep(Urgency::Refusable, 1), Err(CastError::Overloaded));
         assert_eq!(keep(Urgency::Forced, KEPT_BYTES_HARD), Ok(()));
         assert_eq!(keep(Urgency::Forced, 1), Err(CastError::Overloaded));
-        assert!(kept.has_gap);
+        assert!(buffer.has_gap);
     }
 }

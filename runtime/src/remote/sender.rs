@@ -1,18 +1,19 @@
-//! The sender of an envelope. Everything that one sender sends to one node keeps its order, whatever it is,
-//! how long it is and how its receiver is addressed. Envelopes of different senders have no order.
+//! Identifies the sender of an envelope, for ordering. Everything that one sender sends to one node stays in order,
+//! regardless of its kind, its size, and how its receiver is addressed. Envelopes from different senders are not
+//! ordered.
 //!
 //! | sender | key |
 //! |---|---|
-//! | an actor: what its code sends, and what is sent on its behalf, after its end too | its serial |
+//! | an actor: what its code sends, and what is sent on its behalf, even after it exits | its serial |
 //! | any other task | its identity, hashed |
 //! | a thread outside of tasks | its identity, hashed |
 //! | a service for which several tasks send, one at a time | its name, hashed |
-//! | mailboxes that pause and resume their senders | one for all |
-//! | closed mailboxes that return casts | one for all |
+//! | mailboxes that pause and resume their senders | one shared key |
+//! | closed mailboxes that return casts | one shared key |
 //! | any of these, to an actor on the service thread | the same, marked for the service lane |
-//! | an answer to such a call | the number of the call, which is marked too: a long answer holds up no other |
+//! | an answer to such a call | the number of the call, which is marked too: so a long answer delays no other |
 //!
-//! Two senders may share a key by chance: then each waits for the other's long messages.
+//! Two senders may share a key by chance, in which case each waits for the other's long messages.
 
 use std::cell::{Cell, RefCell};
 use std::collections::HashMap;
@@ -35,28 +36,28 @@ use crate::remote::wire::CallRef;
 mod tests;
 
 thread_local! {
-    /// The serial of the actor whose code this thread runs; 0 if it runs none.
+    /// The serial of the actor whose code this thread is running, or 0 if there is none.
     static ACTOR: Cell<u64> = const { Cell::new(0) };
-    /// Whether that actor is just beginning, on the stack of the task that spawned it.
-    static BEGINS: Cell<bool> = const { Cell::new(false) };
+    /// Whether that actor is starting inline, on the stack of the task that spawned it.
+    static STARTS_INLINE: Cell<bool> = const { Cell::new(false) };
     /// The numbers of the tasks that have sent something, while a [`NumberedSenders`] exists on this thread.
     static NUMBERS: RefCell<Option<HashMap<Option<task::Id>, usize>>> = const { RefCell::new(None) };
 }
 
-/// Hashed before the number of a task or a thread, as both are numbered from 1. These are numbers because
-/// hashing a text would measurably slow down small messages.
+/// Hashed before the id of a task or a thread, because both kinds of id start at 1. These are numbers because hashing a
+/// string would measurably slow down small messages.
 const TASKS: u64 = 1;
 const THREADS: u64 = 2;
 
-/// Set in keys that are no serials of actors. Serials never get that high.
+/// Set in keys that are not the serial of an actor. Serials never get this high.
 const NO_ACTOR: u64 = 1 << 63;
 
-/// Set in keys of the service lane, and in the numbers of its calls; in no others.
+/// Set in the keys of the service lane and in the numbers of its calls, and nowhere else.
 const FOR_SERVICES: u64 = 1 << 62;
 
 impl LaneKey {
-    /// For `Pause` and `Resume`. A resume must not overtake its pause, and neither may wait for the long
-    /// messages of the actor that they are about.
+    /// For `Pause` and `Resume`. A resume must not overtake its pause, and neither may wait behind the long messages of
+    /// the actor that it concerns.
     pub(crate) const PAUSES: Self = Self(NO_ACTOR);
 
     /// For returned casts, and for the answers to flushes, which must not overtake them.
@@ -66,37 +67,37 @@ impl LaneKey {
     #[doc(hidden)]
     pub const SERVICES: Self = Self(FOR_SERVICES);
 
-    /// Of an actor of this node, alive or not.
+    /// The key of a local actor, whether or not it is alive.
     pub(crate) const fn of_actor(serial: u64) -> Self {
         Self(serial)
     }
 
-    /// Of the current sender: the actor, other task or thread that runs this.
+    /// The key of the current sender: the actor, task or thread that calls this.
     pub(crate) fn of_sender() -> Self {
         match ACTOR.get() {
-            0 => Self::of_stranger(),
+            0 => Self::of_task_or_thread(),
             serial => Self::of_actor(serial),
         }
     }
 
-    /// Of the service with this name, whichever task sends for it.
+    /// The key of the service with this name, whichever task sends on its behalf.
     pub(crate) fn of_service(name: &str) -> Self {
         Self::of_hash(xxhash_rust::xxh3::xxh3_64(name.as_bytes()))
     }
 
-    /// The key of this sender for its answer to a call: that takes the service lane if the call did.
+    /// Returns the key for this sender's answer to a call. The answer uses the service lane if the call did.
     #[inline]
     pub(crate) const fn answering(self, call: CallRef) -> Self {
         if call.0 & FOR_SERVICES == 0 { self } else { Self(call.0) }
     }
 
-    /// The number of a call that is sent with this key. It tells the receiver the lane.
+    /// Marks the number of a call that is sent with this key, so that the receiver knows which lane to answer on.
     #[inline]
     pub(crate) const fn number(self, call: CallRef) -> CallRef {
         CallRef(call.0 | self.0 & FOR_SERVICES)
     }
 
-    /// The same sender, for the service lane or as it is.
+    /// Returns this sender's key for the service lane if `is_wanted`, and the unchanged key otherwise.
     #[inline]
     pub(crate) const fn for_services(self, is_wanted: bool) -> Self {
         if is_wanted { Self(FOR_SERVICES | self.0) } else { self }
@@ -115,7 +116,7 @@ impl LaneKey {
         self.0 & FOR_SERVICES != 0
     }
 
-    fn of_stranger() -> Self {
+    fn of_task_or_thread() -> Self {
         let task = task::try_id();
         if let Some(number) = NumberedSenders::number_of(task) {
             return Self::hashed(TASKS, number);
@@ -136,12 +137,12 @@ impl LaneKey {
 }
 
 /// While this exists, the tasks of this thread are numbered in the order in which they first send. A simulator needs
-/// that: tokio's task ids depend on what other tests in the process do, and so would the lane of a message.
+/// this, because tokio's task ids depend on what other tests in the process do, and the lane of a message would too.
 #[derive(Debug)]
 pub struct NumberedSenders(PhantomData<*const ()>);
 
 impl NumberedSenders {
-    /// Begins to count from zero.
+    /// Starts numbering from zero.
     #[must_use]
     pub fn begin() -> Self {
         NUMBERS.set(Some(HashMap::new()));
@@ -155,7 +156,7 @@ impl NumberedSenders {
             let next = numbers.len();
             Some(*numbers.entry(task).or_insert(next))
         };
-        // A value that is dropped with its thread may still send.
+        // Use `try_with`, because a value that is dropped as its thread exits may still send.
         NUMBERS.try_with(number).ok().flatten()
     }
 }
@@ -166,8 +167,8 @@ impl Drop for NumberedSenders {
     }
 }
 
-/// The serial of the actor whose code this thread runs, if it runs one.
-pub(crate) fn acting() -> Option<u64> {
+/// Returns the serial of the actor whose code this thread is running, if any.
+pub(crate) fn current_actor() -> Option<u64> {
     Some(ACTOR.get()).filter(|serial| *serial != 0)
 }
 
@@ -184,57 +185,59 @@ impl Drop for Entered {
     }
 }
 
-/// Runs the beginning of an actor on the stack of the task that spawned it. What it sends is sent by that
-/// actor. Within another beginning this returns `None`, and the caller leaves the work to a task: a chain
-/// of actors, each of which spawns the next as it begins, would use up the stack.
+/// Runs the start of an actor inline, on the stack of the task that spawned it. Anything sent meanwhile counts as sent
+/// by that actor.
+///
+/// Within another inline start, this returns `None`, and the caller leaves the work to a task. Otherwise, a chain of
+/// actors that each spawn the next as they start would overflow the stack.
 pub(crate) fn begin<T>(serial: u64, act: impl FnOnce() -> T) -> Option<T> {
-    if BEGINS.replace(true) {
+    if STARTS_INLINE.replace(true) {
         return None;
     }
-    let _begun = Begun;
+    let _inline_start = InlineStart;
     let _entered = enter(serial);
     Some(act())
 }
 
-/// Marks a beginning, until it is dropped.
-struct Begun;
+/// Marks an inline start, until it is dropped.
+struct InlineStart;
 
-impl Drop for Begun {
+impl Drop for InlineStart {
     fn drop(&mut self) {
-        BEGINS.set(false);
+        STARTS_INLINE.set(false);
     }
 }
 
 pin_project! {
-    /// The life of an actor: what it sends while it is polled, or dropped, is sent by that actor.
-    pub(crate) struct Acting<F> {
+    /// Wraps an actor's future, so that anything sent while it is polled or dropped counts as sent by that actor.
+    pub(crate) struct AsActor<F> {
         serial: u64,
-        // An option, so that it can be dropped while the thread still acts for it.
+        // An `Option`, so that the future can be dropped while the thread is still marked with the actor.
         #[pin]
-        life: Option<F>,
+        future: Option<F>,
     }
 
-    impl<F> PinnedDrop for Acting<F> {
+    impl<F> PinnedDrop for AsActor<F> {
         fn drop(this: Pin<&mut Self>) {
             let mut this = this.project();
             let _entered = enter(*this.serial);
-            this.life.set(None);
+            this.future.set(None);
         }
     }
 }
 
-impl<F> Acting<F> {
-    pub(crate) fn new(serial: u64, life: F) -> Self {
-        Self { serial, life: Some(life) }
+impl<F> AsActor<F> {
+    pub(crate) fn new(serial: u64, future: F) -> Self {
+        Self { serial, future: Some(future) }
     }
 }
 
-impl<F: Future<Output = ()>> Future for Acting<F> {
+impl<F: Future<Output = ()>> Future for AsActor<F> {
     type Output = ();
 
     fn poll(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<()> {
         let this = self.project();
         let _entered = enter(*this.serial);
-        this.life.as_pin_mut().map_or(Poll::Ready(()), |life| life.poll(cx))
+        this.future.as_pin_mut().map_or(Poll::Ready(()), |future| future.poll(cx))
     }
 }

@@ -1,4 +1,4 @@
-//! Requests that wait for an answer from another node: calls, spawns, runs, lookups.
+//! Requests that await an answer from another node: calls, spawns, remote function calls and lookups.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -16,21 +16,20 @@ use crate::remote::decoding::Source;
 use crate::remote::peer::Peer;
 use crate::remote::wire::CallRef;
 
-/// By the reference that the answer carries, which this node assigns. There are as many as pending
-/// requests.
+/// One slot for each pending request, keyed by the reference that this node assigned and that the answer carries.
 pub(super) type Slots = Mutex<HashMap<CallRef, Box<dyn ReplySlot>, FixedState>>;
 
-/// Capacity that is kept when no request is pending. Count.
-const KEPT_ROOM: usize = 1024;
+/// The capacity, in slots, that is retained when no request is pending.
+const IDLE_CAPACITY_MAX: usize = 1024;
 
-/// Takes the answer to a remote request.
+/// Receives the answer to a remote request.
 pub(crate) trait ReplySlot: Send {
-    /// Takes the encoded reply, or why there is none, and decodes it on the reader's thread. Returns the
-    /// waker of the caller if it is still to be woken.
+    /// Receives the encoded reply or an error, and decodes the reply on the reader's thread. Returns the caller's waker
+    /// if the caller still needs to be woken.
     fn fill(self: Box<Self>, source: Source<'_>, answer: Result<&[u8], CallError>)
     -> Option<Waker>;
 
-    /// Takes the outcome of a spawn. A slot of another request treats it as an answer that does not decode.
+    /// Receives the outcome of a spawn. A slot for any other kind of request treats this as a malformed answer.
     fn spawned(
         self: Box<Self>,
         source: Source<'_>,
@@ -45,13 +44,16 @@ pub(crate) trait ReplySlot: Send {
         )
     }
 
-    /// Takes the error of a run, in the same way.
+    /// Receives the error of a remote function call. A slot for any other kind of request treats this as a malformed
+    /// answer.
     fn run_failed(self: Box<Self>, source: Source<'_>, error: RunError) {
         let _ = error;
         let error = CallError::BadMessage(
             "the peer replied as if the request were a remote function call".to_owned(),
         );
-        self.fill(source, Err(error)).into_iter().for_each(wake);
+        if let Some(waker) = self.fill(source, Err(error)) {
+            wake(waker);
+        }
     }
 }
 
@@ -60,26 +62,26 @@ impl Peer {
         self.slots.lock().insert(call, slot);
     }
 
-    /// Stops waiting when the caller does: dropping the returned guard removes the slot.
-    pub(crate) fn forget_later(self: &Arc<Self>, call: CallRef) -> Forget {
-        Forget { peer: Arc::clone(self), call }
+    /// Returns a guard that removes the slot when the caller stops waiting and drops it.
+    pub(crate) fn slot_guard(self: &Arc<Self>, call: CallRef) -> SlotGuard {
+        SlotGuard { peer: Arc::clone(self), call }
     }
 
     pub(crate) fn take_slot(&self, call: CallRef) -> Option<Box<dyn ReplySlot>> {
         let mut slots = self.slots.lock();
         let slot = slots.remove(&call);
-        if slots.is_empty() && slots.capacity() > KEPT_ROOM {
+        if slots.is_empty() && slots.capacity() > IDLE_CAPACITY_MAX {
             *slots = HashMap::default();
         }
         slot
     }
 
-    /// The number of requests that this peer has to answer.
+    /// The number of requests that await an answer from this peer.
     pub(crate) fn awaited(&self) -> usize {
         self.slots.lock().len()
     }
 
-    /// Fails all pending requests: no answer will come any more.
+    /// Fails all pending requests, because no answer can arrive any more.
     pub(super) fn fail_slots(self: &Arc<Self>, node: &Node, reason: &ExitReason) {
         let slots = std::mem::take(&mut *self.slots.lock());
         for slot in slots.into_values() {
@@ -88,18 +90,20 @@ impl Peer {
             } else {
                 CallError::NoConnection(self.instance().node.clone())
             };
-            slot.fill(Source { node, from: self }, Err(error)).into_iter().for_each(wake);
+            if let Some(waker) = slot.fill(Source { node, from: self }, Err(error)) {
+                wake(waker);
+            }
         }
     }
 }
 
 /// Removes a slot when it is dropped.
-pub(crate) struct Forget {
+pub(crate) struct SlotGuard {
     peer: Arc<Peer>,
     call: CallRef,
 }
 
-impl Drop for Forget {
+impl Drop for SlotGuard {
     fn drop(&mut self) {
         drop(self.peer.take_slot(self.call));
     }

@@ -1,4 +1,4 @@
-//! Types whose values can be sent to other nodes: what the macros write for each argument and answer.
+//! The trait for types that can be sent to other nodes. The macros call it for each argument and reply.
 
 use postcard::Error;
 use serde::Serialize;
@@ -13,8 +13,8 @@ use crate::remote::invoking::Invoker;
 use crate::remote::round_trip::RoundTrip;
 use crate::remote::wire;
 
-/// A type whose values can be sent to other nodes: one that serde writes and reads back. All that the macros need
-/// of a type goes through this one trait, so that what is missing is said once.
+/// A type whose values can be sent to other nodes, because serde can both write and read it. The macros use a type only
+/// through this one trait, so that the compiler reports a missing implementation only once.
 #[doc(hidden)]
 #[diagnostic::on_unimplemented(
     message = "`{Self}` cannot be sent to other nodes",
@@ -25,42 +25,42 @@ use crate::remote::wire;
     note = "if the actor never receives messages from other nodes, remove `name` from its `#[actor]` attribute"
 )]
 pub trait Travels: Sized + 'static {
-    /// What it looks like, which is a part of the key of each method that has it.
+    /// Returns the type's shape, which is part of the key of each method that uses the type.
     #[must_use]
     fn shape() -> Shape;
 
-    /// The key of its schema where not every version of a method has it.
+    /// Returns the key of the type's schema as an argument that `#[evolve]` has added.
     #[must_use]
     fn tail_key() -> u32;
 
-    /// Appends it as an argument or an answer.
+    /// Appends the value as an argument or a reply.
     ///
     /// # Errors
-    /// It does not serialize, or would be read as something else.
+    /// Fails if the value cannot be serialized, or would be decoded as a different value.
     fn append(&self, trip: &RoundTrip, out: &mut Envelope) -> Result<(), Error>;
 
-    /// Appends it where not every version of the method has it.
+    /// Appends the value as an argument that `#[evolve]` has added.
     ///
     /// # Errors
-    /// As [`Travels::append`].
+    /// The same as for [`Travels::append`].
     fn append_tail(&self, key: (u32, &RoundTrip), out: &mut Envelope) -> Result<(), Error>;
 
-    /// Takes it from where an argument begins.
+    /// Decodes an argument from the start of `bytes`, and advances past it.
     ///
     /// # Errors
-    /// The bytes do not begin with one.
+    /// Fails if the bytes do not begin with a value of this type.
     fn take(bytes: &mut &[u8]) -> Result<Self, Error>;
 
-    /// Reads it as an answer.
+    /// Decodes a reply.
     ///
     /// # Errors
-    /// The bytes are something else.
+    /// Fails if the bytes are not a value of this type.
     fn decode_reply(bytes: &[u8]) -> Result<Self, Error>;
 
-    /// Takes it from an invoker, as the argument of this name.
+    /// Takes the argument with this name from an invoker.
     fn argument<A: Actor>(invoker: &mut impl Invoker<A>, name: &'static str) -> Option<Self>;
 
-    /// Has an invoker send a call that it answers.
+    /// Makes an invoker send a call whose reply has this type.
     fn call<A: Actor>(invoker: &mut impl Invoker<A>, make: impl FnOnce(Reply<Self>) -> A::Message)
     where
         Self: Send;

@@ -1,8 +1,8 @@
 //! The bytes of envelopes: a postcard header, then the payload as the tail of the frame.
 //!
-//! Append-only: a new kind of envelope is a new variant at the end. Pids inside headers are serials:
-//! the sender's own actors and the receiver's own actors are all that a header names, and the
-//! session says which nodes and incarnations these are.
+//! The format is append-only: a new kind of envelope is a new variant at the end. Pids inside headers are just serials,
+//! because a header names only actors of the sending or the receiving node, and the session identifies those nodes and
+//! their incarnations.
 
 use std::time::Duration;
 
@@ -25,7 +25,7 @@ pub(crate) use arguments::{append_argument, append_checked, take_argument};
 pub use check::Check;
 pub use copy::append_bytes;
 use encoder::Encoder;
-pub(crate) use encoder::Notes;
+pub(crate) use encoder::Observer;
 pub use form::{Form, NAMED_FORM, decode_kept, encode_kept};
 pub use method::MethodKey;
 pub(crate) use method::{MethodId, MethodRef};
@@ -53,7 +53,7 @@ pub(crate) enum Header {
         to: u64,
         method: MethodRef,
     },
-    /// Tail: the encoded arguments. To whoever holds a local name there.
+    /// A cast to the actor that holds a local name on the receiving node. Tail: the encoded arguments.
     CastNamed {
         to: String,
         method: MethodRef,
@@ -73,8 +73,7 @@ pub(crate) enum Header {
         call: CallRef,
         error: CallError,
     },
-    /// Tail: the encoded arguments.
-    /// Boxed, as all envelopes else would be moved about at its size.
+    /// Tail: the encoded arguments. The request is boxed, because it would otherwise make every `Header` as large.
     Spawn(Box<SpawnRequest>),
     Spawned {
         call: CallRef,
@@ -122,7 +121,7 @@ pub(crate) enum Header {
         from: u64,
         reason: ExitReason,
     },
-    /// Asks for the serial behind a local name; the tail of the reply is an `Option<u64>`.
+    /// Asks for the serial of the actor with a local name. The tail of the reply is an `Option<u64>`.
     WhereIs {
         call: CallRef,
         name: String,
@@ -136,7 +135,7 @@ pub(crate) enum Header {
         to: u64,
         unlink: u64,
     },
-    /// Tail: the encoded arguments. The output comes as a `Reply`.
+    /// Tail: the encoded arguments. The output comes back as a `Reply`.
     Run(RunRequest),
     RunFailed {
         call: CallRef,
@@ -144,24 +143,24 @@ pub(crate) enum Header {
     },
     /// Tail: another envelope, which belongs to this trace: see [`Header::has_trace`].
     Traced(Trace),
-    /// The mailbox behind this lane key is full: nothing more for it until it is resumed.
+    /// The receiver with this key has a full mailbox. Send nothing more to it until `Resume`.
     Pause {
         key: u64,
     },
     Resume {
         key: u64,
     },
-    /// As `Traced`, with a trace id of more than 64 bits. Only for peers that take it: see `node/types.rs`.
+    /// Like `Traced`, with a trace id of more than 64 bits. Only for peers that announce support: see `node/types.rs`.
     TracedWide(TraceContext),
-    /// An actor is drained; to its parent. Only for peers that take it.
+    /// Tells an actor's parent that the actor is being drained. Only for peers that announce support.
     Drained {
         from: u64,
         to: u64,
     },
-    /// The sending node drains, and will shut down. Only for peers that take it.
+    /// The sending node is draining, and will shut down. Only for peers that announce support.
     Leaving,
-    /// Tail: a [`Check`] as bytes, then the envelope that it belongs to. Only for peers that take it. It is written
-    /// and read by [`Check::put`] and [`Check::split`].
+    /// Tail: a [`Check`] as bytes, then the envelope that it belongs to. Only for peers that announce support.
+    /// [`Check::put`] writes it, and [`Check::split`] reads it.
     Checked,
     /// Like `Cast`, but comes back as `Returned` if the mailbox is closed. This header and the next four are only for
     /// peers that return casts: see `routing/returns.rs`.
@@ -175,7 +174,7 @@ pub(crate) enum Header {
         back: ReturnAddress,
         method: MethodKey,
     },
-    /// Asks for an empty `Reply`, behind all casts that were returned so far.
+    /// Asks for an empty `Reply`, which arrives after all casts that have been returned so far.
     Flush {
         call: CallRef,
     },
@@ -183,14 +182,14 @@ pub(crate) enum Header {
     Farewell {
         call: CallRef,
     },
-    /// The sending node shuts down. It sends this again when the actors of its program have stopped.
+    /// The sending node is shutting down. It sends this again when its program's actors have stopped.
     Stopping {
         has_actors: bool,
     },
 }
 
 impl Header {
-    /// The trace of the envelope behind this header, if the header is one of those.
+    /// Returns the trace context, if this header wraps a traced envelope.
     pub(crate) fn context(&self) -> Option<TraceContext> {
         if let Self::Traced(trace) = self {
             return Some((*trace).into());
@@ -198,7 +197,7 @@ impl Header {
         if let Self::TracedWide(context) = self { Some(*context) } else { None }
     }
 
-    /// Whether user code runs because of it, which may belong to a trace and have a check.
+    /// Whether this header makes user code run. Only such a header may belong to a trace and have a check.
     pub(crate) fn has_trace(&self) -> bool {
         matches!(
             self,
@@ -212,7 +211,7 @@ impl Header {
     }
 }
 
-/// Which function is to run.
+/// A request to run a remote function.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct RunRequest {
     pub(crate) call: CallRef,
@@ -221,35 +220,35 @@ pub(crate) struct RunRequest {
     pub(crate) key: MethodKey,
 }
 
-/// What a remote spawn asks for.
+/// A request to spawn an actor.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct SpawnRequest {
     pub(crate) call: CallRef,
     pub(crate) type_name: String,
     /// Fingerprint of the arguments' schema; a mismatch is `BadArguments`.
     pub(crate) args: MethodKey,
-    /// The asking actor, if one asks.
+    /// The serial of the requesting actor, if the request comes from an actor.
     pub(crate) parent: Option<u64>,
     pub(crate) link: bool,
     pub(crate) monitor: Option<MonitorRef>,
     pub(crate) name: Option<String>,
     pub(crate) timeout_ms: u32,
-    /// Scope, unless it is the default one, and group.
+    /// The scope (`None` for the default scope) and the name of the group to join.
     pub(crate) group: Option<(Option<String>, String)>,
 }
 
 /// Appends `header` to `out`.
 pub(crate) fn put(header: &Header, out: &mut Vec<u8>) -> Result<(), postcard::Error> {
-    // The most frequent ones go without the general encoder.
-    if let Header::Cast { to, method: MethodRef::Listed(place) } = header {
+    // The most frequent headers bypass the general encoder.
+    if let Header::Cast { to, method: MethodRef::Listed(index) } = header {
         out.push(CAST);
         put_varint(*to, out);
-        put_varint(u64::from(*place) + 1, out);
-    } else if let Header::Call { to, method: MethodRef::Listed(place), call, deadline_ms } = header
+        put_varint(u64::from(*index) + 1, out);
+    } else if let Header::Call { to, method: MethodRef::Listed(index), call, deadline_ms } = header
     {
         out.push(CALL);
         put_varint(*to, out);
-        put_varint(u64::from(*place) + 1, out);
+        put_varint(u64::from(*index) + 1, out);
         put_varint(call.0, out);
         put_varint(u64::from(*deadline_ms), out);
     } else if let Header::Reply { call } = header {
@@ -261,12 +260,12 @@ pub(crate) fn put(header: &Header, out: &mut Vec<u8>) -> Result<(), postcard::Er
     Ok(())
 }
 
-/// The first bytes of the most frequent ones.
+/// The variant indices of the most frequent headers, which are their first bytes.
 const CAST: u8 = 0;
 const CALL: u8 = 2;
 const REPLY: u8 = 3;
 
-/// Appends a number as postcard does: seven bits a byte, the least first.
+/// Appends a varint as postcard does: seven bits per byte, least significant first.
 fn put_varint(mut number: u64, out: &mut Vec<u8>) {
     while let Some(rest) = Some(number >> 7).filter(|rest| *rest > 0) {
         out.push(number.to_le_bytes()[0] | 0x80);
@@ -275,7 +274,7 @@ fn put_varint(mut number: u64, out: &mut Vec<u8>) {
     out.push(number.to_le_bytes()[0]);
 }
 
-/// Takes a number as postcard does; `None` for what ends too early or is too long.
+/// Reads a varint as postcard does. Returns `None` if it is truncated or too long.
 fn take_varint(mut bytes: &[u8]) -> Option<(u64, &[u8])> {
     let mut number: u64 = 0;
     for shift in (0..63).step_by(7) {
@@ -316,22 +315,23 @@ pub(crate) fn split(envelope: &[u8]) -> Result<(Header, &[u8]), postcard::Error>
     }
 }
 
-/// Takes the time that an envelope has waited off its deadline, if it is a call.
+/// If the envelope is a call, subtracts the time that it was buffered from its deadline.
 pub(crate) fn shorten_call(envelope: &mut Vec<u8>, waited: Duration) {
     let (_, unchecked) = Check::split(envelope);
     let traced = split(unchecked).ok().filter(|(header, _)| header.context().is_some());
     let inner = traced.map_or(unchecked, |(_, tail)| tail);
     let Ok((Header::Call { to, method, call, deadline_ms }, tail)) = split(inner) else { return };
-    let place = envelope.len() - inner.len()..envelope.len() - tail.len();
+    let header_range = envelope.len() - inner.len()..envelope.len() - tail.len();
     let waited_ms = u32::try_from(waited.as_millis()).unwrap_or(u32::MAX);
-    let (deadline_ms, mut header) = (deadline_ms.saturating_sub(waited_ms), Vec::new());
+    let deadline_ms = deadline_ms.saturating_sub(waited_ms);
+    let mut header = Vec::new();
     if put(&Header::Call { to, method, call, deadline_ms }, &mut header).is_ok() {
-        envelope.splice(place, header);
+        envelope.splice(header_range, header);
     }
 }
 
-/// Splits the envelope of a cast, the most frequent one, without the general decoder; `None` if it is
-/// another one, or none at all.
+/// Splits a cast, the most frequent envelope, without the general decoder. Returns `None` if the envelope is of another
+/// kind, or is malformed.
 pub(crate) fn split_cast(envelope: &[u8]) -> Option<(u64, MethodRef, &[u8])> {
     let (&CAST, rest) = envelope.split_first()? else {
         return None;
@@ -339,7 +339,7 @@ pub(crate) fn split_cast(envelope: &[u8]) -> Option<(u64, MethodRef, &[u8])> {
     let (to, rest) = take_varint(rest)?;
     let (method, rest) = take_varint(rest)?;
     match u32::try_from(method).ok()?.checked_sub(1) {
-        Some(place) => Some((to, MethodRef::Listed(place), rest)),
+        Some(index) => Some((to, MethodRef::Listed(index), rest)),
         None => {
             let (key, payload) = rest.split_first_chunk()?;
             Some((to, MethodRef::Keyed(MethodKey(*key)), payload))
@@ -347,18 +347,19 @@ pub(crate) fn split_cast(envelope: &[u8]) -> Option<(u64, MethodRef, &[u8])> {
     }
 }
 
-/// The same for calls and replies.
+/// Like [`split_cast`], for calls and replies.
 fn split_frequent(envelope: &[u8]) -> Option<(Header, &[u8])> {
     let (kind, rest) = envelope.split_first()?;
     let (first, rest) = take_varint(rest)?;
     match *kind {
         CALL => {
             let (method, rest) = take_varint(rest)?;
-            let place = u32::try_from(method).ok()?.checked_sub(1)?;
+            let index = u32::try_from(method).ok()?.checked_sub(1)?;
             let (call, rest) = take_varint(rest)?;
             let (deadline_ms, rest) = take_varint(rest)?;
             let deadline_ms = u32::try_from(deadline_ms).ok()?;
-            let (method, call) = (MethodRef::Listed(place), CallRef(call));
+            let method = MethodRef::Listed(index);
+            let call = CallRef(call);
             Some((Header::Call { to: first, method, call, deadline_ms }, rest))
         }
         REPLY => Some((Header::Reply { call: CallRef(first) }, rest)),
@@ -371,17 +372,17 @@ fn split_frequent(envelope: &[u8]) -> Option<(Header, &[u8])> {
 /// # Errors
 /// Fails if the value cannot be serialized. `out` may then contain part of it.
 pub fn append<T: Serialize + ?Sized>(value: &T, out: &mut Vec<u8>) -> Result<(), postcard::Error> {
-    Ok(append_noting(value, out, ())?)
+    Ok(append_observed(value, out, ())?)
 }
 
-/// The same, and notes what the value is made of.
+/// Like [`append`], and also reports the value's structure to `observer`.
 #[inline]
-pub(crate) fn append_noting<T: Serialize + ?Sized, N: Notes>(
+pub(crate) fn append_observed<T: Serialize + ?Sized, N: Observer>(
     value: &T,
     out: &mut Vec<u8>,
-    notes: N,
+    observer: N,
 ) -> Result<(), Refused> {
-    value.serialize(&mut Encoder { to: postcard::Serializer { output: Append(out) }, notes })
+    value.serialize(&mut Encoder { to: postcard::Serializer { output: Append(out) }, observer })
 }
 
 /// Decodes a value that must take up all of `bytes`.
@@ -395,8 +396,8 @@ pub fn decode<'a, T: Deserialize<'a>>(bytes: &'a [u8]) -> Result<T, postcard::Er
     Ok(value)
 }
 
-/// Has a value of the program's encoded. A panic in that is an error too: who waits for what was to be sent
-/// would wait for ever.
+/// Runs `encode` on a value of the program, and turns a panic into an error. Otherwise, a caller that waits for the
+/// message would wait forever.
 #[inline]
 pub(crate) fn encoded(
     encode: impl FnOnce() -> Result<(), postcard::Error>,

@@ -18,7 +18,7 @@ use crate::actor::Actor;
 use crate::error::CastError;
 use crate::node::Node;
 use crate::pid::{AnyPid, Pid};
-use crate::remote::sender::acting;
+use crate::remote::sender::current_actor;
 
 /// The number of routers in a namespace at which the unused ones are dropped. They take about 30 MiB.
 const ROUTERS_MAX: usize = 65_536;
@@ -38,7 +38,7 @@ struct CastingRouters {
     is_closed: AtomicBool,
 }
 
-/// What the routers of a namespace share.
+/// The state that the routers of a namespace share.
 pub(super) struct Context {
     pub(super) node: Node,
     pub(super) locator: Arc<dyn Locator>,
@@ -112,7 +112,8 @@ impl Node {
         namespace: Namespace,
         locator: impl FnOnce() -> Arc<dyn Locator>,
     ) -> AddressSpace {
-        let (routing, id) = (self.extension(Routing::default), (TypeId::of::<A>(), namespace));
+        let routing = self.extension(Routing::default);
+        let id = (TypeId::of::<A>(), namespace);
         if let Some(space) = routing.spaces.lock().get(&id) {
             return space.clone();
         }
@@ -149,7 +150,8 @@ impl AddressSpace {
         Arc::clone(&by_key.entry(Arc::clone(key)).or_insert_with(new))
     }
 
-    /// Drops the routers that no handle uses. A flush comes first, since a router must stay until its casts are confirmed.
+    /// Drops the routers that no handle uses. It flushes first, because a router must be kept until its casts are
+    /// confirmed.
     async fn evict(self) {
         let Routers { context, by_key, created } = &*self.0;
         context.node.flush_peers().await;
@@ -200,17 +202,22 @@ impl Address {
     #[must_use]
     pub fn pid_for_casts_now<A: Actor>(&self) -> Option<Pid<A>> {
         let router = self.router::<A>().ok()?;
-        if acting().is_some() { router.target() } else { router.pid_now(Need::Started) }
+        if current_actor().is_some() { router.target() } else { router.pid_now(Need::Started) }
     }
 
-    /// Waits for the pid that a closure which sends casts receives. Outside of an actor, this waits until the instance has
-    /// started, and so reports a failed start. An actor never waits for another one, since that could deadlock.
+    /// Waits for the pid to pass to a closure that sends casts. Outside of an actor, this waits until the instance has
+    /// started, and so reports a failed start. An actor never waits for another one to start, since that could
+    /// deadlock.
     ///
     /// # Errors
     /// Any error of the [`Locator`].
     pub async fn pid_for_casts<A: Actor>(&self) -> Result<Pid<A>, RefError> {
         let router = self.router::<A>()?;
-        if acting().is_some() { router.any_pid().await } else { router.pid(Need::Started).await }
+        if current_actor().is_some() {
+            router.any_pid().await
+        } else {
+            router.pid(Need::Started).await
+        }
     }
 
     /// Returns the same pid, but with its casts redirected through the router. Clones of the result are ordinary pids.

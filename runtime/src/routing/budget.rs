@@ -11,8 +11,8 @@ const LIMIT: Usage = Usage { casts: 65_536, bytes: 64 << 20 };
 /// A queue counts as long once it holds 1/256 of the limit: 256 casts, or 256 KiB.
 const LONG_DIVISOR: usize = 256;
 
-/// The last quarter of the limit is reserved for short queues. A long queue may grow only while it is smaller than the rest
-/// of the room that is left. So stuck keys block neither single casts nor bursts to other keys.
+/// The last quarter of the limit is reserved for short queues. A long queue may grow only while it is smaller than the
+/// unreserved room that remains. Stuck keys therefore block neither single casts nor bursts to other keys.
 const RESERVED: Usage = Usage { casts: LIMIT.casts / 4, bytes: LIMIT.bytes / 4 };
 
 /// An amount of queued casts.
@@ -57,7 +57,7 @@ pub(super) struct Share {
     used: Mutex<Usage>,
 }
 
-/// The room for one cast, until this is dropped.
+/// Reserves room for one cast until it is dropped.
 #[derive(Debug)]
 pub(super) struct Room {
     share: Arc<Share>,

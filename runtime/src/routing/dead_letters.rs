@@ -84,7 +84,8 @@ impl Node {
         reason: &DeadLetterReason,
     ) {
         self.counters().note_undeliverable();
-        let (all, now) = (self.extension(DeadLetters::default), Instant::now());
+        let all = self.extension(DeadLetters::default);
+        let now = Instant::now();
         let mut warned_at = all.warned_at.lock();
         let is_due = warned_at.is_none_or(|at| at + WARNING_PAUSE <= now);
         if is_due {

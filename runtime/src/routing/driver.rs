@@ -12,12 +12,12 @@ use super::locator::{CAST_WAIT_MAX, Need, Retry};
 use super::router::{Queued, Router, TypedRoute, Unsent};
 use crate::actor::Actor;
 use crate::message::sending::method;
-use crate::pid::{Pid, Place};
+use crate::pid::{Locality, Pid};
 use crate::proto::routing::Step;
 use crate::remote::pause::ReceiverKey;
 
-/// The pause after a host has refused to start an instance. It equals the time for which the host refuses after a
-/// failed start.
+/// How long to pause after a host has refused to start an instance. It equals the time for which a host keeps refusing
+/// after a failed start.
 const START_PAUSE: Duration = Duration::from_secs(1);
 
 struct Driver<A: Actor> {
@@ -33,7 +33,8 @@ impl<A: Actor> Router<A> {
         let is_needed = route.needs_driver();
         drop(route);
         if is_needed {
-            let (router, retry) = (Arc::clone(self), Retry::default());
+            let router = Arc::clone(self);
+            let retry = Retry::default();
             self.context.node.run(Driver { router, retry, refusal: None }.run());
         }
     }
@@ -41,7 +42,8 @@ impl<A: Actor> Router<A> {
 
 impl<A: Actor> Driver<A> {
     async fn run(mut self) {
-        let (router, mut has_located) = (Arc::clone(&self.router), false);
+        let router = Arc::clone(&self.router);
+        let mut has_located = false;
         loop {
             // A new location is used at least once, even if routes change faster than they can be looked up.
             let step = if has_located { router.route.lock() } else { router.lock_current() }.step();
@@ -53,7 +55,11 @@ impl<A: Actor> Driver<A> {
                 }
                 Step::Locate => self.locate().await,
                 Step::Send(bound, cast) => self.send(&bound.pid, cast).await,
-                Step::Admit(bound, caller) => drop(bound.map(|bound| caller.send(Ok(bound)))),
+                Step::Admit(bound, caller) => {
+                    if let Some(bound) = bound {
+                        drop(caller.send(Ok(bound)));
+                    }
+                }
                 Step::Idle => return,
             }
             tokio::task::coop::consume_budget().await;
@@ -79,7 +85,9 @@ impl<A: Actor> Driver<A> {
             }
             Ok(Err(error)) => {
                 let callers = router.route.lock().take_callers();
-                callers.into_iter().for_each(|caller| drop(caller.send(Err(error.clone()))));
+                for caller in callers {
+                    drop(caller.send(Err(error.clone())));
+                }
                 self.refusal = Some(error);
                 sleep(START_PAUSE).await;
             }
@@ -111,14 +119,15 @@ impl<A: Actor> Driver<A> {
                 router.drop_casts(vec![Queued { message, metadata }], &reason);
             }
             Err(Unsent::Full(message) | Unsent::QueueFull(message)) => {
-                let (lane, method) = (metadata.lane, method::<A>(&message).ok().map(|it| it.1.key));
-                match (to.place(), method) {
-                    (Place::Local(cell), _) => {
+                let lane = metadata.lane;
+                let method = method::<A>(&message).ok().map(|it| it.1.key);
+                match (to.locality(), method) {
+                    (Locality::Local(cell), _) => {
                         if let Err(message) = cell.mailbox.push_wait(message, cell.trace()).await {
                             router.route.lock().put_back(Queued { message, metadata });
                         }
                     }
-                    (Place::Remote(any), method) => {
+                    (Locality::Remote(any), method) => {
                         router.route.lock().put_back(Queued { message, metadata });
                         if let Some(method) = method {
                             let receiver = ReceiverKey::of_actor(any.serial());

@@ -13,7 +13,8 @@ use super::relay::{HostRequest, RelayedCall};
 use crate::pid::AnyPid;
 use crate::remote::carrier::BoxFuture;
 
-/// How long a cast waits for an instance before it becomes a dead letter. It spans the failover from a lost node.
+/// How long a cast waits for an instance before it becomes a dead letter. It is long enough for a failover from a lost
+/// node.
 pub const CAST_WAIT_MAX: Duration = Duration::from_secs(30);
 
 /// A set of addresses. It is part of the encoding of a [`Ref`](crate::Ref), so variants are only appended.
@@ -58,12 +59,12 @@ pub trait Locator: Send + Sync + fmt::Debug {
     fn has_candidates(&self, key: &str) -> bool;
 }
 
-/// How far the instance must have come before a sender gets its pid.
+/// The state that the instance must have reached before a sender gets its pid.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Need {
-    /// It has a mailbox. This never waits for an actor.
+    /// The instance has a mailbox. This never waits for an actor.
     Mailbox,
-    /// Its `init` has succeeded.
+    /// The instance's `init` has succeeded.
     Started,
 }
 
@@ -101,7 +102,9 @@ impl RouteChanges {
 
     /// Wakes all waiting tasks.
     pub fn notify_all(&self) {
-        self.0.iter().for_each(Notify::notify_waiters);
+        for list in self.0.iter() {
+            list.notify_waiters();
+        }
     }
 
     /// Completes at the first notification after this call.
@@ -126,8 +129,8 @@ impl RouteChanges {
     }
 }
 
-/// The pause before a sender tries an actor again that has refused it. It doubles with each refusal, and ends early when
-/// the route changes.
+/// The backoff before a sender retries an actor that has refused it. The pause doubles with each refusal, and ends
+/// early when the route changes.
 #[derive(Debug, Default)]
 pub struct Retry {
     pause: Duration,
@@ -138,7 +141,7 @@ const PAUSE_MIN: Duration = Duration::from_millis(1);
 const PAUSE_MAX: Duration = Duration::from_millis(200);
 
 impl Retry {
-    /// Waits for `changed`, or for the next pause.
+    /// Waits until `changed` completes or the next pause has elapsed.
     pub async fn wait(&mut self, changed: impl Future<Output = ()>) {
         self.pause = (2 * self.pause).clamp(PAUSE_MIN, PAUSE_MAX);
         let _ = timeout(self.pause, changed).await;

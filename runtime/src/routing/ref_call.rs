@@ -16,7 +16,7 @@ use crate::actor::Actor;
 use crate::error::CallError;
 use crate::message::call::{CALL_TIMEOUT_MAX, DecodeReply, PendingCall};
 use crate::message::reply::{Reply, ReturnSlot};
-use crate::pid::{Pid, Place};
+use crate::pid::{Locality, Pid};
 use crate::remote::carrier::BoxFuture;
 
 /// How long a call through a [`Ref`](crate::Ref) waits if it sets no `timeout`. It is long enough for another node to take
@@ -60,9 +60,11 @@ impl<A: Actor, R> RefCall<A, R> {
 impl<A: Actor, R: Send + 'static> RefCall<A, R> {
     async fn run(self) -> Result<R, RefError> {
         let Self { target, mut message, decode, timeout } = self;
-        let (router, until) = (target.router::<A>()?, Instant::now() + timeout);
+        let router = target.router::<A>()?;
+        let until = Instant::now() + timeout;
         let unavailable = |_| RefError::Unavailable(target.to_string());
-        let (mut retry, mut left) = (Retry::default(), timeout);
+        let mut retry = Retry::default();
+        let mut left = timeout;
         let mut bound = router.pid_now(Need::Mailbox);
         if bound.is_none()
             && let Some(pending) = router.relay(&message).and_then(|it| it.send(decode, timeout))
@@ -109,9 +111,9 @@ async fn attempt<A: Actor, R: Send + 'static>(
     decode: DecodeReply<R>,
     timeout: Duration,
 ) -> Attempt<A::Message, R> {
-    match pid.place() {
-        Place::Local(cell) => {
-            // The message moves into the mailbox, which gives it back through the slot.
+    match pid.locality() {
+        Locality::Local(cell) => {
+            // The message moves into the mailbox, and comes back through the slot if the actor does not handle it.
             let slot = ReturnSlot::new(pid.any().serial());
             let (reply, answer) = Reply::<R>::pair();
             let field = A::reply_of(&mut message).map(|field| field as &mut dyn Any);
@@ -125,7 +127,7 @@ async fn attempt<A: Actor, R: Send + 'static>(
                 answer => Attempt::Finished(answer),
             }
         }
-        Place::Remote(any) => match PendingCall::remote::<A>(any, &message, decode, timeout) {
+        Locality::Remote(any) => match PendingCall::remote::<A>(any, &message, decode, timeout) {
             Ok(pending) => match pending.await {
                 Err(CallError::NoProc) => Attempt::Refused(message),
                 answer => Attempt::Finished(answer),

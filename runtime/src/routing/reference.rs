@@ -68,7 +68,7 @@ pub struct Target(Place);
 #[derive(Debug, Clone)]
 enum Place {
     Bound(Address),
-    /// It was decoded outside of a node.
+    /// The `Ref` was decoded outside of a node.
     Unbound(Arc<Parts>),
 }
 
@@ -124,7 +124,7 @@ impl Target {
 }
 
 impl<A: Addressable> Ref<A> {
-    /// Gives an address its methods.
+    /// Wraps an address in a `Ref`, which has the actor's methods.
     #[doc(hidden)]
     #[must_use]
     pub fn from_address(address: Address) -> Self {

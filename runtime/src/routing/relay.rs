@@ -1,8 +1,8 @@
 //! The first call to a key on another node. It travels inside a request to the key's host, which passes it to the instance.
 //! That takes one round trip, whereas asking for the pid first would take two.
 //!
-//! The instance replies directly to the caller. If the host cannot pass the call on, it answers `NoProc`, and the caller
-//! takes the ordinary way, which reports the cause.
+//! The instance replies directly to the caller. If the host cannot pass the call on, it answers `NoProc`, and the
+//! caller falls back to the ordinary path, which reports the cause.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -24,11 +24,11 @@ use crate::remote::pause::ReceiverKey;
 use crate::remote::route::copied;
 use crate::remote::wire::{Check, MethodId, MethodKey};
 
-/// The largest call that is relayed. Larger ones take the ordinary way, so that they are not copied, and do not fill the
-/// host's mailbox.
+/// The largest call that is relayed. Larger calls take the ordinary path, so that they are not copied, and do not fill
+/// the host's mailbox.
 const RELAYED_BYTES_MAX: usize = 16 << 10;
 
-/// An encoded call for an actor whose pid the caller does not know. Its fields are sent.
+/// An encoded call for an actor whose pid the caller does not know. Its fields are part of the wire format.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct RelayedCall {
     method: MethodKey,
@@ -48,15 +48,18 @@ impl RelayedCall {
     pub(super) fn of<A: Actor>(message: &A::Message) -> Option<Self> {
         let (wire, id) = method::<A>(message).ok()?;
         let payload = wire.encode_alone(message).ok().filter(|it| it.len() <= RELAYED_BYTES_MAX)?;
-        let (check, payload) = (Bytes::from_static(id.check.0), Vec::from(payload).into());
+        let check = Bytes::from_static(id.check.0);
+        let payload = Vec::from(payload).into();
         Some(Self { method: id.key, check, payload })
     }
 
-    /// Puts the call into the mailbox of a local actor. `reply` is that of the host's request, which the actor answers.
+    /// Puts the call into the mailbox of a local actor. `reply` belongs to the request to the host, and the actor
+    /// answers it.
     pub fn deliver(&self, node: &Node, to: &AnyPid, reply: Reply<()>) {
         let Some(cell) = node.cell_of(to) else { return reply.fail(CallError::NoProc) };
         let Some(back) = reply.transfer(Arc::clone(&cell)) else { return };
-        let (peer, to) = (Arc::clone(back.peer()), ReceiverKey::of_actor(to.serial()));
+        let peer = Arc::clone(back.peer());
+        let to = ReceiverKey::of_actor(to.serial());
         let cast = Cast { key: self.method, check: Check(&self.check), payload: &self.payload };
         let verdict = cell.deliver_call(Source { node, from: &peer }, to, cast, back);
         peer.on_verdict(node, &*cell, verdict);
@@ -81,7 +84,8 @@ impl HostRequest {
         decode: DecodeReply<R>,
         timeout: Duration,
     ) -> Option<PendingCall<R>> {
-        let (lane, payload) = (LaneKey::of_sender(), &mut copied(&self.payload));
+        let lane = LaneKey::of_sender();
+        let payload = &mut copied(&self.payload);
         PendingCall::encoded(&self.host, lane, self.method, payload, decode?, timeout).ok()
     }
 }

@@ -74,7 +74,8 @@ impl Receipt {
 
     /// Waits until the cast has been accepted or returned, or its session is lost.
     pub(super) async fn confirm(&self, node: &Node) {
-        let (peer, flushes) = (&self.peer, &self.peer.flushes);
+        let peer = &self.peer;
+        let flushes = &self.peer.flushes;
         if self.is_confirmed() {
             return;
         }
@@ -129,7 +130,8 @@ impl Peer {
         back: ReturnAddress,
         payload: PutPayload<'_>,
     ) -> Result<Option<Receipt>, CastError> {
-        let (lane, receiver) = (LaneKey(back.lane), ReceiverKey::of_actor(to));
+        let lane = LaneKey(back.lane);
+        let receiver = ReceiverKey::of_actor(to);
         if !self.returns_casts() {
             let header = |method| Header::Cast { to, method };
             return self.send_method(lane, receiver, method, header, payload).map(|()| None);
@@ -154,9 +156,10 @@ impl Peer {
         lane: LaneKey,
         header: impl FnOnce(CallRef) -> Header,
     ) -> oneshot::Receiver<()> {
-        let (call, (sender, answer)) = (node.next_call(), oneshot::channel());
+        let call = node.next_call();
+        let (sender, answer) = oneshot::channel();
         self.wait_for(call, Box::new(Acknowledgement(sender)));
-        if self.send_behind(lane, &header(call)).is_err() {
+        if self.send_in_order(lane, &header(call)).is_err() {
             drop(self.take_slot(call));
         }
         answer
@@ -176,12 +179,14 @@ impl Peer {
         }
     }
 
-    /// The peer is about to close the session. Sends no more casts to it, and answers when it has returned all.
+    /// Called when the peer is about to close the session. Stops sending casts to the peer, and answers once every cast
+    /// in flight has been accepted or returned.
     pub(crate) fn on_farewell(self: &Arc<Self>, node: &Node, call: CallRef) {
         if std::mem::replace(&mut *self.flushes.has_said_farewell.write(), true) {
             return self.acknowledge(call);
         }
-        let (receipt, own) = (Receipt::for_all(Arc::clone(self)), node.clone());
+        let receipt = Receipt::for_all(Arc::clone(self));
+        let own = node.clone();
         if receipt.is_confirmed() {
             return self.acknowledge(call);
         }

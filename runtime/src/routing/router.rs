@@ -1,5 +1,5 @@
-//! The router of one address, as its senders use it. While it is bound to an instance and nothing is queued, they send
-//! directly. Otherwise they queue, and `driver` takes over.
+//! The router of one address, as its senders use it. While the router is bound to an instance and nothing is queued,
+//! senders send directly. Otherwise they queue their casts, and `driver` sends them.
 
 use std::any::Any;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -21,22 +21,22 @@ use crate::error::CastError;
 use crate::life::arrival::{Cast, decode_cast};
 use crate::message::mailbox::Refused;
 use crate::message::sending::{Redirect, method};
-use crate::message::trace::Chain;
+use crate::message::trace::CapturedTrace;
 use crate::panics::discard;
-use crate::pid::{AnyPid, Pid, Place};
+use crate::pid::{AnyPid, Locality, Pid};
 use crate::proto::routing::Route;
 use crate::remote::carrier::LaneKey;
 use crate::remote::envelope::Envelope;
 use crate::remote::peer::Peer;
 use crate::remote::route::KEPT_ENVELOPE_BYTES_MAX;
-use crate::remote::sender::acting;
+use crate::remote::sender::current_actor;
 use crate::remote::wire::{Check, MethodKey};
 
 pub(super) struct Router<A: Actor> {
     pub(super) context: Arc<Context>,
     pub(super) key: Arc<str>,
     pub(super) route: Mutex<TypedRoute<A>>,
-    /// Set by the first cast. A router that only serves calls does without.
+    /// Set by the first cast. A router that only serves calls does not need it.
     casting: OnceLock<Casting>,
     has_relayed: AtomicBool,
 }
@@ -65,10 +65,10 @@ pub(super) struct Queued<A: Actor> {
     pub(super) metadata: CastMetadata,
 }
 
-/// What a queued cast keeps beside its message.
+/// The data that a queued cast keeps in addition to its message.
 pub(super) struct CastMetadata {
     pub(super) lane: LaneKey,
-    pub(super) trace: Chain,
+    pub(super) trace: CapturedTrace,
     pub(super) accepted_at: Stamp,
     _room: Room,
 }
@@ -79,9 +79,9 @@ pub(super) enum Unsent<M> {
     Full(M),
     /// The router's own queue is full.
     QueueFull(M),
-    /// The instance takes no more messages.
+    /// The instance accepts no more messages.
     Closed(M),
-    /// No instance would accept it.
+    /// No instance would accept the cast.
     Invalid(M, CastError),
 }
 
@@ -130,7 +130,8 @@ impl<A: Actor> Router<A> {
 
     /// Locks the route, and forgets an instance that is out of date.
     pub(super) fn lock_current(&self) -> MutexGuard<'_, TypedRoute<A>> {
-        let (mut route, locator) = (self.route.lock(), &self.context.locator);
+        let mut route = self.route.lock();
+        let locator = &self.context.locator;
         if route.target().is_some_and(|bound| !locator.is_current(&self.key, &bound.location)) {
             route.unbind();
         }
@@ -161,10 +162,13 @@ impl<A: Actor> Router<A> {
         self.context.locator.relay(&self.key, &|| RelayedCall::of::<A>(message))
     }
 
-    /// Hosts limit how many instances start at once. One whose `init` waits for another must not count, or they deadlock.
+    /// Reports that the calling actor waits for another instance. Hosts limit how many instances start at once, and an
+    /// instance whose `init` waits for another must not count towards that limit, or the two could deadlock.
     fn note_wait(&self) {
-        let caller = acting().and_then(|serial| self.context.node.cell(serial));
-        caller.and_then(|cell| cell.core().handoff()).inspect(|handoff| handoff.note_wait());
+        let caller = current_actor().and_then(|serial| self.context.node.cell(serial));
+        if let Some(handoff) = caller.and_then(|cell| cell.core().handoff()) {
+            handoff.note_wait();
+        }
     }
 
     /// Waits for a pid to which a caller may send without overtaking its own casts.
@@ -207,7 +211,7 @@ impl<A: Actor> Router<A> {
         }
     }
 
-    /// An instance has answered a call with `NoProc`. Waits until another attempt may succeed.
+    /// Called when an instance has answered a call with `NoProc`. Waits until another attempt may succeed.
     pub(super) async fn on_refused(&self, by: &AnyPid, retry: &mut Retry) {
         self.unbind(by);
         if retry.is_repeated(by) {
@@ -273,7 +277,8 @@ impl<A: Actor> Router<A> {
         loop {
             tokio::task::coop::consume_budget().await;
             self.casting().share.wait_for_room_if_long().await;
-            // A cast that finds the mailbox full waits in the router's queue, so there is one thing to wait for.
+            // A cast that finds the mailbox full goes into the router's queue, so the sender only ever waits for room
+            // there.
             let unsent = match self.try_cast(message) {
                 Err(Unsent::Full(message)) => self.enqueue(message),
                 other => other,
@@ -315,21 +320,21 @@ impl<A: Actor> Router<A> {
         lane: LaneKey,
         accepted_at: Option<Stamp>,
     ) -> Result<(), Unsent<A::Message>> {
-        let any = match to.place() {
-            Place::Local(cell) => {
-                // A full mailbox may drop a message, which runs the program's code.
+        let any = match to.locality() {
+            Locality::Local(cell) => {
+                // Release the lock first: a full mailbox may drop a message, which runs application code.
                 drop(route);
                 return cell.offer(message).map_err(|refused| match refused {
                     Refused::Full(message) => Unsent::Full(message),
                     Refused::Closed(message) => Unsent::Closed(message),
                 });
             }
-            Place::Remote(any) if !any.is_local() => any,
+            Locality::Remote(any) if !any.is_local() => any,
             // The actor has another type.
-            Place::Remote(any) if self.context.node.is_alive(any) => {
+            Locality::Remote(any) if self.context.node.is_alive(any) => {
                 return Err(Unsent::Invalid(message, CastError::NoProc));
             }
-            Place::Remote(_) => return Err(Unsent::Closed(message)),
+            Locality::Remote(_) => return Err(Unsent::Closed(message)),
         };
         let accepted_at = accepted_at.unwrap_or_else(|| self.casting().clock.lock().now());
         let back = ReturnAddress { router: self.casting().id, lane: lane.0, accepted_at };
@@ -337,7 +342,13 @@ impl<A: Actor> Router<A> {
             let mut payload = |out: &mut Envelope| (wire.encode)(&message, out);
             any.home().send_routed(any.serial(), method, back, &mut payload)
         });
-        let sent = sent.map(move |receipt| receipt.into_iter().for_each(|it| route.sent(it)));
+        let sent = sent.map(|receipt| {
+            if let Some(receipt) = receipt {
+                route.sent(receipt);
+            }
+        });
+        // Release the lock before a message can be dropped, which runs application code.
+        drop(route);
         sent.map_err(|error| match error {
             CastError::Overloaded => Unsent::Full(message),
             CastError::NoProc | CastError::NoConnection(_) => Unsent::Closed(message),
@@ -357,7 +368,7 @@ impl<A: Actor> Router<A> {
         };
         let metadata = self.metadata(LaneKey::of_sender().to::<A>(), bytes);
         let mut route = self.route.lock();
-        // Under the lock, so that a shutdown finds every cast that was accepted.
+        // Check under the lock, so that a shutdown finds every cast that was accepted.
         if self.context.is_closed() {
             return Err(Unsent::Closed(message));
         }
@@ -369,7 +380,12 @@ impl<A: Actor> Router<A> {
     fn metadata(self: &Arc<Self>, lane: LaneKey, bytes: usize) -> CastMetadata {
         let Casting { share, clock, .. } = self.casting();
         let accepted_at = clock.lock().now();
-        CastMetadata { lane, trace: Chain::current(), accepted_at, _room: share.take(bytes) }
+        CastMetadata {
+            lane,
+            trace: CapturedTrace::current(),
+            accepted_at,
+            _room: share.take(bytes),
+        }
     }
 
     pub(super) fn casting(self: &Arc<Self>) -> &Casting {
@@ -392,7 +408,8 @@ impl<A: Actor> Router<A> {
 /// The size of a cast on the wire, or 0 for an actor that other nodes cannot reach.
 fn encoded_len<A: Actor>(message: &A::Message) -> Result<usize, CastError> {
     let Some(wire) = A::wire() else { return Ok(0) };
-    let (bytes, bytes_max) = (wire.encode_alone(message)?.len(), KEPT_ENVELOPE_BYTES_MAX);
+    let bytes = wire.encode_alone(message)?.len();
+    let bytes_max = KEPT_ENVELOPE_BYTES_MAX;
     if bytes > bytes_max { Err(CastError::TooLarge { bytes, bytes_max }) } else { Ok(bytes) }
 }
 
@@ -410,7 +427,8 @@ impl<A: Actor> AnyRouter for Router<A> {
         key: MethodKey,
         payload: &[u8],
     ) {
-        let (node, cast) = (&self.context.node, Cast { key, check: Check::default(), payload });
+        let node = &self.context.node;
+        let cast = Cast { key, check: Check::default(), payload };
         let message = match decode_cast::<A>(node, node.own_peer(), cast) {
             Ok(message) => message,
             Err(error) => {

@@ -23,7 +23,8 @@ impl Node {
     pub(super) async fn flush_peers(&self) {
         for peer in self.routing_peers() {
             // One peer that does not answer must not keep the others from being flushed.
-            let (receipt, node) = (Receipt::for_all(peer), self.clone());
+            let receipt = Receipt::for_all(peer);
+            let node = self.clone();
             if !receipt.is_confirmed() {
                 let flush = self.run(async move { receipt.confirm(&node).await });
                 let _ = timeout(STALL_TIMEOUT, flush).await;
@@ -31,17 +32,21 @@ impl Node {
         }
     }
 
-    /// Waits until the queued casts are in mailboxes, for as long as that makes progress.
+    /// Waits until the queued casts are in mailboxes, or until their delivery stops making progress.
     pub(crate) async fn flush_routers(&self) {
         let Some(routing) = self.find_extension::<Routing>() else { return };
         let queued = || routing.casting_routers().iter().map(|it| it.deliverable()).sum::<usize>();
-        let (mut fewest, mut progress_at) = (usize::MAX, Instant::now());
+        let mut fewest = usize::MAX;
+        let mut progress_at = Instant::now();
         while progress_at.elapsed() < STALL_TIMEOUT {
             let before = queued();
             self.flush_peers().await;
             match queued() {
                 0 if before == 0 && self.are_peers_flushed() => return,
-                left if left < fewest => (fewest, progress_at) = (left, Instant::now()),
+                left if left < fewest => {
+                    fewest = left;
+                    progress_at = Instant::now();
+                }
                 _ => sleep(COUNT_PAUSE).await,
             }
         }
@@ -64,7 +69,9 @@ impl Node {
     pub(crate) fn close_routers(&self) {
         if let Some(routing) = self.find_extension::<Routing>() {
             routing.close();
-            routing.casting_routers().iter().for_each(|router| router.abandon());
+            for router in &routing.casting_routers() {
+                router.abandon();
+            }
         }
     }
 

@@ -1,5 +1,5 @@
-//! The clock by which a router's casts expire. It runs only while the router has no instance, so a cast does not age behind
-//! a busy actor, and keeps its age when an instance returns it.
+//! The clock by which a router's casts expire. It runs only while the router has no instance, so a cast does not age
+//! while it waits for a busy actor, and keeps its age when an instance returns it.
 
 use std::time::Duration;
 

@@ -201,7 +201,8 @@ async fn without_the_setting_a_state_may_lose_the_wrapper_that_it_was_loaded_in(
         version: String,
         state: T,
     }
-    let (node, point) = (node(false), Point { x: 1, y: Some(2) });
+    let node = node(false);
+    let point = Point { x: 1, y: Some(2) };
     let readers = [ReadBack::of::<Versioned<Point>>()];
     let (bytes, form) = node.encode_stored(&point, BYTES_MAX, &readers).unwrap();
     assert_eq!(node.read_kept(&bytes, form), Ok(point));
@@ -209,18 +210,18 @@ async fn without_the_setting_a_state_may_lose_the_wrapper_that_it_was_loaded_in(
 
 #[test]
 fn pointers_do_not_make_another_type() {
-    assert!(ReadBack::of::<Box<Point>>().is_of(type_name::<&Point>()));
-    assert!(ReadBack::of::<Point>().is_of(type_name::<std::sync::Arc<Box<Point>>>()));
-    assert!(ReadBack::of::<std::borrow::Cow<'_, String>>().is_of(type_name::<String>()));
-    assert!(!ReadBack::of::<Vec<Point>>().is_of(type_name::<Point>()));
+    assert!(ReadBack::of::<Box<Point>>().matches_type(type_name::<&Point>()));
+    assert!(ReadBack::of::<Point>().matches_type(type_name::<std::sync::Arc<Box<Point>>>()));
+    assert!(ReadBack::of::<std::borrow::Cow<'_, String>>().matches_type(type_name::<String>()));
+    assert!(!ReadBack::of::<Vec<Point>>().matches_type(type_name::<Point>()));
 }
 
 #[test]
 fn a_reader_covers_its_own_type_and_the_slices_of_its_elements() {
     let reader = |type_name| ReadBack { type_name, ..ReadBack::of::<()>() };
-    assert!(reader("shop::Cart").covers("&shop::Cart"));
-    assert!(reader("alloc::vec::Vec<shop::Cart>").covers("[shop::Cart]"));
-    assert!(!reader("shop::CartV1").covers("shop::Cart"));
+    assert!(reader("shop::Cart").contains_type("&shop::Cart"));
+    assert!(reader("alloc::vec::Vec<shop::Cart>").contains_type("[shop::Cart]"));
+    assert!(!reader("shop::CartV1").contains_type("shop::Cart"));
 }
 
 #[tokio::test]

@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use super::child::{ChildSpec, spec_on};
 use super::placement::Placement;
-use super::{Asker, Supervisor, SupervisorMethods as _, tell};
+use super::{PendingReply, Supervisor, SupervisorMethods as _, send_event};
 use crate::actor::Spawnable;
 use crate::error::{CallError, SpawnError};
 use crate::message::call::CALL_TIMEOUT_DEFAULT;
@@ -44,8 +44,8 @@ pub enum StartChildError {
     Unanswered(#[source] CallError),
 }
 
-/// Asks a supervisor for one more child. It is an event, not a message: the closures in a spec cannot be
-/// encoded.
+/// Asks a local supervisor to add a child. It is an event instead of a message, because the closures in a spec cannot
+/// be serialized.
 #[derive(Debug)]
 pub(super) struct AddChild {
     pub(super) spec: ChildSpec,
@@ -72,20 +72,20 @@ impl Pid<Supervisor> {
     /// Modelled on OTP's `supervisor:start_child/2`.
     pub async fn start_child(&self, spec: ChildSpec) -> Result<AnyPid, StartChildError> {
         let started = match self.any().is_local() {
-            true => self.start_child_here(spec).await,
-            false => self.start_child_there(&spec).await,
+            true => self.start_child_local(spec).await,
+            false => self.start_child_remote(&spec).await,
         };
         if started.is_err() {
-            // Not before the request, which is sent in the first poll.
+            // Yield only after the request, which must be sent during the first poll.
             tokio::task::coop::consume_budget().await;
         }
         started
     }
 
-    async fn start_child_here(&self, spec: ChildSpec) -> Result<AnyPid, StartChildError> {
+    async fn start_child_local(&self, spec: ChildSpec) -> Result<AnyPid, StartChildError> {
         let gone = || StartChildError::NoSupervisor;
         let (reply, answer) = Reply::pair();
-        tell(self.any(), AddChild { spec, reply }).ok_or_else(gone)?;
+        send_event(self.any(), AddChild { spec, reply }).ok_or_else(gone)?;
         answer.await.map_err(|_| gone())?.map_err(|_| gone())?
     }
 
@@ -119,10 +119,10 @@ impl Pid<Supervisor> {
         Ok(Pid::typed(pid))
     }
 
-    async fn start_child_there(&self, spec: &ChildSpec) -> Result<AnyPid, StartChildError> {
+    async fn start_child_remote(&self, spec: &ChildSpec) -> Result<AnyPid, StartChildError> {
         let within = spec.start_timeout.saturating_add(CALL_TIMEOUT_DEFAULT);
         let node = self.any().home().owner().ok_or(StartChildError::NoSupervisor)?;
-        let sent = spec.sent()?;
+        let sent = spec.to_sent()?;
         sent.child.check_with(self.any().home()).map_err(StartChildError::Failed)?;
         let added = self.add_child(sent, Origin::of(&node)).timeout(within).await;
         added.unwrap_or_else(|error| {
@@ -133,7 +133,7 @@ impl Pid<Supervisor> {
     }
 }
 
-impl Asker {
+impl PendingReply {
     pub(super) fn answer(self, answer: Answer) {
         match self {
             Self::Start(reply) => reply.send(match answer {

@@ -2,31 +2,31 @@
 
 use super::child::ChildSpec;
 use super::handover::Slot;
-use super::placement::Place;
+use super::placement::Assignment;
 use crate::panics::catch_panic;
 use crate::pid::AnyPid;
 
-/// A child's spec, its slot and its place.
+/// A child's spec, its `handover` slot, and the node to which it is assigned.
 #[derive(Debug)]
-pub(super) struct Adopted {
+pub(super) struct ChildRecord {
     pub(super) spec: ChildSpec,
     pub(super) slot: Option<Slot>,
-    /// The place of the child, if it has a placement and has not ended.
-    pub(super) place: Option<Place>,
+    /// The child's node. It is set only if the child has a placement, and is starting, running or stopping.
+    pub(super) assignment: Option<Assignment>,
 }
 
-impl Adopted {
+impl ChildRecord {
     pub(super) fn new(spec: ChildSpec) -> Self {
         let slot = spec.handover.then(Slot::default);
-        Self { spec, slot, place: None }
+        Self { spec, slot, assignment: None }
     }
 
-    /// Drops this data. The arguments of a child, and the state that it left for its next life, are values
-    /// of the program. Their drop may panic, which must not end the supervisor.
-    pub(super) fn let_go(self, supervisor: &AnyPid) {
-        let Self { spec, slot, place: _ } = self;
+    /// Drops the record, and logs any panic. The child's arguments and the state that it left for its next instance are
+    /// user values, and a panic in their `Drop` must not crash the supervisor.
+    pub(super) fn discard(self, supervisor: &AnyPid) {
+        let Self { spec, slot, assignment: _ } = self;
         let ChildSpec { id: child, start, encode, placement, .. } = spec;
-        // One after the other: a second panic while the first one unwinds would end the process.
+        // Drop each value separately, because a second panic during unwinding would abort the process.
         let dropped = [
             catch_panic(|| drop(start)),
             catch_panic(|| drop(encode)),

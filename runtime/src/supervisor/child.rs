@@ -21,12 +21,12 @@ use crate::remote::carrier::BoxFuture;
 /// How long a child may take to stop by default. Source: OTP.
 const SHUTDOWN_DEFAULT: Duration = Duration::from_secs(5);
 
-/// The input of one start of a child.
+/// The parameters of one start of a child.
 #[derive(Debug)]
 pub(super) struct ChildStart {
     pub(super) node: Node,
     /// The chosen node, for children with a placement.
-    pub(super) place: Option<NodeId>,
+    pub(super) target: Option<NodeId>,
     pub(super) options: Box<Options>,
 }
 
@@ -62,7 +62,7 @@ pub struct ChildSpec {
     pub(super) start_timeout: Duration,
     pub(super) name: Option<SpawnName>,
     pub(super) on_conflict: OnConflict,
-    /// Scope, unless it is the default one, and group.
+    /// The process group to join: its scope (`None` for the default scope) and its name.
     pub(super) group: Option<(Option<String>, String)>,
     pub(super) start: Arc<Start>,
     /// Set by [`spec_on`].
@@ -75,7 +75,7 @@ pub fn spec<A: Actor>(args: A::Args) -> ChildSpec
 where
     A::Args: Clone + Sync,
 {
-    ChildSpec::of::<A>(None, move |place| place.node.spawn::<A>(args.clone()))
+    ChildSpec::of::<A>(None, move |child_start| child_start.node.spawn::<A>(args.clone()))
 }
 
 /// Like [`spec`], but for a child that may run on another node, which `placement` chooses.
@@ -89,8 +89,8 @@ where
 {
     let sent = args.clone();
     let spec = ChildSpec::of::<A>(Some(placement), move |child_start| {
-        let place = child_start.place.as_ref().unwrap_or_else(|| child_start.node.name());
-        child_start.node.on(place).spawn::<A>(args.clone())
+        let target = child_start.target.as_ref().unwrap_or_else(|| child_start.node.name());
+        child_start.node.on(target).spawn::<A>(args.clone())
     });
     ChildSpec { encode: Some(Arc::new(move || EncodedArgs::of::<A>(sent.clone()))), ..spec }
 }
@@ -101,12 +101,12 @@ impl ChildSpec {
         spawn: impl Fn(&ChildStart) -> Spawn<A> + Send + Sync + 'static,
     ) -> Self {
         let start = move |child_start: ChildStart| {
-            spawn(&child_start).coming_with(child_start.options).start_untyped()
+            spawn(&child_start).with_options(child_start.options).start_untyped()
         };
         Self::new(crate::life::cell::type_name::<A>().into(), placement, Arc::new(start))
     }
 
-    /// With the defaults.
+    /// Creates a spec with the default settings.
     pub(super) fn new(
         type_name: Cow<'static, str>,
         placement: Option<Placement>,
@@ -267,7 +267,7 @@ impl ChildSpec {
         self
     }
 
-    /// Puts something before its id.
+    /// Adds a prefix to the child's id.
     #[doc(hidden)]
     #[must_use]
     pub fn id_within(mut self, prefix: &str) -> Self {
@@ -282,7 +282,7 @@ impl ChildSpec {
         self.id == id
     }
 
-    /// Its cluster name, if it has one.
+    /// The child's cluster name, if it has one.
     pub(super) fn name_in_cluster(&self) -> Option<&str> {
         self.name.as_ref()?.in_cluster()
     }

@@ -1,4 +1,4 @@
-//! State that a child leaves for its next life.
+//! State that a child keeps across a local restart (`hand_over`).
 
 use std::any::Any;
 use std::fmt;
@@ -6,14 +6,16 @@ use std::sync::{Arc, Weak};
 
 use parking_lot::Mutex;
 
-type Left = Mutex<Option<Box<dyn Any + Send>>>;
+type SlotValue = Mutex<Option<Box<dyn Any + Send>>>;
 
-/// Where a child leaves a value. The supervisor owns it, and drops it together with the child's spec.
+/// Holds the value that a child leaves for its next instance. The supervisor owns the slot, and drops it together with
+/// the child's spec.
 #[derive(Default)]
-pub(crate) struct Slot(Arc<Left>);
+pub(crate) struct Slot(Arc<SlotValue>);
 
 impl Slot {
-    /// The child's own handle. It is weak, so that a pid that is kept does not keep the value.
+    /// Creates the child's handle. It is a weak reference, so that holding the child's pid does not keep the value
+    /// alive.
     pub(crate) fn lend(&self) -> LentSlot {
         LentSlot(Arc::downgrade(&self.0))
     }
@@ -25,28 +27,29 @@ impl fmt::Debug for Slot {
     }
 }
 
-/// The child's handle to its slot. Once the supervisor has dropped the slot, nothing can be left in it.
+/// The child's handle to its slot. Once the supervisor has dropped the slot, values that are stored through the handle
+/// are discarded.
 #[derive(Clone, Default)]
-pub(crate) struct LentSlot(Weak<Left>);
+pub(crate) struct LentSlot(Weak<SlotValue>);
 
 impl LentSlot {
-    /// Leaves a value, in place of the previous one.
+    /// Stores a value, replacing the previous one.
     pub(crate) fn leave<T: Any + Send>(&self, value: T) {
-        if let Some(left) = self.0.upgrade() {
-            let before = left.lock().replace(Box::new(value));
-            // Outside of the lock: this drop may run the program's code.
+        if let Some(stored) = self.0.upgrade() {
+            let before = stored.lock().replace(Box::new(value));
+            // Drop the old value outside the lock, because its `Drop` may run user code.
             drop(before);
         }
     }
 
-    /// Takes the value if it is a `T`; else it stays.
+    /// Takes the value if it is a `T`. A value of another type stays in the slot.
     pub(crate) fn take<T: Any + Send>(&self) -> Option<T> {
         let slot = self.0.upgrade()?;
-        let mut left = slot.lock();
-        match left.take()?.downcast::<T>() {
+        let mut stored = slot.lock();
+        match stored.take()?.downcast::<T>() {
             Ok(value) => Some(*value),
             Err(other) => {
-                *left = Some(other);
+                *stored = Some(other);
                 None
             }
         }

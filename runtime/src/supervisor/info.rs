@@ -1,11 +1,11 @@
-//! The information that a supervisor gives about its children.
+//! The information that a supervisor reports about its children.
 
 use serde::{Deserialize, Serialize};
 
 use super::Supervisor;
-use super::adopted::Adopted;
+use super::adopted::ChildRecord;
 use crate::pid::AnyPid;
-use crate::proto::supervision::{Child, Life};
+use crate::proto::supervision::{Child, ChildStatus};
 
 /// A description of one child of a supervisor.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -56,12 +56,13 @@ pub struct ChildCounts {
 impl Supervisor {
     pub(super) fn infos(&self) -> Vec<ChildInfo> {
         let children = self.state.children().iter();
-        let infos = children.filter_map(|(key, child)| Some(info(child, self.specs.get(&key)?)));
+        let infos = children.filter_map(|(key, child)| Some(info(child, self.records.get(&key)?)));
         infos.collect()
     }
 
     pub(super) fn counts(&self) -> ChildCounts {
-        let (specs, tally) = (self.state.children().len(), self.state.children().tally());
+        let specs = self.state.children().len();
+        let tally = self.state.children().tally();
         ChildCounts {
             specs: specs as u64,
             active: tally.running as u64,
@@ -71,20 +72,22 @@ impl Supervisor {
     }
 }
 
-fn info(child: &Child, adopted: &Adopted) -> ChildInfo {
-    let pid = child.life.pid().cloned();
+fn info(child: &Child, record: &ChildRecord) -> ChildInfo {
+    let pid = child.status.pid().cloned();
     let text = || pid.as_ref().map_or_else(|| "restarting".to_owned(), ToString::to_string);
     ChildInfo {
         id: child.rules.id.as_deref().map_or_else(text, ToOwned::to_owned),
-        type_name: adopted.spec.type_name.clone().into_owned(),
+        type_name: record.spec.type_name.clone().into_owned(),
         restarts: child.restarts,
         is_supervisor: child.rules.is_supervisor,
-        state: match child.life {
-            Life::Starting => ChildState::Starting,
-            Life::Running { .. } => ChildState::Running,
-            Life::Stopping { .. } => ChildState::Stopping,
-            Life::Ended { .. } | Life::Retrying | Life::Waiting { .. } => ChildState::Restarting,
-            Life::Stopped => ChildState::Stopped,
+        state: match child.status {
+            ChildStatus::Starting => ChildState::Starting,
+            ChildStatus::Running { .. } => ChildState::Running,
+            ChildStatus::Stopping { .. } => ChildState::Stopping,
+            ChildStatus::Exited { .. } | ChildStatus::Retrying | ChildStatus::Waiting { .. } => {
+                ChildState::Restarting
+            }
+            ChildStatus::Stopped => ChildState::Stopped,
         },
         pid,
     }

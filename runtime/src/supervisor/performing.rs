@@ -1,60 +1,73 @@
-//! The driver of `proto::supervision`: it passes inputs on, and performs the outputs.
+//! The driver of `proto::supervision`: it passes inputs to the state machine, and performs the outputs.
 
 use std::fmt;
 use std::time::Duration;
 
 use tokio::time::Instant;
 
-use super::adopted::Adopted;
+use super::adopted::ChildRecord;
 use super::child::ChildSpec;
 use super::reports::Report;
-use super::{Asker, Supervisor, tell};
+use super::{PendingReply, Supervisor, send_event};
 use crate::actor::context::Cx;
 use crate::node::journal::Topic;
-use crate::node::timers::moment;
-use crate::proto::supervision::{ChildKey, EndCause, Input, Output, Request, RequestId, StopInput};
+use crate::node::timers::saturating_add;
+use crate::proto::supervision::{
+    ChildKey, ExitCause, Input, Output, Request, RequestId, StopInput,
+};
 
-/// The deadline of the state machine has come.
+/// The event that the supervisor's alarm has fired.
 #[derive(Debug)]
 pub(super) struct Elapsed;
 
 impl Supervisor {
-    pub(super) fn adopt(&mut self, spec: ChildSpec) -> ChildKey {
+    pub(super) fn add_record(&mut self, spec: ChildSpec) -> ChildKey {
         let key = self.state.next_key();
-        self.specs.insert(key, Adopted::new(spec));
+        self.records.insert(key, ChildRecord::new(spec));
         key
     }
 
     /// The child's id, for logs.
     pub(super) fn id_of(&self, key: ChildKey) -> Option<&str> {
-        self.specs.get(&key).map(|adopted| adopted.spec.id.as_str())
+        self.records.get(&key).map(|record| record.spec.id.as_str())
     }
 
     /// Adds an entry about a child to the node's journal.
-    pub(super) fn note(&self, kind: &'static str, child: &str, why: &dyn fmt::Display) {
+    pub(super) fn record_in_journal(
+        &self,
+        kind: &'static str,
+        child: &str,
+        why: &dyn fmt::Display,
+    ) {
         let supervisor = self.reports.supervisor();
         if let Some(node) = supervisor.home().owner() {
             node.journal().note((Topic::Children, kind), &child, Some(supervisor), why);
         }
     }
 
-    pub(super) fn ask(&mut self, what: Request, asker: Asker, cx: &Cx<Self>) {
-        self.requests += 1;
-        let request = RequestId(self.requests);
-        self.asking.insert(request, asker);
-        self.decide(Input::Asked(request, what), cx);
+    pub(super) fn submit_request(
+        &mut self,
+        request: Request,
+        pending_reply: PendingReply,
+        cx: &Cx<Self>,
+    ) {
+        self.last_request_id += 1;
+        let request_id = RequestId(self.last_request_id);
+        self.pending_replies.insert(request_id, pending_reply);
+        self.handle_input(Input::Requested(request_id, request), cx);
     }
 
     /// Passes one input to the state machine, and performs the outputs.
-    pub(super) fn decide(&mut self, input: Input, cx: &Cx<Self>) {
+    pub(super) fn handle_input(&mut self, input: Input, cx: &Cx<Self>) {
         let about = self.state.child_of(&input);
         let mut outbox = Vec::new();
         self.state.handle(self.started.elapsed(), input, &mut outbox);
-        // First, so that the next child that is started can have the place.
-        if let Some(key) = about.filter(|key| !self.takes_a_place(*key)) {
-            self.give_place_back(key);
+        // Do this before performing the outputs, so that the next placement does not count this child.
+        if let Some(key) = about.filter(|key| !self.is_active(*key)) {
+            self.release_assignment(key);
         }
-        // Before children are stopped: no standby is to wait for a supervisor that gives up.
+        // Withdraw before stopping children, so that standbys on other nodes do not wait for a supervisor that is
+        // giving up.
         self.withdraw_unwanted(about);
         for output in outbox {
             self.perform(output, cx);
@@ -62,14 +75,14 @@ impl Supervisor {
         self.set_alarm(cx);
     }
 
-    /// Passes all waiting reports on.
-    pub(super) fn take_reports(&mut self, cx: &Cx<Self>) {
+    /// Handles all queued reports.
+    pub(super) fn handle_reports(&mut self, cx: &Cx<Self>) {
         for report in self.reports.take() {
             match report {
-                Report::Ended(pid) => self.decide_stop(StopInput::Ended(pid), cx),
+                Report::Exited(pid) => self.handle_stop_input(StopInput::Exited(pid), cx),
                 Report::OwnerChanged(key) => {
                     self.turns.note_changed(key);
-                    self.take_turn(key, cx);
+                    self.start_standby_if_due(key, cx);
                 }
                 Report::Start(mut input) => {
                     let started = if let Input::Started { pid, .. } = &input {
@@ -78,11 +91,11 @@ impl Supervisor {
                         None
                     };
                     if let Some(key) = self.state.child_of(&input)
-                        && self.take_start_report(key, &mut input, cx)
+                        && self.screen_start_report(key, &mut input, cx)
                     {
                         self.note_start(key, &input, cx);
-                        self.decide(input, cx);
-                        self.look(key, cx);
+                        self.handle_input(input, cx);
+                        self.check_name(key, cx);
                     }
                     if let Some(child) = started {
                         cx.release_exit(&child);
@@ -92,16 +105,16 @@ impl Supervisor {
         }
     }
 
-    /// Waits for reports and deadlines until all initial children are up, or the supervisor has ended.
-    pub(super) async fn begin(&mut self, cx: &Cx<Self>) {
-        while !self.state.has_begun() && !self.state.has_ended() {
+    /// Handles reports and deadlines until all initial children have started, or the supervisor has shut down.
+    pub(super) async fn wait_until_started(&mut self, cx: &Cx<Self>) {
+        while !self.state.is_running() && !self.state.has_stopped() {
             self.wait(cx).await;
         }
     }
 
-    /// Waits for reports and deadlines until all children have ended.
-    pub(super) async fn end(&mut self, cx: &Cx<Self>) {
-        while !self.state.has_ended() {
+    /// Handles reports and deadlines until all children have stopped.
+    pub(super) async fn wait_until_stopped(&mut self, cx: &Cx<Self>) {
+        while !self.state.has_stopped() {
             self.wait(cx).await;
         }
     }
@@ -112,32 +125,34 @@ impl Supervisor {
             Some(at) => drop(tokio::time::timeout_at(at, self.reports.wait()).await),
             None => self.reports.wait().await,
         }
-        self.take_reports(cx);
-        self.ring(cx);
+        self.handle_reports(cx);
+        self.run_due_work(cx);
     }
 
-    /// Handles the alarm: does what is due. If that is very much, the rest waits for another `Elapsed`,
-    /// which comes behind the messages that have arrived meanwhile.
-    pub(super) fn rang(&mut self, cx: &Cx<Self>) {
-        self.rings_at = None;
-        self.ring(cx);
+    /// Handles the alarm. If more work is due than fits in one batch, the supervisor sends itself another `Elapsed`, so
+    /// that the messages that have arrived in the meantime are handled first.
+    pub(super) fn on_alarm(&mut self, cx: &Cx<Self>) {
+        self.alarm_at = None;
+        self.run_due_work(cx);
         self.set_alarm(cx);
         if self.is_due() {
-            let _ = tell(self.reports.supervisor(), Elapsed);
+            let _ = send_event(self.reports.supervisor(), Elapsed);
         }
     }
 
-    /// Does what is due, or the first part of it if it is very much.
-    fn ring(&mut self, cx: &Cx<Self>) {
+    /// Performs one batch of the work that is due.
+    fn run_due_work(&mut self, cx: &Cx<Self>) {
         let now = self.started.elapsed();
         let is_due = |deadline: Option<Duration>| deadline.is_some_and(|at| at <= now);
         if is_due(self.state.deadline()) {
-            self.decide(Input::Elapsed, cx);
+            self.handle_input(Input::Elapsed, cx);
         }
         if is_due(self.stops.deadline()) {
-            self.decide_stop(StopInput::Elapsed, cx);
+            self.handle_stop_input(StopInput::Elapsed, cx);
         }
-        self.turns.due(now).into_iter().for_each(|key| self.take_turn(key, cx));
+        for key in self.turns.due(now) {
+            self.start_standby_if_due(key, cx);
+        }
     }
 
     fn is_due(&self) -> bool {
@@ -153,59 +168,61 @@ impl Supervisor {
                 }
             }
             Output::Stop { key, pid, shutdown } => self.stop_child(key, pid, shutdown, cx),
-            Output::Forget { key } => {
+            Output::SlotGuard { key } => {
                 self.withdraw(key);
-                self.give_place_back(key);
-                if let Some(adopted) = self.specs.remove(&key) {
-                    adopted.let_go(cx.pid().any());
+                self.release_assignment(key);
+                if let Some(record) = self.records.remove(&key) {
+                    record.discard(cx.pid().any());
                 }
             }
-            Output::Answer { request, answer } => {
-                if let Some(asker) = self.asking.remove(&request) {
-                    asker.answer(answer);
+            Output::Answer { request_id, answer } => {
+                if let Some(pending_reply) = self.pending_replies.remove(&request_id) {
+                    pending_reply.answer(answer);
                 }
             }
-            Output::End { reason, cause } => {
-                let (node, supervisor) = (cx.node().name(), cx.pid());
-                if cause == EndCause::Intensity {
+            Output::Exit { reason, cause } => {
+                let node = cx.node().name();
+                let supervisor = cx.pid();
+                if cause == ExitCause::Intensity {
                     tracing::warn!(%node, %supervisor, "supervisor gives up: its children needed more restarts than allowed by `intensity`");
-                    self.note(
+                    self.record_in_journal(
                         "GaveUp",
                         "",
                         &"the children needed more restarts than allowed by `intensity`",
                     );
                 }
-                if matches!(cause, EndCause::Asked | EndCause::AutoShutdown) {
+                if matches!(cause, ExitCause::Asked | ExitCause::AutoShutdown) {
                     tracing::debug!(%node, %supervisor, %reason, ?cause, "supervisor exiting");
                 } else {
                     tracing::info!(%node, %supervisor, %reason, ?cause, "supervisor exiting");
                 }
-                self.ended = Some(reason.clone());
+                self.exit_reason = Some(reason.clone());
                 cx.stop(reason);
             }
         }
     }
 
-    fn takes_a_place(&self, key: ChildKey) -> bool {
-        self.state.children().get(key).is_some_and(|child| child.life.takes_a_place())
+    fn is_active(&self, key: ChildKey) -> bool {
+        self.state.children().get(key).is_some_and(|child| child.status.is_active())
     }
 
-    /// The next deadline of the state machine, the stops and the turns.
+    /// The earliest deadline of `state`, `stops` and `turns`.
     fn deadline(&self) -> Option<Instant> {
         let all = [self.state.deadline(), self.stops.deadline(), self.turns.deadline()];
-        all.into_iter().flatten().min().map(|at| moment(self.started, at))
+        all.into_iter().flatten().min().map(|at| saturating_add(self.started, at))
     }
 
-    /// Sets the alarm to the deadline. If the deadline has moved to a later time, the alarm still rings at
-    /// the earlier one, and is set anew then: with many stops under way, the deadline moves with each end.
+    /// Sets the alarm to the next deadline. If the deadline has moved later, the alarm is left to fire early and is set
+    /// again then. This avoids resetting it at every exit while many children are stopping.
     pub(super) fn set_alarm(&mut self, cx: &Cx<Self>) {
-        let (at, me) = (self.deadline(), cx.pid());
-        if at.is_some() && self.rings_at.is_some_and(|set| at >= Some(set)) {
+        let at = self.deadline();
+        let me = cx.pid();
+        if at.is_some() && self.alarm_at.is_some_and(|set| at >= Some(set)) {
             return;
         }
-        self.rings_at = at;
+        self.alarm_at = at;
         self.alarm.set(cx.node(), at, move || {
-            let _ = tell(me.any(), Elapsed);
+            let _ = send_event(me.any(), Elapsed);
         });
     }
 }

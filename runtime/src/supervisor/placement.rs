@@ -1,4 +1,4 @@
-//! The choice of the node on which a child is started.
+//! Chooses the node on which a child is started.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -76,32 +76,34 @@ impl Placement {
         Self::Choose(Choice(Arc::new(function)))
     }
 
-    /// The node for the next start of a child of type `type_name`.
+    /// Chooses the node for the next start of a child of type `type_name`.
     pub(super) fn find(
         &self,
         node: &Node,
         type_name: &str,
-        placed: &Placed,
+        placements: &PlacementState,
     ) -> Result<NodeId, SpawnError> {
         let own = node.name();
         let none = || SpawnError::NoPlace { name: type_name.to_owned() };
         let found = match self {
             Self::Here => Some(own.clone()),
-            Self::FirstOf(places) => {
-                let stays = |place: &&NodeId| !placed.is_leaving(node, place);
-                let reachable = |place: &&NodeId| {
-                    *place == own || (node.connected_instance(place).is_some() && stays(place))
+            Self::FirstOf(targets) => {
+                let stays = |target: &&NodeId| !placements.is_leaving(node, target);
+                let reachable = |target: &&NodeId| {
+                    *target == own || (node.connected_instance(target).is_some() && stays(target))
                 };
-                let found = places.iter().find(reachable).or_else(|| places.iter().find(stays));
-                found.or_else(|| places.first()).cloned()
+                let found = targets.iter().find(reachable).or_else(|| targets.iter().find(stays));
+                found.or_else(|| targets.first()).cloned()
             }
             Self::Spread => {
-                let candidates = candidates(node, type_name, placed);
-                let fewest = candidates.iter().min_by_key(|one| (one.children, !one.is_own));
-                fewest.map(|one| one.node.clone())
+                let candidates = candidates(node, type_name, placements);
+                let fewest = candidates
+                    .iter()
+                    .min_by_key(|candidate| (candidate.children, !candidate.is_own));
+                fewest.map(|candidate| candidate.node.clone())
             }
             Self::Choose(Choice(function)) => {
-                let candidates = candidates(node, type_name, placed);
+                let candidates = candidates(node, type_name, placements);
                 catch_panic(|| function(&candidates)).unwrap_or_default()
             }
         };
@@ -109,47 +111,53 @@ impl Placement {
     }
 }
 
-fn candidates(node: &Node, type_name: &str, placed: &Placed) -> Vec<Candidate> {
+fn candidates(node: &Node, type_name: &str, placements: &PlacementState) -> Vec<Candidate> {
     let own = node.name();
     let mut nodes = node.nodes();
     nodes.push(own.clone());
     nodes.sort();
-    let knows = |place: &NodeId| {
-        node.types_of(place).is_some_and(|types| types.iter().any(|known| known == type_name))
+    let has_type = |target: &NodeId| {
+        node.types_of(target).is_some_and(|types| types.iter().any(|known| known == type_name))
     };
-    nodes.retain(|place| knows(place) && !placed.is_leaving(node, place));
-    let candidate = |place: NodeId| Candidate {
-        is_own: place == *own,
-        children: placed.count(&place),
-        node: place,
+    nodes.retain(|target| has_type(target) && !placements.is_leaving(node, target));
+    let candidate = |target: NodeId| Candidate {
+        is_own: target == *own,
+        children: placements.count(&target),
+        node: target,
     };
     nodes.into_iter().map(candidate).collect()
 }
 
-/// The node that a child is on.
+/// The node to which a child is assigned.
 #[derive(Debug, Clone)]
-pub(super) struct Place {
+pub(super) struct Assignment {
     pub(super) node: NodeId,
     /// The session with that node, if there was one when the child was started.
     pub(super) session: Option<SessionId>,
 }
 
-/// A life of a node, and the number of a session with it.
-pub(super) type SessionId = (NodeInstance, u64);
-
-pub(super) fn session_with(node: &Node, place: &NodeId) -> Option<SessionId> {
-    node.connected_peer(place).map(|peer| (peer.instance().clone(), peer.session_number()))
+/// Identifies a session by the peer's incarnation and the session's number.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct SessionId {
+    pub(super) peer: NodeInstance,
+    number: u64,
 }
 
-/// How many children of a supervisor each node has, and which nodes take no more.
+pub(super) fn session_with(node: &Node, target: &NodeId) -> Option<SessionId> {
+    node.connected_peer(target)
+        .map(|peer| SessionId { peer: peer.instance().clone(), number: peer.session_number() })
+}
+
+/// How many of a supervisor's children each node has, and which nodes accept no more children.
 #[derive(Debug, Default)]
-pub(super) struct Placed {
+pub(super) struct PlacementState {
     counts: BTreeMap<NodeId, usize>,
-    /// The sessions that are ending, or whose nodes are shutting down: at most as many as there are.
+    /// The sessions that are closing, or whose nodes are shutting down. Each insertion removes the closed sessions, so
+    /// the set is bounded by the number of open ones.
     leaving: BTreeSet<SessionId>,
 }
 
-impl Placed {
+impl PlacementState {
     pub(super) fn count(&self, node: &NodeId) -> usize {
         self.counts.get(node).copied().unwrap_or_default()
     }
@@ -167,14 +175,14 @@ impl Placed {
         }
     }
 
-    /// Notes that a node takes no children for as long as this session lasts.
+    /// Records that a node accepts no children for as long as this session lasts.
     pub(super) fn note_leaving(&mut self, node: &Node, session: SessionId) {
-        self.leaving.retain(|one| session_with(node, &one.0.node).as_ref() == Some(one));
+        self.leaving.retain(|known| session_with(node, &known.peer.node).as_ref() == Some(known));
         self.leaving.insert(session);
     }
 
-    pub(super) fn is_leaving(&self, node: &Node, place: &NodeId) -> bool {
-        let session = || session_with(node, place);
-        !self.leaving.is_empty() && session().is_some_and(|one| self.leaving.contains(&one))
+    pub(super) fn is_leaving(&self, node: &Node, target: &NodeId) -> bool {
+        let session = || session_with(node, target);
+        !self.leaving.is_empty() && session().is_some_and(|id| self.leaving.contains(&id))
     }
 }

@@ -1,8 +1,8 @@
-//! Reports to a supervisor: the outcomes of starts, from the tasks that run them, and the ends of children
-//! that are being stopped.
+//! Reports to a supervisor: the outcomes of its start tasks, the exits of children that it is stopping, and changes of
+//! the owners of cluster names.
 //!
-//! Reports wait in a queue of their own and not in the mailbox, since a supervisor also waits for them in
-//! `init` and `terminate`, when it does not read its mailbox.
+//! Reports have their own queue, because a supervisor also waits for them in `init` and `terminate`, where it does not
+//! read its mailbox.
 
 use std::fmt;
 use std::sync::Arc;
@@ -10,13 +10,13 @@ use std::sync::Arc;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
-use super::tell;
+use super::send_event;
 use crate::error::SpawnError;
 use crate::pid::AnyPid;
 use crate::proto::supervision::{ChildKey, Input};
 use crate::reason::ExitReason;
 
-/// The event that announces waiting reports. The supervisor's mailbox has at most one.
+/// The event that tells the supervisor to read its report queue. At most one is in the mailbox at a time.
 #[derive(Debug)]
 pub(super) struct Reported;
 
@@ -24,24 +24,31 @@ pub(super) struct Reported;
 pub(super) enum Report {
     /// `Started`, `Ignored` or `StartFailed`.
     Start(Input),
-    /// A child whose stop is under way has ended.
-    Ended(AnyPid),
-    /// The cluster name of a child has another owner, or none.
+    /// A child that is being stopped has exited.
+    Exited(AnyPid),
+    /// A child's cluster name has changed its owner, or has become free.
     OwnerChanged(ChildKey),
 }
 
-/// The reports of one supervisor: at most one for each start and stop that is under way, and each change of a name.
+/// The report queue of one supervisor. It holds at most one report for each start or stop in progress, and one for each
+/// change of a name's owner.
 #[derive(Clone)]
 pub(super) struct Reports {
     supervisor: AnyPid,
-    shared: Arc<(Mutex<Queue>, Notify)>,
+    shared: Arc<Shared>,
+}
+
+#[derive(Default)]
+struct Shared {
+    queue: Mutex<Queue>,
+    notify: Notify,
 }
 
 #[derive(Default)]
 struct Queue {
     waiting: Vec<Report>,
     /// Whether a `Reported` is in the mailbox.
-    is_told: bool,
+    is_notified: bool,
 }
 
 impl Reports {
@@ -54,46 +61,46 @@ impl Reports {
     }
 
     pub(super) fn take(&self) -> Vec<Report> {
-        std::mem::take(&mut self.shared.0.lock().waiting)
+        std::mem::take(&mut self.shared.queue.lock().waiting)
     }
 
-    /// Notes that the supervisor has read the `Reported` in its mailbox. It takes the waiting reports next.
+    /// Records that the supervisor has read the `Reported` event. The caller must take the queued reports afterwards.
     pub(super) fn note_read(&self) {
-        self.shared.0.lock().is_told = false;
+        self.shared.queue.lock().is_notified = false;
     }
 
     /// Waits until there may be a report. Cancel safe.
     pub(super) async fn wait(&self) {
-        self.shared.1.notified().await;
+        self.shared.notify.notified().await;
     }
 
-    /// The reporter for the task that starts this child.
-    pub(super) fn of(&self, key: ChildKey) -> Reporter {
+    /// Creates the reporter for the task that starts this child.
+    pub(super) fn reporter(&self, key: ChildKey) -> Reporter {
         Reporter { reports: self.clone(), key, is_done: false }
     }
 
     pub(super) fn push(&self, report: Report) {
-        let (queue, notify) = &*self.shared;
-        let was_told = {
+        let Shared { queue, notify } = &*self.shared;
+        let was_notified = {
             let mut queue = queue.lock();
             queue.waiting.push(report);
-            std::mem::replace(&mut queue.is_told, true)
+            std::mem::replace(&mut queue.is_notified, true)
         };
         notify.notify_one();
-        if !was_told {
-            let _ = tell(&self.supervisor, Reported);
+        if !was_notified {
+            let _ = send_event(&self.supervisor, Reported);
         }
     }
 }
 
 impl fmt::Debug for Reports {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Reports").field("waiting", &self.shared.0.lock().waiting.len()).finish()
+        f.debug_struct("Reports").field("waiting", &self.shared.queue.lock().waiting.len()).finish()
     }
 }
 
-/// Reports once, also when it is dropped: copying a child's arguments runs the program's code, and may
-/// panic.
+/// Reports the outcome of one start exactly once. If it is dropped first, it reports a failure: cloning a child's
+/// arguments runs user code, which may panic.
 #[derive(Debug)]
 pub(super) struct Reporter {
     reports: Reports,
@@ -102,7 +109,7 @@ pub(super) struct Reporter {
 }
 
 impl Reporter {
-    pub(super) fn started(mut self, outcome: Result<AnyPid, SpawnError>) {
+    pub(super) fn report(mut self, outcome: Result<AnyPid, SpawnError>) {
         let key = self.key;
         self.is_done = true;
         self.reports.push(Report::Start(match outcome {

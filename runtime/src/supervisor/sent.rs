@@ -1,4 +1,4 @@
-//! Child specs in the form in which a supervisor on another node gets them.
+//! The serializable form of a child spec, which is sent to a supervisor on another node.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -37,8 +37,8 @@ enum SentPlacement {
 }
 
 impl ChildSpec {
-    /// The form that is sent to another node.
-    pub(super) fn sent(&self) -> Result<SentSpec, StartChildError> {
+    /// Converts the spec to its serializable form.
+    pub(super) fn to_sent(&self) -> Result<SentSpec, StartChildError> {
         let placement = match &self.placement {
             Some(Placement::Here) => SentPlacement::Here,
             Some(Placement::FirstOf(nodes)) => SentPlacement::FirstOf(nodes.clone()),
@@ -72,21 +72,23 @@ impl SentSpec {
         &self.child.type_name
     }
 
-    /// Makes a spec for a supervisor of this node. The node `from` asked for the child.
+    /// Converts this into a spec for a local supervisor. `from` is the node that requested the child.
     pub(super) fn into_spec(self, from: NodeInstance) -> ChildSpec {
         let placement = match self.placement {
             SentPlacement::Here => Placement::Here,
             SentPlacement::FirstOf(nodes) => Placement::FirstOf(nodes),
             SentPlacement::Spread => Placement::Spread,
         };
-        let (type_name, child) = (self.child.type_name.clone(), Arc::new(self.child));
+        let type_name = self.child.type_name.clone();
+        let child = Arc::new(self.child);
         let start =
             move |child_start: ChildStart| -> crate::remote::carrier::BoxFuture<'static, _> {
-                let (child, from) = (Arc::clone(&child), child_start.node.peer(&from));
+                let child = Arc::clone(&child);
+                let from = child_start.node.peer(&from);
                 Box::pin(async move {
-                    let ChildStart { node, place, options } = child_start;
-                    let place = place.unwrap_or_else(|| node.name().clone());
-                    spawn_encoded_on(&node, &place, (&child, &from), options).await
+                    let ChildStart { node, target, options } = child_start;
+                    let target = target.unwrap_or_else(|| node.name().clone());
+                    spawn_encoded_on(&node, &target, (&child, &from), options).await
                 })
             };
         ChildSpec {

@@ -51,7 +51,8 @@ impl SupervisorSpec {
     }
 
     fn of(strategy: Strategy) -> Self {
-        let (intensity, auto_shutdown) = (Intensity::default(), AutoShutdown::default());
+        let intensity = Intensity::default();
+        let auto_shutdown = AutoShutdown::default();
         let rules = Rules { strategy, intensity, auto_shutdown, children_max: None };
         Self { name: None, rules, children: Vec::new() }
     }
@@ -123,5 +124,5 @@ impl SupervisorSpec {
     }
 }
 
-/// How long all children of a supervisor may take to start. Each also has its own timeout within it.
+/// How long a supervisor may take to start all its children. Each child's own start timeout applies as well.
 const START_TIMEOUT: Duration = Duration::from_secs(60);

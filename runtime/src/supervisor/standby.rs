@@ -1,5 +1,5 @@
-//! The driver of `proto::supervision::turns`: it publishes that the supervisor is a candidate for the cluster names
-//! of its children, looks at these names, and starts a standby when its turn has come.
+//! The driver of the standby election (`proto::supervision::turns`). It publishes the supervisor as a candidate for the
+//! cluster names of its children, watches those names, and starts a standby when its turn has come.
 
 use super::Supervisor;
 use super::reports::Report;
@@ -12,7 +12,7 @@ use crate::proto::supervision::{ChildKey, Input, Sight, Standing, Turns};
 
 /// A cluster name for which the supervisor is a candidate.
 #[derive(Debug)]
-pub(super) struct Followed {
+pub(super) struct WatchedName {
     name: String,
     candidacy: Box<dyn Candidacy>,
     /// The last owner that was seen.
@@ -20,25 +20,26 @@ pub(super) struct Followed {
 }
 
 impl Supervisor {
-    /// Refuses a start that is not this supervisor's to make.
+    /// Fails with `NameTaken` if the child has a cluster name and it is not this supervisor's turn to start it.
     pub(super) fn check_turn(&mut self, key: ChildKey, cx: &Cx<Self>) -> Result<(), SpawnError> {
         let name = self.cluster_name_of(key);
         let Some((name, names)) = name.zip(cx.node().registry()) else { return Ok(()) };
-        let is_its_turn = if !self.state.takes_turns(key) {
-            // A holder whose restart has failed gives way. Where nobody comes before it, its own rules go on.
+        let is_our_turn = if !self.state.must_wait_for_turn(key) {
+            // A previous owner whose restart has failed yields to the candidates ahead of it. If there are none, its
+            // normal restart rules continue to apply.
             let has_failed =
                 self.state.is_restarting(key) && self.turns.standing(key) == Some(Standing::Unfit);
             !(has_failed
-                && matches!(self.sight(key, names, cx), Some(Sight::Free { rank: 1.., .. })))
-        } else if self.followed.contains_key(&key) {
-            self.look(key, cx)
+                && matches!(self.observe_name(key, names, cx), Some(Sight::Free { rank: 1.., .. })))
+        } else if self.watched_names.contains_key(&key) {
+            self.check_name(key, cx)
         } else {
             names.candidates(cx.node(), &name).is_empty() && !cx.node().is_leaving()
         };
-        if is_its_turn { Ok(()) } else { Err(SpawnError::NameTaken(name)) }
+        if is_our_turn { Ok(()) } else { Err(SpawnError::NameTaken(name)) }
     }
 
-    /// Notes the outcome of a start, before the state machine gets it.
+    /// Updates the election with the outcome of a start. Call this before passing the outcome to the state machine.
     pub(super) fn note_start(&mut self, key: ChildKey, report: &Input, cx: &Cx<Self>) {
         let is_taken = matches!(report, Input::StartFailed { error: SpawnError::NameTaken(_), .. });
         if let Input::Started { pid, .. } = report {
@@ -46,11 +47,13 @@ impl Supervisor {
                 let why = format_args!("a supervisor has started the singleton on {}", pid.node());
                 cx.node().journal().note((Topic::Names, "Taken"), &name, Some(pid), &why);
             }
-            self.follow(key, cx);
+            self.become_candidate(key, cx);
             self.turns.note_started(key);
         } else if is_taken {
-            if self.follow(key, cx) && self.state.takes_turns(key) {
-                let (node, supervisor, child) = (cx.node().name(), cx.pid(), self.id_of(key));
+            if self.become_candidate(key, cx) && self.state.must_wait_for_turn(key) {
+                let node = cx.node().name();
+                let supervisor = cx.pid();
+                let child = self.id_of(key);
                 tracing::info!(%node, %supervisor, child, "another actor holds the singleton's cluster name: this child waits as a standby");
             }
         } else {
@@ -59,78 +62,89 @@ impl Supervisor {
     }
 
     /// Starts a standby if its turn has come.
-    pub(super) fn take_turn(&mut self, key: ChildKey, cx: &Cx<Self>) {
-        if self.look(key, cx) {
-            self.decide(Input::Freed { key }, cx);
+    pub(super) fn start_standby_if_due(&mut self, key: ChildKey, cx: &Cx<Self>) {
+        if self.check_name(key, cx) {
+            self.handle_input(Input::NameFreed { key }, cx);
         }
     }
 
-    /// Ends the candidacies for children that will not be started any more, after an input about this one.
+    /// Withdraws the candidacies for children that will not be started again. `about` is the child that the last input
+    /// referred to.
     pub(super) fn withdraw_unwanted(&mut self, about: Option<ChildKey>) {
-        if self.followed.is_empty() {
+        if self.watched_names.is_empty() {
             return;
         }
         let mut keys: Vec<_> = match self.state.affects_all() {
-            true => self.followed.keys().copied().collect(),
+            true => self.watched_names.keys().copied().collect(),
             false => about.into_iter().collect(),
         };
         keys.retain(|key| !self.state.wants(*key));
-        keys.into_iter().for_each(|key| self.withdraw(key));
+        for key in keys {
+            self.withdraw(key);
+        }
     }
 
     pub(super) fn withdraw(&mut self, key: ChildKey) {
-        self.followed.remove(&key);
+        self.watched_names.remove(&key);
         self.turns.leave(key);
     }
 
-    /// Looks at the cluster name of a child. Returns whether it is the turn of this supervisor.
-    pub(super) fn look(&mut self, key: ChildKey, cx: &Cx<Self>) -> bool {
-        let Some(sight) = cx.node().registry().and_then(|names| self.sight(key, names, cx)) else {
+    /// Checks a child's cluster name, and publishes this supervisor's priority. Returns whether it is this supervisor's
+    /// turn to start the child.
+    pub(super) fn check_name(&mut self, key: ChildKey, cx: &Cx<Self>) -> bool {
+        let Some(sight) = cx.node().registry().and_then(|names| self.observe_name(key, names, cx))
+        else {
             return false;
         };
         if cx.node().is_leaving() {
             self.withdraw(key);
             return false;
         }
-        let is_its_turn = self.turns.look(self.started.elapsed(), key, sight);
-        if let Some((followed, standing)) =
-            self.followed.get_mut(&key).zip(self.turns.standing(key))
+        let is_our_turn = self.turns.look(self.started.elapsed(), key, sight);
+        if let Some((watched, standing)) =
+            self.watched_names.get_mut(&key).zip(self.turns.standing(key))
         {
-            followed.candidacy.publish(standing as u8);
+            watched.candidacy.publish(standing as u8);
         }
         self.set_alarm(cx);
-        is_its_turn
+        is_our_turn
     }
 
-    fn sight(&mut self, key: ChildKey, names: &dyn RegistryPort, cx: &Cx<Self>) -> Option<Sight> {
-        let (Followed { name, owner: last, .. }, node) = (self.followed.get_mut(&key)?, cx.node());
+    fn observe_name(
+        &mut self,
+        key: ChildKey,
+        names: &dyn RegistryPort,
+        cx: &Cx<Self>,
+    ) -> Option<Sight> {
+        let WatchedName { name, owner: last, .. } = self.watched_names.get_mut(&key)?;
+        let node = cx.node();
         let Some(owner) = names.owner(node, name) else {
             let standing = self.turns.standing(key).unwrap_or(Standing::Ready);
             let me = (self.reports.supervisor(), standing);
             let rank = Turns::rank(name, me, &names.candidates(node, name));
             let last = last.as_ref().filter(|last| !last.is_local());
             let is_lost = last.is_some_and(|last| node.has_lost(last.instance()));
-            let may_live = last.filter(|last| is_lost || node.is_alive(last));
-            if may_live.is_some_and(|last| names.is_in_doubt(node, name, last.instance())) {
+            let maybe_alive = last.filter(|last| is_lost || node.is_alive(last));
+            if maybe_alive.is_some_and(|last| names.is_in_doubt(node, name, last.instance())) {
                 return Some(Sight::InDoubt);
             }
             return Some(Sight::Free { rank, is_lost });
         };
         let child = self.state.children().get(key)?;
-        let sight = match child.life.pid() {
+        let sight = match child.status.pid() {
             Some(pid) if *pid == owner => Sight::Own,
             Some(_) => Sight::Displaced,
             // A child that is being restarted has the name before its start is reported.
-            None if child.life.takes_a_place() && !child.is_standby() => Sight::Own,
+            None if child.status.is_active() && !child.is_standby() => Sight::Own,
             None => Sight::Taken,
         };
         *last = Some(owner);
         Some(sight)
     }
 
-    /// Becomes a candidate for the cluster name of a child; `false` if there is nothing to become.
-    fn follow(&mut self, key: ChildKey, cx: &Cx<Self>) -> bool {
-        let is_new = |_: &String| !self.followed.contains_key(&key) && !cx.node().is_leaving();
+    /// Makes the supervisor a candidate for a child's cluster name. Returns whether it has become a new candidate.
+    fn become_candidate(&mut self, key: ChildKey, cx: &Cx<Self>) -> bool {
+        let is_new = |_: &String| !self.watched_names.contains_key(&key) && !cx.node().is_leaving();
         let name = self.cluster_name_of(key).filter(is_new);
         let Some((name, names)) = name.zip(cx.node().registry()) else { return false };
         let reports = self.reports.clone();
@@ -139,12 +153,12 @@ impl Supervisor {
         else {
             return false;
         };
-        self.followed.insert(key, Followed { name, candidacy, owner: None });
+        self.watched_names.insert(key, WatchedName { name, candidacy, owner: None });
         self.turns.enter(self.started.elapsed(), key);
         true
     }
 
     fn cluster_name_of(&self, key: ChildKey) -> Option<String> {
-        self.specs.get(&key)?.spec.name_in_cluster().map(ToOwned::to_owned)
+        self.records.get(&key)?.spec.name_in_cluster().map(ToOwned::to_owned)
     }
 }

@@ -1,5 +1,5 @@
-//! The starts of children: each is a task that reports, and moves to another node if the chosen one shuts
-//! down.
+//! Starts children. Each start runs as a task that reports its outcome, and is retried on another node if the chosen
+//! node is shutting down.
 
 use std::future::poll_fn;
 use std::pin::pin;
@@ -9,10 +9,10 @@ use std::task::Poll;
 use tokio::sync::oneshot;
 
 use super::Supervisor;
-use super::adopted::Adopted;
+use super::adopted::ChildRecord;
 use super::child::ChildStart;
 use super::handover::Slot;
-use super::placement::{Place, session_with};
+use super::placement::{Assignment, session_with};
 use crate::actor::context::Cx;
 use crate::error::SpawnError;
 use crate::identity::NodeId;
@@ -23,16 +23,16 @@ use crate::reason::ExitReason;
 impl Supervisor {
     /// Starts a child on the node that its placement chooses.
     pub(super) fn start_child_task(&mut self, key: ChildKey, cx: &Cx<Self>) {
-        self.give_place_back(key);
-        match self.check_turn(key, cx).and_then(|()| self.find_place(key, cx)) {
-            Ok(place) => self.start_at(key, place, cx),
-            Err(error) => self.reports.of(key).started(Err(error)),
+        self.release_assignment(key);
+        match self.check_turn(key, cx).and_then(|()| self.choose_node(key, cx)) {
+            Ok(target) => self.start_on_node(key, target, cx),
+            Err(error) => self.reports.reporter(key).report(Err(error)),
         }
     }
 
-    /// Takes the report of a start. Returns `false` if the child is being started on another node instead,
-    /// because the first one is leaving.
-    pub(super) fn take_start_report(
+    /// Examines the report of a start before the state machine receives it. Returns `false` if the report must be
+    /// discarded, because the chosen node is leaving and the child is being started on another node instead.
+    pub(super) fn screen_start_report(
         &mut self,
         key: ChildKey,
         report: &mut Input,
@@ -40,13 +40,13 @@ impl Supervisor {
     ) -> bool {
         let is_wanted = self.cancels.remove(&key).is_some();
         if let Input::StartFailed { error, .. } = report
-            && self.was_not_begun(key, error, cx)
+            && self.was_node_unavailable(key, error, cx)
         {
             if is_wanted && self.start_elsewhere(key, error, cx) {
                 return false;
             }
-            if let Some(adopted) = self.specs.get(&key).filter(|_| self.state.is_restarting(key)) {
-                *error = SpawnError::NoPlace { name: adopted.spec.type_name.to_string() };
+            if let Some(record) = self.records.get(&key).filter(|_| self.state.is_restarting(key)) {
+                *error = SpawnError::NoPlace { name: record.spec.type_name.to_string() };
             }
         }
         if self.state.is_restarting(key) {
@@ -55,38 +55,45 @@ impl Supervisor {
         true
     }
 
-    /// Frees the place that a child had.
-    pub(super) fn give_place_back(&mut self, key: ChildKey) {
-        let place = self.specs.get_mut(&key).and_then(|adopted| adopted.place.take());
-        if let Some(place) = place {
-            self.placed.remove(&place.node);
+    /// Removes a child from the count of the node to which it was assigned.
+    pub(super) fn release_assignment(&mut self, key: ChildKey) {
+        let assignment = self.records.get_mut(&key).and_then(|record| record.assignment.take());
+        if let Some(assignment) = assignment {
+            self.placements.remove(&assignment.node);
         }
     }
 
-    /// Whether a start failed because its node was out of reach before, or has shut down.
-    fn was_not_begun(&self, key: ChildKey, error: &SpawnError, cx: &Cx<Self>) -> bool {
-        let Some(place) = self.specs.get(&key).and_then(|it| it.place.as_ref()) else {
+    /// Whether a start failed because its node was already unreachable or is shutting down, as opposed to being lost
+    /// during the start.
+    fn was_node_unavailable(&self, key: ChildKey, error: &SpawnError, cx: &Cx<Self>) -> bool {
+        let Some(assignment) = self.records.get(&key).and_then(|record| record.assignment.as_ref())
+        else {
             return false;
         };
-        let broke = || place.session.as_ref().is_some_and(|(life, _)| cx.node().has_lost(life));
+        let was_lost =
+            || assignment.session.as_ref().is_some_and(|session| cx.node().has_lost(&session.peer));
         *error == SpawnError::ShuttingDown
-            || (matches!(error, SpawnError::NoConnection(_)) && !broke())
+            || (matches!(error, SpawnError::NoConnection(_)) && !was_lost())
     }
 
-    /// Places a child again if its node is shutting down, or the session with it is ending. That session is not
-    /// tried again, and the attempt does not count as a restart. `false` if there is no other place.
+    /// Starts a child on another node, because its node is shutting down or the session with that node is closing. That
+    /// session is not tried again, and the attempt does not count as a restart. Returns `false` if no other node is
+    /// available.
     fn start_elsewhere(&mut self, key: ChildKey, error: &SpawnError, cx: &Cx<Self>) -> bool {
-        let Some(adopted) = self.specs.get(&key) else { return false };
-        let Some(Place { node: peer, session }) = adopted.place.clone() else { return false };
+        let Some(record) = self.records.get(&key) else { return false };
+        let Some(Assignment { node: peer, session }) = record.assignment.clone() else {
+            return false;
+        };
         let answered =
             || session_with(cx.node(), &peer).filter(|_| *error == SpawnError::ShuttingDown);
         let Some(session) = session.or_else(answered) else { return false };
-        self.placed.note_leaving(cx.node(), session.clone());
-        self.give_place_back(key);
-        let Ok(Some(place)) = self.find_place(key, cx) else { return false };
-        let is_newer = || cx.node().connected_instance(&peer).is_some_and(|now| now != session.0);
-        let is_other = place != peer || is_newer();
-        if !is_other || self.placed.is_leaving(cx.node(), &place) {
+        self.placements.note_leaving(cx.node(), session.clone());
+        self.release_assignment(key);
+        let Ok(Some(target)) = self.choose_node(key, cx) else { return false };
+        let is_newer =
+            || cx.node().connected_instance(&peer).is_some_and(|current| current != session.peer);
+        let is_other = target != peer || is_newer();
+        if !is_other || self.placements.is_leaving(cx.node(), &target) {
             return false;
         }
         tracing::info!(
@@ -96,47 +103,50 @@ impl Supervisor {
             %peer,
             "the child's node is shutting down: starting the child on another node"
         );
-        self.start_at(key, Some(place), cx);
+        self.start_on_node(key, Some(target), cx);
         true
     }
 
-    /// The node to start a child on; `None` for a child without a placement.
-    fn find_place(&self, key: ChildKey, cx: &Cx<Self>) -> Result<Option<NodeId>, SpawnError> {
-        let Some(Adopted { spec, .. }) = self.specs.get(&key) else { return Ok(None) };
+    /// Chooses the node on which to start a child. Returns `None` for a child without a placement.
+    fn choose_node(&self, key: ChildKey, cx: &Cx<Self>) -> Result<Option<NodeId>, SpawnError> {
+        let Some(ChildRecord { spec, .. }) = self.records.get(&key) else { return Ok(None) };
         let Some(placement) = &spec.placement else { return Ok(None) };
-        placement.find(cx.node(), &spec.type_name, &self.placed).map(Some)
+        placement.find(cx.node(), &spec.type_name, &self.placements).map(Some)
     }
 
-    fn start_at(&mut self, key: ChildKey, place: Option<NodeId>, cx: &Cx<Self>) {
-        let reporter = self.reports.of(key);
-        let Some(adopted) = self.specs.get_mut(&key) else { return };
+    fn start_on_node(&mut self, key: ChildKey, target: Option<NodeId>, cx: &Cx<Self>) {
+        let reporter = self.reports.reporter(key);
+        let Some(record) = self.records.get_mut(&key) else { return };
         let child_start = ChildStart {
             node: cx.node().clone(),
-            place: place.clone(),
-            options: adopted.spec.options(cx.pid().into(), adopted.slot.as_ref().map(Slot::lend)),
+            target: target.clone(),
+            options: record.spec.options(cx.pid().into(), record.slot.as_ref().map(Slot::lend)),
         };
-        if let Some(node) = place {
-            self.placed.add(node.clone());
+        if let Some(node) = target {
+            self.placements.add(node.clone());
             let session = session_with(cx.node(), &node);
-            adopted.place = Some(Place { node, session });
+            record.assignment = Some(Assignment { node, session });
         }
         let (cancel, cancelled) = oneshot::channel();
         self.cancels.insert(key, cancel);
-        let start = Arc::clone(&adopted.spec.start);
+        let start = Arc::clone(&record.spec.start);
         cx.node().run(async move {
-            // Dropping the future kills a child that was given up, so it is dropped before the report.
-            let outcome = start_unless(async move { start(child_start).await }, cancelled).await;
-            reporter.started(outcome);
+            // Dropping the future kills a child whose start was abandoned, so the future must be dropped before the
+            // report.
+            let outcome =
+                start_unless_cancelled(async move { start(child_start).await }, cancelled).await;
+            reporter.report(outcome);
         });
     }
 
     fn log_restart(&self, key: ChildKey, report: &Input) {
-        let (supervisor, child) = (self.reports.supervisor(), self.id_of(key));
+        let supervisor = self.reports.supervisor();
+        let child = self.id_of(key);
         let node = supervisor.node();
         match report {
             Input::Started { pid, .. } => {
                 tracing::info!(%node, %supervisor, child, %pid, "child restarted");
-                self.note("Restarted", child.unwrap_or_default(), &"");
+                self.record_in_journal("Restarted", child.unwrap_or_default(), &"");
             }
             Input::Ignored { .. } => {
                 tracing::info!(%node, %supervisor, child, "child declined to restart: its `init` exited with `Normal`");
@@ -148,24 +158,24 @@ impl Supervisor {
             }
             Input::StartFailed { error, .. } => {
                 tracing::warn!(%node, %supervisor, child, %error, "child failed to restart");
-                self.note("NotStarted", child.unwrap_or_default(), error);
+                self.record_in_journal("NotStarted", child.unwrap_or_default(), error);
             }
-            Input::Begin(_)
-            | Input::Asked(..)
+            Input::Init(_)
+            | Input::Requested(..)
             | Input::Exited { .. }
             | Input::Stopped { .. }
             | Input::Drained { .. }
             | Input::InheritedCrash { .. }
-            | Input::Freed { .. }
+            | Input::NameFreed { .. }
             | Input::Elapsed
-            | Input::End(_) => {}
+            | Input::Terminate(_) => {}
         }
     }
 }
 
-/// Starts a child. Gives up if the supervisor is gone, or if the start is cancelled and then takes longer
-/// than the child's shutdown time.
-async fn start_unless(
+/// Runs a child's start. Abandons the start if the supervisor is gone, or if the start is cancelled and then takes
+/// longer than the child's shutdown time.
+async fn start_unless_cancelled(
     start: impl Future<Output = Result<AnyPid, SpawnError>>,
     cancelled: oneshot::Receiver<Shutdown>,
 ) -> Result<AnyPid, SpawnError> {
@@ -176,7 +186,8 @@ async fn start_unless(
             Ok(Shutdown::Infinity) => std::future::pending().await,
         }
     };
-    let (mut start, mut given_up) = (pin!(start), pin!(given_up));
+    let mut start = pin!(start);
+    let mut given_up = pin!(given_up);
     poll_fn(|cx| {
         if let Poll::Ready(outcome) = start.as_mut().poll(cx) {
             return Poll::Ready(outcome);

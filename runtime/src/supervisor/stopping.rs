@@ -1,5 +1,5 @@
-//! The driver of the stops in `proto::supervision`: it monitors a child, asks it to stop, and kills it when
-//! it is late.
+//! The driver of `proto::supervision::stops`: it monitors a child, asks it to stop, and kills it if it exceeds its
+//! shutdown time.
 
 use super::Supervisor;
 use super::reports::Report;
@@ -22,13 +22,14 @@ impl Supervisor {
         let reports = &self.reports;
         let listener = self.listener.get_or_insert_with(|| {
             let reports = reports.clone();
-            DownListener::new(cx.node(), move |down| reports.push(Report::Ended(down.pid)))
+            DownListener::new(cx.node(), move |down| reports.push(Report::Exited(down.pid)))
         });
         listener.monitor(&pid);
-        self.decide_stop(StopInput::Asked { key, pid, shutdown }, cx);
+        self.handle_stop_input(StopInput::Requested { key, pid, shutdown }, cx);
     }
 
-    /// The drain of this node has not reached a child on another one, which gets a drain of its own.
+    /// Asks a child to stop. While this node is draining, a remote child is drained instead, because the node's drain
+    /// covers only local actors.
     fn ask_to_stop(&self, pid: AnyPid, cx: &Cx<Self>) {
         if pid.is_local() || !cx.node().is_draining() {
             return cx.node().stop(&pid, ExitReason::Shutdown);
@@ -43,13 +44,13 @@ impl Supervisor {
         cx.node().run(async move { node.drain(&pid, within).await });
     }
 
-    /// Handles one input of the stops, and performs the outputs.
-    pub(super) fn decide_stop(&mut self, input: StopInput, cx: &Cx<Self>) {
+    /// Passes one input to the `Stops` state machine, and performs the outputs.
+    pub(super) fn handle_stop_input(&mut self, input: StopInput, cx: &Cx<Self>) {
         let mut outbox = Vec::new();
         self.stops.handle(self.started.elapsed(), input, &mut outbox);
         for output in outbox {
             match output {
-                StopOutput::Ask { pid } => self.ask_to_stop(pid, cx),
+                StopOutput::RequestStop { pid } => self.ask_to_stop(pid, cx),
                 StopOutput::Kill { key, pid, is_late } => {
                     if is_late {
                         tracing::warn!(
@@ -62,7 +63,9 @@ impl Supervisor {
                     }
                     cx.node().kill(&pid);
                 }
-                StopOutput::Over { key, pid } => self.decide(Input::Stopped { key, pid }, cx),
+                StopOutput::Finished { key, pid } => {
+                    self.handle_input(Input::Stopped { key, pid }, cx);
+                }
             }
         }
         self.set_alarm(cx);

@@ -1,4 +1,4 @@
-//! A supervisor whose child ends before the report of its start arrives.
+//! Tests of a supervisor whose child exits before the report of its start arrives.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -15,7 +15,7 @@ use crate::pid::Pid;
 use crate::supervisor::child::{ChildSpec, spec};
 use crate::supervisor::info::ChildState;
 
-/// More actors that link themselves to a supervisor and end than it could ever remember.
+/// How many unrelated actors link to the supervisor and exit. It is more than a supervisor could keep track of.
 const STRANGERS: u64 = 70_000;
 
 fn node() -> Node {
@@ -23,7 +23,7 @@ fn node() -> Node {
     NodeParts::new(instance).start()
 }
 
-/// Ends in its first life as soon as it is born, with this reason.
+/// An actor whose first instance exits right after `init`, with `Lives::reason`.
 struct Short;
 
 #[derive(Clone)]
@@ -44,7 +44,7 @@ impl Short {
     }
 }
 
-/// A supervisor with one child that has ended, and the gate that holds back the report of its start.
+/// A supervisor with one child that has exited, and the gate that holds back the report of that child's start.
 struct Late {
     node: Node,
     supervisor: Pid<Supervisor>,
@@ -58,11 +58,14 @@ impl Late {
     async fn new(reason: ExitReason, change: impl FnOnce(ChildSpec) -> ChildSpec) -> Self {
         let node = node();
         let supervisor = Supervisor::one_for_one().start(&node).await.unwrap();
-        let ((born, mut lives), gate) = (mpsc::channel(8), Arc::new(Notify::new()));
+        let (born, mut lives) = mpsc::channel(8);
+        let gate = Arc::new(Notify::new());
         let mut spec = change(spec::<Short>(Lives { reason, lived: Arc::default(), born }));
-        let (start, opened) = (Arc::clone(&spec.start), Arc::clone(&gate));
+        let start = Arc::clone(&spec.start);
+        let opened = Arc::clone(&gate);
         spec.start = Arc::new(move |child_start| {
-            let (start, opened) = (start(child_start), Arc::clone(&opened));
+            let start = start(child_start);
+            let opened = Arc::clone(&opened);
             Box::pin(async move {
                 let started = start.await;
                 opened.notified().await;
@@ -81,7 +84,7 @@ impl Late {
         self.supervisor.count_children().await.unwrap();
     }
 
-    /// Lets the report of this start through, and of any other.
+    /// Releases the report of the first start, and that of the next one.
     async fn report(&mut self) -> AnyPid {
         self.gate.notify_one();
         let answer = (&mut self.answer).await.unwrap();

@@ -1,4 +1,4 @@
-//! Calls of the user's functions.
+//! Generates calls to the user's functions.
 
 use proc_macro2::{Span, TokenStream};
 use quote::{ToTokens as _, quote, quote_spanned};
@@ -7,17 +7,19 @@ use syn::{Ident, Path};
 
 use crate::parse::{Function, Param};
 
-/// The variable that holds the context. An argument of the user's that is named `cx` does not hide it.
+/// Returns the variable that holds the context. It is hygienic, so a user's argument named `cx` does not shadow it.
 pub(super) fn context() -> Ident {
     Ident::new("cx", Span::mixed_site())
 }
 
-/// The call of a function whose error ends the actor, whatever it is; `take` is given what it returns.
+/// Generates the call of a function whose error, of any type, makes the actor exit. The converted return value is
+/// passed to `take`.
 pub(super) fn outcome(take: &TokenStream, rt: &Path, function: &Function) -> TokenStream {
-    // What is wrong with the type is said where it stands.
+    // Use the span of the return type, so that type errors point at it.
     let at = Span::mixed_site().located_at(function.output.span());
-    let (call, returned, kind) =
-        (invoke(function), Ident::new("returned", at), Ident::new("kind", at));
+    let call = invoke(function);
+    let returned = Ident::new("returned", at);
+    let kind = Ident::new("kind", at);
     let taken = quote_spanned!(at=> #kind.take(#returned));
     quote! {
         {
@@ -29,8 +31,8 @@ pub(super) fn outcome(take: &TokenStream, rt: &Path, function: &Function) -> Tok
     }
 }
 
-/// The call of a user's function, with its arguments in its order. By path, so that it is never
-/// mistaken for a method of the `Actor` trait with the same name.
+/// Generates the call of a user's function, with the arguments in their declared order. The function is called by path,
+/// so that it is never mistaken for a method of the `Actor` trait with the same name.
 pub(super) fn invoke(function: &Function) -> TokenStream {
     let name = &function.ident;
     let receiver = function.takes_self.then(|| quote!(self));

@@ -1,16 +1,17 @@
-//! Writes the methods that are called on a `Ref`.
+//! Generates the methods that are called on a `Ref`.
 
 use proc_macro2::TokenStream;
 use quote::{format_ident, quote};
 
-use super::{message_ident, travels, variant};
+use super::{message_ident, variant, wire_call};
 use crate::parse::{Actor, Kind, Method};
 
-/// The impl of `Addressable`, and the type to which a `Ref` dereferences. Its methods are inherent, so callers import
-/// nothing.
+/// Generates the impl of `Addressable`, and the type to which a `Ref` dereferences. That type's methods are inherent,
+/// so callers need no import.
 pub(super) fn methods(actor: &Actor) -> Option<TokenStream> {
     actor.options.name.as_ref()?;
-    let (ty, rt) = (&actor.ty, &actor.options.runtime);
+    let ty = &actor.ty;
+    let rt = &actor.options.runtime;
     let name = format_ident!("{}MethodsByRef", actor.ident);
     let doc =
         format!("The calls and casts that can be sent to [`{}`] through a `Ref`.", actor.ident);
@@ -53,11 +54,16 @@ pub(super) fn methods(actor: &Actor) -> Option<TokenStream> {
     })
 }
 
-/// `#[inline]`, so that no code is generated for a method that the program does not use.
+/// Generates one method. It is `#[inline]`, so that no machine code is emitted for a method that the program does not
+/// use.
 fn method(actor: &Actor, method: &Method) -> TokenStream {
-    let (ty, rt, message) = (&actor.ty, &actor.options.runtime, message_ident(actor));
+    let ty = &actor.ty;
+    let rt = &actor.options.runtime;
+    let message = message_ident(actor);
     let function = &method.function;
-    let (name, docs, variant) = (&function.ident, &function.docs, variant(function));
+    let name = &function.ident;
+    let docs = &function.docs;
+    let variant = variant(function);
     let parameters = function.arguments().map(|(arg, ty)| quote!(#arg: #ty));
     let args = function.arguments().map(|(arg, _)| arg);
     let (output, body) = match &method.kind {
@@ -66,7 +72,7 @@ fn method(actor: &Actor, method: &Method) -> TokenStream {
             quote!(self.0.cast::<#ty>(#message::#variant { #(#args),* })),
         ),
         Kind::Call(reply) => {
-            let decode = travels(rt, reply, &quote!(decode_reply));
+            let decode = wire_call(rt, reply, &quote!(decode_reply));
             let make = quote!(|reply| #message::#variant { #(#args,)* reply });
             (
                 quote!(#rt::RefCall<#ty, #reply>),

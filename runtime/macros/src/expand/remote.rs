@@ -1,4 +1,4 @@
-//! Writes the code through which other nodes reach the actor.
+//! Generates the code through which other nodes reach the actor.
 
 use proc_macro2::TokenStream;
 use quote::{quote, quote_spanned};
@@ -6,19 +6,21 @@ use syn::spanned::Spanned;
 use syn::{Ident, Path, Type, parse_quote};
 
 use super::{message_ident, variant};
-use crate::function::hidden;
+use crate::function::hygienic_ident;
 use crate::parse::{Actor, Function, Kind, Method};
 
-/// The impl of `Remote`, for actors with a wire name.
+/// Generates the impl of `Remote`, if the actor has a wire name.
 pub(super) fn remote(actor: &Actor) -> TokenStream {
     let Some(wire_name) = &actor.options.name else {
         return quote!();
     };
-    let (ty, rt, message) = (&actor.ty, &actor.options.runtime, message_ident(actor));
+    let ty = &actor.ty;
+    let rt = &actor.options.runtime;
+    let message = message_ident(actor);
     let entries = actor.methods.iter().map(|method| {
         let name = method.function.ident.to_string();
-        let shapes = fixed(method).into_iter().map(|(_, ty)| travels(rt, ty, &quote!(shape())));
-        // A method with `#[evolve]` is not the same method as one without.
+        let shapes = fixed(method).into_iter().map(|(_, ty)| wire_call(rt, ty, &quote!(shape())));
+        // Adding `#[evolve]` changes the key, so the result is a different method on the wire.
         let evolves = if method.evolves.is_some() { " evolves" } else { "" };
         let key_name = match &method.kind {
             Kind::Cast => format!("cast {name}{evolves}"),
@@ -32,10 +34,14 @@ pub(super) fn remote(actor: &Actor) -> TokenStream {
             }
         }
     });
-    let (indices, encodes, decodes) = (indices(actor), encodes(actor), decodes(actor));
+    let indices = indices(actor);
+    let encodes = encodes(actor);
+    let decodes = decodes(actor);
     let args = actor.options.spawnable.then(|| args(actor));
     let checks = checks(actor);
-    let (out, payload, invoke) = (hidden("out"), hidden("payload"), invoke(actor));
+    let out = hygienic_ident("out");
+    let payload = hygienic_ident("payload");
+    let invoke = invoke(actor);
     quote! {
         #[automatically_derived]
         #[allow(unused_mut, unused_variables, clippy::match_same_arms, reason = "a method may have no arguments")]
@@ -79,10 +85,10 @@ pub(super) fn remote(actor: &Actor) -> TokenStream {
     }
 }
 
-/// The checks of `init` and of the methods.
+/// Generates the schema checks of `init` and of the methods.
 fn checks(actor: &Actor) -> TokenStream {
     let rt = &actor.options.runtime;
-    let shape = |(_, ty)| travels(rt, ty, &quote!(shape()));
+    let shape = |(_, ty)| wire_call(rt, ty, &quote!(shape()));
     let init = actor.init.arguments().filter(|_| actor.options.spawnable).map(shape);
     let methods = actor.methods.iter().map(|method| {
         let name = method.function.ident.to_string();
@@ -101,13 +107,13 @@ fn checks(actor: &Actor) -> TokenStream {
     )
 }
 
-/// Gives the checks the names of a function's arguments.
+/// Generates the call that adds the names of a function's arguments to the checks.
 fn with_names(kind: &str, function: &Function) -> TokenStream {
     let names = function.arguments().map(|(name, _)| name.to_string());
     quote!(.with_names(#kind, &[#(#names),*]))
 }
 
-/// The function `checks` of an actor or a remote function, which evaluates `checks` once.
+/// Generates the function `checks` of an actor or a remote function, which evaluates the expression `checks` once.
 pub(crate) fn checks_function(rt: &Path, checks: &TokenStream) -> TokenStream {
     quote! {
         fn checks() -> ::core::option::Option<&'static #rt::Checks> {
@@ -118,23 +124,23 @@ pub(crate) fn checks_function(rt: &Path, checks: &TokenStream) -> TokenStream {
     }
 }
 
-/// The shape of a method's reply. That of a cast is the unit type's.
+/// Generates the shape of a method's reply. For a cast, that is the shape of the unit type.
 fn reply_shape(rt: &Path, method: &Method) -> TokenStream {
     match &method.kind {
-        Kind::Cast => travels(rt, &parse_quote!(()), &quote!(shape())),
-        Kind::Call(reply) => travels(rt, reply, &quote!(shape())),
+        Kind::Cast => wire_call(rt, &parse_quote!(()), &quote!(shape())),
+        Kind::Call(reply) => wire_call(rt, reply, &quote!(shape())),
     }
 }
 
-/// What is kept of the arguments of `init`.
+/// Generates `args_trip` and `args_key`, the caches for the arguments of `init`.
 fn args(actor: &Actor) -> TokenStream {
     let rt = &actor.options.runtime;
     let trip = trip(rt);
-    let shapes = actor.init.arguments().map(|(_, ty)| travels(rt, ty, &quote!(shape())));
+    let shapes = actor.init.arguments().map(|(_, ty)| wire_call(rt, ty, &quote!(shape())));
     quote! {
         fn args_trip() -> ::core::option::Option<&'static #rt::RoundTrip> {
             #trip
-            // Asked of each, so that an error points there.
+            // Require the trait for each argument type, so that an error points at that type.
             let _ = || (#(#shapes),*);
             ::core::option::Option::Some(&TRIP)
         }
@@ -147,22 +153,24 @@ fn args(actor: &Actor) -> TokenStream {
     }
 }
 
-/// Makes each message from the arguments of an invoker.
+/// Generates `invoke`, which builds each message from the arguments of an invoker.
 fn invoke(actor: &Actor) -> TokenStream {
-    let (message, rt, invoker) = (message_ident(actor), &actor.options.runtime, hidden("invoker"));
+    let message = message_ident(actor);
+    let rt = &actor.options.runtime;
+    let invoker = hygienic_ident("invoker");
     let arms = actor.methods.iter().enumerate().map(|(index, method)| {
         let variant = variant(&method.function);
         let args: Vec<_> = method.function.arguments().map(|(arg, _)| arg).collect();
         let taken = method.function.arguments().map(|(arg, ty)| {
             let name = arg.to_string();
-            let take = travels(rt, ty, &quote!(argument::<Self>(#invoker, #name)?));
+            let take = wire_call(rt, ty, &quote!(argument::<Self>(#invoker, #name)?));
             quote!(let #arg = #take;)
         });
         let send = match &method.kind {
             Kind::Cast => quote!(#rt::Invoker::cast(#invoker, #message::#variant { #(#args),* })),
             Kind::Call(ty) => {
                 let make = quote!(|reply| #message::#variant { #(#args,)* reply });
-                travels(rt, ty, &quote!(call::<Self>(#invoker, #make)))
+                wire_call(rt, ty, &quote!(call::<Self>(#invoker, #make)))
             }
         };
         quote!(#index => { #(#taken)* #send; ::core::option::Option::Some(()) })
@@ -177,7 +185,7 @@ fn invoke(actor: &Actor) -> TokenStream {
     }
 }
 
-/// Which method a message is for.
+/// Generates the match arms that map a message to the index of its method.
 fn indices(actor: &Actor) -> TokenStream {
     let message = message_ident(actor);
     actor
@@ -191,9 +199,11 @@ fn indices(actor: &Actor) -> TokenStream {
         .collect()
 }
 
-/// Encodes the arguments of each message.
+/// Generates the match arms that encode the arguments of each message.
 fn encodes(actor: &Actor) -> TokenStream {
-    let (message, out, keys_name) = (message_ident(actor), hidden("out"), hidden("keys"));
+    let message = message_ident(actor);
+    let out = hygienic_ident("out");
+    let keys_name = hygienic_ident("keys");
     let rt = &actor.options.runtime;
     actor
         .methods
@@ -202,15 +212,16 @@ fn encodes(actor: &Actor) -> TokenStream {
             let variant = variant(&method.function);
             let args: Vec<_> = method.function.arguments().map(|(arg, _)| arg).collect();
             let fixed = fixed(method).into_iter().map(|(arg, ty)| {
-                let (trip, append) =
-                    (trip(rt), travels(rt, ty, &quote!(append(#arg, &TRIP, #out)?)));
+                let trip = trip(rt);
+                let append = wire_call(rt, ty, &quote!(append(#arg, &TRIP, #out)?));
                 quote!({ #trip #append; })
             });
-            let (keys, tails) = (tail_keys(rt, method), tails(method));
+            let keys = tail_keys(rt, method);
+            let tails = tails(method);
             let tails = tails.iter().enumerate().map(|(at, (arg, ty))| {
                 let key = quote!((#keys_name[#at], &TRIP));
-                let (trip, append) =
-                    (trip(rt), travels(rt, ty, &quote!(append_tail(#arg, #key, #out)?)));
+                let trip = trip(rt);
+                let append = wire_call(rt, ty, &quote!(append_tail(#arg, #key, #out)?));
                 quote!({ #trip #append; })
             });
             quote! {
@@ -225,10 +236,12 @@ fn encodes(actor: &Actor) -> TokenStream {
         .collect()
 }
 
-/// Decodes each message.
+/// Generates the match arms that decode each message.
 fn decodes(actor: &Actor) -> TokenStream {
     let message = message_ident(actor);
-    let (payload, rest, keys_name) = (hidden("payload"), hidden("rest"), hidden("keys"));
+    let payload = hygienic_ident("payload");
+    let rest = hygienic_ident("rest");
+    let keys_name = hygienic_ident("keys");
     let rt = &actor.options.runtime;
     actor
         .methods
@@ -240,15 +253,17 @@ fn decodes(actor: &Actor) -> TokenStream {
             let reply = match &method.kind {
                 Kind::Cast => quote!(),
                 Kind::Call(ty) => {
-                    let (trip, append) = (trip(rt), travels(rt, ty, &quote!(append(value, &TRIP, out))));
+                    let trip = trip(rt);
+                    let append = wire_call(rt, ty, &quote!(append(value, &TRIP, out)));
                     quote!(reply: #rt::Reply::encoded(reply, |value, out| { #trip #append }))
                 }
             };
             let fixed = fixed(method).into_iter().map(|(arg, ty)| {
-                let take = travels(rt, ty, &quote!(take(&mut #rest)?));
+                let take = wire_call(rt, ty, &quote!(take(&mut #rest)?));
                 quote!(let #arg = #take;)
             });
-            let (keys, tails) = (tail_keys(rt, method), tails(method));
+            let keys = tail_keys(rt, method);
+            let tails = tails(method);
             let tails = tails.iter().enumerate().map(
                 |(at, (arg, ty))| quote!(let #arg = #rt::take_tail::<#ty>(#keys_name[#at], &mut #rest)?;),
             );
@@ -270,37 +285,38 @@ fn decodes(actor: &Actor) -> TokenStream {
         .collect()
 }
 
-/// What is found out of a type at its first value, as `TRIP`.
+/// Generates the static `TRIP`, which caches the result of a type's round-trip check.
 fn trip(rt: &Path) -> TokenStream {
     quote!(static TRIP: #rt::RoundTrip = #rt::RoundTrip::new();)
 }
 
-/// What the wire asks of a type, always by the same trait and at the type itself: what is missing is said once,
-/// and there.
-pub(crate) fn travels(rt: &Path, ty: &Type, what: &TokenStream) -> TokenStream {
+/// Generates a call of the `Travels` function `what` for a type. Every requirement of the wire format goes through this
+/// one trait, with the type's span, so the compiler reports a missing impl once, at the type.
+pub(crate) fn wire_call(rt: &Path, ty: &Type, what: &TokenStream) -> TokenStream {
     quote_spanned!(ty.span()=> <#ty as #rt::Travels>::#what)
 }
 
-/// The arguments that every version of a method has.
+/// Returns the arguments that every version of a method has.
 fn fixed(method: &Method) -> Vec<(&Ident, &Type)> {
     let count = method.evolves.map_or(usize::MAX, |evolves| evolves.fixed);
     method.function.arguments().take(count).collect()
 }
 
-/// The arguments that not every version of a method has.
+/// Returns the trailing arguments, which other versions of a method may lack.
 fn tails(method: &Method) -> Vec<(&Ident, &Type)> {
     let count = method.evolves.map_or(usize::MAX, |evolves| evolves.fixed);
     method.function.arguments().skip(count).collect()
 }
 
-/// The keys of the schemas of the tails, as `keys`.
+/// Generates the variable `keys`, which holds the schema keys of the trailing arguments.
 fn tail_keys(rt: &Path, method: &Method) -> TokenStream {
     let tails = tails(method);
     if tails.is_empty() {
         return quote!();
     }
-    let (len, keys) = (tails.len(), hidden("keys"));
-    let tails = tails.into_iter().map(|(_, ty)| travels(rt, ty, &quote!(tail_key())));
+    let len = tails.len();
+    let keys = hygienic_ident("keys");
+    let tails = tails.into_iter().map(|(_, ty)| wire_call(rt, ty, &quote!(tail_key())));
     quote! {
         // A pure function of the types, computed once.
         static KEYS: ::std::sync::OnceLock<[u32; #len]> = ::std::sync::OnceLock::new();

@@ -1,10 +1,10 @@
-//! Replaces `Self` in a signature by the type: code outside of the block has no `Self`.
+//! Replaces `Self` in a signature with the actor type, because generated code outside of the block has no `Self`.
 
 use proc_macro2::{Group, TokenStream, TokenTree};
 use quote::ToTokens;
 use syn::{ImplItemFn, Result, Type, parse2};
 
-/// The function with a signature that means the same outside of the block.
+/// Returns the function with a signature that means the same outside of the block.
 pub(super) fn concrete(item: &ImplItemFn, ty: &Type) -> Result<ImplItemFn> {
     let mut item = item.clone();
     item.sig = parse2(replace(item.sig.to_token_stream(), &ty.to_token_stream()))?;

@@ -11,7 +11,7 @@ pub(crate) struct Evolves {
     pub(crate) fixed: usize,
 }
 
-/// The number in `#[evolve(2)]`, `None` for `#[evolve]`; and the place of the attribute.
+/// The number in `#[evolve(2)]`, or `None` for `#[evolve]`, and the span of the attribute.
 pub(super) type Evolve = (Option<LitInt>, proc_macro2::Span);
 
 /// Removes the attribute from a method.

@@ -1,4 +1,4 @@
-//! The mark of a method: `#[cast]`, `#[call]` or `#[info]`, with its guard.
+//! Parses the attribute that marks a method as a handler (`#[cast]`, `#[call]` or `#[info]`), and its guard.
 
 use syn::parse::{Parse, ParseStream};
 use syn::spanned::Spanned;
@@ -11,7 +11,7 @@ pub(super) enum Mark {
     Info,
 }
 
-/// `when = is_open`, or nothing.
+/// The guard in `when = is_open`, if there is one.
 pub(super) struct Guard(pub(super) Option<Ident>);
 
 impl Parse for Guard {

@@ -12,7 +12,7 @@ pub(crate) struct Options {
     pub(crate) overflow: Option<Ident>,
     /// Whether the actor runs on a thread of its own.
     pub(crate) thread: bool,
-    /// Whether it runs on the service thread: for the node's own services.
+    /// Whether the actor runs on the service thread. This is for the node's own services.
     pub(crate) service_thread: bool,
     /// Whether other nodes can spawn the actor, so that its arguments must be serializable.
     pub(crate) spawnable: bool,
@@ -58,7 +58,7 @@ impl Parse for Options {
     }
 }
 
-/// Reads the value of the option `name`. `of` says in an error what it names.
+/// Parses the value of the option `name`. `of` describes the named item in an error message.
 pub(crate) fn wire_name(input: ParseStream<'_>, of: &str) -> Result<LitStr> {
     let name: LitStr = input.parse()?;
     let bytes = name.value().len();

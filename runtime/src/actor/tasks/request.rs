@@ -1,5 +1,5 @@
-//! A spawn as a task of the parent. The reply goes into the parent's mailbox when the child is born, so that
-//! everything that the running child sends comes after it.
+//! A spawn that runs as a task of the parent. The reply is put into the parent's mailbox when the child starts, so that
+//! it precedes everything that the running child sends.
 
 use std::sync::Arc;
 
@@ -13,7 +13,7 @@ use crate::life::cell::AnyCell;
 use crate::life::spawn_reply::PendingChild;
 use crate::pid::{AnyPid, Pid};
 
-/// Allows one reply: that of the birth or that of the task, whichever comes first.
+/// Ensures that only one reply is sent: either when the child starts or when the task finishes, whichever comes first.
 #[derive(Debug, Clone)]
 pub(crate) struct Request {
     task: TaskRef,
@@ -23,11 +23,11 @@ pub(crate) struct Request {
 
 #[derive(Debug)]
 enum Reply {
-    Awaited,
+    AnswerCell,
     /// The reply waits in the parent's mailbox. If the parent never takes it, the child is killed.
-    Born(PendingChild),
+    Started(PendingChild),
     /// The parent has seen the reply, there is no child, or the parent has given up.
-    Over,
+    Closed,
 }
 
 impl Request {
@@ -36,36 +36,42 @@ impl Request {
             let result = Ok(Ok::<Pid<A>, SpawnError>(Pid::typed(child.clone())));
             Info::new(TaskDone { task, result })
         };
-        Self { task, done, reply: Arc::new(Mutex::new(Reply::Awaited)) }
+        Self { task, done, reply: Arc::new(Mutex::new(Reply::AnswerCell)) }
     }
 
-    /// Sends the parent its child. If the parent has given up, the child is killed.
-    pub(crate) fn born(&self, parent: &dyn AnyCell, child: &AnyPid, newborn: PendingChild) {
+    /// Sends the child's pid to the parent. If the parent has given up, the child is killed.
+    pub(crate) fn on_started(
+        &self,
+        parent: &dyn AnyCell,
+        child: &AnyPid,
+        pending_child: PendingChild,
+    ) {
         let mut reply = self.reply.lock();
-        if !matches!(*reply, Reply::Awaited) {
+        if !matches!(*reply, Reply::AnswerCell) {
             return;
         }
-        *reply = Reply::Born(newborn);
+        *reply = Reply::Started(pending_child);
         drop(reply);
         let done = (self.done)(self.task, child);
         parent.push_info(Info::new(Finished { task: self.task, done }));
     }
 
-    /// Notes that there will be no child; `false` if there is one.
+    /// Records that the spawn has failed. Returns `false` if the child has already started, or if the request is
+    /// closed.
     pub(super) fn fail(&self) -> bool {
         let mut reply = self.reply.lock();
-        let is_awaited = matches!(*reply, Reply::Awaited);
+        let is_awaited = matches!(*reply, Reply::AnswerCell);
         if is_awaited {
-            *reply = Reply::Over;
+            *reply = Reply::Closed;
         }
         is_awaited
     }
 
-    /// Ends the request: a child that is born from now on is killed. Gives the child that was born before.
+    /// Closes the request, so that a child which starts later is killed. Returns the child if it has already started.
     pub(super) fn close(&self) -> Option<PendingChild> {
-        match std::mem::replace(&mut *self.reply.lock(), Reply::Over) {
-            Reply::Born(newborn) => Some(newborn),
-            Reply::Awaited | Reply::Over => None,
+        match std::mem::replace(&mut *self.reply.lock(), Reply::Closed) {
+            Reply::Started(pending_child) => Some(pending_child),
+            Reply::AnswerCell | Reply::Closed => None,
         }
     }
 }

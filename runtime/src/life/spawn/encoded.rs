@@ -1,4 +1,5 @@
-//! Spawns with encoded arguments: those on another node, and those that another node has asked for.
+//! Spawns with encoded arguments: those that this node requests on another node, and those that another node requests
+//! here.
 
 use std::borrow::Cow;
 use std::future::poll_fn;
@@ -12,13 +13,13 @@ use crate::actor::Spawnable;
 use crate::error::{CallError, SpawnError};
 use crate::identity::NodeId;
 use crate::life::arrival::Cast;
-use crate::life::spawn_reply::{PendingChild, SpawnReply, tell_parent};
+use crate::life::spawn_reply::{PendingChild, SpawnReply, bind_and_deliver_child};
 use crate::node::registry::{OnConflict, SpawnName};
 use crate::node::{Node, types};
 use crate::panics::wake;
 use crate::pid::AnyPid;
 use crate::reason::ExitReason;
-use crate::remote::answer::Awaited;
+use crate::remote::answer::AnswerCell;
 use crate::remote::decoding::Source;
 use crate::remote::peer::Peer;
 use crate::remote::round_trip;
@@ -26,13 +27,14 @@ use crate::remote::route::copied;
 use crate::remote::slots::ReplySlot;
 use crate::remote::wire::{Check, Header, MethodId, MethodKey, SpawnRequest};
 
-/// A registered type and its arguments, ready for the wire.
+/// The name of a registered actor type, and its encoded arguments.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) struct EncodedArgs {
     pub(crate) type_name: Cow<'static, str>,
     key: MethodKey,
     bytes: Vec<u8>,
-    /// Not sent to a supervisor on another node: the key of that request depends on the fields of this struct.
+    /// This is not sent to a supervisor on another node, because the method key of that request depends on the fields
+    /// of this struct.
     #[serde(skip)]
     check: Check<'static>,
 }
@@ -44,7 +46,7 @@ impl EncodedArgs {
         Ok(Self { type_name: type_name.into(), key, bytes, check })
     }
 
-    /// Refuses arguments for which a peer has announced another check.
+    /// Refuses the arguments if the peer has announced a different schema check for them.
     pub(crate) fn check_with(&self, peer: &Peer) -> Result<(), SpawnError> {
         let agrees = peer.session().is_none_or(|it| it.schemas.agrees(self.key, self.check));
         agrees.then_some(()).ok_or_else(|| {
@@ -69,7 +71,7 @@ async fn spawn_encoded(
     let name = options.name.as_ref().map(|name| name.encode().ok_or_else(stays)).transpose()?;
     let peer = node.reach(on).await.map_err(|_| SpawnError::NoConnection(on.clone()))?;
     if let Some(SpawnName::Cluster(_, OnConflict::Notify)) = options.name
-        && peer.session().is_some_and(|session| !session.schemas.takes_notices)
+        && peer.session().is_some_and(|session| !session.schemas.accepts_notices)
     {
         let why = format!("{on} runs an older release, which does not support `on_conflict`");
         return Err(SpawnError::BadArguments(why));
@@ -86,15 +88,15 @@ async fn spawn_encoded(
         group: options.group.clone(),
         timeout_ms: u32::try_from(options.timeout.as_millis()).unwrap_or(u32::MAX),
     };
-    let answer = Arc::new(Awaited::new());
+    let answer = Arc::new(AnswerCell::new());
     let slot = SpawnSlot { peer: Arc::clone(&peer), options, answer: Arc::clone(&answer) };
     peer.wait_for(call, Box::new(slot));
-    let _forget = peer.forget_later(call);
+    let _forget = peer.slot_guard(call);
     peer.request(&Header::Spawn(Box::new(request)), args.check, &mut copied(&args.bytes))?;
     poll_fn(|cx| answer.poll(cx)).await.map(PendingChild::claim)
 }
 
-/// Starts an actor on this node with arguments that another node has sent. `spawn_reply` gets the outcome.
+/// Starts an actor on this node with arguments that another node has sent. `spawn_reply` receives the outcome.
 pub(crate) fn start_encoded(
     source: Source<'_>,
     type_name: &str,
@@ -118,14 +120,14 @@ pub(crate) fn start_encoded(
     }
 }
 
-/// Spawns an actor on any node. If that is this node, `from` counts as the sender of the arguments.
+/// Spawns an actor on any node. If that is this node, `from` is treated as the sender of the arguments.
 pub(crate) async fn spawn_encoded_on(
     node: &Node,
     on: &NodeId,
     (args, from): (&EncodedArgs, &Arc<Peer>),
     options: Box<Options>,
 ) -> Result<AnyPid, SpawnError> {
-    let within = options.patience();
+    let within = options.answer_timeout();
     let spawned = async {
         if on != node.name() {
             return spawn_encoded(node, on, args, options).await;
@@ -138,16 +140,16 @@ pub(crate) async fn spawn_encoded_on(
     node.timeout(within, spawned).await.unwrap_or(Err(SpawnError::Timeout))
 }
 
-/// Takes the answer to a remote spawn. The bonds are installed here, on the session reader's thread, before
-/// any later signal of the child can be read.
+/// Receives the answer to a remote spawn. The bonds are installed here, on the session reader's thread, before any
+/// later signal from the child can be read.
 pub(crate) struct SpawnSlot {
     peer: Arc<Peer>,
     options: Box<Options>,
-    answer: Arc<Awaited<Result<PendingChild, SpawnError>>>,
+    answer: Arc<AnswerCell<Result<PendingChild, SpawnError>>>,
 }
 
 impl ReplySlot for SpawnSlot {
-    /// The outcome of a spawn goes to `spawned`. This is called only if there will be none.
+    /// The outcome of a spawn goes to `spawned`, so this is called only if no outcome will arrive.
     fn fill(
         self: Box<Self>,
         source: Source<'_>,
@@ -169,11 +171,13 @@ impl ReplySlot for SpawnSlot {
         outcome: Result<u64, SpawnError>,
     ) -> Option<Waker> {
         let Self { peer, options, answer } = *self;
-        let born =
-            outcome.map(|serial| tell_parent(source.node, options, AnyPid::new(peer, serial)));
+        let born = outcome
+            .map(|serial| bind_and_deliver_child(source.node, options, AnyPid::new(peer, serial)));
         let Some(born) = born.transpose() else {
-            // The parent has its child, and does not get this.
-            answer.put(Err(SpawnError::ShuttingDown)).into_iter().for_each(wake);
+            // The parent has already received its child as an event, and never sees this error.
+            if let Some(waker) = answer.put(Err(SpawnError::ShuttingDown)) {
+                wake(waker);
+            }
             return None;
         };
         // If the spawner has given up, the child is dropped with `answer`, and killed.

@@ -1,4 +1,4 @@
-//! Forwarding: the answer of one call becomes that of another.
+//! Forwarding: answers one call with the outcome of another.
 
 use super::Call;
 use crate::actor::Actor;
@@ -23,8 +23,12 @@ impl<R: Send + 'static> Reply<R> {
         let pending = call.send();
         match node {
             Some(node) => drop(node.run(async move { self.answer(pending.await) })),
-            // The pid is not bound to a node: the call has failed already.
-            None => drop(pending.failed().map(|error| self.answer(Err(error)))),
+            // The pid is not bound to a node, so the call has already failed.
+            None => {
+                if let Some(error) = pending.failed() {
+                    self.answer(Err(error));
+                }
+            }
         }
     }
 }

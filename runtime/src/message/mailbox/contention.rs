@@ -1,29 +1,30 @@
 //! How senders on several threads share the lock of one mailbox.
 //!
-//! A lock that goes from thread to thread with each push takes its cache lines along, which costs several
-//! times the push. So a sender that finds the lock held stays away from it for a while, in which the other
-//! sender pushes on alone. How long is learned from the number of pushes meanwhile, so that most senders wait
-//! for a push or two. Source: Agarwal and Cherian, "Adaptive backoff synchronization techniques", ISCA 1989.
+//! If the lock moves to another thread with each push, its cache lines move too, which costs several times as much as
+//! the push. A sender that finds the lock held therefore backs off, and lets the other sender push alone for a while.
+//! The backoff adapts to the number of pushes in the meantime, so that most senders wait for only a push or two.
+//! Source: Agarwal and Cherian, "Adaptive backoff synchronization techniques", ISCA 1989.
 
 use super::Mailbox;
 use super::state::State;
 use super::sync::{AtomicU32, MutexGuard, Ordering, spin_loop};
 
-/// Shortest time to stay away. Pauses of the processor, of some 20 to 50 ns each. To loom, a pause only lets
+/// The shortest backoff, in processor pauses of about 20 to 50 ns each. It is 0 under loom, where a pause only lets
 /// other threads run, which loom tries anyway.
 const PAUSES_MIN: u32 = if cfg!(starlings_loom) { 0 } else { 8 };
 
-/// Longest time to stay away. Pauses: some 20 to 50 us, in which the other sender pushes a thousand messages.
+/// The longest backoff, in processor pauses. That is about 20 to 50 us, in which the other sender pushes a thousand
+/// messages.
 const PAUSES_MAX: u32 = if cfg!(starlings_loom) { 0 } else { 1024 };
 
-/// Pushes between two contended ones that are worth a change of the thread. Count. At this number, four
-/// senders together push as fast as one; fewer pushes mean that the lock changes hands too often.
+/// How many pushes between two contended ones justify moving the lock to another thread. At this number, four senders
+/// together push as fast as one. With fewer, the lock moves too often.
 const PUSHES_AT_ONCE: u64 = 1024;
 
-/// How often the lock is tried before the thread is parked. Count.
+/// How many times a sender tries the lock before its thread is parked.
 const TRIES_MAX: u32 = if cfg!(starlings_loom) { 1 } else { 4 };
 
-/// How long to stay away from the lock: learned from the number of pushes meanwhile.
+/// How long a sender backs off from the lock. The time adapts to the number of pushes between contended ones.
 #[derive(Debug)]
 pub(super) struct Backoff(AtomicU32);
 
@@ -36,8 +37,8 @@ impl Backoff {
         self.0.load(Ordering::Relaxed)
     }
 
-    /// Learns from the number of pushes since a sender last had to stay away.
-    fn learn(&self, pushes: u64) {
+    /// Adjusts the backoff to the number of pushes since a sender last had to back off.
+    fn adapt(&self, pushes: u64) {
         let pauses = self.pauses();
         let pauses = if pushes < PUSHES_AT_ONCE { pauses * 2 } else { pauses / 2 };
         self.0.store(pauses.clamp(PAUSES_MIN, PAUSES_MAX), Ordering::Relaxed);
@@ -53,15 +54,17 @@ impl<M> Mailbox<M> {
 
     #[cold]
     fn lock_contended(&self) -> MutexGuard<'_, State<M>> {
-        let mut state = self.stay_away();
-        self.backoff.learn(state.pushed.saturating_sub(state.contended_at));
+        let mut state = self.back_off();
+        self.backoff.adapt(state.pushed.saturating_sub(state.contended_at));
         state.contended_at = state.pushed;
         state
     }
 
-    fn stay_away(&self) -> MutexGuard<'_, State<M>> {
+    fn back_off(&self) -> MutexGuard<'_, State<M>> {
         for _ in 0..TRIES_MAX {
-            (0..self.backoff.pauses()).for_each(|_| spin_loop());
+            for _ in 0..self.backoff.pauses() {
+                spin_loop();
+            }
             if let Some(state) = self.state.try_lock() {
                 return state;
             }
@@ -77,11 +80,11 @@ mod tests {
     #[test]
     fn time_away_grows_with_contention_and_shrinks_without() {
         let backoff = Backoff::new();
-        (0..20).for_each(|_| backoff.learn(PUSHES_AT_ONCE - 1));
+        (0..20).for_each(|_| backoff.adapt(PUSHES_AT_ONCE - 1));
         assert_eq!(backoff.pauses(), PAUSES_MAX);
-        backoff.learn(PUSHES_AT_ONCE);
+        backoff.adapt(PUSHES_AT_ONCE);
         assert_eq!(backoff.pauses(), PAUSES_MAX / 2);
-        (0..20).for_each(|_| backoff.learn(u64::MAX));
+        (0..20).for_each(|_| backoff.adapt(u64::MAX));
         assert_eq!(backoff.pauses(), PAUSES_MIN);
     }
 }

@@ -1,7 +1,7 @@
-//! Guarded methods for which no more messages may wait.
+//! Guarded methods that are full, because no more of their messages may be postponed.
 //!
-//! Such a method is full by itself: its messages are refused or wait, and other nodes pause only what they
-//! send to it. Messages for other methods still find room, since one of them may open the guard.
+//! Only that method is full: its messages are refused or wait, and other nodes pause only their messages to it.
+//! Messages for other methods still find room, since one of them may satisfy the guard.
 
 use std::future::poll_fn;
 use std::task::Poll;
@@ -9,13 +9,13 @@ use std::task::Poll;
 use super::Mailbox;
 use super::remote::Cause;
 use super::state::State;
-use super::waiting::{Line, Place, Waiting};
+use super::waiting::{WaitFor, WaitList, Waiter};
 
 #[derive(Debug, Default)]
 pub(super) struct Guards {
     /// The methods that are full.
     pub(super) full: Vec<usize>,
-    pub(super) waiting: Waiting,
+    pub(super) waiting: WaitList,
 }
 
 impl<M> State<M> {
@@ -30,54 +30,54 @@ impl<M> State<M> {
 }
 
 impl<M> Mailbox<M> {
-    /// Lets in no more messages of a method.
+    /// Stops accepting messages for a method.
     #[cold]
     pub(crate) fn shut_method(&self, method: usize) {
         let mut state = self.state.lock();
         if !state.is_full(Some(method)) {
             state.guards.get_or_insert_default().full.push(method);
         }
-        self.look(&mut state);
+        self.recheck_room(&mut state);
     }
 
-    /// Lets in messages of all methods again. All waiting senders are woken, since any of them may be slow to
-    /// come.
+    /// Accepts messages for all methods again. Wakes all waiting senders, because any one of them may be slow to
+    /// respond.
     #[cold]
     pub(crate) fn open_methods(&self) {
         let mut state = self.state.lock();
-        let told = state.guards.as_mut().map(|guards| {
+        let wakeups = state.guards.as_mut().map(|guards| {
             guards.full.clear();
             guards.waiting.take_all()
         });
         drop(state);
-        if let Some(told) = told {
-            told.go_on(self);
+        if let Some(wakeups) = wakeups {
+            wakeups.wake(self);
         }
     }
 
-    /// Lets in messages of one method again, after the last postponed one of them was taken.
+    /// Accepts messages for one method again, after its last postponed message was taken.
     #[cold]
     pub(crate) fn open_method(&self, method: usize) {
         let mut state = self.state.lock();
-        let told = state.guards.as_mut().map(|guards| {
+        let wakeups = state.guards.as_mut().map(|guards| {
             guards.full.retain(|full| *full != method);
             guards.waiting.take_all_but(&|paused| paused.cause != Cause::Method(method))
         });
         drop(state);
-        if let Some(told) = told {
-            told.go_on(self);
+        if let Some(wakeups) = wakeups {
+            wakeups.wake(self);
         }
     }
 
-    /// Waits until messages of a method are let in, or the mailbox takes no more messages at all.
+    /// Waits until the method accepts messages again, or until the mailbox stops accepting messages altogether.
     pub(super) async fn open(&self, method: Option<usize>) {
-        let mut place = Place::new(self, Line::Method);
+        let mut waiter = Waiter::new(self, WaitFor::Method);
         poll_fn(|cx| {
             let mut state = self.state.lock();
-            if place.is_its_turn(&mut state) && (state.is_shut || !state.is_full(method)) {
+            if waiter.may_claim_room(&mut state) && (state.is_shut || !state.is_full(method)) {
                 return Poll::Ready(());
             }
-            let earlier = place.wait(&mut state, cx.waker());
+            let earlier = waiter.wait(&mut state, cx.waker());
             drop(state);
             drop(earlier);
             Poll::Pending

@@ -33,7 +33,7 @@ pub enum Overflow {
 #[derive(Debug)]
 pub(crate) enum Item<M> {
     Message(M),
-    /// A message with a trace. Boxed, since hardly any message has one.
+    /// A message with a trace. It is boxed because few messages have one.
     Traced(Box<(TraceContext, M)>),
     Info(Info),
 }
@@ -46,7 +46,7 @@ impl<M> Item<M> {
         }
     }
 
-    /// The message; `None` for an info.
+    /// Returns the message, or `None` for an event.
     pub(crate) fn into_message(self) -> Option<M> {
         match self {
             Self::Message(message) => Some(message),
@@ -86,11 +86,11 @@ pub(crate) enum Refused<M> {
 /// The message that the overflow policy dropped: an older one, or the new one.
 pub(crate) type Dropped<M> = Option<M>;
 
-/// A mailbox at one moment.
+/// A snapshot of how full a mailbox is.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Fill {
     pub(crate) len: u64,
-    /// What its messages take: their slots, and the encoded size of those from other nodes.
+    /// The memory that the messages take: their slots, plus the encoded size of those from other nodes.
     pub(crate) bytes: u64,
     pub(crate) handled: u64,
     pub(crate) postponed: u64,

@@ -15,10 +15,11 @@ use super::*;
 use crate::remote::carrier::BoxFuture;
 use crate::remote::pause::ReceiverKey;
 
-/// Takes batches until the actor has to stop. Gives the messages, and the reason.
+/// Takes batches until the actor has to stop. Returns the messages and the exit reason.
 fn work_off(mailbox: &Mailbox<u32>) -> (Vec<u32>, ExitReason) {
     block_on(async {
-        let (mut batch, mut seen) = (Queue::default(), Vec::new());
+        let mut batch = Queue::default();
+        let mut seen = Vec::new();
         loop {
             if let Err(reason) = mailbox.take(&mut batch).await {
                 return (seen, reason);
@@ -58,7 +59,8 @@ fn every_message_of_two_senders_comes_in_the_order_of_each() {
                 }
             })
         };
-        let (two, one) = (sender(&[10, 11]), sender(&[20]));
+        let two = sender(&[10, 11]);
+        let one = sender(&[20]);
         let actor = {
             let mailbox = Arc::clone(&mailbox);
             thread::spawn(move || work_off(&mailbox))
@@ -86,7 +88,7 @@ fn stop_is_seen_by_an_actor_that_goes_to_sleep() {
     });
 }
 
-/// The sender ends the actor after its message was let in. A sender that is not woken would wait for ever.
+/// The sender stops the actor after its message was accepted. A sender that is not woken would wait forever.
 #[test]
 fn sender_that_waits_for_room_is_woken_when_there_is_some() {
     bounded().check(|| {
@@ -106,7 +108,7 @@ fn sender_that_waits_for_room_is_woken_when_there_is_some() {
     });
 }
 
-/// A sender that waits already, and has to be polled to go on.
+/// Returns a sender that is already waiting, and must be polled to continue.
 fn waiting(mailbox: &Arc<Mailbox<u32>>, message: u32) -> BoxFuture<'static, Result<(), u32>> {
     let mailbox = Arc::clone(mailbox);
     let mut sending = Box::pin(async move { mailbox.push_wait(message, None).await });
@@ -148,7 +150,8 @@ fn sender_that_gives_up_leaves_its_turn_to_the_next() {
     bounded().check(|| {
         let mailbox = Arc::new(Mailbox::new(1, Overflow::Wait));
         mailbox.push(1, None).expect("there is room");
-        let (hasty, patient) = (waiting(&mailbox, 2), waiting(&mailbox, 3));
+        let hasty = waiting(&mailbox, 2);
+        let patient = waiting(&mailbox, 3);
         let senders = {
             let mailbox = Arc::clone(&mailbox);
             thread::spawn(move || {
@@ -179,7 +182,7 @@ fn sender_whose_method_is_full_goes_on_when_it_is_opened() {
 
 #[test]
 fn sender_that_waits_for_room_gets_it_or_learns_of_the_end() {
-    // How often it got room, and how often it learned of the end.
+    // Counts how often the sender got room, and how often it learned of the actor's exit.
     let outcomes = Arc::new([const { AtomicUsize::new(0) }; 2]);
     let counted = Arc::clone(&outcomes);
     bounded().check(move || {
@@ -231,7 +234,7 @@ fn info_is_seen_by_an_actor_that_goes_to_sleep() {
     });
 }
 
-/// A sender that finds the lock held is refused it, stays away for a while, and comes back.
+/// A sender that finds the lock held backs off for a while, and then tries again.
 #[test]
 fn senders_that_meet_at_the_lock_lose_nothing() {
     let met = Arc::new(AtomicUsize::new(0));
@@ -290,7 +293,7 @@ fn handle_once<M>(mailbox: &Mailbox<M>) {
     }
 }
 
-/// Otherwise the peer would wait for ever, or send on until its session ends for that.
+/// Otherwise the peer would wait forever, or keep sending until its session is closed for flooding.
 #[test]
 fn peer_is_told_last_whether_it_is_to_pause() {
     bounded().check(|| {

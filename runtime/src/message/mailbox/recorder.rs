@@ -20,10 +20,10 @@ impl Recorder {
     pub(super) fn peer() -> (Arc<Peer>, Arc<Self>) {
         let instance =
             NodeInstance { node: "b@h".parse().expect("a name"), incarnation: Incarnation(1) };
-        let (peer, recorder) =
-            (Arc::new(Peer::unbound(instance)), Arc::new(Self(Mutex::new(Vec::new()))));
+        let peer = Arc::new(Peer::unbound(instance));
+        let recorder = Arc::new(Self(Mutex::new(Vec::new())));
         let outlet = Arc::clone(&recorder) as Arc<dyn Outlet>;
-        peer.set_up(Session::new(outlet, PeerSchemas::new(Schemas::default(), None)));
+        peer.install_session(Session::new(outlet, PeerSchemas::new(Schemas::default(), None)));
         (peer, recorder)
     }
 

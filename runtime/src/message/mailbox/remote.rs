@@ -1,22 +1,22 @@
-//! Messages from other nodes. A full mailbox still takes them, and tells the sending node to pause. See
+//! Messages from other nodes. A full mailbox still accepts them, and tells the sending node to pause. See
 //! `remote::pause`.
 
 use std::sync::Arc;
 
 use super::state::{State, wake};
-use super::waiting::{Line, Waiting};
+use super::waiting::{WaitFor, WaitList};
 use super::{Item, Mailbox};
 use crate::actor::Method;
 use crate::remote::pause::ReceiverKey;
 use crate::remote::peer::Peer;
 
-/// What a mailbox takes from one session after it has told that session to pause. Bytes, of encoded messages
-/// and of their slots in the queue, which messages without arguments need too. Far less can be in transit:
-/// the buffers of lanes and sockets, and one message of the largest size.
+/// How many bytes a mailbox accepts from one session after it has told that session to pause. This counts the encoded
+/// messages and their queue slots, which even messages without arguments need. Far less than this can be in transit:
+/// the buffers of the lanes and sockets, plus one message of the largest size.
 pub(crate) const AFTER_PAUSE_BYTES_MAX: usize = 256 << 20;
 
-/// Messages from one session to one receiver. `bytes` is their encoded size, with what a call needs for its
-/// answer.
+/// Describes messages from one session to one receiver. `bytes` is their encoded size, plus the memory that a call
+/// needs for its answer.
 #[derive(Debug)]
 pub(crate) struct Arrival<'a> {
     pub(crate) peer: &'a Arc<Peer>,
@@ -27,7 +27,7 @@ pub(crate) struct Arrival<'a> {
 }
 
 impl Arrival<'_> {
-    /// The key for which the sender has to pause: the receiver, or its full method.
+    /// Returns the key that the sender has to pause: that of the whole receiver, or that of its full method.
     fn key_of(&self, cause: Cause) -> ReceiverKey {
         let Cause::Method(method) = cause else { return self.key };
         (self.methods)().get(method).map_or(self.key, |method| self.key.of_method(method.key))
@@ -37,18 +37,18 @@ impl Arrival<'_> {
 /// What to do about the sending node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Verdict {
-    /// Nothing.
+    /// Let it continue.
     Go,
-    /// Tell it to pause what it sends to this receiver.
+    /// Tell it to pause sending to this receiver.
     Pause(ReceiverKey),
-    /// End its session: it has sent too much since it was told to pause.
+    /// Close its session, because it has sent too much since it was told to pause.
     Flooding,
 }
 
-/// What was full.
+/// Why a session was paused: the mailbox was full, or one method was.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Cause {
-    /// The mailbox, at this count of handled messages.
+    /// The mailbox was full when the actor had handled this many messages.
     Mailbox(u64),
     Method(usize),
 }
@@ -60,7 +60,7 @@ pub(super) struct Paused {
     session: u64,
     key: ReceiverKey,
     pub(super) cause: Cause,
-    /// What the session has sent since.
+    /// The bytes that the session has sent since the pause.
     bytes: usize,
 }
 
@@ -81,8 +81,8 @@ impl Paused {
 }
 
 impl<M> Mailbox<M> {
-    /// Appends messages from another node, whether or not there is room. Gives them back if the mailbox takes
-    /// no more messages.
+    /// Appends messages from another node, even if there is no room. Returns the messages if the mailbox has stopped
+    /// accepting messages.
     pub(crate) fn push_arrived<I: ExactSizeIterator<Item = Item<M>>>(
         &self,
         messages: I,
@@ -102,45 +102,44 @@ impl<M> Mailbox<M> {
         if !has_room {
             let cause = Cause::Mailbox(self.handled());
             verdict = state.waiting.note_full(arrival, cause, taken);
-            self.call(&state);
+            self.update_attention(&state);
         }
-        // Only one full method is reported at a time. Another one is when more messages for it come.
+        // Only one full method is reported at a time. The others are reported when more messages arrive for them.
         while verdict == Verdict::Go
             && let Some(method) = full.pop()
         {
             let cause = Cause::Method(method);
-            verdict = state.line(Line::Method).note_full(arrival, cause, taken);
+            verdict = state.wait_list(WaitFor::Method).note_full(arrival, cause, taken);
         }
         wake(state);
         Ok(verdict)
     }
 
-    /// Appends messages. Gives those of their methods that are full, the first one last.
+    /// Appends messages, and returns the full methods that they are for, in descending order.
     fn append_all(
         &self,
         state: &mut State<M>,
         messages: impl Iterator<Item = Item<M>>,
     ) -> Vec<usize> {
-        let mut met = Vec::new();
+        let mut full_methods = Vec::new();
         let State { queue, guards, .. } = state;
         match guards.as_ref().map(|guards| &guards.full).filter(|full| !full.is_empty()) {
             None => queue.extend(messages),
             Some(full) => queue.extend(messages.inspect(|item| {
                 let method = item.message().and_then(self.guarded);
-                note_met(&mut met, method.filter(|method| full.contains(method)));
+                note_full_method(&mut full_methods, method.filter(|method| full.contains(method)));
             })),
         }
-        met
+        full_methods
     }
 
-    /// Tells a peer to pause or to resume, after that was noted here. Must not be called under the mailbox's
-    /// lock.
+    /// Tells a peer to pause or resume, after the mailbox has recorded that state. Must not be called under the
+    /// mailbox's lock.
     ///
-    /// The actor makes room and session readers fill it, on different threads. So a resume may be sent after
-    /// the pause that follows it, and the other way round. Each thread therefore checks after sending whether
-    /// the noted state is still the one that it sent, and sends again if not. The last message then agrees
-    /// with the noted state: if the state had changed after the last check, the thread that changed it would
-    /// send later still.
+    /// The actor makes room and session readers fill it, on different threads, so a pause and a resume may be sent in
+    /// the wrong order. After sending, each thread therefore checks whether the recorded state is still the one that it
+    /// sent, and sends again if not. The last message then matches the recorded state: if the state had changed after
+    /// the last check, the thread that changed it would send later still.
     pub(crate) fn tell_pause(&self, peer: &Arc<Peer>, key: ReceiverKey, mut pauses: bool) {
         loop {
             peer.tell_pause(key, pauses);
@@ -155,23 +154,24 @@ impl<M> Mailbox<M> {
         let state = self.state.lock();
         let guards = state.guards.as_ref().map(|guards| &guards.waiting);
         let mut paused =
-            std::iter::once(&state.waiting).chain(guards).flat_map(|line| &line.paused);
+            std::iter::once(&state.waiting).chain(guards).flat_map(|list| &list.paused);
         paused.any(|paused| paused.is(peer, key))
     }
 }
 
-fn note_met(met: &mut Vec<usize>, method: Option<usize>) {
+fn note_full_method(full_methods: &mut Vec<usize>, method: Option<usize>) {
     if let Some(method) = method
-        && let Err(at) = met.binary_search_by(|other| method.cmp(other))
+        && let Err(at) = full_methods.binary_search_by(|other| method.cmp(other))
     {
-        met.insert(at, method);
+        full_methods.insert(at, method);
     }
 }
 
-impl Waiting {
-    /// Notes that there was no room for messages that take `taken` bytes.
+impl WaitList {
+    /// Records that there was no room for messages that take `taken` bytes, and decides what to do about their session.
     fn note_full(&mut self, arrival: &Arrival<'_>, cause: Cause, taken: usize) -> Verdict {
-        let (session, key) = (arrival.peer.session_number(), arrival.key_of(cause));
+        let session = arrival.peer.session_number();
+        let key = arrival.key_of(cause);
         let sender = self.paused.iter_mut().find(|paused| paused.is(arrival.peer, key));
         match sender {
             Some(paused) if paused.session == session => {
@@ -179,7 +179,8 @@ impl Waiting {
                 if paused.bytes > AFTER_PAUSE_BYTES_MAX { Verdict::Flooding } else { Verdict::Go }
             }
             Some(earlier) => {
-                (earlier.session, earlier.bytes) = (session, 0);
+                earlier.session = session;
+                earlier.bytes = 0;
                 Verdict::Pause(key)
             }
             None => {

@@ -6,56 +6,56 @@ use coarsetime::Instant;
 
 use super::guards::Guards;
 use super::sync::MutexGuard;
-use super::waiting::{Line, Told, Waiting};
+use super::waiting::{WaitFor, WaitList, Wakeups};
 use super::{Item, REMOTE_BYTES_MAX};
 use crate::message::queue::Queue;
 use crate::reason::ExitReason;
 
-/// The fields that every push touches stand together at the front. When senders on several threads take turns
-/// with the lock, the cache lines of these fields move from thread to thread, and each line costs as much as
-/// a push.
+/// The fields that every push touches are grouped at the front. When senders on several threads take turns with the
+/// lock, the cache lines of these fields move between the threads, and each line costs as much as a push.
 #[repr(C)]
 pub(super) struct State<M> {
-    /// Messages ever accepted and not dropped again. `pushed - handled` is the length.
+    /// The number of messages that were ever accepted, minus those dropped again. `pushed - handled` is the mailbox's
+    /// length.
     pub(super) pushed: u64,
-    /// The count of `pushed` at which the next check for room is due; 0 while each message has to be checked,
-    /// since some methods are full.
-    pub(super) look_at: u64,
+    /// The value of `pushed` at which the next check for room is due. It is 0 while some methods are full, so that
+    /// every message is checked.
+    pub(super) next_check_at: u64,
     /// The waker of the actor, while it waits.
-    pub(super) idle: Option<Waker>,
-    /// No more messages are let in. Infos still are, until the mailbox is closed.
+    pub(super) actor_waker: Option<Waker>,
+    /// Whether the mailbox has stopped accepting messages. It accepts events until it is closed.
     pub(super) is_shut: bool,
     pub(super) closed: bool,
     pub(super) queue: Queue<Item<M>>,
-    /// `pushed` when the actor last took the queue. Later messages are in the queue.
+    /// The value of `pushed` when the actor last took the queue. Later messages are still in the queue.
     pub(super) taken: u64,
-    /// `pushed` when a sender last found the lock held.
+    /// The value of `pushed` when a sender last found the lock held.
     pub(super) contended_at: u64,
     /// Messages dropped because the mailbox was full.
     pub(super) dropped: u64,
-    /// Encoded bytes from other nodes: those of the queue, and the average per message of the actor's current
+    /// Encoded bytes from other nodes: the total in the queue, and the average per message in the actor's current
     /// batch.
     pub(super) queue_bytes: u64,
-    pub(super) in_hand_bytes_each: u64,
-    /// When the first message of the queue came, and that of the actor's current batch. By the system's
-    /// coarse clock: reading the exact one takes three times as long, while others wait for the lock.
+    pub(super) batch_bytes_each: u64,
+    /// When the first message of the queue arrived, and when that of the actor's current batch did. These use the
+    /// system's coarse clock, because reading the exact one takes three times as long while others wait for the lock.
     pub(super) queued_at: Option<Instant>,
-    pub(super) in_hand_at: Option<Instant>,
+    pub(super) batch_queued_at: Option<Instant>,
     /// Senders that wait for room.
-    pub(super) waiting: Waiting,
+    pub(super) waiting: WaitList,
     /// `None` for nearly all actors.
     pub(super) guards: Option<Box<Guards>>,
-    pub(super) leave: Leave,
-    /// Whether the actor ends because it has handled all that was queued.
+    pub(super) stop_request: StopRequest,
+    /// Whether the actor is exiting because it has handled everything that was queued.
     pub(super) is_drained: bool,
 }
 
-/// Whether the actor was asked to end.
-pub(super) enum Leave {
+/// Whether, and when, the actor has been asked to stop.
+pub(super) enum StopRequest {
     No,
-    /// After the queued messages; no more are let in.
+    /// After the queued messages. No more are accepted.
     WhenDone(ExitReason),
-    /// After the current batch, whatever events have come since.
+    /// After the current batch, regardless of any events that have arrived since.
     AfterBatch(ExitReason),
     /// After the current message.
     Now(ExitReason),
@@ -66,8 +66,8 @@ impl<M> State<M> {
     pub(super) fn new(capacity: u64) -> Self {
         Self {
             pushed: 0,
-            look_at: capacity,
-            idle: None,
+            next_check_at: capacity,
+            actor_waker: None,
             is_shut: false,
             closed: false,
             queue: Queue::default(),
@@ -75,64 +75,65 @@ impl<M> State<M> {
             contended_at: 0,
             dropped: 0,
             queue_bytes: 0,
-            in_hand_bytes_each: 0,
+            batch_bytes_each: 0,
             queued_at: None,
-            in_hand_at: None,
-            waiting: Waiting::default(),
+            batch_queued_at: None,
+            waiting: WaitList::default(),
             guards: None,
-            leave: Leave::No,
+            stop_request: StopRequest::No,
             is_drained: false,
         }
     }
 
-    /// Called when the actor comes for the next batch, which is the whole queue. Gives the reason if the
-    /// actor ends now.
-    pub(super) fn take_leave(&mut self) -> Option<ExitReason> {
-        // Checked with each batch, so that the usual case moves nothing.
-        if matches!(self.leave, Leave::No) {
+    /// Called when the actor asks for its next batch, which is the whole queue. Returns the exit reason if the actor
+    /// must exit now.
+    pub(super) fn take_exit_reason(&mut self) -> Option<ExitReason> {
+        // This runs for every batch, so return early to avoid a move in the usual case.
+        if matches!(self.stop_request, StopRequest::No) {
             return None;
         }
-        match std::mem::replace(&mut self.leave, Leave::No) {
-            Leave::No => None,
-            Leave::WhenDone(reason) if !self.queue.is_empty() => {
-                self.leave = Leave::AfterBatch(reason);
+        match std::mem::replace(&mut self.stop_request, StopRequest::No) {
+            StopRequest::No => None,
+            StopRequest::WhenDone(reason) if !self.queue.is_empty() => {
+                self.stop_request = StopRequest::AfterBatch(reason);
                 None
             }
-            Leave::WhenDone(reason) | Leave::AfterBatch(reason) => {
+            StopRequest::WhenDone(reason) | StopRequest::AfterBatch(reason) => {
                 self.is_drained = true;
                 Some(reason)
             }
-            Leave::Now(reason) => Some(reason),
+            StopRequest::Now(reason) => Some(reason),
         }
     }
 
-    /// Notes that `count` messages go into the queue, at least one.
+    /// Records that `count` messages are added to the queue. `count` must be at least 1.
     pub(super) fn note_pushed(&mut self, count: usize) {
         self.pushed += count as u64;
         self.queued_at.get_or_insert_with(Instant::now_without_cache_update);
     }
 
-    /// Messages in the queue. The other entries of the queue are infos.
+    /// Returns the number of messages in the queue, not counting events.
     pub(super) fn queued(&self) -> u64 {
         self.pushed - self.taken
     }
 
-    pub(super) fn line(&mut self, line: Line) -> &mut Waiting {
-        match line {
-            Line::Room => &mut self.waiting,
-            Line::Method => &mut self.guards.get_or_insert_default().waiting,
+    pub(super) fn wait_list(&mut self, wait_for: WaitFor) -> &mut WaitList {
+        match wait_for {
+            WaitFor::Room => &mut self.waiting,
+            WaitFor::Method => &mut self.guards.get_or_insert_default().waiting,
         }
     }
 
-    /// Takes out all waiting senders, since no more messages are let in.
-    pub(super) fn take_waiting(&mut self) -> Told {
+    /// Takes all waiting senders, so that they can learn that no more messages are accepted.
+    pub(super) fn take_waiting(&mut self) -> Wakeups {
         let guards = self.guards.as_mut().map(|guards| guards.waiting.take_all());
         self.waiting.take_all().and(guards)
     }
 
-    /// The count of handled messages from which on the actor has to check for a stop and for waiting senders.
+    /// Returns the count of handled messages at which the actor must start checking for a stop request and for waiting
+    /// senders.
     pub(super) fn attention_at(&self, capacity: u64) -> u64 {
-        if matches!(self.leave, Leave::Now(_)) || self.waiting.has_senders() {
+        if matches!(self.stop_request, StopRequest::Now(_)) || self.waiting.has_senders() {
             0
         } else if self.waiting.is_empty() {
             u64::MAX
@@ -154,10 +155,10 @@ impl<M> State<M> {
     }
 
     pub(super) fn held_bytes(&self, handled: u64) -> u64 {
-        self.queue_bytes + self.in_hand_bytes_each * self.taken.saturating_sub(handled)
+        self.queue_bytes + self.batch_bytes_each * self.taken.saturating_sub(handled)
     }
 
-    /// Average bytes per message of the queue. The size of each message is not kept.
+    /// Returns the average size of a queued message. The sizes of individual messages are not stored.
     pub(super) fn queue_bytes_each(&self) -> u64 {
         match self.queue_bytes {
             0 => 0,
@@ -165,7 +166,8 @@ impl<M> State<M> {
         }
     }
 
-    /// Drops the oldest message of the queue, with its average share of the bytes. Infos keep their place.
+    /// Removes the oldest queued message, and subtracts the average size from the queue's bytes. Events keep their
+    /// positions.
     pub(super) fn take_oldest(&mut self) -> Option<M> {
         let message = self.queue.remove_first(Item::is_message)?.into_message()?;
         self.queue_bytes -= self.queue_bytes_each();
@@ -182,9 +184,9 @@ pub(super) fn append<M>(mut state: MutexGuard<'_, State<M>>, message: Item<M>) {
 }
 
 pub(super) fn wake<M>(mut state: MutexGuard<'_, State<M>>) {
-    let idle = state.idle.take();
+    let actor_waker = state.actor_waker.take();
     drop(state);
-    if let Some(waker) = idle {
+    if let Some(waker) = actor_waker {
         waker.wake();
     }
 }

@@ -15,10 +15,10 @@ pub(super) use parking_lot::{Mutex, MutexGuard};
 
 /// loom's mutex with the interface of parking_lot's.
 ///
-/// loom does not switch threads while a thread holds a lock and touches nothing else of loom, so loom's own
-/// `try_lock` would nearly always succeed. A weak mutex therefore has a mark, set by the thread that holds
-/// the lock, and its `try_lock` reads that mark, perhaps late. The `try_lock` of any other mutex waits for
-/// the lock, since marks multiply the interleavings.
+/// loom does not switch threads while a thread holds a lock and touches no other loom object, so loom's own `try_lock`
+/// would nearly always succeed. A weak mutex therefore has a flag, which the holder of the lock sets, and its
+/// `try_lock` reads that flag, possibly seeing a stale value. The `try_lock` of any other mutex waits for the lock,
+/// because flags multiply the number of interleavings.
 #[cfg(starlings_loom)]
 pub(super) struct Mutex<T> {
     pub(super) is_weak: bool,
@@ -29,7 +29,8 @@ pub(super) struct Mutex<T> {
 #[cfg(starlings_loom)]
 impl<T> Mutex<T> {
     pub(super) fn new(value: T) -> Self {
-        let (is_held, inner) = (AtomicBool::new(false), loom::sync::Mutex::new(value));
+        let is_held = AtomicBool::new(false);
+        let inner = loom::sync::Mutex::new(value);
         Self { is_weak: false, is_held, inner }
     }
 
@@ -42,8 +43,8 @@ impl<T> Mutex<T> {
         MutexGuard { mark, guard }
     }
 
-    /// `None` if the mark says that the lock is held; otherwise waits for a thread that has taken the lock
-    /// since.
+    /// Returns `None` if the flag says that the lock is held. Otherwise takes the lock, and waits if another thread has
+    /// taken it in the meantime.
     pub(super) fn try_lock(&self) -> Option<MutexGuard<'_, T>> {
         let is_held = self.is_weak && self.is_held.load(Ordering::Relaxed);
         (!is_held).then(|| self.lock())

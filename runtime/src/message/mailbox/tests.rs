@@ -56,7 +56,8 @@ fn handle(mailbox: &Mailbox<u32>, batch: &mut Queue<Item<u32>>) -> Option<u32> {
 type Sender<'a> = (std::pin::Pin<Box<dyn Future<Output = Result<(), u32>> + 'a>>, Arc<Woken>);
 
 fn sender(mailbox: &Mailbox<u32>, message: u32) -> Sender<'_> {
-    let (mut sending, woken) = (Box::pin(mailbox.push_wait(message, None)), Arc::default());
+    let mut sending = Box::pin(mailbox.push_wait(message, None));
+    let woken = Arc::default();
     assert!(poll(sending.as_mut(), &woken).is_pending());
     (sending, woken)
 }
@@ -84,8 +85,8 @@ fn senders_that_wait_are_woken_one_by_one_as_messages_are_taken_in_hand() {
     assert!(!mailbox.needs_attention(), "nobody waits any more");
 }
 
-/// The actor hangs, and senders give up. The mailbox keeps nothing of them, and the room for which one of
-/// them was woken goes to the next.
+/// The actor hangs, and senders give up. The mailbox forgets those senders, and the room for which one of them was
+/// woken goes to the next sender.
 #[test]
 fn senders_that_give_up_leave_nothing_and_their_turn_to_the_next() {
     let (mailbox, actor, mut batch) = mailbox(Overflow::Wait);
@@ -100,7 +101,7 @@ fn senders_that_give_up_leave_nothing_and_their_turn_to_the_next() {
     assert_eq!(woken(&senders), [1]);
     drop(senders);
     assert!(mailbox.state.lock().waiting.is_empty());
-    // No room is kept for them when a new sender comes after the actor has looked for waiting ones.
+    // No room is reserved for them if a new sender arrives after the actor has checked for waiting senders.
     let fill = || while mailbox.push(6, None).is_ok() {};
     assert_eq!(handle(&mailbox, &mut batch), Some(2));
     fill();
@@ -122,7 +123,8 @@ fn a_thousand_senders_that_wait_are_woken_a_few_times_each() {
     let (mailbox, actor, mut batch) = mailbox(Overflow::Wait);
     (0..2).for_each(|message| assert!(mailbox.push(message, None).is_ok()));
     let mut senders: Vec<_> = (2..COUNT).map(|message| sender(&mailbox, message)).collect();
-    let (mut seen, mut wakes) = (Vec::new(), 0);
+    let mut seen = Vec::new();
+    let mut wakes = 0;
     while poll(mailbox.take(&mut batch), &actor).is_ready() {
         seen.extend(std::iter::from_fn(|| handle(&mailbox, &mut batch)));
         senders.retain_mut(|(sending, woken)| {
@@ -162,8 +164,9 @@ fn closed_or_draining_mailbox_gives_messages_back_and_wakes_who_waits() {
 
 #[test]
 fn bytes_of_other_nodes_are_bounded_but_one_message_is_always_taken() {
-    let (mailbox, woken, mut batch) =
-        (Mailbox::new(100, Overflow::Refuse), Arc::default(), Queue::default());
+    let mailbox = Mailbox::new(100, Overflow::Refuse);
+    let woken = Arc::default();
+    let mut batch = Queue::default();
     mailbox.push_sized(1, None, 2 * REMOTE_BYTES_MAX).unwrap();
     assert!(matches!(mailbox.push_sized(2, None, 1), Err(Refused::Full(2))));
     mailbox.push(3, None).unwrap();
@@ -176,7 +179,7 @@ fn bytes_of_other_nodes_are_bounded_but_one_message_is_always_taken() {
     assert!(matches!(mailbox.push_sized(6, None, 1), Err(Refused::Full(6))));
 }
 
-/// Otherwise the mailbox would stay full for other nodes for ever, though it holds two messages.
+/// Otherwise the mailbox would stay full for other nodes forever, even though it holds only two messages.
 #[test]
 fn the_bytes_of_what_is_dropped_for_its_age_go_with_it() {
     let (mailbox, woken, mut batch) = mailbox(Overflow::DropOldest);
@@ -210,8 +213,8 @@ const LAG_MAX: Duration = Duration::from_millis(15);
 #[test]
 fn the_oldest_is_as_old_as_the_first_of_its_batch() {
     let (mailbox, woken, mut batch) = mailbox(Overflow::DropOldest);
-    // The message came between two moments, and its age is read between two others. The coarse clock lags
-    // behind.
+    // Both the arrival of the message and the reading of its age are bracketed by two exact times. The coarse clock
+    // lags behind.
     let push = |message| {
         let before = Instant::now();
         assert!(mailbox.push(message, None).is_ok());
@@ -245,7 +248,7 @@ fn capacity_zero_is_one() {
     assert!(matches!(mailbox.push(2, None), Err(Refused::Full(2))));
 }
 
-/// Many small messages wait in memory: the other kinds of entries must not make each of them larger.
+/// A mailbox may hold many small messages, so the other kinds of entries must not make each of them larger.
 #[test]
 fn a_small_message_takes_two_words() {
     #[expect(dead_code, reason = "only its size is looked at")]
@@ -263,7 +266,7 @@ fn room_that_a_woken_sender_has_taken_is_kept_for_it_no_longer() {
         while mailbox.push(0, None).is_ok() {}
         let (mut sending, woken) = sender(&mailbox, 1);
         assert!(poll(mailbox.take(&mut batch), &actor).is_ready());
-        // The actor misses the sender, and sees it when it comes for its next batch.
+        // The actor misses the sender, and sees it when it takes its next batch.
         messages(&mut batch).iter().for_each(|_| mailbox.note_handled());
         assert!(poll(mailbox.take(&mut batch), &actor).is_pending());
         assert_eq!(woken.count(), 1, "round {round}");

@@ -1,12 +1,11 @@
 //! Senders that wait for room in a mailbox, and how the actor wakes them.
 //!
-//! Each message that the actor takes makes room. The actor does not look for waiting senders each time.
-//! Instead, a sender that waits sets the count of handled messages from which on the actor has to look.
+//! Each message that the actor takes makes room, but the actor does not check for waiting senders each time. Instead, a
+//! waiting sender sets the count of handled messages at which the actor must start checking.
 //!
-//! Senders are woken in the order in which they came, and then have to take the room themselves. A sender
-//! that does not, since a future may be kept and not polled, is overtaken when the actor handles the next
-//! message. An actor that has no message left waits for the woken senders: as with tokio's channels, futures
-//! that wait have to be polled.
+//! Senders are woken in order of arrival, and must then claim the room themselves. A sender may fail to do so, because
+//! its future can be kept without being polled. It is then overtaken when the actor handles the next message. An actor
+//! that has no messages left waits for the woken senders: as with tokio's channels, waiting futures must be polled.
 
 use std::collections::BTreeMap;
 use std::future::poll_fn;
@@ -19,19 +18,18 @@ use super::{Item, Mailbox, Refused};
 use crate::message::trace::TraceContext;
 use crate::panics::wake;
 
-/// Those that wait for the same thing: senders on this node, numbered in the order in which they came, and
-/// sessions that were told to pause.
+/// A wait list. It holds senders on this node, numbered in order of arrival, and sessions that were told to pause.
 #[derive(Debug, Default)]
-pub(super) struct Waiting {
+pub(super) struct WaitList {
     wakers: BTreeMap<u64, Waker>,
-    /// How many senders ever waited.
+    /// How many senders have ever waited.
     count: u64,
-    /// How many senders were woken, and have neither come for the room nor given up.
-    told: u64,
+    /// How many senders were woken, and have neither claimed the room nor given up.
+    woken: u64,
     pub(super) paused: Vec<Paused>,
 }
 
-impl Waiting {
+impl WaitList {
     pub(super) fn is_empty(&self) -> bool {
         self.wakers.is_empty() && self.paused.is_empty()
     }
@@ -41,42 +39,43 @@ impl Waiting {
         !self.wakers.is_empty()
     }
 
-    /// Takes out all of them, to be woken.
-    pub(super) fn take_all(&mut self) -> Told {
+    /// Takes all waiters, so that they can be woken.
+    pub(super) fn take_all(&mut self) -> Wakeups {
         if self.is_empty() {
-            return Told { senders: Vec::new(), paused: Vec::new() };
+            return Wakeups { senders: Vec::new(), paused: Vec::new() };
         }
         self.take_all_but(&|_| false)
     }
 
-    /// The same, except for the sessions for which `stays` holds. Senders on this node check for themselves.
-    pub(super) fn take_all_but(&mut self, stays: &dyn Fn(&Paused) -> bool) -> Told {
-        Told {
+    /// Like [`WaitList::take_all`], but leaves the sessions for which `stays` returns `true`. All local senders are
+    /// taken, because they check for room themselves.
+    pub(super) fn take_all_but(&mut self, stays: &dyn Fn(&Paused) -> bool) -> Wakeups {
+        Wakeups {
             senders: self.take_first(u64::MAX),
             paused: self.take_paused(&|paused| !stays(paused)),
         }
     }
 
-    fn take_paused(&mut self, goes_on: &dyn Fn(&Paused) -> bool) -> Vec<Paused> {
-        self.paused.extract_if(.., |paused| goes_on(paused)).collect()
+    fn take_paused(&mut self, may_resume: &dyn Fn(&Paused) -> bool) -> Vec<Paused> {
+        self.paused.extract_if(.., |paused| may_resume(paused)).collect()
     }
 
     fn take_first(&mut self, at_most: u64) -> Vec<Waker> {
         let first = std::iter::from_fn(|| self.wakers.pop_first());
         let at_most = usize::try_from(at_most).unwrap_or(usize::MAX);
         let first: Vec<_> = first.take(at_most).map(|(_, waker)| waker).collect();
-        self.told += first.len() as u64;
+        self.woken += first.len() as u64;
         first
     }
 
-    /// Gives a sender that was woken the room that is kept for it; `false` if the sender is still in the line.
+    /// Lets a woken sender claim the room that is reserved for it. Returns `false` if the sender is still in the list.
     fn claim_room(&mut self, number: u64) -> bool {
         let was_woken = !self.wakers.contains_key(&number);
-        self.told -= u64::from(was_woken);
+        self.woken -= u64::from(was_woken);
         was_woken
     }
 
-    /// Puts a sender into the line, at the end if it has no number yet. Gives its earlier waker.
+    /// Puts a sender into the list, at the end if it has no number yet. Returns its previous waker.
     fn put(&mut self, number: &mut Option<u64>, waker: &Waker) -> Option<Waker> {
         let number = *number.get_or_insert_with(|| {
             self.count += 1;
@@ -85,24 +84,32 @@ impl Waiting {
         self.wakers.insert(number, waker.clone())
     }
 
-    /// Takes out a sender that gives up. Gives its waker; or, if it was woken, the one that gets its room.
-    fn give_up(&mut self, number: u64) -> (Option<Waker>, Option<Waker>) {
+    /// Removes a sender that has given up.
+    fn give_up(&mut self, number: u64) -> GaveUp {
         if let Some(own) = self.wakers.remove(&number) {
-            return (Some(own), None);
+            return GaveUp::WhileWaiting(own);
         }
-        self.told -= 1;
-        (None, self.take_first(1).pop())
+        self.woken -= 1;
+        GaveUp::AfterWaking { next: self.take_first(1).pop() }
     }
+}
+
+/// The result of removing a sender that has given up. Its waker must be dropped or woken outside of the lock.
+enum GaveUp {
+    /// The sender was still waiting, with this waker.
+    WhileWaiting(Waker),
+    /// The sender had been woken, so its room goes to the `next` one.
+    AfterWaking { next: Option<Waker> },
 }
 
 /// Senders to wake, and sessions to resume.
 #[must_use]
-pub(super) struct Told {
+pub(super) struct Wakeups {
     senders: Vec<Waker>,
     paused: Vec<Paused>,
 }
 
-impl Told {
+impl Wakeups {
     pub(super) fn and(mut self, others: Option<Self>) -> Self {
         if let Some(others) = others {
             self.senders.extend(others.senders);
@@ -111,72 +118,82 @@ impl Told {
         self
     }
 
-    /// Wakes and resumes them. `mailbox` is the one at which they waited; its lock must not be held.
-    pub(super) fn go_on<M>(self, mailbox: &Mailbox<M>) {
+    /// Wakes the senders and resumes the sessions. `mailbox` is the one that they waited for, and its lock must not be
+    /// held.
+    pub(super) fn wake<M>(self, mailbox: &Mailbox<M>) {
         if !self.senders.is_empty() || !self.paused.is_empty() {
-            self.go_on_by(&|paused| paused.resume(mailbox));
+            self.wake_with(&|paused| paused.resume(mailbox));
         }
     }
 
-    fn go_on_by(self, resume: &dyn Fn(Paused)) {
-        self.senders.into_iter().for_each(wake);
-        self.paused.into_iter().for_each(resume);
+    fn wake_with(self, resume: &dyn Fn(Paused)) {
+        for sender in self.senders {
+            wake(sender);
+        }
+        for paused in self.paused {
+            resume(paused);
+        }
     }
 }
 
 /// What a sender waits for.
 #[derive(Debug, Clone, Copy)]
-pub(super) enum Line {
+pub(super) enum WaitFor {
     /// Room in the mailbox.
     Room,
     /// Room for its guarded method.
     Method,
 }
 
-/// The place of one sender in a line.
-pub(super) struct Place<'a, M> {
+/// The position of one sender in a wait list.
+pub(super) struct Waiter<'a, M> {
     mailbox: &'a Mailbox<M>,
-    line: Line,
+    wait_for: WaitFor,
     number: Option<u64>,
-    /// Whether the sender was put into the line, and has not been polled since it was woken.
-    is_noted: bool,
+    /// Whether the sender was put into the list, and has not been woken and polled since.
+    is_queued: bool,
 }
 
-impl<'a, M> Place<'a, M> {
-    pub(super) fn new(mailbox: &'a Mailbox<M>, line: Line) -> Self {
-        Self { mailbox, line, number: None, is_noted: false }
+impl<'a, M> Waiter<'a, M> {
+    pub(super) fn new(mailbox: &'a Mailbox<M>, wait_for: WaitFor) -> Self {
+        Self { mailbox, wait_for, number: None, is_queued: false }
     }
 
-    /// Whether the sender may take room: it has just come, or was woken.
-    pub(super) fn is_its_turn(&mut self, state: &mut State<M>) -> bool {
-        if let Some(number) = self.number.filter(|_| self.is_noted) {
-            self.is_noted = !state.line(self.line).claim_room(number);
+    /// Whether the sender may claim room, because it has just arrived or was woken.
+    pub(super) fn may_claim_room(&mut self, state: &mut State<M>) -> bool {
+        if let Some(number) = self.number.filter(|_| self.is_queued) {
+            self.is_queued = !state.wait_list(self.wait_for).claim_room(number);
         }
-        !self.is_noted
+        !self.is_queued
     }
 
-    /// Puts the sender into the line, at its earlier place if it had one. Gives back its earlier waker, which
-    /// must be dropped without the lock.
+    /// Puts the sender into the list, at its previous position if it had one. Returns its previous waker, which must be
+    /// dropped outside of the lock.
     #[must_use]
     pub(super) fn wait(&mut self, state: &mut State<M>, waker: &Waker) -> Option<Waker> {
-        self.is_noted = true;
-        state.line(self.line).put(&mut self.number, waker)
+        self.is_queued = true;
+        state.wait_list(self.wait_for).put(&mut self.number, waker)
     }
 }
 
-impl<M> Drop for Place<'_, M> {
+impl<M> Drop for Waiter<'_, M> {
     /// A sender that gives up after it was woken passes the room on to the next one.
     fn drop(&mut self) {
-        let Some(number) = self.number.filter(|_| self.is_noted) else { return };
-        let (_own, next) = self.mailbox.state.lock().line(self.line).give_up(number);
-        next.into_iter().for_each(wake);
+        let Some(number) = self.number.filter(|_| self.is_queued) else { return };
+        let gave_up = self.mailbox.state.lock().wait_list(self.wait_for).give_up(number);
+        match gave_up {
+            GaveUp::WhileWaiting(own) => drop(own),
+            GaveUp::AfterWaking { next: Some(next) } => wake(next),
+            GaveUp::AfterWaking { next: None } => {}
+        }
     }
 }
 
 impl<M> Mailbox<M> {
     /// Appends a message, waiting for room. If the future is dropped early, the message is not sent.
     pub(crate) async fn push_wait(&self, message: M, trace: Option<TraceContext>) -> Result<(), M> {
-        let (method, mut unsent) = ((self.guarded)(&message), message);
+        let method = (self.guarded)(&message);
+        let mut unsent = message;
         loop {
             match self.push_in_turn(unsent, method, trace).await {
                 Ok(()) => return Ok(()),
@@ -187,14 +204,14 @@ impl<M> Mailbox<M> {
         }
     }
 
-    /// The same, but gives the message back if its method is full.
+    /// Like [`Mailbox::push_wait`], but returns the message if its method is full.
     async fn push_in_turn(
         &self,
         message: M,
         method: Option<usize>,
         trace: Option<TraceContext>,
     ) -> Result<(), Refused<M>> {
-        let mut place = Place::new(self, Line::Room);
+        let mut waiter = Waiter::new(self, WaitFor::Room);
         let mut unsent = Some(message);
         poll_fn(|cx| {
             let Some(message) = unsent.take() else {
@@ -207,13 +224,13 @@ impl<M> Mailbox<M> {
             if state.is_full(method) {
                 return Poll::Ready(Err(Refused::Full(message)));
             }
-            if place.is_its_turn(&mut state) && self.has_room(&mut state) {
+            if waiter.may_claim_room(&mut state) && self.has_room(&mut state) {
                 append(state, Item::new(message, trace));
                 return Poll::Ready(Ok(()));
             }
             unsent = Some(message);
-            let earlier = place.wait(&mut state, cx.waker());
-            self.call(&state);
+            let earlier = waiter.wait(&mut state, cx.waker());
+            self.update_attention(&state);
             drop(state);
             drop(earlier);
             Poll::Pending
@@ -221,49 +238,50 @@ impl<M> Mailbox<M> {
         .await
     }
 
-    /// Whether the actor has to check the mailbox as it takes the next message: it was asked to stop, or
-    /// senders wait for room. A sender that comes at that moment may be missed, and is seen at the message
-    /// after it.
+    /// Whether the actor must check the mailbox when it takes the next message, because it was asked to stop or senders
+    /// are waiting for room. A sender that arrives at that moment may be missed, and is then seen at the following
+    /// message.
     pub(crate) fn needs_attention(&self) -> bool {
         self.handled() >= self.attention_at.load(Ordering::Acquire)
     }
 
-    /// Sets the count from which on the actor has to check the mailbox.
-    pub(super) fn call(&self, state: &MutexGuard<'_, State<M>>) {
+    /// Updates the count of handled messages at which the actor must start checking the mailbox.
+    pub(super) fn update_attention(&self, state: &MutexGuard<'_, State<M>>) {
         self.attention_at.store(state.attention_at(self.capacity), Ordering::Release);
     }
 
-    /// Wakes waiting senders for the room of one message, which the actor has taken.
+    /// Wakes a waiting sender for the room that the actor has made by taking one message.
     pub(crate) fn make_room(&self) {
         let mut state = self.state.lock();
         let room = self.room(&state).min(1);
-        let told = self.tell(&mut state, room);
+        let wakeups = self.take_ready_waiters(&mut state, room);
         drop(state);
-        told.go_on(self);
+        wakeups.wake(self);
     }
 
-    /// Those that can go on when the actor comes for its next batch: as many senders as there is room for,
-    /// beside those that were woken for it before.
+    /// Takes the waiters that can continue when the actor asks for its next batch: as many senders as there is room
+    /// for, after subtracting those that were already woken.
     #[cold]
-    pub(super) fn tell_the_rest(&self, state: &mut MutexGuard<'_, State<M>>) -> Told {
-        let room = self.room(state).saturating_sub(state.waiting.told);
-        self.tell(state, room)
+    pub(super) fn take_waiters_for_batch(&self, state: &mut MutexGuard<'_, State<M>>) -> Wakeups {
+        let room = self.room(state).saturating_sub(state.waiting.woken);
+        self.take_ready_waiters(state, room)
     }
 
     fn room(&self, state: &State<M>) -> u64 {
         self.full_at(state).saturating_sub(state.pushed)
     }
 
-    /// Takes out those that can go on: at most `room` senders on this node, and the paused sessions if the
-    /// mailbox is half empty, or if the actor has handled what was in it when they were told to pause.
-    /// Without that second condition, senders on this node could keep them waiting for ever.
-    fn tell(&self, state: &mut MutexGuard<'_, State<M>>, room: u64) -> Told {
+    /// Takes the waiters that can continue, including at most `room` local senders. A paused session continues if the
+    /// mailbox is half empty, or if the actor has handled a mailbox's worth of messages since the pause. Without the
+    /// second condition, local senders could starve it.
+    fn take_ready_waiters(&self, state: &mut MutexGuard<'_, State<M>>, room: u64) -> Wakeups {
         let senders = state.waiting.take_first(room);
-        let (handled, capacity) = (self.handled(), self.capacity);
+        let handled = self.handled();
+        let capacity = self.capacity;
         let is_half_empty = state.is_half_empty(handled, capacity);
-        let goes_on = |paused: &Paused| is_half_empty || paused.has_waited(handled, capacity);
-        let paused = state.waiting.take_paused(&goes_on);
-        self.call(state);
-        Told { senders, paused }
+        let may_resume = |paused: &Paused| is_half_empty || paused.has_waited(handled, capacity);
+        let paused = state.waiting.take_paused(&may_resume);
+        self.update_attention(state);
+        Wakeups { senders, paused }
     }
 }

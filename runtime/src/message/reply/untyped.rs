@@ -1,11 +1,11 @@
-//! What the runtime does with the reply handle in a message whose reply type it does not know.
+//! Operations on the reply handle in a message whose reply type the runtime does not know.
 
 use std::any::Any;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
 
-use super::{Reply, To};
+use super::{Destination, Reply};
 use crate::error::CallError;
 use crate::life::gate::Gate;
 use crate::message::call::Answer;
@@ -14,18 +14,20 @@ type AnyMessage = Box<dyn Any + Send>;
 
 /// A [`Reply`] of any type.
 pub trait AnyReply: Any {
-    /// If the caller wants its message back from the actor with this serial, returns the function that gives it back and
-    /// fails the call with `NoProc`.
+    /// If the caller wants its message back from the actor with this serial, returns a function that hands the message
+    /// back and fails the call with `NoProc`.
     fn take_return(&mut self, serial: u64) -> Option<Box<dyn FnOnce(AnyMessage)>>;
 
     /// Makes the reply pass an output gate when it is sent.
     fn hold_behind(&mut self, gate: Arc<dyn Gate>);
 }
 
-/// Where a local actor puts a call that it has not begun, so that the caller can send it to the next instance.
+/// The slot in which a local actor puts a call that it has not started to handle, so that the caller can send the call
+/// to the next instance.
 #[derive(Clone)]
 pub(crate) struct ReturnSlot {
-    /// The actor that was called. It may pass the reply handle on in a message to another one.
+    /// The serial of the actor that was called. It is checked because that actor may forward the reply handle to
+    /// another one.
     callee: u64,
     message: Arc<Mutex<Option<AnyMessage>>>,
 }
@@ -51,14 +53,16 @@ impl ReturnSlot {
 
 impl<R> Reply<R> {
     pub(crate) fn returnable(self, slot: ReturnSlot) -> Self {
-        Self { to: Some(To::Returnable(Box::new((self, slot)))) }
+        Self { to: Some(Destination::Returnable(Box::new((self, slot)))) }
     }
 }
 
 impl<R: Send + 'static> AnyReply for Reply<R> {
     fn take_return(&mut self, serial: u64) -> Option<Box<dyn FnOnce(AnyMessage)>> {
-        let is_wanted = |to: &mut To<R>| matches!(to, To::Returnable(it) if it.1.callee == serial);
-        let Some(To::Returnable(returnable)) = self.to.take_if(is_wanted) else { return None };
+        let is_wanted = |to: &mut Destination<R>| matches!(to, Destination::Returnable(it) if it.1.callee == serial);
+        let Some(Destination::Returnable(returnable)) = self.to.take_if(is_wanted) else {
+            return None;
+        };
         Some(Box::new(move |message| {
             let (reply, slot) = *returnable;
             *slot.message.lock() = Some(message);
@@ -68,7 +72,7 @@ impl<R: Send + 'static> AnyReply for Reply<R> {
 
     fn hold_behind(&mut self, gate: Arc<dyn Gate>) {
         let reply = Self { to: self.to.take() };
-        self.to = Some(To::Held(Box::new(Held { reply, gate, pass })));
+        self.to = Some(Destination::Held(Box::new(Held { reply, gate, pass })));
     }
 }
 

@@ -1,4 +1,4 @@
-//! Traces as other tools know them: the trace context of the W3C, with trace ids of 128 bits.
+//! The W3C trace context, with 128-bit trace ids, through which traces are exchanged with other tools.
 //!
 //! Source: <https://www.w3.org/TR/trace-context/>.
 
@@ -8,7 +8,7 @@ use std::str::FromStr;
 
 use serde::{Deserialize, Serialize};
 
-use super::{CURRENT, Carried, Chain, Current, Trace, is_wanted};
+use super::{CURRENT, CapturedTrace, Carried, Current, Trace, is_wanted};
 use crate::remote::wire::Header;
 
 /// A [`Trace`] with a 128-bit trace id. It is displayed as, and parsed from, the value of the HTTP header
@@ -30,7 +30,7 @@ use crate::remote::wire::Header;
 pub struct TraceContext {
     /// The upper half of the trace id.
     upper: u64,
-    /// The lower half, and the place in the trace.
+    /// The lower half of the trace id, and the position in the trace.
     pub(super) place: Trace,
 }
 
@@ -66,7 +66,7 @@ impl TraceContext {
     /// Runs a future as part of this trace, so that the messages it sends are children of this span. If no `tracing`
     /// subscriber has enabled traces, this only runs the future.
     pub fn run<F: Future>(self, future: F) -> impl Future<Output = F::Output> {
-        Carried { chain: Chain(is_wanted().then_some(Current::Handles(self))), future }
+        Carried { chain: CapturedTrace(is_wanted().then_some(Current::Handles(self))), future }
     }
 
     /// The first span of a new trace.
@@ -74,12 +74,13 @@ impl TraceContext {
         Trace { trace: span, span, parent: 0 }.into()
     }
 
-    /// A span that follows from this one.
+    /// Returns a child of this span.
     pub(super) fn next(self, span: u64) -> Self {
         Self { place: Trace { span, parent: self.place.span, ..self.place }, ..self }
     }
 
-    /// The header for it. A peer that does not take wide ones gets the lower half of the trace id.
+    /// Returns the header that carries this context. A peer that does not support 128-bit ids gets only the lower half
+    /// of the trace id.
     pub(crate) fn into_header(self, takes_wide: bool) -> Header {
         if takes_wide && self.upper != 0 {
             Header::TracedWide(self)
@@ -97,7 +98,7 @@ impl From<Trace> for TraceContext {
 
 impl fmt::Display for TraceContext {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        // Sampled: whoever has a context has a subscriber.
+        // The sampled flag is always set, because a context implies that there is a subscriber.
         write!(f, "00-{:032x}-{:016x}-01", self.trace_id(), self.span_id())
     }
 }
@@ -118,9 +119,12 @@ fn parse(text: &str) -> Option<TraceContext> {
     };
     let version = field(2)?;
     let (upper, lower) = field(32)?.split_at_checked(16)?;
-    let (span, _flags) = (field(16)?, field(2)?);
+    let span = field(16)?;
+    let _flags = field(2)?;
     let number = |digits: &str| u64::from_str_radix(digits, 16).ok();
-    let (upper, trace, span) = (number(upper)?, number(lower)?, number(span)?);
+    let upper = number(upper)?;
+    let trace = number(lower)?;
+    let span = number(span)?;
     // Later versions may have more fields at their end.
     let is_version = version != "ff" && (version != "00" || fields.next().is_none());
     let is_place = (upper, trace) != (0, 0) && span != 0;

@@ -1,4 +1,4 @@
-//! The time at which a task is woken, unless something else comes first.
+//! Deadlines and timeouts that use the node's timers.
 
 use std::fmt;
 use std::future::Future;
@@ -11,14 +11,14 @@ use pin_project_lite::pin_project;
 use tokio::time::Instant;
 
 use super::waits::WAIT_MIN;
-use super::{Ring, TimerKey, Timers, moment};
+use super::{TimerAction, TimerKey, Timers, saturating_add};
 use crate::node::Node;
 
-/// A deadline is late by at most this fraction of its timeout, one 64th, and by at most 64 ms. So deadlines
-/// that follow each other share a tick.
-const SLACK_PART: u64 = 64;
+/// A deadline may fire late by its timeout divided by this number, and by at most 64 ms. The slack lets consecutive
+/// deadlines share a tick.
+const SLACK_DIVISOR: u64 = 64;
 
-/// Sets a timer only when it is polled. It holds no reference to the timers that it is set in, so its owner
+/// A deadline that sets its timer only when it is first polled. It holds no reference to the [`Timers`], so its owner
 /// must cancel it.
 pub(crate) struct Deadline {
     when: When,
@@ -30,8 +30,8 @@ enum When {
         at: Instant,
         granule_ms: u64,
     },
-    /// This long after the first poll, late by at most two sweeps.
-    Patient(Duration),
+    /// This long after the first poll, and at most two sweeps late.
+    AfterFirstPoll(Duration),
 }
 
 enum Key {
@@ -40,48 +40,51 @@ enum Key {
 }
 
 impl Deadline {
-    /// `timeout` from now.
+    /// A deadline at `timeout` from now.
     pub(crate) fn after(timeout: Duration) -> Self {
-        let slack = u64::try_from(timeout.as_millis()).unwrap_or(u64::MAX) / SLACK_PART;
+        let slack = u64::try_from(timeout.as_millis()).unwrap_or(u64::MAX) / SLACK_DIVISOR;
         let granule_ms = 1 << slack.clamp(1, 64).ilog2();
-        let at = moment(Instant::now(), timeout);
+        let at = saturating_add(Instant::now(), timeout);
         Self { when: When::At { at, granule_ms }, set: None }
     }
 
-    /// `timeout` from the first poll. A long timeout does not read the clock.
-    pub(crate) fn patient(timeout: Duration) -> Self {
+    /// A deadline at `timeout` from the first poll, which avoids reading the clock. A short timeout counts from now
+    /// instead.
+    pub(crate) fn from_first_poll(timeout: Duration) -> Self {
         if timeout < WAIT_MIN {
             return Self::after(timeout);
         }
-        Self { when: When::Patient(timeout), set: None }
+        Self { when: When::AfterFirstPoll(timeout), set: None }
     }
 
-    /// Whether the deadline has passed. If not, the task is woken when it has.
+    /// Returns `Ready` if the deadline has passed. Otherwise, the task is woken when it passes.
     pub(crate) fn poll(&mut self, timers: &Timers, cx: &mut Context<'_>) -> Poll<()> {
         let key = match (&self.when, &self.set) {
-            (When::Patient(timeout), None) => {
+            (When::AfterFirstPoll(timeout), None) => {
                 let begun = timers.shared.set.lock().waits.begin(*timeout, cx.waker().clone());
                 let (slot, is_first) = begun;
                 if is_first {
-                    timers.rouse();
+                    timers.wake_task();
                 }
                 Key::Wait(slot)
             }
-            (When::Patient(_), Some(Key::Wait(slot))) => {
-                let over = timers.shared.set.lock().waits.renew(*slot, cx.waker());
-                return is_over(over);
+            (When::AfterFirstPoll(_), Some(Key::Wait(slot))) => {
+                let expires_at = timers.shared.set.lock().waits.renew(*slot, cx.waker());
+                return poll_expired(expires_at);
             }
             (When::At { at, .. }, Some(Key::Timer(key))) => {
-                if let Some(Ring::Wake(waker)) = timers.shared.set.lock().wheel.find_mut(*key) {
+                if let Some(TimerAction::Wake(waker)) =
+                    timers.shared.set.lock().wheel.find_mut(*key)
+                {
                     waker.clone_from(cx.waker());
                 }
-                return is_over(Some(*at));
+                return poll_expired(Some(*at));
             }
             (When::At { at, granule_ms }, _) => {
                 let tick = timers.tick(*at).next_multiple_of(*granule_ms);
-                Key::Timer(timers.set_tick(tick, Ring::Wake(cx.waker().clone())))
+                Key::Timer(timers.set_tick(tick, TimerAction::Wake(cx.waker().clone())))
             }
-            (When::Patient(_), Some(Key::Timer(_))) => return Poll::Ready(()),
+            (When::AfterFirstPoll(_), Some(Key::Timer(_))) => return Poll::Ready(()),
         };
         self.set = Some(key);
         Poll::Pending
@@ -97,7 +100,7 @@ impl Deadline {
     }
 }
 
-fn is_over(at: Option<Instant>) -> Poll<()> {
+fn poll_expired(at: Option<Instant>) -> Poll<()> {
     match at.is_some_and(|at| at <= Instant::now()) {
         true => Poll::Ready(()),
         false => Poll::Pending,
@@ -108,27 +111,27 @@ impl fmt::Debug for Deadline {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.when {
             When::At { at, .. } => f.debug_tuple("Deadline").field(&at).finish(),
-            When::Patient(timeout) => f.debug_tuple("Deadline").field(&timeout).finish(),
+            When::AfterFirstPoll(timeout) => f.debug_tuple("Deadline").field(&timeout).finish(),
         }
     }
 }
 
-/// A deadline that is cancelled when this is dropped.
-struct Until {
+/// Cancels its deadline on drop.
+struct DeadlineGuard {
     deadline: Deadline,
     timers: Arc<Timers>,
 }
 
-impl Drop for Until {
+impl Drop for DeadlineGuard {
     fn drop(&mut self) {
         self.deadline.cancel(&self.timers);
     }
 }
 
-/// Awaits a future for at most `timeout`; `None` if it takes longer.
+/// Awaits a future for at most `timeout`. Returns `None` if it takes longer.
 pub(crate) fn timeout<F: Future>(timers: Arc<Timers>, timeout: Duration, future: F) -> Timed<F> {
-    let deadline = Deadline::patient(timeout);
-    Timed { future, until: Until { deadline, timers } }
+    let deadline = Deadline::from_first_poll(timeout);
+    Timed { future, guard: DeadlineGuard { deadline, timers } }
 }
 
 pin_project! {
@@ -136,7 +139,7 @@ pin_project! {
     pub(crate) struct Timed<F> {
         #[pin]
         future: F,
-        until: Until,
+        guard: DeadlineGuard,
     }
 }
 
@@ -147,20 +150,21 @@ impl<F: Future> Future for Timed<F> {
         let this = self.project();
         match this.future.poll(cx) {
             Poll::Ready(output) => Poll::Ready(Some(output)),
-            Poll::Pending => this.until.deadline.poll(&this.until.timers, cx).map(|()| None),
+            Poll::Pending => this.guard.deadline.poll(&this.guard.timers, cx).map(|()| None),
         }
     }
 }
 
 impl Node {
-    /// Awaits a future for at most `within`; `None` if it takes longer.
+    /// Awaits a future for at most `within`. Returns `None` if it takes longer.
     pub(crate) fn timeout<F: Future>(&self, within: Duration, future: F) -> Timed<F> {
         timeout(Arc::clone(self.timers()), within, future)
     }
 
-    /// As [`Node::timeout`], but a long timeout too begins now, and not when the future first waits.
+    /// Like [`Node::timeout`], but even a long timeout counts from now, instead of from the first poll.
     pub(crate) fn timeout_from_now<F: Future>(&self, within: Duration, future: F) -> Timed<F> {
-        let (deadline, timers) = (Deadline::after(within), Arc::clone(self.timers()));
-        Timed { future, until: Until { deadline, timers } }
+        let deadline = Deadline::after(within);
+        let timers = Arc::clone(self.timers());
+        Timed { future, guard: DeadlineGuard { deadline, timers } }
     }
 }

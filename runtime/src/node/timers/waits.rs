@@ -1,8 +1,8 @@
-//! Long waits: calls with a timeout of some seconds, nearly all of which end before the timeout.
+//! Cheap timers for long timeouts, such as those of calls, nearly all of which are cancelled before they expire.
 //!
-//! Such a wait costs a slot, and does not read the clock. While there are waits, a sweep runs regularly: it
-//! computes the end of each new wait, and wakes the tasks whose wait is over. So a wait ends late by at
-//! most two sweeps, and never early.
+//! Such a wait takes one slot, and does not read the clock. While any waits exist, a periodic sweep computes the expiry
+//! of each new wait, and wakes the tasks whose wait has expired. A wait therefore expires at most two sweeps late, and
+//! never early.
 
 use std::task::Waker;
 use std::time::Duration;
@@ -13,60 +13,60 @@ use tokio::time::Instant;
 /// The time between two sweeps.
 pub(super) const SWEEP: Duration = Duration::from_millis(64);
 
-/// Waits shorter than this are timed exactly. Two sweeps are a sixteenth of it.
+/// Shorter timeouts use ordinary timers. The error of two sweeps is a sixteenth of this.
 pub(super) const WAIT_MIN: Duration = Duration::from_secs(2);
 
 #[derive(Debug, Default)]
 pub(super) struct Waits {
     slots: Slab<Wait>,
-    /// Whether the driver runs sweeps.
-    swept: bool,
+    /// Whether the timer task is running sweeps.
+    is_sweeping: bool,
 }
 
 #[derive(Debug)]
 struct Wait {
     waker: Waker,
     timeout: Duration,
-    /// When the wait is over; `None` until the first sweep.
-    over: Option<Instant>,
+    /// When the wait expires, or `None` until the first sweep.
+    expires_at: Option<Instant>,
 }
 
 impl Waits {
-    /// Begins a wait. Returns its slot, and whether the driver has to start sweeping.
+    /// Begins a wait. Returns its slot, and whether the timer task must start sweeping.
     pub(super) fn begin(&mut self, timeout: Duration, waker: Waker) -> (usize, bool) {
-        let slot = self.slots.insert(Wait { waker, timeout, over: None });
-        (slot, !std::mem::replace(&mut self.swept, true))
+        let slot = self.slots.insert(Wait { waker, timeout, expires_at: None });
+        (slot, !std::mem::replace(&mut self.is_sweeping, true))
     }
 
-    /// Sets the task that a wait wakes. Returns when the wait is over, if a sweep has computed it.
+    /// Updates the waker of a wait. Returns its expiry, if a sweep has computed it.
     pub(super) fn renew(&mut self, slot: usize, waker: &Waker) -> Option<Instant> {
         let wait = self.slots.get_mut(slot)?;
         wait.waker.clone_from(waker);
-        wait.over
+        wait.expires_at
     }
 
     pub(super) fn end(&mut self, slot: usize) {
         self.slots.try_remove(slot);
     }
 
-    /// Returns the wakers of the waits that are over. The woken tasks end their waits themselves.
+    /// Returns the wakers of the expired waits. The woken tasks remove their waits themselves.
     pub(super) fn sweep(&mut self, now: Instant) -> Vec<Waker> {
-        self.swept = !self.slots.is_empty();
-        if !self.swept && self.slots.capacity() > 1024 {
+        self.is_sweeping = !self.slots.is_empty();
+        if !self.is_sweeping && self.slots.capacity() > 1024 {
             self.slots = Slab::new();
         }
-        let over = self.slots.iter_mut().filter_map(|(_, wait)| match wait.over {
-            Some(over) => (over <= now).then(|| wait.waker.clone()),
+        let expired = self.slots.iter_mut().filter_map(|(_, wait)| match wait.expires_at {
+            Some(expires_at) => (expires_at <= now).then(|| wait.waker.clone()),
             None => {
-                wait.over = Some(now.checked_add(wait.timeout)?);
+                wait.expires_at = Some(now.checked_add(wait.timeout)?);
                 None
             }
         });
-        over.collect()
+        expired.collect()
     }
 
-    pub(super) fn is_swept(&self) -> bool {
-        self.swept
+    pub(super) fn is_sweeping(&self) -> bool {
+        self.is_sweeping
     }
 
     pub(super) fn len(&self) -> usize {
@@ -100,10 +100,10 @@ mod tests {
         let mut waits = Waits::default();
         let (slot, _) = waits.begin(WAIT_MIN, Waker::noop().clone());
         waits.sweep(Instant::now());
-        assert!(waits.is_swept());
+        assert!(waits.is_sweeping());
         waits.end(slot);
         waits.sweep(Instant::now());
-        assert!(!waits.is_swept());
+        assert!(!waits.is_sweeping());
         assert!(waits.begin(WAIT_MIN, Waker::noop().clone()).1, "the driver is told again");
     }
 }

@@ -1,20 +1,20 @@
-//! Timers by the time at which they are due: pure, with ticks as the time.
+//! Timers ordered by their due time. This module is pure: time is passed in as ticks.
 
 use std::collections::BTreeMap;
 
 use slab::Slab;
 
-/// Timers by the tick at which they are due. Setting and cancelling cost the same however many timers a
-/// tick has.
+/// Timers grouped by the tick at which they are due. The cost of setting or cancelling one does not depend on how many
+/// share its tick.
 ///
-/// A cancelled timer's key must not be used again: until its tick has passed, another timer may take the
-/// slot. After that, no timer ever gets the same key. A tick without timers is not kept.
+/// The key of a cancelled timer must not be used again, because another timer may reuse the slot until the tick has
+/// passed. After that, no timer ever gets the same key. Ticks without timers are removed.
 #[derive(Debug)]
 pub(super) struct Wheel<T> {
     ticks: BTreeMap<u64, Slab<T>>,
     /// Every tick up to this one has been taken.
     passed: u64,
-    /// The tick that the driver sleeps until; `None` if it waits for no timer.
+    /// The tick that the timer task sleeps until, or `None` if no timer is pending.
     awaited: Option<u64>,
     len: usize,
 }
@@ -33,8 +33,7 @@ impl<T> Default for Wheel<T> {
 }
 
 impl<T> Wheel<T> {
-    /// Sets a timer, due at the next tick at the earliest. Returns its key, and whether the driver has to
-    /// be woken.
+    /// Sets a timer, due no earlier than the next tick. Returns its key, and whether the timer task must be woken.
     pub(super) fn set(&mut self, tick: u64, timer: T) -> (TimerKey, bool) {
         let tick = tick.max(self.passed + 1);
         let slot = self.ticks.entry(tick).or_default().insert(timer);
@@ -57,10 +56,10 @@ impl<T> Wheel<T> {
         Some(timer)
     }
 
-    /// Cancels all timers of a kind.
-    pub(super) fn take_all(&mut self, is_one: impl Fn(&T) -> bool) -> Vec<T> {
+    /// Cancels and returns all timers that match a predicate.
+    pub(super) fn take_all(&mut self, is_wanted: impl Fn(&T) -> bool) -> Vec<T> {
         let keys = self.ticks.iter().flat_map(|(&tick, timers)| {
-            let slots = timers.iter().filter(|(_, timer)| is_one(timer));
+            let slots = timers.iter().filter(|(_, timer)| is_wanted(timer));
             slots.map(move |(slot, _)| TimerKey { tick, slot })
         });
         let keys: Vec<_> = keys.collect();
@@ -85,7 +84,7 @@ impl<T> Wheel<T> {
         due
     }
 
-    /// The next tick to sleep until, if any. The driver calls this right before it sleeps.
+    /// Returns the next tick to sleep until, if any. The timer task calls this just before it sleeps.
     pub(super) fn next(&mut self) -> Option<u64> {
         self.awaited = self.ticks.keys().next().copied();
         self.awaited

@@ -1,39 +1,40 @@
-//! Exits of links, from their arrival until the actor handles them. Until then the actor can withdraw them.
+//! Tracks the exits of linked actors from their arrival until the actor handles them, so that the actor can cancel
+//! them.
 //!
-//! An exit waits in the mailbox, and an `unlink` meanwhile withdraws it. A link that is made meanwhile is a
-//! new one: the actor still gets the exit of the first link, and also that of the second.
+//! An `unlink` cancels an exit that is still in the mailbox. Linking again while an exit is in the mailbox creates a
+//! new link, and the actor then receives the exits of both links.
 //!
-//! The exit of a supervised child is held back here, from the child's birth until its supervisor has taken
-//! the report of the start. So a supervisor never sees the end of a child before its beginning.
+//! The exit of a supervised child is held back here, from the end of the child's `init` until its supervisor has
+//! handled the report of the start. A supervisor therefore never sees a child's exit before its start.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::actor::info::Exit;
 use crate::pid::AnyPid;
 
-/// The exits of one actor's links that it has not handled.
+/// The exits of linked actors that one actor has not handled yet.
 #[derive(Debug, Default)]
-pub(super) struct Exits {
+pub(super) struct PendingExits {
     /// The exits in the mailbox.
     queued: BTreeSet<(AnyPid, u64)>,
     /// The number of the latest exit.
     latest: u64,
-    /// The children whose exits are held back, each with the exit if it has come. There is one entry for
-    /// each start that is not reported yet.
+    /// The children whose exits are held back, each with its exit if that has arrived. There is one entry for each
+    /// start that has not been reported yet.
     held: BTreeMap<AnyPid, Option<Exit>>,
 }
 
-/// An exit of a link, for the mailbox. When the actor reads it, [`Exits::take`] says whether it is still
-/// wanted.
+/// The exit of a linked actor, as it is put in the mailbox. When the actor reads it, [`PendingExits::take`] tells whether it
+/// has been cancelled.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct QueuedExit {
     pub(crate) exit: Exit,
     number: u64,
 }
 
-impl Exits {
-    /// Handles the arrival of an exit. Returns it if it goes into the mailbox now.
-    pub(super) fn arrived(&mut self, exit: Exit) -> Option<QueuedExit> {
+impl PendingExits {
+    /// Records an exit. Returns it to be put in the mailbox, unless it is held back.
+    pub(super) fn on_arrival(&mut self, exit: Exit) -> Option<QueuedExit> {
         if let Some(held) = self.held.get_mut(&exit.pid) {
             held.get_or_insert(exit);
             return None;
@@ -43,8 +44,8 @@ impl Exits {
         Some(QueuedExit { exit, number: self.latest })
     }
 
-    /// Withdraws all exits of `pid` that have come so far.
-    pub(super) fn take_back(&mut self, pid: &AnyPid) {
+    /// Cancels all exits of `pid` that have arrived so far.
+    pub(super) fn cancel(&mut self, pid: &AnyPid) {
         if let Some(held) = self.held.get_mut(pid) {
             *held = None;
         }
@@ -54,13 +55,13 @@ impl Exits {
         }
     }
 
-    /// Whether an exit of `pid` has come that the actor has not handled.
-    pub(super) fn waits(&self, pid: &AnyPid) -> bool {
+    /// Whether an exit of `pid` has arrived and has not been handled yet.
+    pub(super) fn is_pending(&self, pid: &AnyPid) -> bool {
         let mut queued = self.queued.range((pid.clone(), 0)..=(pid.clone(), u64::MAX));
         queued.next().is_some() || self.held.get(pid).is_some_and(Option::is_some)
     }
 
-    /// Whether a queued exit is still wanted.
+    /// Removes the record of a queued exit. Returns `false` if the exit has been cancelled.
     pub(super) fn take(&mut self, QueuedExit { exit, number }: &QueuedExit) -> bool {
         self.queued.remove(&(exit.pid.clone(), *number))
     }
@@ -69,14 +70,14 @@ impl Exits {
         self.held.insert(child, None);
     }
 
-    /// Withdraws the exits of `child`, and ends its `hold`.
+    /// Cancels the exits of `child`, and ends its `hold`.
     pub(super) fn forget(&mut self, child: &AnyPid) {
-        self.take_back(child);
+        self.cancel(child);
         self.held.remove(child);
     }
 
     pub(super) fn release(&mut self, child: &AnyPid) -> Option<QueuedExit> {
         let exit = self.held.remove(child)??;
-        self.arrived(exit)
+        self.on_arrival(exit)
     }
 }

@@ -1,37 +1,38 @@
-//! The loss of a session: how the bonds that depended on it end.
+//! Ends the links and monitors that depended on a lost session.
 //!
-//! Each bond belongs to the epoch of the other node in which this side's signal was sent, and a loss ends
-//! the bonds of its epoch and of earlier ones. This actor may send a signal after a loss, but before it is
-//! notified of that loss. The signal then goes over the next session, and its bond stands on both sides.
+//! A *connection epoch* is the time between two losses of a peer's sessions. Each bond belongs to the epoch in which
+//! this side's signal was sent, and a loss ends the bonds of its own epoch and of earlier ones. Epochs are needed
+//! because this actor may send a signal after a loss, but before it is notified of that loss. The signal then travels
+//! over the next session, so its bond must survive on both sides.
 //!
-//! An actor may have any number of monitors on that node. They are marked, and one notice in the mailbox
-//! replaces their `Down`s. The actor takes the `Down`s one by one when it reads the notice. So notifying
-//! all actors of a loss is quick, and no event is kept for each monitor.
+//! An actor may have any number of monitors on the lost node. They are marked as lost, and a single notice in the
+//! mailbox replaces their `Down`s. When the actor reads the notice, it takes the `Down`s one by one. This makes it fast
+//! to notify all actors of a loss, and avoids storing an event for each monitor.
 
 use std::ops::Bound;
 
-use super::{Bonds, Effect, Link, LinkState, Watch, WatchState};
+use super::{Bonds, Effect, Link, LinkState, MonitorEntry, MonitorState};
 use crate::actor::info::{Down, MonitorRef};
 use crate::bond::signal::Signal;
 use crate::identity::NodeInstance;
 use crate::pid::AnyPid;
 use crate::reason::ExitReason;
 
-/// The epoch of a bond that the other side requested. No session begins before all actors are notified of
-/// the previous loss, so the next loss ends this bond.
-pub(super) const EPOCH_OF_OTHERS: u64 = 0;
+/// The epoch of a bond that the other side requested. The next loss always ends such a bond, which is correct because
+/// no session begins until all actors have been notified of the previous loss.
+pub(super) const EPOCH_REMOTE_REQUEST: u64 = 0;
 
-/// The epoch of a bond whose signal is not sent yet: no loss ends it.
-const EPOCH_TO_COME: u64 = u64::MAX;
+/// The epoch of a bond whose signal has not been sent yet. No loss ends such a bond.
+const EPOCH_UNSENT: u64 = u64::MAX;
 
-/// What ended with a session.
+/// The bonds that ended when a session was lost.
 #[derive(Debug)]
 pub(crate) struct Loss {
     /// The effect of each link that ended.
     pub(crate) links: Vec<Effect>,
     /// The notice for the mailbox, if monitors ended.
     pub(crate) monitors: Option<LostMonitors>,
-    /// Whether there is no bond with that node any more.
+    /// Whether no bond with that node remains.
     pub(crate) is_last: bool,
 }
 
@@ -40,43 +41,44 @@ pub(crate) struct Loss {
 pub(crate) struct LostMonitors {
     loss: u64,
     reason: ExitReason,
-    /// The actor has taken the `Down`s up to this one.
-    taken: Option<MonitorRef>,
+    /// The last monitor whose `Down` the actor has taken.
+    last_taken: Option<MonitorRef>,
 }
 
 impl Bonds {
-    /// Notes that this signal is about to be sent to `other`.
+    /// Records that this signal is about to be sent to `other`.
     pub(crate) fn on_signal_queued(&mut self, other: &AnyPid, signal: &Signal) {
         if let Some(epoch) = self.epoch_of(other, signal) {
-            *epoch = EPOCH_TO_COME;
+            *epoch = EPOCH_UNSENT;
         }
     }
 
-    /// Notes the epoch in which this signal, the last one about its bond, was sent, or why it cannot
-    /// arrive. If the epoch is another one by `now`, the other side may have lost the bond already: then it
-    /// has ended on this side too. `unlink` is a ref for an unlink; it is given if the signal was queued in
-    /// an earlier epoch than it was sent in.
+    /// Records the outcome of sending `signal`, which must be the latest signal about its bond.
+    ///
+    /// `sent` is the epoch in which the signal was sent, or the reason why it cannot arrive. If that epoch differs from
+    /// `current_epoch`, the other side may already have lost the bond, so the bond ends on this side too. `unlink` is a
+    /// ref to use for an unlink, and is set if the signal was queued in an earlier epoch than it was sent in.
     pub(crate) fn on_signal_sent(
         &mut self,
         other: &AnyPid,
         signal: &Signal,
         sent: Result<u64, ExitReason>,
-        now: u64,
+        current_epoch: u64,
         unlink: Option<u64>,
     ) -> Effect {
-        let Some(of_bond) = self.epoch_of(other, signal) else {
+        let Some(bond_epoch) = self.epoch_of(other, signal) else {
             let (Signal::Link { from }, Some(unlink)) = (signal, unlink) else {
                 return Effect::Nothing;
             };
-            // The other side unlinked before it got this request. It has forgotten that with the lost
-            // session, and takes the request for a new link.
+            // The other side unlinked before it received this request. It forgot that unlink when the session was lost,
+            // and will treat the request as a new link, so this side must unlink.
             let state = LinkState::Unlinking(unlink);
-            self.links.insert(other.clone(), Link { state, ..Link::new(EPOCH_TO_COME) });
+            self.links.insert(other.clone(), Link { state, ..Link::new(EPOCH_UNSENT) });
             return Effect::Answer(other.clone(), Signal::Unlink { from: from.clone(), unlink });
         };
         let reason = match sent {
-            Ok(epoch) if epoch == now => {
-                *of_bond = epoch;
+            Ok(epoch) if epoch == current_epoch => {
+                *bond_epoch = epoch;
                 return Effect::Nothing;
             }
             Ok(_) => ExitReason::NoConnection,
@@ -85,10 +87,10 @@ impl Bonds {
         if let Signal::Monitor { monitor, .. } = signal {
             return self.on_down(*monitor, other.clone(), reason);
         }
-        match self.links.get_mut(other).filter(|link| link.is_asked) {
-            // The link exists on the other side, which did not get the signal.
+        match self.links.get_mut(other).filter(|link| link.is_requested_by_other) {
+            // The other side did not receive the signal, but has requested the link itself, so the link exists there.
             Some(link) => {
-                *link = Link::new(EPOCH_OF_OTHERS);
+                *link = Link::new(EPOCH_REMOTE_REQUEST);
                 Effect::Bonded(other.clone())
             }
             None => self.on_exit(other.clone(), reason, true),
@@ -102,7 +104,7 @@ impl Bonds {
                 self.links.get_mut(other).map(|link| &mut link.epoch)
             }
             Signal::Monitor { monitor, .. } => {
-                self.monitors.get_mut(monitor).map(|watch| &mut watch.epoch)
+                self.monitors.get_mut(monitor).map(|entry| &mut entry.epoch)
             }
             Signal::UnlinkAck { .. }
             | Signal::Exit { .. }
@@ -114,24 +116,29 @@ impl Bonds {
         }
     }
 
-    /// Ends the bonds that depended on the session with this node, in this epoch, for this reason. Monitors
-    /// from that node are forgotten.
+    /// Ends the bonds with `node` that belong to `epoch` or an earlier one, with the given reason. The monitors that
+    /// the node's actors have on this actor are removed.
     pub(crate) fn lose(&mut self, node: &NodeInstance, epoch: u64, reason: &ExitReason) -> Loss {
         self.watchers.retain(|(watcher, _), _| watcher.instance() != node);
-        self.losses += 1;
-        let (loss, taken) = (self.losses, None);
+        self.loss_count += 1;
+        let loss = self.loss_count;
+        let last_taken = None;
         let mut monitors = None;
-        let ends = |watch: &&mut Watch| {
-            let hangs = watch.epoch <= epoch && watch.target.instance() == node;
-            hangs && watch.state == WatchState::Active
+        let is_lost = |entry: &&mut MonitorEntry| {
+            let depends_on_session = entry.epoch <= epoch && entry.target.instance() == node;
+            depends_on_session && entry.state == MonitorState::Active
         };
-        for watch in self.monitors.values_mut().filter(ends) {
-            watch.state = WatchState::Lost(loss);
-            monitors.get_or_insert_with(|| LostMonitors { loss, reason: reason.clone(), taken });
+        for entry in self.monitors.values_mut().filter(is_lost) {
+            entry.state = MonitorState::Lost(loss);
+            monitors.get_or_insert_with(|| LostMonitors {
+                loss,
+                reason: reason.clone(),
+                last_taken,
+            });
         }
         let mut ended = Vec::new();
         for (pid, link) in self.links.iter_mut().filter(|(pid, _)| pid.instance() == node) {
-            link.is_asked = false;
+            link.is_requested_by_other = false;
             if link.epoch <= epoch {
                 ended.push(pid.clone());
             }
@@ -145,13 +152,14 @@ impl Bonds {
         Loss { links, monitors, is_last }
     }
 
-    /// The next `Down` of a loss, without monitors that were ended meanwhile; `None` after the last.
+    /// Returns the next `Down` of a loss, or `None` after the last one. Skips monitors that have been removed since the
+    /// loss.
     pub(crate) fn take_lost(&mut self, lost: &mut LostMonitors) -> Option<Down> {
-        let state = WatchState::Lost(lost.loss);
-        let from = lost.taken.map_or(Bound::Unbounded, Bound::Excluded);
-        let mut left = self.monitors.range((from, Bound::Unbounded));
-        let monitor = *left.find(|(_, watch)| watch.state == state)?.0;
-        lost.taken = Some(monitor);
+        let state = MonitorState::Lost(lost.loss);
+        let from = lost.last_taken.map_or(Bound::Unbounded, Bound::Excluded);
+        let mut remaining = self.monitors.range((from, Bound::Unbounded));
+        let monitor = *remaining.find(|(_, entry)| entry.state == state)?.0;
+        lost.last_taken = Some(monitor);
         let pid = self.monitors.remove(&monitor)?.target;
         Some(Down { monitor, pid, reason: lost.reason.clone() })
     }

@@ -11,14 +11,14 @@ fn pid(node: &str, serial: u64) -> AnyPid {
     AnyPid::unbound(instance, serial)
 }
 
-/// What the loss of the node of this pid leads to.
+/// Returns the effects of losing this pid's node.
 fn lost(bonds: &mut Bonds, pid: &AnyPid) -> Vec<Effect> {
     let loss = bonds.lose(pid.instance(), 1, &ExitReason::NoConnection);
     let downs = loss.monitors.into_iter().flat_map(|lost| downs(bonds, lost));
     downs.map(Effect::Down).chain(loss.links).collect()
 }
 
-/// The `Down`s of a loss that are left.
+/// Returns the remaining `Down`s of a loss.
 fn downs(bonds: &mut Bonds, mut lost: LostMonitors) -> Vec<Down> {
     std::iter::from_fn(|| bonds.take_lost(&mut lost)).collect()
 }
@@ -39,12 +39,17 @@ fn is_trapped(effect: &Effect) -> bool {
     matches!(effect, Effect::LinkEnded(_))
 }
 
-/// What an actor tells others as it ends.
-fn last_words(farewell: Farewell, me: &AnyPid, reason: &ExitReason) -> Vec<(AnyPid, Signal)> {
-    let Farewell { links, watchers, monitors, bonded: _ } = farewell;
+/// The signals that an actor sends when it exits.
+fn last_words(
+    farewell: ExitNotifications,
+    me: &AnyPid,
+    reason: &ExitReason,
+) -> Vec<(AnyPid, Signal)> {
+    let ExitNotifications { links, watchers, monitors, bonded: _ } = farewell;
     let exits = links.into_iter().map(|other| (other, exit(me, reason.clone(), true)));
     let downs = watchers.into_iter().map(|(watcher, monitor)| {
-        let (target, reason) = (me.clone(), reason.clone());
+        let target = me.clone();
+        let reason = reason.clone();
         (watcher, Signal::Down { monitor, target, reason })
     });
     let demonitors = monitors
@@ -53,7 +58,7 @@ fn last_words(farewell: Farewell, me: &AnyPid, reason: &ExitReason) -> Vec<(AnyP
     exits.chain(downs).chain(demonitors).collect()
 }
 
-/// An exit of a link comes to one that traps exits.
+/// Delivers a link's exit to an actor that traps exits.
 fn trapped(bonds: &mut Bonds, from: &AnyPid, reason: ExitReason) -> QueuedExit {
     let effect = bonds.handle(&me(), exit(from, reason, true));
     let Effect::LinkEnded(exit) = effect else { panic!("{effect:?}") };
@@ -62,7 +67,8 @@ fn trapped(bonds: &mut Bonds, from: &AnyPid, reason: ExitReason) -> QueuedExit {
 
 #[test]
 fn exit_of_a_link_ends_or_is_trapped_once() {
-    let (other, reason) = (pid("a@h", 1), ExitReason::Killed);
+    let other = pid("a@h", 1);
+    let reason = ExitReason::Killed;
     let mut bonds = Bonds::default();
     bonds.link(other.clone());
     bonds.link(other.clone());
@@ -88,7 +94,7 @@ fn unlink_takes_back_an_exit_that_waits() {
     assert!(!bonds.take_exit(&waits));
 }
 
-/// A session was lost, and another link was made by the next one before the actor came to the exit.
+/// A session was lost, and a new link was made over the next session before the actor read the exit.
 #[test]
 fn link_made_while_an_exit_waits_is_another_one() {
     let other = pid("b@h", 1);
@@ -102,7 +108,7 @@ fn link_made_while_an_exit_waits_is_another_one() {
     let second = trapped(&mut bonds, &other, ExitReason::Killed);
     assert!(bonds.take_exit(&second));
 
-    // The same, but what waited was not wanted any more.
+    // The same, but the queued exit has been cancelled.
     bonds.link(other.clone());
     let first = trapped(&mut bonds, &other, ExitReason::Killed);
     bonds.unlink(&other, 1);
@@ -122,14 +128,15 @@ fn exit_that_crosses_an_unlink_is_not_seen() {
         assert!(bonds.unlink(&other, 1) && !bonds.unlink(&other, 2));
         assert_eq!(bonds.handle(&me(), exit(&other, ExitReason::Killed, true)), Effect::Nothing);
         assert_eq!(bonds.links().count(), 0);
-        assert_eq!(bonds.take_all(), Farewell::default());
+        assert_eq!(bonds.take_all(), ExitNotifications::default());
     }
 }
 
 #[test]
 fn link_that_crosses_an_unlink_is_no_link_on_either_side() {
     let (a, b) = (pid("a@h", 1), pid("a@h", 2));
-    let (mut of_a, mut of_b) = (Bonds::default(), Bonds::default());
+    let mut of_a = Bonds::default();
+    let mut of_b = Bonds::default();
     of_a.link(b.clone());
     of_b.handle(&b, Signal::Link { from: a.clone() });
     // Now a unlinks while b links again.
@@ -175,7 +182,9 @@ fn normal_exit_spares_and_one_by_hand_needs_no_link() {
 
 #[test]
 fn monitor_fires_once_and_demonitor_takes_it_back() {
-    let (first, second, target) = (MonitorRef(1), MonitorRef(2), pid("a@h", 1));
+    let first = MonitorRef(1);
+    let second = MonitorRef(2);
+    let target = pid("a@h", 1);
     let mut bonds = Bonds::default();
     bonds.monitor(first, target.clone());
     bonds.monitor(second, target.clone());
@@ -191,7 +200,9 @@ fn monitor_fires_once_and_demonitor_takes_it_back() {
 
 #[test]
 fn node_that_goes_fires_its_links_and_monitors_and_takes_its_watchers() {
-    let (here, there, parting) = (pid("a@h", 1), pid("b@h", 2), pid("b@h", 3));
+    let here = pid("a@h", 1);
+    let there = pid("b@h", 2);
+    let parting = pid("b@h", 3);
     let mut bonds = Bonds::default();
     bonds.set_trap_exits(true);
     for other in [&here, &there, &parting] {
@@ -217,25 +228,29 @@ fn node_that_goes_fires_its_links_and_monitors_and_takes_its_watchers() {
 
 #[test]
 fn the_end_tells_everyone_once() {
-    let (linked, watched, watcher) = (pid("a@h", 1), pid("a@h", 2), pid("a@h", 3));
+    let linked = pid("a@h", 1);
+    let watched = pid("a@h", 2);
+    let watcher = pid("a@h", 3);
     let mut bonds = Bonds::default();
     bonds.link(linked.clone());
     bonds.monitor(MonitorRef(1), watched.clone());
     bonds.add_watcher(watcher.clone(), MonitorRef(2));
     let farewell = bonds.take_all();
-    let expected = Farewell {
+    let expected = ExitNotifications {
         links: vec![linked],
         watchers: vec![(watcher, MonitorRef(2))],
         monitors: vec![(MonitorRef(1), watched)],
         bonded: vec![],
     };
     assert_eq!(farewell, expected);
-    assert_eq!(bonds.take_all(), Farewell::default());
+    assert_eq!(bonds.take_all(), ExitNotifications::default());
 }
 
 #[test]
 fn down_counts_only_from_who_is_monitored() {
-    let (other, stranger, monitor) = (pid("b@h", 1), pid("c@h", 1), MonitorRef(7));
+    let other = pid("b@h", 1);
+    let stranger = pid("c@h", 1);
+    let monitor = MonitorRef(7);
     let mut bonds = Bonds::default();
     bonds.monitor(monitor, other.clone());
     assert_eq!(bonds.handle(&me(), down(monitor, &stranger)), Effect::Nothing);
@@ -274,11 +289,13 @@ fn monitors_of_a_lost_node_end_once_each_with_their_own_loss() {
     assert!(refs(downs(&mut bonds, second)).is_empty());
 }
 
-/// Else an actor that watches one life of a node after the other would keep them all.
+/// Otherwise an actor that monitors successive incarnations of a node would keep an entry for each.
 #[test]
 fn notes_of_nodes_without_bonds_do_not_gather() {
-    let (mut bonds, watched) = (Bonds::default(), pid("watched@h", 1));
-    let (linked, watcher) = (pid("linked@h", 1), pid("watcher@h", 1));
+    let mut bonds = Bonds::default();
+    let watched = pid("watched@h", 1);
+    let linked = pid("linked@h", 1);
+    let watcher = pid("watcher@h", 1);
     bonds.monitor(MonitorRef(1), watched.clone());
     bonds.link(linked.clone());
     bonds.add_watcher(watcher.clone(), MonitorRef(1));
@@ -288,6 +305,6 @@ fn notes_of_nodes_without_bonds_do_not_gather() {
     bonded.iter().cloned().chain(passing).for_each(|pid| over.extend(bonds.note_bonded(pid)));
     let noted = bonds.take_all().bonded;
     assert!(bonded.iter().all(|pid| noted.contains(pid)));
-    assert!(noted.len() <= BONDED_SWEEP, "{}", noted.len());
+    assert!(noted.len() <= BONDED_SWEEP_MIN, "{}", noted.len());
     assert_eq!(over.len() + noted.len(), 1003);
 }

@@ -103,7 +103,8 @@ impl World {
                 Some(Packet::Message { to, number }) if to == self.open => {
                     self.handled.push(number);
                     if number == CALL {
-                        (self.sender, self.next) = (Sender::Ready, CALL + 1);
+                        self.sender = Sender::Ready;
+                        self.next = CALL + 1;
                     }
                 }
                 Some(packet) => self.back.push_back(packet),
@@ -221,7 +222,8 @@ impl World {
 
 /// Visits every reachable state. Returns their number, or the order in which a faulty run has handled the messages.
 fn explore(broken: Broken) -> Result<usize, Vec<u8>> {
-    let (mut seen, mut paths) = (BTreeSet::new(), vec![Vec::new()]);
+    let mut seen = BTreeSet::new();
+    let mut paths = vec![Vec::new()];
     while let Some(path) = paths.pop() {
         let replay = || {
             let mut world = World::new(broken);

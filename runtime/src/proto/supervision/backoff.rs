@@ -1,4 +1,4 @@
-//! How long a retry waits after a failure: the restart of a child, or the dial of a peer.
+//! Exponential backoff, for restarting a child or reconnecting to a peer.
 
 use std::time::Duration;
 
@@ -25,7 +25,7 @@ pub struct Backoff {
     pub reset_after: Duration,
 }
 
-/// Longest delay that can be configured. A day: a failure that lasts longer needs people.
+/// The longest delay that can be configured. A failure that lasts more than a day needs an operator.
 const DELAY_MAX: Duration = Duration::from_secs(24 * 60 * 60);
 
 impl Backoff {
@@ -67,17 +67,17 @@ impl Backoff {
     }
 }
 
-/// Numbers for jitter, from a seed: splitmix64.
+/// A seeded random number generator (splitmix64) for jitter.
 #[derive(Debug)]
-pub(super) struct Chance(u64);
+pub(super) struct JitterRng(u64);
 
-impl Chance {
+impl JitterRng {
     pub(super) fn new(seed: u64) -> Self {
         Self(seed)
     }
 
-    /// A number from 0 to 1.
-    pub(super) fn draw(&mut self) -> f64 {
+    /// Returns a random number from 0 to 1.
+    pub(super) fn next_fraction(&mut self) -> f64 {
         self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
         let mut z = self.0;
         z = (z ^ (z >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);

@@ -1,4 +1,4 @@
-//! The children of a supervisor: in start order, by id, by pid, and counted.
+//! The table of a supervisor's children, in start order, with indexes by id and by pid, and running totals.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -8,36 +8,37 @@ use crate::identity::NodeId;
 use crate::pid::AnyPid;
 use crate::reason::ExitReason;
 
-/// Identifies a child within its supervisor. Keys rise in start order and are never used again.
+/// Identifies a child within its supervisor. Keys increase in start order and are never reused.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct ChildKey(pub(crate) u64);
 
 #[derive(Debug)]
 pub(crate) struct Child {
     pub(crate) rules: ChildRules,
-    pub(crate) life: Life,
-    /// How often it was restarted.
+    pub(crate) status: ChildStatus,
+    /// How many times the child has been restarted.
     pub(crate) restarts: u64,
-    /// Restarts in a row, for its backoff.
+    /// The number of consecutive restarts, which determines the backoff delay.
     pub(super) streak: u32,
-    /// Restarts since another actor was found to have its cluster name; `None` once a start has succeeded.
-    pub(super) standby: Option<u32>,
-    /// When its latest start began, as a number of `Tracks::arrival`.
-    pub(super) began: u64,
-    /// Whether its latest start failed for want of a node.
+    /// The number of start attempts since the child became a standby, because another actor has its cluster name. It is
+    /// `None` if the child is not a standby, and a successful start resets it to `None`.
+    pub(super) standby_attempts: Option<u32>,
+    /// The sequence number (`Tracks::next_sequence`) at which the child's latest start began.
+    pub(super) start_sequence: u64,
+    /// Whether the child's latest start failed because no node was available.
     pub(super) lacks_node: bool,
-    /// The node that was lost during its latest start.
-    pub(super) lost_with: Option<NodeId>,
-    /// Pauses after such starts, since a start has succeeded.
+    /// The node whose loss made the child's latest start fail.
+    pub(super) lost_node: Option<NodeId>,
+    /// How many restarts have been delayed because no node was available, since the last successful start.
     pub(super) pauses: u32,
-    /// Whether its latest life was drained.
+    /// Whether the child's latest instance was drained, in which case it is not restarted.
     pub(super) is_drained: bool,
-    /// Whether its next restart does not count towards the intensity.
+    /// Whether the child's next restart is exempt from the restart intensity.
     pub(super) is_exempt_from_intensity: bool,
 }
 
 impl Child {
-    /// Its name in errors.
+    /// The child's name in error messages.
     pub(super) fn label(&self) -> String {
         self.rules.id.as_deref().unwrap_or(NAMELESS).to_owned()
     }
@@ -47,52 +48,53 @@ impl Child {
     }
 }
 
-/// The stage of a child's life.
+/// The lifecycle state of a child.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum Life {
-    /// A start is under way.
+pub(crate) enum ChildStatus {
+    /// A start is in progress.
     Starting,
     Running {
         pid: AnyPid,
         since: Duration,
     },
-    /// It has ended, and the supervisor has not dealt with that yet.
-    Ended {
+    /// The child has exited, and the supervisor has not yet decided whether to restart it.
+    Exited {
         pid: AnyPid,
         reason: ExitReason,
         since: Duration,
     },
-    /// A stop is under way.
+    /// A stop is in progress.
     Stopping {
         pid: AnyPid,
     },
-    /// Its last start failed; it is tried again at once.
+    /// The child's last start failed and will be retried, or the child waits for its group to stop before a delayed
+    /// restart.
     Retrying,
-    /// It is started again at this time.
+    /// The child will be restarted at this time.
     Waiting {
         at: Duration,
     },
-    /// It is started again only on request, or with its group.
+    /// The child is started again only on request, or when its group is restarted.
     Stopped,
 }
 
-impl Life {
+impl ChildStatus {
     pub(crate) fn pid(&self) -> Option<&AnyPid> {
         match self {
             Self::Running { pid, .. } | Self::Stopping { pid } => Some(pid),
             Self::Starting
-            | Self::Ended { .. }
+            | Self::Exited { .. }
             | Self::Retrying
             | Self::Waiting { .. }
             | Self::Stopped => None,
         }
     }
 
-    /// The pid by which the child is found. A child that has ended keeps its pid until the supervisor has
-    /// dealt with the end.
+    /// The pid under which the child is indexed. A child that has exited keeps its pid until the supervisor has handled
+    /// the exit.
     fn known_pid(&self) -> Option<&AnyPid> {
         match self {
-            Self::Ended { pid, .. } => Some(pid),
+            Self::Exited { pid, .. } => Some(pid),
             Self::Starting
             | Self::Running { .. }
             | Self::Stopping { .. }
@@ -102,16 +104,16 @@ impl Life {
         }
     }
 
-    /// Whether the child runs, or is being started or stopped: then it takes a place on a node.
-    pub(crate) fn takes_a_place(&self) -> bool {
+    /// Whether the child is starting, running or stopping. Only such a child counts towards the load of its node.
+    pub(crate) fn is_active(&self) -> bool {
         match self {
             Self::Starting | Self::Running { .. } | Self::Stopping { .. } => true,
-            Self::Ended { .. } | Self::Retrying | Self::Waiting { .. } | Self::Stopped => false,
+            Self::Exited { .. } | Self::Retrying | Self::Waiting { .. } | Self::Stopped => false,
         }
     }
 
-    /// Whether a start or stop of it is under way.
-    pub(super) fn is_under_way(&self) -> bool {
+    /// Whether the child is starting or stopping.
+    pub(super) fn is_in_transition(&self) -> bool {
         matches!(self, Self::Starting | Self::Stopping { .. })
     }
 }
@@ -121,8 +123,8 @@ impl Life {
 pub(crate) struct Tally {
     pub(crate) supervisors: usize,
     pub(crate) running: usize,
-    pub(super) under_way: usize,
-    /// Significant children that have not ended for good.
+    pub(super) in_transition: usize,
+    /// The number of significant children whose status is not `Stopped`.
     pub(super) significant: usize,
 }
 
@@ -135,7 +137,7 @@ pub(crate) struct Children {
 }
 
 impl Children {
-    /// Adds a child that is not started yet. The caller has checked that its id is free.
+    /// Adds a child without starting it. The caller must have checked that its id is free.
     pub(super) fn add(&mut self, key: ChildKey, rules: ChildRules) {
         if let Some(id) = &rules.id {
             self.ids.insert(id.clone(), key);
@@ -143,13 +145,13 @@ impl Children {
         self.tally.supervisors += usize::from(rules.is_supervisor);
         let child = Child {
             rules,
-            life: Life::Stopped,
+            status: ChildStatus::Stopped,
             restarts: 0,
             streak: 0,
-            standby: None,
-            began: 0,
+            standby_attempts: None,
+            start_sequence: 0,
             lacks_node: false,
-            lost_with: None,
+            lost_node: None,
             pauses: 0,
             is_drained: false,
             is_exempt_from_intensity: false,
@@ -158,7 +160,7 @@ impl Children {
     }
 
     pub(super) fn remove(&mut self, key: ChildKey) {
-        self.set_life(key, Life::Stopped);
+        self.set_status(key, ChildStatus::Stopped);
         let Some(child) = self.table.remove(&key) else { return };
         self.tally.supervisors -= usize::from(child.rules.is_supervisor);
         if let Some(id) = &child.rules.id {
@@ -166,26 +168,30 @@ impl Children {
         }
     }
 
-    /// The only place where a life changes: tables and tally follow it.
-    pub(super) fn set_life(&mut self, key: ChildKey, life: Life) {
+    /// Changes a child's status. Every change goes through this function, which keeps the pid index and the tally
+    /// consistent.
+    pub(super) fn set_status(&mut self, key: ChildKey, status: ChildStatus) {
         let Some(child) = self.table.get_mut(&key) else { return };
         let significant = child.rules.significant;
-        let before = std::mem::replace(&mut child.life, life.clone());
-        if before.known_pid() != life.known_pid() {
+        let before = std::mem::replace(&mut child.status, status.clone());
+        if before.known_pid() != status.known_pid() {
             if let Some(pid) = before.known_pid() {
                 self.pids.remove(pid);
             }
-            if let Some(pid) = life.known_pid() {
+            if let Some(pid) = status.known_pid() {
                 self.pids.insert(pid.clone(), key);
             }
         }
-        let running = |life: &Life| usize::from(matches!(life, Life::Running { .. }));
-        let under_way = |life: &Life| usize::from(life.is_under_way());
-        let lives = |life: &Life| usize::from(significant && *life != Life::Stopped);
+        let running =
+            |status: &ChildStatus| usize::from(matches!(status, ChildStatus::Running { .. }));
+        let in_transition = |status: &ChildStatus| usize::from(status.is_in_transition());
+        let counts_as_significant =
+            |status: &ChildStatus| usize::from(significant && *status != ChildStatus::Stopped);
         let tally = &mut self.tally;
-        tally.running = tally.running + running(&life) - running(&before);
-        tally.under_way = tally.under_way + under_way(&life) - under_way(&before);
-        tally.significant = tally.significant + lives(&life) - lives(&before);
+        tally.running = tally.running + running(&status) - running(&before);
+        tally.in_transition = tally.in_transition + in_transition(&status) - in_transition(&before);
+        tally.significant =
+            tally.significant + counts_as_significant(&status) - counts_as_significant(&before);
     }
 
     pub(crate) fn get(&self, key: ChildKey) -> Option<&Child> {
@@ -209,7 +215,7 @@ impl Children {
         self.table.iter().map(|(key, child)| (*key, child))
     }
 
-    /// The keys from `first` on, in start order.
+    /// Returns the keys of `first` and of all later children, in start order.
     pub(super) fn keys_from(&self, first: ChildKey) -> impl Iterator<Item = ChildKey> {
         self.table.range(first..).map(|(key, _)| *key)
     }

@@ -1,20 +1,21 @@
-//! Operations: series of stops and starts, one after another, on the track of one child or of all.
+//! Runs operations. An operation is a sequence of stops and starts, which runs on a child's own track or on the shared
+//! track (see `tracks`).
 
 use std::collections::VecDeque;
 use std::time::Duration;
 
-use super::children::{ChildKey, Life};
-use super::departures::{lacks_node, lost_with};
-use super::ending::{EndCause, Phase};
+use super::children::{ChildKey, ChildStatus};
+use super::departures::{lacks_node, lost_node};
 use super::rules::{ChildRules, Strategy};
-use super::tracks::{Operation, Purpose, Request, TrackKey, Whom, Work};
+use super::shutdown::{ExitCause, Phase};
+use super::tracks::{ChildSelector, Operation, Purpose, Request, TrackKey, Work};
 use super::{Answer, Outbox, Output, State};
 use crate::error::SpawnError;
 use crate::pid::AnyPid;
 use crate::reason::ExitReason;
 
 impl State {
-    pub(super) fn on_begin(
+    pub(super) fn on_init(
         &mut self,
         now: Duration,
         children: Vec<(ChildKey, ChildRules)>,
@@ -22,15 +23,17 @@ impl State {
     ) {
         let rules: Vec<_> = children.iter().map(|(_, rules)| rules).collect();
         if let Err(error) = self.rules.check_all(&rules) {
-            return self.end(ExitReason::error(error), EndCause::BadSpec, outbox);
+            return self.shut_down(ExitReason::error(error), ExitCause::BadSpec, outbox);
         }
         let starts: VecDeque<_> = children.iter().map(|(key, _)| *key).collect();
-        children.into_iter().for_each(|(key, rules)| self.children.add(key, rules));
-        self.operate(now, None, Purpose::Begin, Vec::new(), starts, outbox);
+        for (key, rules) in children {
+            self.children.add(key, rules);
+        }
+        self.start_operation(now, None, Purpose::Init, Vec::new(), starts, outbox);
     }
 
-    /// Begins an operation on a track that is free.
-    pub(super) fn operate(
+    /// Starts an operation on a track, which must be free.
+    pub(super) fn start_operation(
         &mut self,
         now: Duration,
         track: TrackKey,
@@ -50,13 +53,13 @@ impl State {
                 if self.begin_stop(key, outbox) {
                     return;
                 }
-                self.settle(key, outbox);
+                self.mark_stopped(key, outbox);
             } else if let Some(key) = operation.starts.pop_front() {
-                // A temporary child of a group is forgotten once it was stopped.
-                let began = self.tracks.arrival();
+                // The child may be gone, because a temporary child is removed when its group is stopped.
+                let start_sequence = self.tracks.next_sequence();
                 if let Some(child) = self.children.get_mut(key) {
-                    child.began = began;
-                    self.children.set_life(key, Life::Starting);
+                    child.start_sequence = start_sequence;
+                    self.children.set_status(key, ChildStatus::Starting);
                     return outbox.push(Output::Start { key });
                 }
             } else {
@@ -65,32 +68,32 @@ impl State {
         }
     }
 
-    /// Begins the stop of a running child; `false` if the child does not run.
+    /// Begins to stop a child. Returns `false` if the child is not running.
     pub(super) fn begin_stop(&mut self, key: ChildKey, outbox: &mut Outbox) -> bool {
         let Some(child) = self.children.get(key) else { return false };
-        let Life::Running { pid, .. } = child.life.clone() else { return false };
+        let ChildStatus::Running { pid, .. } = child.status.clone() else { return false };
         let shutdown = child.rules.shutdown;
-        self.children.set_life(key, Life::Stopping { pid: pid.clone() });
+        self.children.set_status(key, ChildStatus::Stopping { pid: pid.clone() });
         outbox.push(Output::Stop { key, pid, shutdown });
         true
     }
 
-    /// Handles a child that has ended or was stopped, and is not to be started. Its spec is kept, unless
-    /// the child is temporary or dynamic.
-    pub(super) fn settle(&mut self, key: ChildKey, outbox: &mut Outbox) {
+    /// Marks a child that has exited or was stopped as `Stopped`, and cancels its delayed restart. A temporary child,
+    /// or a child of a dynamic supervisor, is removed instead.
+    pub(super) fn mark_stopped(&mut self, key: ChildKey, outbox: &mut Outbox) {
         let Some(child) = self.children.get(key) else { return };
-        if let Life::Waiting { at } = child.life {
-            self.alarms.remove(&(at, key));
+        if let ChildStatus::Waiting { at } = child.status {
+            self.delayed_restarts.remove(&(at, key));
         }
         if child.is_temporary() || self.rules.strategy == Strategy::Dynamic {
             return self.forget(key, outbox);
         }
-        self.children.set_life(key, Life::Stopped);
+        self.children.set_status(key, ChildStatus::Stopped);
     }
 
     pub(super) fn forget(&mut self, key: ChildKey, outbox: &mut Outbox) {
         self.children.remove(key);
-        outbox.push(Output::Forget { key });
+        outbox.push(Output::SlotGuard { key });
     }
 
     pub(super) fn on_started(
@@ -103,13 +106,15 @@ impl State {
         if !self.is_starting(key) {
             return;
         }
-        self.children.set_life(key, Life::Running { pid: pid.clone(), since: now });
+        self.children.set_status(key, ChildStatus::Running { pid: pid.clone(), since: now });
         if let Some(child) = self.children.get_mut(key) {
-            (child.standby, child.pauses) = (None, 0);
-            (child.lacks_node, child.is_drained) = (false, false);
+            child.standby_attempts = None;
+            child.pauses = 0;
+            child.lacks_node = false;
+            child.is_drained = false;
         }
-        if self.phase.is_over() {
-            return self.end_next(Some(key), outbox);
+        if self.phase.is_shutting_down() {
+            return self.continue_shutdown(Some(key), outbox);
         }
         let track = self.track_of(key);
         self.answer(track, Answer::Started(pid), outbox);
@@ -121,9 +126,9 @@ impl State {
             return;
         }
         let track = self.track_of(key);
-        self.settle(key, outbox);
-        if self.phase.is_over() {
-            return self.end_next(Some(key), outbox);
+        self.mark_stopped(key, outbox);
+        if self.phase.is_shutting_down() {
+            return self.continue_shutdown(Some(key), outbox);
         }
         self.answer(track, Answer::Ignored, outbox);
         self.advance(now, track, outbox);
@@ -139,35 +144,36 @@ impl State {
         if !self.is_starting(key) {
             return;
         }
-        self.children.set_life(key, Life::Stopped);
-        if self.phase.is_over() {
-            return self.end_next(Some(key), outbox);
+        self.children.set_status(key, ChildStatus::Stopped);
+        if self.phase.is_shutting_down() {
+            return self.continue_shutdown(Some(key), outbox);
         }
-        let (track, is_grouped) = (self.track_of(key), self.rules.strategy.is_grouped());
+        let track = self.track_of(key);
+        let is_grouped = self.rules.strategy.is_grouped();
         let Some(operation) = self.tracks.operation_mut(track) else { return };
         let Some(child) = self.children.get_mut(key) else { return };
-        if operation.purpose.request().is_none() {
-            child.note_failure(&error);
+        if operation.purpose.request_id().is_none() {
+            child.note_start_failure(&error);
         }
         match operation.purpose {
-            Purpose::Begin if !child.is_standby() => {
-                return self.end(ExitReason::error(error), EndCause::StartFailed, outbox);
+            Purpose::Init if !child.is_standby() => {
+                return self.shut_down(ExitReason::error(error), ExitCause::StartFailed, outbox);
             }
             Purpose::Add(_) => {
                 self.answer(track, Answer::Failed(error), outbox);
                 self.forget(key, outbox);
             }
             Purpose::StartAgain(_) => self.answer(track, Answer::Failed(error), outbox),
-            Purpose::Begin | Purpose::Restart | Purpose::Delay(..) | Purpose::Terminate(_) => {
-                // The other children that a supervisor begins with only wait for one that they are restarted with.
-                if is_grouped || !matches!(operation.purpose, Purpose::Begin) {
+            Purpose::Init | Purpose::Restart | Purpose::Delay(..) | Purpose::Terminate(_) => {
+                // During initialization, later children wait for a standby only if they are in its restart group.
+                if is_grouped || !matches!(operation.purpose, Purpose::Init) {
                     operation.starts.clear();
                 }
                 child.lacks_node = lacks_node(&error);
-                child.lost_with = lost_with(error).filter(|node| *node != self.own);
-                self.children.set_life(key, Life::Retrying);
-                let arrived = self.tracks.arrival();
-                self.tracks.wait(track, arrived, Work::TryAgain(key));
+                child.lost_node = lost_node(error).filter(|node| *node != self.own_node);
+                self.children.set_status(key, ChildStatus::Retrying);
+                let sequence = self.tracks.next_sequence();
+                self.tracks.wait(track, sequence, Work::Retry(key));
             }
         }
         self.advance(now, track, outbox);
@@ -180,76 +186,76 @@ impl State {
         pid: &AnyPid,
         outbox: &mut Outbox,
     ) {
-        // The exit of the child may have come first, and the child may be in its next life.
-        let stopping = Life::Stopping { pid: pid.clone() };
-        if self.children.get(key).is_none_or(|child| child.life != stopping) {
+        // If the child's exit arrived first, the stop is already complete, and a new instance may be running.
+        let stopping = ChildStatus::Stopping { pid: pid.clone() };
+        if self.children.get(key).is_none_or(|child| child.status != stopping) {
             return;
         }
         let track = self.track_of(key);
-        self.settle(key, outbox);
-        if self.phase.is_over() {
-            return self.end_next(None, outbox);
+        self.mark_stopped(key, outbox);
+        if self.phase.is_shutting_down() {
+            return self.continue_shutdown(None, outbox);
         }
         self.advance(now, track, outbox);
     }
 
-    /// Ends an operation, and does the work that waited for it.
+    /// Completes an operation, and dispatches the work that was queued behind it.
     fn finish(&mut self, now: Duration, track: TrackKey, outbox: &mut Outbox) {
         let Some(done) = self.tracks.clear(track) else { return };
         match done.operation.purpose {
-            Purpose::Begin => self.phase = Phase::Running,
+            Purpose::Init => self.phase = Phase::Running,
             Purpose::Delay(key, at) => {
                 let group: Vec<_> = self.group(key).collect();
                 for key in group {
-                    self.children.set_life(key, Life::Waiting { at });
-                    self.alarms.insert((at, key));
+                    self.children.set_status(key, ChildStatus::Waiting { at });
+                    self.delayed_restarts.insert((at, key));
                 }
             }
-            Purpose::Terminate(request) => {
-                outbox.push(Output::Answer { request, answer: Answer::Done });
+            Purpose::Terminate(request_id) => {
+                outbox.push(Output::Answer { request_id, answer: Answer::Done });
             }
             Purpose::Restart | Purpose::Add(_) | Purpose::StartAgain(_) => {}
         }
-        for (arrived, work) in done.into_waiting() {
-            self.take(now, arrived, work, outbox);
+        for (sequence, work) in done.into_waiting() {
+            self.dispatch(now, sequence, work, outbox);
         }
     }
 
     fn answer(&mut self, track: TrackKey, answer: Answer, outbox: &mut Outbox) {
         let purpose = self.tracks.operation(track).map(|operation| operation.purpose);
-        if let Some(request) = purpose.and_then(Purpose::request) {
-            outbox.push(Output::Answer { request, answer });
+        if let Some(request_id) = purpose.and_then(Purpose::request_id) {
+            outbox.push(Output::Answer { request_id, answer });
         }
     }
 
     pub(super) fn is_starting(&self, key: ChildKey) -> bool {
-        self.children.get(key).is_some_and(|child| child.life == Life::Starting)
+        self.children.get(key).is_some_and(|child| child.status == ChildStatus::Starting)
     }
 
     pub(super) fn track_of(&self, key: ChildKey) -> TrackKey {
-        let shared = self.rules.strategy.is_grouped() || self.is_beginning();
-        if shared { None } else { Some(key) }
+        let is_shared = self.rules.strategy.is_grouped() || self.is_initializing();
+        if is_shared { None } else { Some(key) }
     }
 
     pub(super) fn track_for(&self, work: &Work) -> TrackKey {
         let key = match work {
-            Work::Ended(key, _) | Work::TryAgain(key) | Work::Due(key, _) => Some(*key),
-            Work::Asked(_, Request::Add(key, rules)) => {
+            Work::Exited(key, _) | Work::Retry(key) | Work::Due(key, _) => Some(*key),
+            Work::Request(_, Request::Add(key, rules)) => {
                 let same_id = rules.id.as_deref().and_then(|id| self.children.by_id(id));
                 Some(same_id.unwrap_or(*key))
             }
-            Work::Asked(_, Request::Terminate(whom)) => self.find(whom),
-            Work::Asked(_, Request::StartAgain(id) | Request::Delete(id)) => {
+            Work::Request(_, Request::Terminate(selector)) => self.find(selector),
+            Work::Request(_, Request::StartAgain(id) | Request::Delete(id)) => {
                 self.children.by_id(id)
             }
         };
         key.and_then(|key| self.track_of(key))
     }
 
-    pub(super) fn find(&self, whom: &Whom) -> Option<ChildKey> {
-        match whom {
-            Whom::Id(id) => self.children.by_id(id),
-            Whom::Pid(pid) => self.children.by_pid(pid),
+    pub(super) fn find(&self, selector: &ChildSelector) -> Option<ChildKey> {
+        match selector {
+            ChildSelector::Id(id) => self.children.by_id(id),
+            ChildSelector::Pid(pid) => self.children.by_pid(pid),
         }
     }
 }

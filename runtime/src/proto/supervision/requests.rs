@@ -1,92 +1,109 @@
-//! Requests to a supervisor. Source: `supervisor:start_child/2` and its siblings.
+//! Requests to a supervisor. Source: OTP's `supervisor:start_child/2` and related functions.
 
 use std::collections::VecDeque;
 use std::time::Duration;
 
-use super::children::{ChildKey, Life};
+use super::children::{ChildKey, ChildStatus};
 use super::rules::{ChildError, ChildRules, Strategy};
-use super::tracks::{Purpose, Request, RequestId, Work};
+use super::tracks::{ChildSelector, Purpose, Request, RequestId, Work};
 use super::{Answer, Outbox, Output, State};
 
+/// The action to take for a request that has passed its checks.
+enum Accepted {
+    Start(ChildKey, Purpose),
+    Stop(ChildKey),
+    Delete(ChildKey),
+}
+
 impl State {
-    pub(super) fn on_asked(
+    pub(super) fn on_requested(
         &mut self,
         now: Duration,
-        request: RequestId,
-        what: Request,
+        request_id: RequestId,
+        request: Request,
         outbox: &mut Outbox,
     ) {
-        if self.phase.is_over() {
-            return refuse(request, &what, ChildError::Ending, outbox);
+        if self.phase.is_shutting_down() {
+            return refuse(request_id, &request, ChildError::Ending, outbox);
         }
-        let arrived = self.tracks.arrival();
-        let work = Work::Asked(request, what);
-        let Work::Asked(_, what) = &work else { return };
+        let sequence = self.tracks.next_sequence();
+        let work = Work::Request(request_id, request);
+        let Work::Request(_, request) = &work else { return };
         if self.tracks.is_busy(self.track_for(&work)) && !self.tracks.has_room() {
-            return refuse(request, what, ChildError::Busy, outbox);
+            return refuse(request_id, request, ChildError::Busy, outbox);
         }
-        self.cancel_start_for(what, outbox);
-        self.take(now, arrived, work, outbox);
+        self.cancel_start_for(request, outbox);
+        self.dispatch(now, sequence, work, outbox);
     }
 
-    /// Cancels the start of a child that is to be stopped: it need not come up first.
-    fn cancel_start_for(&self, what: &Request, outbox: &mut Outbox) {
-        let Request::Terminate(whom) = what else { return };
-        if self.is_beginning() {
+    /// If the request terminates a child that is starting, cancels that start, so that the request need not wait for it
+    /// to succeed.
+    fn cancel_start_for(&self, request: &Request, outbox: &mut Outbox) {
+        let Request::Terminate(selector) = request else { return };
+        if self.is_initializing() {
             return;
         }
-        let Some(key) = self.find(whom) else { return };
-        if let Some(child) = self.children.get(key).filter(|child| child.life == Life::Starting) {
+        let Some(key) = self.find(selector) else { return };
+        if let Some(child) =
+            self.children.get(key).filter(|child| child.status == ChildStatus::Starting)
+        {
             outbox.push(Output::Cancel { key, shutdown: child.rules.shutdown });
         }
     }
 
-    /// Carries out a request whose turn has come.
-    pub(super) fn carry_out(
+    /// Executes a request. Its track must be free.
+    pub(super) fn execute_request(
         &mut self,
         now: Duration,
-        request: RequestId,
-        what: Request,
+        request_id: RequestId,
+        request: Request,
         outbox: &mut Outbox,
     ) {
-        let begun = match &what {
-            Request::Add(key, rules) => {
-                self.add(*key, rules.clone()).map(|()| Some((*key, Purpose::Add(request))))
-            }
-            Request::Terminate(whom) => {
-                let missing = || match whom {
-                    super::Whom::Id(id) => ChildError::NotFound(id.clone()),
-                    super::Whom::Pid(pid) => ChildError::NotFound(pid.to_string()),
+        let accepted = match &request {
+            Request::Add(key, rules) => self
+                .add(*key, rules.clone())
+                .map(|()| Accepted::Start(*key, Purpose::Add(request_id))),
+            Request::Terminate(selector) => {
+                let missing = || match selector {
+                    ChildSelector::Id(id) => ChildError::NotFound(id.clone()),
+                    ChildSelector::Pid(pid) => ChildError::NotFound(pid.to_string()),
                 };
-                let found = self.find(whom).ok_or_else(missing);
-                found.map(|key| Some((key, Purpose::Terminate(request))))
+                self.find(selector).ok_or_else(missing).map(Accepted::Stop)
             }
-            Request::StartAgain(id) => {
-                self.stopped_child(id).map(|key| Some((key, Purpose::StartAgain(request))))
-            }
-            Request::Delete(id) => self.stopped_child(id).map(|key| {
-                self.forget(key, outbox);
-                None
-            }),
+            Request::StartAgain(id) => self
+                .stopped_child(id)
+                .map(|key| Accepted::Start(key, Purpose::StartAgain(request_id))),
+            Request::Delete(id) => self.stopped_child(id).map(Accepted::Delete),
         };
-        match begun {
-            Err(error) => refuse(request, &what, error, outbox),
-            Ok(None) => outbox.push(Output::Answer { request, answer: Answer::Done }),
-            Ok(Some((key, purpose @ Purpose::Terminate(_)))) => {
-                let track = self.track_of(key);
-                self.operate(now, track, purpose, vec![key], VecDeque::new(), outbox);
+        match accepted {
+            Err(error) => refuse(request_id, &request, error, outbox),
+            Ok(Accepted::Delete(key)) => {
+                self.forget(key, outbox);
+                outbox.push(Output::Answer { request_id, answer: Answer::Done });
             }
-            Ok(Some((key, purpose))) => {
+            Ok(Accepted::Stop(key)) => {
                 let track = self.track_of(key);
-                self.operate(now, track, purpose, Vec::new(), VecDeque::from([key]), outbox);
+                let purpose = Purpose::Terminate(request_id);
+                self.start_operation(now, track, purpose, vec![key], VecDeque::new(), outbox);
+            }
+            Ok(Accepted::Start(key, purpose)) => {
+                let track = self.track_of(key);
+                self.start_operation(
+                    now,
+                    track,
+                    purpose,
+                    Vec::new(),
+                    VecDeque::from([key]),
+                    outbox,
+                );
             }
         }
     }
 
     fn add(&mut self, key: ChildKey, rules: ChildRules) -> Result<(), ChildError> {
         self.rules.check_child(&rules)?;
-        if let Some(most) = self.rules.children_max.filter(|most| self.children.len() >= *most) {
-            return Err(ChildError::MaxChildren(most));
+        if let Some(limit) = self.rules.children_max.filter(|limit| self.children.len() >= *limit) {
+            return Err(ChildError::MaxChildren(limit));
         }
         if let Some(id) = rules.id.as_deref().filter(|id| self.children.by_id(id).is_some()) {
             return Err(ChildError::AlreadyPresent(id.to_owned()));
@@ -102,20 +119,28 @@ impl State {
         let key = self.children.by_id(id);
         let found = key.and_then(|key| Some((key, self.children.get(key)?)));
         let (key, child) = found.ok_or_else(|| ChildError::NotFound(id.to_owned()))?;
-        match child.life {
-            Life::Stopped => Ok(key),
-            Life::Retrying | Life::Waiting { .. } => Err(ChildError::Restarting(child.label())),
-            Life::Starting | Life::Running { .. } | Life::Ended { .. } | Life::Stopping { .. } => {
-                Err(ChildError::Running(child.label()))
+        match child.status {
+            ChildStatus::Stopped => Ok(key),
+            ChildStatus::Retrying | ChildStatus::Waiting { .. } => {
+                Err(ChildError::Restarting(child.label()))
             }
+            ChildStatus::Starting
+            | ChildStatus::Running { .. }
+            | ChildStatus::Exited { .. }
+            | ChildStatus::Stopping { .. } => Err(ChildError::Running(child.label())),
         }
     }
 }
 
-/// Refuses a request. A child that was to be added is forgotten.
-pub(super) fn refuse(request: RequestId, what: &Request, error: ChildError, outbox: &mut Outbox) {
-    if let Request::Add(key, _) = what {
-        outbox.push(Output::Forget { key: *key });
+/// Refuses a request. If the request was to add a child, the driver is also told to drop that child's spec.
+pub(super) fn refuse(
+    request_id: RequestId,
+    request: &Request,
+    error: ChildError,
+    outbox: &mut Outbox,
+) {
+    if let Request::Add(key, _) = request {
+        outbox.push(Output::SlotGuard { key: *key });
     }
-    outbox.push(Output::Answer { request, answer: Answer::Refused(error) });
+    outbox.push(Output::Answer { request_id, answer: Answer::Refused(error) });
 }

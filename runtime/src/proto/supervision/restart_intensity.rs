@@ -1,4 +1,4 @@
-//! The count of recent restarts.
+//! Counts recent restarts, to enforce the restart intensity.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -8,7 +8,7 @@ use super::rules::Intensity;
 #[derive(Debug)]
 pub(super) struct RecentRestarts {
     intensity: Intensity,
-    /// When restarts happened, oldest first; never longer than `intensity.restarts + 1`.
+    /// The times of recent restarts, oldest first. There are at most `intensity.restarts + 1`.
     times: VecDeque<Duration>,
 }
 

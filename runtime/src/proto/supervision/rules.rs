@@ -1,4 +1,4 @@
-//! The rules of supervision: the settings of children and supervisors, and which of them are refused.
+//! The settings of supervisors and their children, and the validation of those settings.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -49,7 +49,7 @@ pub enum Strategy {
 }
 
 impl Strategy {
-    /// Whether the end of one child affects others.
+    /// Whether the restart of one child also restarts siblings.
     pub(super) fn is_grouped(self) -> bool {
         match self {
             Self::OneForAll | Self::RestForOne => true,
@@ -87,7 +87,7 @@ impl Default for Intensity {
     }
 }
 
-/// The properties of a child that the decisions depend on.
+/// The settings of a child that the state machine needs.
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) struct ChildRules {
     /// `None` under a dynamic supervisor.
@@ -96,23 +96,23 @@ pub(crate) struct ChildRules {
     pub(crate) shutdown: Shutdown,
     pub(crate) significant: bool,
     pub(crate) is_supervisor: bool,
-    /// Whether it has a slot for handed-over state, and may run on another node.
+    /// Whether the child sets `handover` and may run on another node, which is an invalid combination.
     pub(crate) hands_over_elsewhere: bool,
-    /// Whether each of its lives takes a name of the cluster.
+    /// Whether each instance of the child registers a cluster name.
     pub(crate) has_cluster_name: bool,
     pub(crate) backoff: Option<Box<Backoff>>,
 }
 
-/// The name of a child without an id in errors.
+/// How error messages refer to a child that has no id.
 pub(super) const NAMELESS: &str = "without an id";
 
-/// The properties of a supervisor that the decisions depend on.
+/// The settings of a supervisor that the state machine needs.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Rules {
     pub(crate) strategy: Strategy,
     pub(crate) intensity: Intensity,
     pub(crate) auto_shutdown: AutoShutdown,
-    /// Limit of children at the same time.
+    /// The most children that the supervisor may have at once.
     pub(crate) children_max: Option<usize>,
 }
 
@@ -121,7 +121,7 @@ impl Rules {
         if self.intensity.period.is_zero() { Err(SpecError::ZeroPeriod) } else { Ok(()) }
     }
 
-    /// Whether a supervisor can begin with these children.
+    /// Validates the supervisor's settings and its initial children.
     pub(crate) fn check_all(&self, children: &[&ChildRules]) -> Result<(), SpecError> {
         self.check()?;
         let mut ids = BTreeSet::new();
@@ -136,12 +136,12 @@ impl Rules {
             }
         }
         match self.children_max {
-            Some(most) if children.len() > most => Err(SpecError::MaxChildren(most)),
+            Some(limit) if children.len() > limit => Err(SpecError::MaxChildren(limit)),
             Some(_) | None => Ok(()),
         }
     }
 
-    /// Whether a child fits under this supervisor, whatever the other children are.
+    /// Validates one child against the supervisor's settings, without regard to its siblings.
     pub(crate) fn check_child(&self, child: &ChildRules) -> Result<(), SpecError> {
         let name = || child.id.as_deref().unwrap_or(NAMELESS).to_owned();
         if child.significant && self.auto_shutdown == AutoShutdown::Never {

@@ -1,8 +1,8 @@
-//! Stops that are under way: which children are asked to stop, which are killed for being late, and which
-//! are given up.
+//! The state machine for stopping children. It asks a child to stop, kills the child if it exceeds its shutdown time,
+//! and stops waiting if the child survives the kill.
 //!
-//! However many children are stopped at once, there is one deadline, and one entry for each child. The
-//! driver monitors a child before it asks the child to stop, and reports the child's end.
+//! It keeps one entry for each child, and needs only one timer however many children are stopping. The driver monitors
+//! a child before it asks the child to stop, and reports the child's exit.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -11,67 +11,67 @@ use super::children::ChildKey;
 use super::rules::Shutdown;
 use crate::pid::AnyPid;
 
-/// How long to wait for a killed child. One that never awaits cannot be killed, and must not keep its
-/// supervisor from stopping the others.
+/// How long to wait for a killed child to exit. A child that never awaits cannot be killed, and must not keep its
+/// supervisor from stopping the other children.
 const KILL_TIME: Duration = Duration::from_secs(1);
 
-/// Limit of late children that are handled for one `Elapsed`. While there are more, the deadline stays
-/// where it is. Count. 1024: the outputs stay below 100 KiB.
-const DUE_AT_ONCE: usize = 1024;
+/// The most overdue children that one `Elapsed` handles. While more remain, the deadline stays in the past. The limit
+/// keeps the outputs below 100 KiB.
+const OVERDUE_BATCH_MAX: usize = 1024;
 
 #[derive(Debug)]
 pub(crate) enum StopInput {
-    /// This child has to stop. The driver monitors it, and will report its end.
-    Asked { key: ChildKey, pid: AnyPid, shutdown: Shutdown },
-    /// A monitored child has ended.
-    Ended(AnyPid),
-    /// The deadline has come.
+    /// This child must stop. The driver is monitoring it, and will report its exit.
+    Requested { key: ChildKey, pid: AnyPid, shutdown: Shutdown },
+    /// A monitored child has exited.
+    Exited(AnyPid),
+    /// The time that `Stops::deadline` returned has been reached.
     Elapsed,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum StopOutput {
-    /// The child is asked to stop, with `Shutdown`.
-    Ask { pid: AnyPid },
-    /// The child is killed. It is late if it was asked to stop before.
+    /// Ask the child to stop with the reason `Shutdown`.
+    RequestStop { pid: AnyPid },
+    /// Kill the child. `is_late` means that it was asked to stop first, and has exceeded its shutdown time.
     Kill { key: ChildKey, pid: AnyPid, is_late: bool },
-    /// The child has ended, or was given up.
-    Over { key: ChildKey, pid: AnyPid },
+    /// The child has exited, or the supervisor has stopped waiting for it.
+    Finished { key: ChildKey, pid: AnyPid },
 }
 
-/// The stops of one supervisor: one for each child that it is stopping.
+/// The children that one supervisor is stopping.
 #[derive(Debug, Default)]
 pub(crate) struct Stops {
-    under_way: BTreeMap<AnyPid, UnderWay>,
-    /// When the time of each child is up, without those that may take for ever.
+    pending: BTreeMap<AnyPid, PendingStop>,
+    /// The deadline of each child, except those with `Shutdown::Infinity`.
     due: BTreeSet<(Duration, AnyPid)>,
 }
 
 #[derive(Debug)]
-struct UnderWay {
+struct PendingStop {
     key: ChildKey,
     due: Option<Duration>,
     is_killed: bool,
 }
 
 impl Stops {
-    /// Handles one event at `now`, a time that never goes back.
+    /// Handles one input. `now` must never decrease.
     pub(crate) fn handle(&mut self, now: Duration, input: StopInput, outbox: &mut Vec<StopOutput>) {
         match input {
-            StopInput::Asked { key, pid, shutdown } => {
-                self.on_asked(now, key, pid, shutdown, outbox);
+            StopInput::Requested { key, pid, shutdown } => {
+                self.on_requested(now, key, pid, shutdown, outbox);
             }
-            StopInput::Ended(pid) => self.on_ended(pid, outbox),
+            StopInput::Exited(pid) => self.on_exited(pid, outbox),
             StopInput::Elapsed => self.on_elapsed(now, outbox),
         }
     }
 
-    /// When `Elapsed` is due.
+    /// When the driver must send `Elapsed`.
     pub(crate) fn deadline(&self) -> Option<Duration> {
         self.due.first().map(|(at, _)| *at)
     }
 
-    fn on_asked(
+    fn on_requested(
         &mut self,
         now: Duration,
         key: ChildKey,
@@ -88,39 +88,42 @@ impl Stops {
         outbox.push(if is_killed {
             StopOutput::Kill { key, pid: pid.clone(), is_late: false }
         } else {
-            StopOutput::Ask { pid: pid.clone() }
+            StopOutput::RequestStop { pid: pid.clone() }
         });
-        self.due.extend(due.map(|at| (at, pid.clone())));
-        self.under_way.insert(pid, UnderWay { key, due, is_killed });
+        if let Some(at) = due {
+            self.due.insert((at, pid.clone()));
+        }
+        self.pending.insert(pid, PendingStop { key, due, is_killed });
     }
 
-    fn on_ended(&mut self, pid: AnyPid, outbox: &mut Vec<StopOutput>) {
-        // A child that could not be killed may end at last, after it was given up.
-        let Some((pid, UnderWay { key, due, .. })) = self.under_way.remove_entry(&pid) else {
+    fn on_exited(&mut self, pid: AnyPid, outbox: &mut Vec<StopOutput>) {
+        // A child that survived its kill may exit after the supervisor has stopped waiting for it.
+        let Some((pid, PendingStop { key, due, .. })) = self.pending.remove_entry(&pid) else {
             return;
         };
         if let Some(at) = due {
             self.due.remove(&(at, pid.clone()));
         }
-        outbox.push(StopOutput::Over { key, pid });
+        outbox.push(StopOutput::Finished { key, pid });
     }
 
     fn on_elapsed(&mut self, now: Duration, outbox: &mut Vec<StopOutput>) {
-        for _ in 0..DUE_AT_ONCE {
+        for _ in 0..OVERDUE_BATCH_MAX {
             if self.deadline().is_none_or(|at| at > now) {
                 return;
             }
             let Some((_, pid)) = self.due.pop_first() else { return };
-            match self.under_way.get_mut(&pid) {
-                Some(UnderWay { key, due, is_killed: is_killed @ false }) => {
+            match self.pending.get_mut(&pid) {
+                Some(PendingStop { key, due, is_killed: is_killed @ false }) => {
                     let at = now.saturating_add(KILL_TIME);
-                    (*due, *is_killed) = (Some(at), true);
+                    *due = Some(at);
+                    *is_killed = true;
                     outbox.push(StopOutput::Kill { key: *key, pid: pid.clone(), is_late: true });
                     self.due.insert((at, pid));
                 }
-                Some(UnderWay { due, .. }) => {
+                Some(PendingStop { due, .. }) => {
                     *due = None;
-                    self.on_ended(pid, outbox);
+                    self.on_exited(pid, outbox);
                 }
                 None => {}
             }

@@ -1,4 +1,4 @@
-//! Single steps of the decisions. `model` runs them against OTP's rules at random.
+//! Step-by-step tests of the state machine. `model` compares it with OTP's rules on random traces.
 
 mod backoff;
 mod departures;

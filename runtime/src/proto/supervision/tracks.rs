@@ -1,8 +1,8 @@
-//! The operations under way, and the work that waits for them.
+//! The operations in progress, and the work that is queued behind them.
 //!
-//! A track does one thing after another, in the order of arrival, as a whole OTP supervisor does. Under
-//! `OneForAll` and `RestForOne` all children share one track. Otherwise each child has its own, so that a
-//! slow child delays no other.
+//! A *track* is a serial queue: it handles work in order of arrival, as an OTP supervisor does for all its children.
+//! Under `OneForAll` and `RestForOne`, all children share one track. Otherwise each child has its own track, so that a
+//! slow child does not delay the others.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
@@ -11,49 +11,50 @@ use super::children::ChildKey;
 use super::rules::ChildRules;
 use crate::pid::AnyPid;
 
-/// Limit of requests that wait for a child to start or stop; further ones are refused as `Busy`. Count.
-/// 1024: the callers of so many have long given up by their own timeouts.
+/// The most requests that may wait for children to start or stop. Further requests are refused with `Busy`. With a
+/// longer queue, callers would time out long before their requests were served.
 pub(super) const REQUESTS_WAITING_MAX: usize = 1024;
 
-/// Identifies a request, for its answer.
+/// Identifies a request, so that its answer reaches the right caller.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct RequestId(pub(crate) u64);
 
 /// What a supervisor is asked to do with a child.
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) enum Request {
-    /// Start a child, behind the existing ones. The key is a new one, from `State::next_key`.
+    /// Add a child after the existing ones, and start it. The key must be a new one from `State::next_key`.
     Add(ChildKey, ChildRules),
     /// Stop a child, and do not start it again.
-    Terminate(Whom),
+    Terminate(ChildSelector),
     /// Start a stopped child.
     StartAgain(String),
-    /// Forget a stopped child.
+    /// Remove a stopped child.
     Delete(String),
 }
 
-/// The child that a request is about.
+/// Identifies the child that a request refers to.
 #[derive(Debug, Clone, PartialEq)]
-pub(crate) enum Whom {
+pub(crate) enum ChildSelector {
     Id(String),
     Pid(AnyPid),
 }
 
-/// The track of one child; `None` for the track that all children share.
+/// Identifies a track: `Some` for the track of one child, and `None` for the track that all children share.
 pub(super) type TrackKey = Option<ChildKey>;
 
 #[derive(Debug)]
 pub(super) enum Work {
-    /// This life of the child has ended.
-    Ended(ChildKey, AnyPid),
+    /// This instance of the child has exited.
+    Exited(ChildKey, AnyPid),
     /// A start failed during a restart.
-    TryAgain(ChildKey),
-    /// The delay of a restart is over.
+    Retry(ChildKey),
+    /// The delay of a restart has elapsed.
     Due(ChildKey, Duration),
-    Asked(RequestId, Request),
+    Request(RequestId, Request),
 }
 
-/// The work under way on a track: stops, last first and one at a time, and then starts, in order.
+/// The operation in progress on a track. It stops the children in `stops` in reverse order, and then starts those in
+/// `starts` in order, one child at a time.
 #[derive(Debug)]
 pub(super) struct Operation {
     pub(super) purpose: Purpose,
@@ -63,10 +64,10 @@ pub(super) struct Operation {
 
 #[derive(Debug, Clone, Copy)]
 pub(super) enum Purpose {
-    /// The children that the supervisor begins with.
-    Begin,
+    /// Starts the supervisor's initial children.
+    Init,
     Restart,
-    /// The others of a group are stopped. This child and they are started at that time.
+    /// Stops the rest of this child's restart group, and then schedules the whole group to start at the given time.
     Delay(ChildKey, Duration),
     Add(RequestId),
     StartAgain(RequestId),
@@ -74,12 +75,12 @@ pub(super) enum Purpose {
 }
 
 impl Purpose {
-    pub(super) fn request(self) -> Option<RequestId> {
+    pub(super) fn request_id(self) -> Option<RequestId> {
         match self {
-            Self::Add(request) | Self::StartAgain(request) | Self::Terminate(request) => {
-                Some(request)
+            Self::Add(request_id) | Self::StartAgain(request_id) | Self::Terminate(request_id) => {
+                Some(request_id)
             }
-            Self::Begin | Self::Restart | Self::Delay(..) => None,
+            Self::Init | Self::Restart | Self::Delay(..) => None,
         }
     }
 }
@@ -87,7 +88,7 @@ impl Purpose {
 #[derive(Debug)]
 pub(super) struct Track {
     pub(super) operation: Operation,
-    /// In order of arrival.
+    /// The queued work, sorted by its sequence number.
     waiting: VecDeque<(u64, Work)>,
 }
 
@@ -97,25 +98,26 @@ impl Track {
     }
 }
 
-/// The tracks on which something is under way.
+/// The tracks that have an operation in progress.
 #[derive(Debug)]
 pub(super) struct Tracks {
     busy: BTreeMap<TrackKey, Track>,
-    arrived: u64,
+    last_sequence: u64,
     requests_waiting: usize,
     requests_max: usize,
 }
 
 impl Tracks {
-    /// Tracks on which this many requests may wait, all tracks together.
+    /// `requests_max` limits the number of waiting requests across all tracks.
     pub(super) fn new(requests_max: usize) -> Self {
-        Self { busy: BTreeMap::new(), arrived: 0, requests_waiting: 0, requests_max }
+        Self { busy: BTreeMap::new(), last_sequence: 0, requests_waiting: 0, requests_max }
     }
 
-    /// A number that orders what arrives and what begins by time.
-    pub(super) fn arrival(&mut self) -> u64 {
-        self.arrived += 1;
-        self.arrived
+    /// Returns the next sequence number. These numbers put queued work, starts and node departures in chronological
+    /// order.
+    pub(super) fn next_sequence(&mut self) -> u64 {
+        self.last_sequence += 1;
+        self.last_sequence
     }
 
     pub(super) fn occupy(&mut self, track: TrackKey, operation: Operation) {
@@ -138,19 +140,19 @@ impl Tracks {
         self.requests_waiting < self.requests_max
     }
 
-    /// Queues work behind the operation under way, at its place in the order of arrival.
-    pub(super) fn wait(&mut self, track: TrackKey, arrived: u64, work: Work) {
+    /// Queues work behind the operation in progress, in the order of its sequence number.
+    pub(super) fn wait(&mut self, track: TrackKey, sequence: u64, work: Work) {
         let Some(track) = self.busy.get_mut(&track) else { return };
-        self.requests_waiting += usize::from(matches!(work, Work::Asked(..)));
-        let at = track.waiting.partition_point(|(other, _)| *other < arrived);
-        track.waiting.insert(at, (arrived, work));
+        self.requests_waiting += usize::from(matches!(work, Work::Request(..)));
+        let at = track.waiting.partition_point(|(other, _)| *other < sequence);
+        track.waiting.insert(at, (sequence, work));
     }
 
-    /// Ends the operation on a track.
+    /// Frees a track, and returns its operation and its queued work.
     pub(super) fn clear(&mut self, track: TrackKey) -> Option<Track> {
         let track = self.busy.remove(&track)?;
-        let asked = track.waiting.iter().filter(|(_, work)| matches!(work, Work::Asked(..)));
-        self.requests_waiting -= asked.count();
+        let requests = track.waiting.iter().filter(|(_, work)| matches!(work, Work::Request(..)));
+        self.requests_waiting -= requests.count();
         Some(track)
     }
 

@@ -1,15 +1,16 @@
-//! Which standby starts a child whose cluster name is free, and when.
+//! Standby election: decides which supervisor starts a cluster singleton whose name is free, and when.
 //!
-//! The supervisors that have a child of one name are its candidates. Each publishes its [`Standing`], and all put
-//! them in the same order: by standing, then by a hash of name and node. A candidate with k others before it starts
-//! the child once the name has been free for k turns. No message is exchanged for that.
+//! The supervisors that have a child with a given cluster name are the *candidates* for that name. Each publishes its
+//! priority ([`Standing`]), and all of them sort the candidates in the same way: by priority, and then by a hash of the
+//! name and the node. A candidate with k others ahead of it starts the child once the name has been free for k turns.
+//! The election itself needs no messages.
 //!
-//! The slots of keyed actors are taken by the same rules.
+//! The shards (slots) of keyed actors are assigned by the same rules.
 //!
-//! Invariant: of candidates that see the same others, and see the name become free less than a turn apart, one
-//! starts the child. If two do, the names decide which stays.
+//! Invariant: if the candidates see the same set of candidates, and see the name become free less than one turn apart,
+//! only one of them starts the child. If two do start it, the name registry resolves the conflict.
 //!
-//! Source: ours; the order is that of rendezvous hashing.
+//! This is our own design. The order is that of rendezvous hashing.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -19,90 +20,93 @@ use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 use super::standby;
 use crate::pid::AnyPid;
 
-/// How long a candidate waits for each one before it. 2 s: nodes notice a silent one up to that far apart.
+/// How long a candidate waits for each candidate ahead of it. Nodes may detect a silent peer up to 2 s apart.
 const TURN: Duration = Duration::from_secs(2);
 
-/// How much longer all wait if the node of the owner was lost. 1 s: after a reset, sessions are back within 250 ms,
-/// and the owner with them.
-const LOST_WAIT: Duration = Duration::from_secs(1);
+/// The extra time that all candidates wait if the owner's node was lost. After a connection reset, sessions are
+/// re-established within 250 ms, and the owner reappears with them.
+const LOST_NODE_WAIT: Duration = Duration::from_secs(1);
 
-/// How long a new standby starts nothing. 250 ms: until the others know of it, one of them may take itself for the
-/// first.
-const NEW_WAIT: Duration = Duration::from_millis(250);
+/// How long a new candidate waits before it may start the child. Until the other candidates know of the new one, one of
+/// them may also consider itself first.
+const NEW_CANDIDATE_WAIT: Duration = Duration::from_millis(250);
 
-/// Shortest and longest time between two looks while the name is free: candidates may leave, or step back.
+/// The shortest and longest interval between checks of a free name. The check is repeated because other candidates may
+/// leave or lower their priority.
 const LOOK_MIN: Duration = Duration::from_millis(2);
 const LOOK_MAX: Duration = Duration::from_millis(100);
 
-/// Time between two looks at a name that is in doubt.
-const DOUBT_LOOK: Duration = Duration::from_millis(200);
+/// The interval between checks of a name whose last owner may still be running (`Sight::InDoubt`).
+const IN_DOUBT_CHECK_INTERVAL: Duration = Duration::from_millis(200);
 
-/// What a candidate says of itself. Greater ones come first. The numbers are sent.
+/// The priority that a candidate publishes. Higher values come first. The discriminants are sent to other nodes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Standing {
-    /// Its last start failed, or its child runs on without the name.
+    /// The candidate's last start failed, or its child is still running without the name.
     Unfit = 10,
-    /// Neither of the others.
+    /// The default priority.
     Ready = 20,
-    /// Its child had the name last, and is restarted by its own rules.
+    /// The candidate's child was the last owner of the name, and is restarted by its normal restart rules.
     Holder = 30,
 }
 
-/// What a supervisor sees of a name.
+/// The state of a cluster name, as one supervisor observes it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Sight {
-    /// Its own child has it.
+    /// The supervisor's own child has the name.
     Own,
-    /// Another actor has it, though its own child runs.
+    /// Another actor has the name, although the supervisor's own child is running.
     Displaced,
-    /// Another actor has it.
+    /// Another actor has the name.
     Taken,
-    /// Nobody is seen to have it, and its last owner may still run.
+    /// The name has no visible owner, but its last owner may still be running.
     InDoubt,
-    /// Nobody has it.
+    /// The name has no owner.
     Free {
-        /// The candidates before this one: see [`Turns::rank`].
+        /// The number of candidates ahead of this one: see [`Turns::rank`].
         rank: u32,
         /// Whether the node of the last owner was lost.
         is_lost: bool,
     },
 }
 
-/// The children of one supervisor for which it is a candidate.
+/// The election state of one supervisor, for each child for whose name it is a candidate.
 #[derive(Debug)]
 pub struct Turns<K> {
     turns: BTreeMap<K, Turn>,
-    looks: BTreeSet<(Duration, K)>,
+    checks: BTreeSet<(Duration, K)>,
 }
 
 #[derive(Debug)]
 struct Turn {
     standing: Standing,
-    /// When the turn of the first candidate begins; `None` unless the name was free at the last look.
-    first_at: Option<Duration>,
-    /// Starts in a row that failed.
+    /// When the first candidate's turn begins. It is `None` unless the name was free at the last check.
+    first_turn_at: Option<Duration>,
+    /// The number of consecutive failed starts.
     failures: u32,
     not_before: Duration,
-    look_at: Option<Duration>,
+    check_at: Option<Duration>,
 }
 
 impl<K> Default for Turns<K> {
     fn default() -> Self {
-        Self { turns: BTreeMap::new(), looks: BTreeSet::new() }
+        Self { turns: BTreeMap::new(), checks: BTreeSet::new() }
     }
 }
 
 impl Turns<()> {
-    /// How many of the candidates, with the standings that they have published, come before `me`.
+    /// Returns how many candidates come before `me`. `all` lists the candidates with their published priorities.
     #[must_use]
     pub fn rank(name: &str, me: (&AnyPid, Standing), all: &[(AnyPid, u8)]) -> u32 {
         let weight = Self::weights(name);
         let own = weight(me.0, me.1 as u8);
-        let before = all.iter().filter(|(pid, its)| pid != me.0 && weight(pid, *its) > own);
+        let before =
+            all.iter().filter(|(pid, standing)| pid != me.0 && weight(pid, *standing) > own);
         u32::try_from(before.count()).unwrap_or(u32::MAX)
     }
 
-    /// Gives the weight of a candidate with a standing. The heaviest one comes first.
+    /// Returns a function that computes a candidate's weight from its pid and priority. The candidate with the greatest
+    /// weight comes first.
     pub fn weights(name: &str) -> impl Fn(&AnyPid, u8) -> (u8, u64, u64) + use<> {
         let seed = xxh3_64(name.as_bytes());
         move |pid, standing| {
@@ -112,53 +116,58 @@ impl Turns<()> {
 }
 
 impl<K: Ord + Copy> Turns<K> {
-    /// Makes the supervisor a candidate, unless it is one.
+    /// Makes the supervisor a candidate, unless it already is one.
     pub fn enter(&mut self, now: Duration, key: K) {
-        let (standing, not_before) = (Standing::Ready, now + NEW_WAIT);
-        let turn = Turn { standing, first_at: None, failures: 0, not_before, look_at: None };
+        let standing = Standing::Ready;
+        let not_before = now + NEW_CANDIDATE_WAIT;
+        let turn = Turn { standing, first_turn_at: None, failures: 0, not_before, check_at: None };
         self.turns.entry(key).or_insert(turn);
     }
 
-    /// The supervisor is no candidate any more.
+    /// Withdraws the supervisor's candidacy.
     pub fn leave(&mut self, key: K) {
-        self.set_look(key, None);
+        self.schedule_check(key, None);
         self.turns.remove(&key);
     }
 
-    /// What the candidate is to publish.
+    /// Returns the priority that the candidate must publish.
     #[must_use]
     pub fn standing(&self, key: K) -> Option<Standing> {
         self.turns.get(&key).map(|turn| turn.standing)
     }
 
-    /// The name has changed its owner. If it is free at the next look, the turns begin anew.
+    /// Records that the name's owner has changed. If the name is free at the next check, the turns start over.
     pub fn note_changed(&mut self, key: K) {
         if let Some(turn) = self.turns.get_mut(&key) {
-            turn.first_at = None;
+            turn.first_turn_at = None;
         }
     }
 
-    /// The child has started.
+    /// Records that the child has started.
     pub fn note_started(&mut self, key: K) {
         if let Some(turn) = self.turns.get_mut(&key) {
-            (turn.standing, turn.failures) = (Standing::Holder, 0);
+            turn.standing = Standing::Holder;
+            turn.failures = 0;
         }
     }
 
-    /// The child did not start. Its supervisor steps behind the others, and pauses.
+    /// Records that the child failed to start. The supervisor moves behind the other candidates, and backs off.
     pub fn note_failed(&mut self, now: Duration, key: K) {
         if let Some(turn) = self.turns.get_mut(&key) {
             turn.not_before = now + standby::backoff().delay(turn.failures, 0.0);
-            (turn.standing, turn.failures) = (Standing::Unfit, turn.failures.saturating_add(1));
+            turn.standing = Standing::Unfit;
+            turn.failures = turn.failures.saturating_add(1);
         }
     }
 
-    /// Takes a look at a name. Returns whether it is the turn of this supervisor.
+    /// Records the observed state of a name, and schedules the next check. Returns whether it is this supervisor's turn
+    /// to start the child.
     pub fn look(&mut self, now: Duration, key: K, sight: Sight) -> bool {
         let Some(turn) = self.turns.get_mut(&key) else { return false };
         let pause_max = standby::backoff().max;
         let Sight::Free { rank, is_lost } = sight else {
-            // Not at once: candidates whose starts all fail see each other have the name for a moment.
+            // Forget failures only after a delay: when every candidate's start fails, each briefly sees another one own
+            // the name.
             if turn.not_before + pause_max <= now {
                 turn.failures = 0;
             }
@@ -170,42 +179,48 @@ impl<K: Ord + Copy> Turns<K> {
                 }
             };
             if sight == Sight::InDoubt {
-                // The lost node may be back at the next look, and its claims still on their way.
-                turn.not_before = turn.not_before.max(now + LOST_WAIT);
+                // By the next check, the lost node may have reconnected while its name claims are still in flight.
+                turn.not_before = turn.not_before.max(now + LOST_NODE_WAIT);
             }
-            turn.first_at = None;
-            self.set_look(key, (sight == Sight::InDoubt).then_some(now + DOUBT_LOOK));
+            turn.first_turn_at = None;
+            self.schedule_check(
+                key,
+                (sight == Sight::InDoubt).then_some(now + IN_DOUBT_CHECK_INTERVAL),
+            );
             return false;
         };
-        let first_at = *turn.first_at.get_or_insert(if is_lost { now + LOST_WAIT } else { now });
-        let due = turn.not_before.max(first_at + TURN * rank);
+        let first_turn_at =
+            *turn.first_turn_at.get_or_insert(if is_lost { now + LOST_NODE_WAIT } else { now });
+        let due = turn.not_before.max(first_turn_at + TURN * rank);
         let next = match now.checked_sub(due) {
             // The supervisor may be busy with other children.
             Some(late) => now + late.clamp(LOOK_MAX, pause_max),
-            None if now < first_at => first_at,
-            None => due.min(now + (now - first_at).clamp(LOOK_MIN, LOOK_MAX)),
+            None if now < first_turn_at => first_turn_at,
+            None => due.min(now + (now - first_turn_at).clamp(LOOK_MIN, LOOK_MAX)),
         };
-        self.set_look(key, Some(next));
+        self.schedule_check(key, Some(next));
         due <= now
     }
 
-    /// When the next look is due.
+    /// When the next check is due.
     #[must_use]
     pub fn deadline(&self) -> Option<Duration> {
-        self.looks.first().map(|(at, _)| *at)
+        self.checks.first().map(|(at, _)| *at)
     }
 
-    /// The children whose names are to be looked at.
+    /// Returns the children whose names are due for a check.
     #[must_use]
     pub fn due(&self, now: Duration) -> Vec<K> {
-        self.looks.iter().take_while(|(at, _)| *at <= now).map(|(_, key)| *key).collect()
+        self.checks.iter().take_while(|(at, _)| *at <= now).map(|(_, key)| *key).collect()
     }
 
-    fn set_look(&mut self, key: K, at: Option<Duration>) {
+    fn schedule_check(&mut self, key: K, at: Option<Duration>) {
         let Some(turn) = self.turns.get_mut(&key) else { return };
-        if let Some(before) = std::mem::replace(&mut turn.look_at, at) {
-            self.looks.remove(&(before, key));
+        if let Some(before) = std::mem::replace(&mut turn.check_at, at) {
+            self.checks.remove(&(before, key));
         }
-        self.looks.extend(at.map(|at| (at, key)));
+        if let Some(at) = at {
+            self.checks.insert((at, key));
+        }
     }
 }

@@ -1,7 +1,7 @@
 //! The checks of an actor type or function: second fingerprints that cover the fields that its keys miss.
 //!
-//! A key ends where a type refuses a made-up value, and does not reach every variant of nested enums. Keys are
-//! addresses and cannot change, so a [`Check`] is compared beside them.
+//! A key covers a type only up to the point where the type rejects a sample value, and does not reach every variant of
+//! nested enums. Keys are addresses and cannot change, so a [`Check`] is compared in addition.
 
 use super::digest::{Digest, Summary as _};
 use super::{Notes, Probe, Shape};
@@ -15,7 +15,7 @@ pub struct Checks {
     name: &'static str,
     init: Box<[u8]>,
     methods: Vec<Box<[u8]>>,
-    /// That of `init`, and then those of the methods.
+    /// The signature of `init`, followed by those of the methods.
     signatures: Vec<Signature>,
 }
 
@@ -35,7 +35,7 @@ pub struct Signature {
 }
 
 impl Checks {
-    /// The checks of a type with these arguments of `init`, and no methods yet.
+    /// Creates the checks of a type with these arguments of `init`, and no methods yet.
     #[must_use]
     pub fn new(name: &'static str, init: &[Shape]) -> Self {
         let mut checks =
@@ -61,13 +61,15 @@ impl Checks {
     #[must_use]
     pub fn with_names(mut self, kind: &'static str, names: &'static [&'static str]) -> Self {
         if let Some(last) = self.signatures.last_mut() {
-            (last.kind, last.names) = (kind, names);
+            last.kind = kind;
+            last.names = names;
         }
         self
     }
 
     fn with_signature(mut self, args: &[Shape], reply: &Shape, tails: &[Shape]) -> Self {
-        let (args, tails) = (args.to_vec(), tails.to_vec());
+        let args = args.to_vec();
+        let tails = tails.to_vec();
         self.signatures.push(Signature { kind: "", names: &[], args, tails, reply: *reply });
         self
     }
@@ -126,14 +128,14 @@ impl Checks {
     }
 }
 
-/// Whether the key describes all of these types: they accept the made-up values, and have no enum with a choice.
-/// Such a method needs no check, so its messages do not grow.
+/// Whether the key fully describes these types: they accept the sample values, and contain no enum with more than one
+/// variant. Such a method needs no check, so its messages do not grow.
 fn is_covered_by_key<'a>(mut shapes: impl Iterator<Item = &'a Shape>) -> bool {
     let mut notes = Notes::default();
-    // As the elements of a tuple, which is the first word of a key.
+    // Start at depth 1, because a key describes the arguments as the elements of a tuple.
     let mut is_accepted = |shape: &Shape| (shape.probe)(Probe { notes: &mut notes, depth: 1 });
     let are_accepted = shapes.all(|shape| catch_panic(|| is_accepted(shape)).unwrap_or(false));
-    are_accepted && !notes.again
+    are_accepted && !notes.has_unvisited_variants
 }
 
 #[cfg(test)]

@@ -1,4 +1,4 @@
-//! The hash of a type over all its fields and variants, each of which is visited on a path of its own.
+//! The hash of a type over all its fields and variants. Each of them is reached by a separate run of `Deserialize`.
 
 use std::collections::BTreeMap;
 
@@ -9,17 +9,17 @@ use super::samples::Samples;
 use super::tracer::{Attempt, Found, Step, Tracer};
 use crate::panics::catch_panic;
 
-/// Runs of a type's `Deserialize` for one digest. Count. A type takes one for each field and variant, and about
-/// 200 more for each tuple element that validates its text.
+/// The number of times that a type's `Deserialize` may run for one digest. A type needs one run for each field and
+/// variant, and about 200 more for each tuple element that validates a string.
 const ATTEMPTS_MAX: usize = 1 << 16;
 
-/// Attempts to get past the tuple elements before one part. Count. Enough for ten validated texts.
+/// The number of attempts to get past the tuple elements that precede one part. It is enough for ten validated strings.
 const SAMPLES_MAX: usize = 2048;
 
-/// Longest path that is followed. Count. Recursion through a named type ends earlier.
+/// The number of steps in the longest path that is followed. Recursion through a named type is cut off earlier.
 const PATH_LEN_MAX: usize = 128;
 
-/// What is known of a type.
+/// The hash of a type.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Digest {
     pub(super) hash: u64,
@@ -33,18 +33,18 @@ impl Digest {
     }
 }
 
-/// What a walk makes of a type and of each of its parts.
+/// The result that a walk builds for a type and for each of its parts.
 pub(super) trait Summary: Clone {
     /// Combines a word of a schema with the summaries of its parts.
     fn node(word: &str, parts: &[Self]) -> Self;
 
-    /// Stands for a part that is never read. serde counts each alias as one more variant.
+    /// The placeholder for a part that is never read. These occur because serde counts each alias as one more variant.
     fn absent() -> Self;
 
-    /// Stands for a part that cannot be reached.
+    /// The placeholder for a part that cannot be reached.
     fn hidden() -> Self;
 
-    /// Stands for a named type when it is met again.
+    /// The summary to use when a named type occurs again.
     fn repeated(&self) -> Self {
         self.clone()
     }
@@ -75,17 +75,19 @@ impl Summary for Digest {
 struct Walk<'a, S> {
     shape: &'a Shape,
     path: Vec<Step>,
-    /// The named types that were met, by visitor and word. Within itself, a type counts by its word alone.
+    /// The named types seen so far, by visitor and word. Inside itself, a recursive type is represented by its word
+    /// alone.
     named: BTreeMap<(&'static str, String), S>,
     attempts: usize,
 }
 
-/// The end of the path cannot be reached.
+/// The error for a path whose end cannot be reached.
 struct Hidden;
 
 impl<S: Summary> Walk<'_, S> {
-    /// The digest of the part at the end of the path; `None` if the type reads nothing there. Afterwards `samples`
-    /// lead to that part, and so are a start for the next element of the same tuple.
+    /// Returns the summary of the part at the end of the path, or `None` if the type reads nothing there. Afterwards,
+    /// `samples` holds choices that lead to that part, which are a starting point for the next element of the same
+    /// tuple.
     fn digest(&mut self, samples: &mut Samples) -> Option<S> {
         let Ok(found) = self.find(samples) else { return Some(S::hidden()) };
         let Found { word, parts, visitor } = found?;
@@ -113,7 +115,7 @@ impl<S: Summary> Walk<'_, S> {
         [true, false].into_iter().find_map(by).unwrap_or_else(S::absent)
     }
 
-    /// Runs the type's `Deserialize` along the path, with other samples as long as these are refused.
+    /// Runs the type's `Deserialize` along the path, and retries with other samples for as long as they are rejected.
     fn find(&mut self, samples: &mut Samples) -> Result<Option<Found>, Hidden> {
         for _ in 0..SAMPLES_MAX {
             self.attempts += 1;

@@ -3,7 +3,7 @@
 use super::Shape;
 use super::digest::{Summary, summarize};
 
-/// Size of the largest named type that is spelled out each time it occurs. Count of nodes. Without a limit, the tree
+/// The number of nodes in the largest named type that is spelled out each time it occurs. Without a limit, the tree
 /// could grow exponentially.
 const REPEATED_NODES_MAX: usize = 64;
 
@@ -12,13 +12,14 @@ const REPEATED_NODES_MAX: usize = 64;
 pub enum Outline {
     /// A part that is never read. serde counts each alias as one more variant.
     Absent,
-    /// A tuple element that cannot be reached, since an earlier one accepts no made-up value.
+    /// A tuple element that cannot be reached, because an earlier one rejects every sample value.
     Hidden,
     /// A part that is read.
     Known {
         /// As in the schema of a key, such as `visit_u32`, `seq`, `Order{id,cents}` or `Status<Open,Paid>`.
         word: String,
-        /// Its fields, elements or variants. They are left out within the type itself, and when a large type recurs.
+        /// The part's fields, elements or variants. They are omitted where a type contains itself, and where a large
+        /// type recurs.
         parts: Vec<Self>,
     },
 }

@@ -1,18 +1,19 @@
 //! A search for values that a type accepts, needed to reach the tuple elements that follow it.
 //!
-//! The candidates and their order are part of the protocol: a type that accepts one more of them has another check.
+//! The candidates and their order are part of the protocol, because a type that accepts one more of them gets a
+//! different check.
 
 use super::survey::{BYTES, TEXTS};
 
-/// Texts that are tried in every length after [`TEXTS`], for ids and codes that validate their length.
+/// Strings whose prefixes of every length are tried after [`TEXTS`], for ids and codes that validate their length.
 const RUNS: [&str; 3] = [
     "1111111111111111111111111111111111111111111111111111111111111111",
     "aaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaa",
     "AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA",
 ];
 
-/// The choices from which values are made up. They are replayed in each attempt, and changed like an odometer: a
-/// type usually refuses a text right after it has read it.
+/// The choices from which sample values are generated. Each attempt replays them. They advance like an odometer, last
+/// choice first, because a type usually rejects a string right after reading it.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Samples {
     choices: Vec<Choice>,
@@ -58,10 +59,11 @@ impl Samples {
         self.used = 0;
     }
 
-    /// Changes the last choice that has another candidate, but none of the first `kept`; `false` if there is none.
-    pub(super) fn advance(&mut self, kept: usize) -> bool {
+    /// Advances the last choice that has another candidate, leaving the first `fixed` choices unchanged. Returns `false`
+    /// if there is no such choice.
+    pub(super) fn advance(&mut self, fixed: usize) -> bool {
         self.choices.truncate(self.used);
-        while self.choices.len() > kept
+        while self.choices.len() > fixed
             && let Some(Choice { index, count }) = self.choices.pop()
         {
             if index + 1 < count {

@@ -1,4 +1,4 @@
-//! Values of a type, made up one after the other until each variant of each enum in it was there.
+//! Generates sample values of a type until every variant of every enum in it has occurred.
 
 use std::any::type_name;
 
@@ -6,11 +6,11 @@ use serde::de::DeserializeOwned;
 
 use super::{Notes, Probe};
 
-/// Values that are made up of one type. Most types are done long before. Count.
+/// The maximum number of samples that are generated for one type. Most types need far fewer.
 const VALUES_MAX: usize = 512;
 
-/// Texts that are tried, as many types take only their own: dates, times, addresses, numbers, versions, ids.
-/// Checks depend on this list, so it does not change.
+/// The strings that are tried, because many types accept only their own format: dates, times, addresses, numbers,
+/// versions, ids. Checks depend on this list, so it must not change.
 pub(super) const TEXTS: [&str; 12] = [
     "a@a",
     "2000-01-01T00:00:00Z",
@@ -26,40 +26,41 @@ pub(super) const TEXTS: [&str; 12] = [
     "",
 ];
 
-/// Lengths of bytes that are tried, as those of ids and hashes. Bytes.
+/// The lengths of the byte strings that are tried, which are typical of ids and hashes.
 const LENGTHS: [usize; 6] = [1, 16, 12, 20, 32, 64];
 
 pub(super) const BYTES: &[u8] = &[b'a'; 64];
 
-/// How deep a value goes where it could end: types that hold themselves have no others. Count.
+/// The depth beyond which a sample stops nesting wherever it can. Without it, samples of recursive types would never
+/// end.
 const DEPTH_MAX: usize = 6;
 
-/// Passes made-up values of `T` to `visit`, and returns whether each variant of each enum was part of one. No part of a
-/// value is the default of its type, so that a part that gets lost is noticed.
+/// Passes sample values of `T` to `visit`, and returns whether every variant of every enum occurred in one. No part of
+/// a sample is the default of its type, so that a lost part is noticed.
 pub fn make_up_values<T: DeserializeOwned>(mut visit: impl FnMut(&T)) -> bool {
     let fits = |value: &T| {
         visit(value);
         true
     };
-    let survey = Survey { made_up_bool: true, ..Survey::default() };
+    let survey = Survey { sample_bool: true, ..Survey::default() };
     survey.run(|probe| T::deserialize(probe).ok(), fits).1
 }
 
-/// What was seen of a type.
+/// The state of sampling one type, and the findings so far.
 #[derive(Debug, Default)]
 pub(crate) struct Survey {
-    /// Whether something in it decodes only from formats that say what follows: `deserialize_any`.
+    /// Whether any part of the type calls `deserialize_any`, and so needs a self-describing format.
     pub(crate) asks_any: bool,
     pub(crate) enums: Vec<Enum>,
-    /// The variants of the value that is being made up: the place of the enum, and the index.
+    /// The variants of the current sample: the enum's position in `enums`, and the variant's index.
     chosen: Vec<(usize, usize)>,
-    /// Which text and which length are next, and how often they were changed for the same variants.
+    /// Selects the next string and the next length of bytes. `retries` counts its changes for the current variants.
     attempt: usize,
     retries: usize,
-    /// Whether the value has a text or bytes in it.
+    /// Whether the current sample contains a string or bytes.
     has_text: bool,
     /// The value of each `bool`.
-    pub(super) made_up_bool: bool,
+    pub(super) sample_bool: bool,
 }
 
 /// An enum, as its `Deserialize` describes it.
@@ -67,32 +68,33 @@ pub(crate) struct Survey {
 pub(crate) struct Enum {
     pub(crate) name: &'static str,
     pub(crate) variants: &'static [&'static str],
-    /// The type that visits it, which is that of no other enum.
+    /// The name of the enum's visitor type, which identifies the enum.
     visitor: &'static str,
-    /// Which variants have been part of a value.
+    /// Which variants have occurred in a sample.
     built: Vec<bool>,
     next: usize,
 }
 
 impl Survey {
-    /// Has values made up and hands them to `fits`, until that is false or each variant was there: then it is
-    /// `true`. Of a type that refuses what is made up for it, not all can be seen.
+    /// Generates samples and passes them to `fits`, until it returns `false` or every variant has occurred. The
+    /// returned flag is `true` only in the latter case. A type that rejects its samples cannot be covered completely.
     pub(crate) fn of<V>(
-        made_up: fn(Probe<'_>) -> Option<V>,
+        make_sample: fn(Probe<'_>) -> Option<V>,
         fits: impl FnMut(&V) -> bool,
     ) -> (Self, bool) {
-        Self::default().run(made_up, fits)
+        Self::default().run(make_sample, fits)
     }
 
     fn run<V>(
         self,
-        made_up: fn(Probe<'_>) -> Option<V>,
+        make_sample: fn(Probe<'_>) -> Option<V>,
         mut fits: impl FnMut(&V) -> bool,
     ) -> (Self, bool) {
-        let (mut survey, mut idle) = (self, 0);
+        let mut survey = self;
+        let mut idle = 0;
         for _ in 0..VALUES_MAX {
             let mut notes = Notes { survey: Some(survey), ..Notes::default() };
-            let value = made_up(Probe { notes: &mut notes, depth: 0 });
+            let value = make_sample(Probe { notes: &mut notes, depth: 0 });
             survey = notes.survey.unwrap_or_default();
             if value.is_none() && survey.retry() {
                 continue;
@@ -107,7 +109,7 @@ impl Survey {
                 return (survey, true);
             }
             idle = if is_new { 0 } else { idle + 1 };
-            if idle > survey.patience() {
+            if idle > survey.idle_samples_max() {
                 break;
             }
         }
@@ -125,23 +127,25 @@ impl Survey {
         len.and_then(|len| BYTES.get(..*len)).unwrap_or_default()
     }
 
-    /// Has the same variants made up with another text, or bytes, unless all were tried.
+    /// Prepares to generate the same variants with another string or bytes. Returns `false` if there is nothing left to
+    /// try.
     fn retry(&mut self) -> bool {
         let has_text = std::mem::take(&mut self.has_text);
         if !has_text || self.retries == TEXTS.len() * LENGTHS.len() {
             return false;
         }
-        (self.attempt, self.retries) = (self.attempt + 1, self.retries + 1);
-        // The first choice of each enum last: the others follow from it.
-        while let Some((place, index)) = self.chosen.pop() {
-            if let Some(chosen) = self.enums.get_mut(place) {
+        self.attempt += 1;
+        self.retries += 1;
+        // Rewind in reverse, so that each enum ends up at its first choice, from which the others follow.
+        while let Some((position, index)) = self.chosen.pop() {
+            if let Some(chosen) = self.enums.get_mut(position) {
                 chosen.next = index;
             }
         }
         true
     }
 
-    /// The variant that is next.
+    /// Returns the index of the next variant to generate.
     pub(super) fn choose<V>(
         &mut self,
         name: &'static str,
@@ -150,41 +154,41 @@ impl Survey {
     ) -> usize {
         let visitor = type_name::<V>();
         let known = self.enums.iter().position(|known| known.visitor == visitor);
-        let place = known.unwrap_or_else(|| {
+        let position = known.unwrap_or_else(|| {
             let built = vec![false; variants.len()];
             self.enums.push(Enum { name, variants, visitor, built, next: 0 });
             self.enums.len() - 1
         });
-        let Some(chosen) = self.enums.get_mut(place) else { return 0 };
+        let Some(chosen) = self.enums.get_mut(position) else { return 0 };
         let ends = chosen.built.iter().position(|built| *built).filter(|_| depth > DEPTH_MAX);
         let index = ends.unwrap_or_else(|| {
             let index = chosen.next;
             chosen.next = (index + 1) % chosen.built.len().max(1);
             index
         });
-        self.chosen.push((place, index));
+        self.chosen.push((position, index));
         index
     }
 
-    /// There are fewer variants than names, as some have several: none has this index.
+    /// Records that no variant has this index. Aliases make the list of names longer than the list of variants.
     pub(super) fn note_missing(&mut self, index: usize) {
-        let last = self.chosen.last().and_then(|(place, _)| self.enums.get_mut(*place));
+        let last = self.chosen.last().and_then(|(position, _)| self.enums.get_mut(*position));
         if let Some(last) = last {
             last.built.truncate(index);
             last.next = 0;
         }
     }
 
-    /// How many elements a sequence has there, or an `Option`.
+    /// The number of elements that a sequence or an `Option` gets at this depth.
     pub(super) fn len_at(depth: usize) -> usize {
         usize::from(depth <= DEPTH_MAX)
     }
 
-    /// Whether a variant was part of a value for the first time.
+    /// Marks the current sample's variants as seen, and returns whether any of them is new.
     fn note_built(&mut self) -> bool {
         let mut is_new = false;
-        for (place, index) in &self.chosen {
-            let built = self.enums.get_mut(*place).and_then(|found| found.built.get_mut(*index));
+        for (position, index) in &self.chosen {
+            let built = self.enums.get_mut(*position).and_then(|found| found.built.get_mut(*index));
             is_new |= built.is_some_and(|built| !std::mem::replace(built, true));
         }
         is_new
@@ -194,8 +198,8 @@ impl Survey {
         self.enums.iter().all(|found| found.built.iter().all(|built| *built))
     }
 
-    /// How many values may fail one after the other: each variant has its turn twice.
-    fn patience(&self) -> usize {
+    /// How many consecutive samples may add nothing new. This gives each variant two turns.
+    fn idle_samples_max(&self) -> usize {
         2 * self.enums.iter().map(|found| found.built.len()).sum::<usize>()
     }
 }

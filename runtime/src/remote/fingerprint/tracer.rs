@@ -1,7 +1,7 @@
-//! A deserializer that leads a type's `Deserialize` along one path, and notes what is asked for at its end.
+//! A deserializer that leads a type's `Deserialize` along one path, and records what the type requests at its end.
 //!
-//! A struct is offered only the field on the path, and a map only its key or its value. So no value has to be
-//! accepted on the way, except for the earlier elements of a tuple, which serde cannot skip.
+//! A struct is offered only the field on the path, and a map only its key or its value. The type therefore does not
+//! have to accept any value on the way, except for the earlier elements of a tuple, which serde cannot skip.
 
 use std::any::type_name;
 
@@ -13,14 +13,14 @@ use serde::de::{
 use super::samples::Samples;
 use super::{Notes, Probe, Stop};
 
-/// Elements of a tuple that are followed. Count. Only arrays are longer, and their elements have one type.
+/// The number of tuple elements that are followed. Only arrays are longer, and all their elements have the same type.
 const ELEMENTS_MAX: usize = 64;
 
 /// One step of a path: into a field, element or variant.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Step {
     pub(super) part: usize,
-    /// Whether a struct is offered the field by its name. A `Deserialize` written by hand may only take a sequence.
+    /// Whether a struct is offered the field by name. A hand-written `Deserialize` may accept only a sequence.
     pub(super) is_by_name: bool,
 }
 
@@ -31,7 +31,7 @@ pub(super) struct Found {
     pub(super) word: String,
     /// How many fields, elements or variants it has.
     pub(super) parts: usize,
-    /// Tells a named type from others within this process. It differs between builds, and is never hashed.
+    /// Distinguishes named types within this process. It differs between builds, and is never hashed.
     pub(super) visitor: Option<&'static str>,
 }
 
@@ -40,18 +40,19 @@ pub(super) struct Found {
 pub(super) struct Attempt {
     pub(super) samples: Samples,
     pub(super) found: Option<Found>,
-    /// Set if an element before the path refused its sample: the number of choices made before that element.
+    /// Set if a tuple element before the one on the path rejected its sample: the number of choices made before that
+    /// element.
     pub(super) refused_after: Option<usize>,
 }
 
-/// See the module. Every method fails, as no value is made at the end of the path.
+/// The deserializer that the module describes. Every method fails, because no value is produced at the end of the path.
 pub(super) struct Tracer<'a> {
     pub(super) attempt: &'a mut Attempt,
     pub(super) path: &'a [Step],
 }
 
 impl<'a> Tracer<'a> {
-    /// Takes the next step of the path. At the end of the path, it notes what was found and fails.
+    /// Takes the next step of the path. At the end of the path, it records what was found and fails.
     fn step(
         self,
         word: impl FnOnce() -> String,
@@ -204,7 +205,7 @@ impl Part<'_> {
         seed.deserialize(Tracer { attempt: self.tracer.attempt, path: self.tracer.path })
     }
 
-    /// Makes up an element that stands before the one on the path.
+    /// Generates a sample for an element that precedes the one on the path.
     fn sample<'de, S: DeserializeSeed<'de>>(&mut self, seed: S) -> Result<S::Value, Stop> {
         let attempt = &mut *self.tracer.attempt;
         let before = attempt.samples.used();
@@ -251,7 +252,7 @@ impl<'de> MapAccess<'de> for Part<'_> {
         self.trace(seed)
     }
 
-    /// Reaches the value of a map without a key, which might be refused.
+    /// Reaches a map's value without generating a key, which might be rejected.
     fn next_entry_seed<K: DeserializeSeed<'de>, V: DeserializeSeed<'de>>(
         &mut self,
         key: K,

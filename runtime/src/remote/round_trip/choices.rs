@@ -1,23 +1,25 @@
-//! The choices that a value has made: its variants, and that there is something in an `Option`, a sequence or a
-//! map. Between two of them, all values of a type have the same parts, so that a value whose choices have all
-//! travelled before travels too.
+//! The choices that a value makes: its variants, and whether each `Option`, sequence or map is non-empty.
+//!
+//! Apart from these choices, all values of a type have the same structure. So if each of a value's choices has survived
+//! the round trip before, the value survives it too.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use xxhash_rust::xxh3::xxh3_64;
 
-use crate::remote::wire::Notes;
+use crate::remote::wire::Observer;
 
-/// Words of 64 choices each. Of a type with 20 choices, one in some 200 is taken for one that is known.
+/// The size of the bit set, in words of 64 bits. For a type with 20 choices, about one new choice in 200 is mistaken
+/// for a known one.
 const WORDS: usize = 64;
 
-/// The number of the choice to have a value at all, which each one makes.
+/// The choice that every value makes, just by existing.
 const WHOLE: u64 = 1;
 
-/// The number of the choice to have something at a place.
+/// The choice that an `Option`, a sequence or a map is non-empty.
 const FILLED: u64 = 2;
 
-/// The choices that came back, by their hashes.
+/// A bit set of the hashes of the choices that have survived the round trip.
 #[derive(Debug)]
 pub(super) struct Known([AtomicU64; WORDS]);
 
@@ -28,7 +30,7 @@ impl Default for Known {
 }
 
 impl Known {
-    /// Where a choice is noted: the upper bits of a hash are the best ones.
+    /// Returns the word and the bit for a choice. It uses the upper bits of the hash, which are the best mixed.
     fn bit(&self, choice: u64) -> Option<(&AtomicU64, u64)> {
         let word = usize::try_from(choice >> 58).ok().and_then(|word| self.0.get(word))?;
         Some((word, 1 << ((choice >> 52) & 63)))
@@ -38,34 +40,42 @@ impl Known {
 /// The choices of one value.
 #[derive(Debug)]
 pub(super) struct Choices<'a> {
-    /// `None` if none is known.
+    /// The known choices of the type, if any are tracked.
     known: Option<&'a Known>,
-    /// Whether they are known from now on.
+    /// Whether to add this value's choices to `known`.
     adds: bool,
-    place: u64,
-    /// Whether all of them have been made before.
+    position: u64,
+    /// Whether all choices so far were already known.
     pub(super) are_known: bool,
-    /// The variants that are not known: of which enum, their index and name.
-    pub(super) variants: Vec<(&'static str, u32, &'static str)>,
+    /// The variants that were not known.
+    pub(super) variants: Vec<ChosenVariant>,
+}
+
+/// A variant that occurs in a value, as its `Serialize` describes it.
+#[derive(Debug)]
+pub(super) struct ChosenVariant {
+    pub(super) enum_name: &'static str,
+    pub(super) index: u32,
+    pub(super) name: &'static str,
 }
 
 impl<'a> Choices<'a> {
     pub(super) fn of(known: Option<&'a Known>) -> Self {
-        Self::begun(known, false)
+        Self::new(known, false)
     }
 
-    /// Those that are known from now on.
+    /// Like `of`, but also adds the value's choices to `known`.
     pub(super) fn added_to(known: Option<&'a Known>) -> Self {
-        Self::begun(known, true)
+        Self::new(known, true)
     }
 
-    fn begun(known: Option<&'a Known>, adds: bool) -> Self {
-        let mut choices = Self { known, adds, place: 0, are_known: true, variants: Vec::new() };
+    fn new(known: Option<&'a Known>, adds: bool) -> Self {
+        let mut choices = Self { known, adds, position: 0, are_known: true, variants: Vec::new() };
         choices.note(WHOLE);
         choices
     }
 
-    /// Whether this choice was made before.
+    /// Records a choice, and returns whether it was already known.
     fn note(&mut self, choice: u64) -> bool {
         let Some((word, bit)) = self.known.and_then(|known| known.bit(choice)) else {
             self.are_known = false;
@@ -82,35 +92,35 @@ impl<'a> Choices<'a> {
     }
 }
 
-impl Notes for &mut Choices<'_> {
+impl Observer for &mut Choices<'_> {
     fn named(&mut self, name: &'static str) -> u64 {
-        // Not of the place before, or the parts of a type that holds itself would have no end.
+        // This ignores the enclosing position. Otherwise, a recursive type would have infinitely many positions.
         xxh3_64(name.as_bytes())
     }
 
-    fn place(&self) -> u64 {
-        self.place
+    fn position(&self) -> u64 {
+        self.position
     }
 
-    fn part(&mut self, place: u64, number: u64) {
-        self.place = mixed(place, number);
+    fn part(&mut self, position: u64, number: u64) {
+        self.position = mixed(position, number);
     }
 
     fn filled(&mut self) {
-        self.place = mixed(self.place, FILLED);
-        self.note(self.place);
+        self.position = mixed(self.position, FILLED);
+        self.note(self.position);
     }
 
     fn variant(&mut self, name: &'static str, index: u32, variant: &'static str) {
         let chosen = mixed(xxh3_64(name.as_bytes()), u64::from(index));
-        if !self.note(mixed(self.place, chosen)) {
-            self.variants.push((name, index, variant));
+        if !self.note(mixed(self.position, chosen)) {
+            self.variants.push(ChosenVariant { enum_name: name, index, name: variant });
         }
-        self.place = chosen;
+        self.position = chosen;
     }
 }
 
-/// A number for both. Knuth's multiplier, as it spreads what is next to each other.
+/// Combines two numbers into a hash. Knuth's multiplier spreads adjacent values apart.
 fn mixed(first: u64, second: u64) -> u64 {
     (first.rotate_left(26) ^ second).wrapping_mul(0x9e37_79b9_7f4a_7c15)
 }

@@ -11,7 +11,7 @@ use super::*;
 use crate::pid::AnyPid;
 use crate::reason::ExitReason;
 
-/// Sends each of the values twice; how their type travels.
+/// Sends each of the values twice, and returns the verdict for their type.
 #[track_caller]
 fn travel<T: Serialize + DeserializeOwned + PartialEq + Debug + 'static>(values: &[T]) -> Verdict {
     let trip = RoundTrip::new();
@@ -42,7 +42,7 @@ struct List {
     rest: Option<Box<Self>>,
 }
 
-/// What serde's attributes may do to a type that travels all the same.
+/// A type with serde attributes that still survives the round trip.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all(serialize = "camelCase", deserialize = "snake_case"))]
 enum Renamed {
@@ -84,7 +84,7 @@ fn usual_types_are_looked_at_once() {
     always(&["<a@h#1.7>".parse::<AnyPid>().unwrap()]);
 }
 
-/// An id of 16 bytes, and a date: each takes only its own.
+/// An id of 16 bytes, and a date. Each accepts only its own format.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 enum Dated {
     Id(#[serde(with = "serde_bytes")] [u8; 16]),
@@ -110,14 +110,14 @@ impl From<Date> for String {
     }
 }
 
-/// Goal: types that are much used cost no more for being particular.
+/// Goal: common types that validate their input need no check for each value.
 #[test]
 fn ids_and_dates_can_be_made_up() {
     let date = || Date("2026-12-21".to_owned());
     always(&[Dated::Id([1; 16]), Dated::On(date()), Dated::Both([2; 16], date())]);
 }
 
-/// Refuses all that is made up for it.
+/// Rejects every sample.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(try_from = "u64", into = "u64")]
 struct Id(u64);
@@ -136,14 +136,14 @@ impl From<Id> for u64 {
     }
 }
 
-/// Goal: what cannot be made up is looked at as the program sends it, and only what is new of it.
+/// Goal: a type that rejects the samples is checked as the program sends it, and only when a value makes a new choice.
 #[test]
 fn choices_that_came_back_are_known() {
     let ids = (1001..1100).map(|id| (Id(id), Renamed::TheFirst)).collect::<HashMap<_, _>>();
     let Verdict::Learning(known) = travel(&[HashMap::new(), ids.clone()]) else { panic!() };
     let are_known = |value: &HashMap<Id, Renamed>| {
         let mut choices = Choices::of(Some(&known));
-        wire::append_noting(value, &mut Vec::new(), &mut choices).unwrap();
+        wire::append_observed(value, &mut Vec::new(), &mut choices).unwrap();
         choices.are_known
     };
     assert!(are_known(&ids) && are_known(&HashMap::new()));

@@ -32,19 +32,20 @@ fn each_task_and_each_thread_is_a_sender_of_its_own() {
         }
         first
     };
-    let (one, other) = (runtime.spawn(task()), runtime.spawn(task()));
+    let one = runtime.spawn(task());
+    let other = runtime.spawn(task());
     let blocking = runtime.spawn_blocking(LaneKey::of_sender);
     let (tasks, blocking) = runtime.block_on(async {
         ([one.await.expect("its key"), other.await.expect("its key")], blocking.await)
     });
-    let acting = runtime.spawn(async move {
+    let task = runtime.spawn(async move {
         let (own, (sender, seen)) = (LaneKey::of_sender(), oneshot::channel());
         // A task that an actor starts is not that actor.
         let life = async move { drop(sender.send(tokio::spawn(async { LaneKey::of_sender() }))) };
-        Acting::new(7, life).await;
+        AsActor::new(7, life).await;
         [own, seen.await.expect("a task").await.expect("its key"), LaneKey::of_sender()]
     });
-    let [own, started, after] = runtime.block_on(acting).expect("the keys");
+    let [own, started, after] = runtime.block_on(task).expect("the keys");
     assert_eq!(own, after, "nobody acts for the actor any more");
     let blocking = blocking.expect("its key");
     let here = runtime.block_on(async { LaneKey::of_sender() });
@@ -68,20 +69,22 @@ fn what_is_dropped_with_an_actor_is_dropped_by_it() {
         std::future::pending::<()>().await;
     };
     // Killed while it waits; never polled; ended; panicked; and dropped within the code of another actor.
-    let killed = runtime.spawn(Acting::new(1, life(state())));
+    let killed = runtime.spawn(AsActor::new(1, life(state())));
     killed.abort();
     assert!(runtime.block_on(killed).is_err());
-    drop(Acting::new(2, life(state())));
-    let (ending, panicking) = (state(), state());
-    let ended = runtime.spawn(Acting::new(3, async move { drop(ending) }));
+    drop(AsActor::new(2, life(state())));
+    let ending = state();
+    let panicking = state();
+    let ended = runtime.spawn(AsActor::new(3, async move { drop(ending) }));
     runtime.block_on(ended).expect("it ends");
-    let panicked = runtime.spawn(Acting::new(4, async move {
+    let panicked = runtime.spawn(AsActor::new(4, async move {
         let _state = panicking;
         panic!("boom");
     }));
     assert!(runtime.block_on(panicked).is_err());
-    let (inner, outer) = (Acting::new(5, life(state())), state());
-    let nested = runtime.spawn(Acting::new(6, async move {
+    let inner = AsActor::new(5, life(state()));
+    let outer = state();
+    let nested = runtime.spawn(AsActor::new(6, async move {
         drop(inner);
         drop(outer);
     }));

@@ -1,12 +1,12 @@
-//! Arguments and replies, one after the other.
+//! Encodes and decodes arguments and replies, one value at a time.
 //!
-//! A long [`Bytes`] among them is copied at neither end: the envelope shares it with its sender, and the
-//! receiver's is a part of the memory that the message was read into. serde has no way to hand over memory, so
-//! arguments are encoded one by one, which gives the bytes of their tuple, and this one type goes past serde.
-//! Bytes inside another type are copied: serde does not say who owns what it shows.
+//! A large [`Bytes`] argument is not copied at either end: the envelope shares it with the sender, and the receiver
+//! gets a slice of the buffer that the message was read into. serde cannot transfer ownership of memory, so this one
+//! type bypasses serde. To allow that, arguments are encoded one by one, which yields the same bytes as their tuple.
+//! Bytes inside another type are copied, because serde does not reveal who owns them.
 //!
-//! At the receiver, such an argument keeps its whole message in memory. It is copied if it is half of that or
-//! less.
+//! At the receiver, such an argument keeps its whole message in memory, so it is copied unless it is more than half of
+//! the message.
 
 use std::any::{Any, TypeId};
 
@@ -15,7 +15,7 @@ use postcard::Error;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use super::{Refused, append_noting, put_varint, take_fixed};
+use super::{Refused, append_observed, put_varint, take_fixed};
 use crate::remote::decoding;
 use crate::remote::envelope::{Envelope, SHARED_BYTES_MIN};
 use crate::remote::round_trip::RoundTrip;
@@ -23,19 +23,20 @@ use crate::remote::round_trip::RoundTrip;
 /// Appends one argument.
 ///
 /// # Errors
-/// It does not serialize; `out` may then hold a part of it.
+/// Fails if the value cannot be serialized. `out` may then contain part of it.
 #[inline]
 pub(crate) fn append_argument<T: Serialize + 'static>(
     value: &T,
     out: &mut Envelope,
 ) -> Result<(), Error> {
-    append_by(value, out, |value, out| append_noting(value, out, ()))
+    append_by(value, out, |value, out| append_observed(value, out, ()))
 }
 
-/// Appends one argument that the receiver reads as what it is.
+/// Appends one argument, after checking that it survives the round trip.
 ///
 /// # Errors
-/// It does not serialize, or would be read as something else; `out` may then hold a part of it.
+/// Fails if the value cannot be serialized, or would be decoded as a different value. `out` may then contain part of
+/// it.
 #[inline]
 pub(crate) fn append_checked<T: Serialize + DeserializeOwned + 'static>(
     trip: &RoundTrip,
@@ -60,10 +61,10 @@ fn append_by<T: 'static>(
     Ok(())
 }
 
-/// Takes one argument, and leaves what follows it.
+/// Decodes one argument from the start of `bytes`, and advances past it.
 ///
 /// # Errors
-/// The bytes do not begin with a `T`.
+/// Fails if the bytes do not begin with a `T`.
 #[inline]
 pub(crate) fn take_argument<T: DeserializeOwned + 'static>(bytes: &mut &[u8]) -> Result<T, Error> {
     if TypeId::of::<T>() != TypeId::of::<Bytes>() {
@@ -74,18 +75,18 @@ pub(crate) fn take_argument<T: DeserializeOwned + 'static>(bytes: &mut &[u8]) ->
     taken.downcast_mut().and_then(Option::take).ok_or(Error::DeserializeBadEncoding)
 }
 
-/// Asks that nothing is left.
+/// Checks that all bytes have been consumed.
 ///
 /// # Errors
-/// Something is.
+/// Fails if `bytes` is not empty.
 pub fn nothing_left(bytes: &[u8]) -> Result<(), Error> {
     if bytes.is_empty() { Ok(()) } else { Err(Error::DeserializeBadEncoding) }
 }
 
-/// These bytes, without a copy if they are most of a message that may be kept.
+/// Converts a slice to `Bytes`, without copying if it is most of an envelope whose memory may be shared.
 #[inline]
 fn owned(part: &[u8]) -> Bytes {
-    let shared = (part.len() >= SHARED_BYTES_MIN).then(|| decoding::kept(part)).flatten();
+    let shared = (part.len() >= SHARED_BYTES_MIN).then(|| decoding::shared_slice(part)).flatten();
     shared.unwrap_or_else(|| Bytes::copy_from_slice(part))
 }
 
@@ -97,7 +98,7 @@ mod tests {
         (0..=u8::MAX).cycle().take(bytes).collect()
     }
 
-    /// Goal: one after the other, arguments are the same bytes as all of them together.
+    /// Goal: arguments that are encoded one by one have the same bytes as their tuple.
     #[test]
     fn arguments_are_those_of_a_tuple() {
         for bytes in [0, 1, 127, 128, SHARED_BYTES_MIN - 1, SHARED_BYTES_MIN] {
@@ -117,19 +118,19 @@ mod tests {
         }
     }
 
-    /// Goal: a long argument is no copy, unless it would keep more than twice its own length in memory.
+    /// Goal: a long argument is not copied, unless it would keep more than twice its own length in memory.
     #[test]
     fn long_bytes_are_a_part_of_their_message() {
         let is_shared = |before: usize| {
             let arguments = (long(before), long(SHARED_BYTES_MIN));
             let message = Bytes::from(postcard::to_allocvec(&arguments).unwrap());
-            let keeping = decoding::keeping(message.clone());
+            let shared = decoding::share_envelope(message.clone());
             let mut rest = &message[..];
             take_argument::<Bytes>(&mut rest).unwrap();
             let taken: Bytes = take_argument(&mut rest).unwrap();
-            drop(keeping);
+            drop(shared);
             assert_eq!(taken, arguments.1);
-            assert!(decoding::kept(&message).is_none(), "it is decoded no more");
+            assert!(decoding::shared_slice(&message).is_none(), "it is decoded no more");
             message.as_ptr_range().contains(&taken.as_ptr())
         };
         assert_eq!([0, 1000, SHARED_BYTES_MIN].map(is_shared), [true, true, false]);

@@ -1,8 +1,9 @@
-//! The check of a method as it is compared and sent: a second fingerprint beside the method's key.
+//! The check of a method, in the form in which it is compared and sent. It is a second fingerprint beside the method's
+//! key.
 
 use super::{put_varint, take_varint};
 
-/// The first byte of an envelope that begins with a check. It is the number of `Header::Checked`.
+/// The first byte of an envelope that begins with a check: the variant index of `Header::Checked`.
 const CHECKED: u8 = 27;
 
 /// The hashes over all fields of a method's types: 8 bytes for the fixed arguments and the reply, then 8 for each
@@ -13,7 +14,7 @@ const CHECKED: u8 = 27;
 pub struct Check<'a>(pub &'a [u8]);
 
 impl<'a> Check<'a> {
-    /// Whether the hashes that both sides have are equal.
+    /// Whether the two checks are equal in all the hashes that both contain.
     #[inline]
     #[must_use]
     pub fn agrees_with(self, other: Check<'_>) -> bool {

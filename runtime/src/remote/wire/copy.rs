@@ -1,36 +1,36 @@
-//! Copying the bytes of messages, so that short calls go on beside messages of 100 MB.
+//! Copies the bytes of messages in such a way that short calls are not held up by messages of 100 MB.
 //!
-//! Two things keep short calls waiting where processors are few. Linux leaves a thread the processor for its
-//! slice of some 3 ms, though another one has just been woken. And tokio looks at sockets only between two
-//! tasks: while a thread encodes, writes or decodes 100 MB, for some 50 ms, the other threads sleep on.
-//! So a long copy gives the processor away after each 256 KiB, which takes less than a microsecond if no thread
-//! waits, and so do the transport's reader and writer of long messages. Before a copy of 4 MiB, the thread also
-//! hands over its other tasks.
+//! On a machine with few cores, two things delay short calls. Linux lets a thread finish its time slice of about 3 ms,
+//! even if another thread has just been woken. And tokio polls sockets only between tasks, so while one thread spends
+//! about 50 ms encoding, writing or decoding 100 MB, the other threads stay asleep.
 //!
-//! Limits: a type that encodes a large value in other ways than by long pieces of bytes is not interrupted.
-//! Where every thread of the runtime encodes, sockets wait for the first one to end.
+//! A long copy therefore yields the CPU after every 256 KiB, which takes less than a microsecond if no thread is
+//! waiting. The transport's reader and writer of long messages do the same. Before a copy of 4 MiB or more, the thread
+//! also offloads its other tasks.
 //!
-//! A lower priority for the threads of the bulk lane would not help: the sending task encodes, on a thread that
-//! also serves calls. A bound on the rate of long messages would hold back where the processor is no limit.
+//! This has two limits. A type that encodes a large value other than as long byte strings is not interrupted. And if
+//! every thread of the runtime is encoding, sockets wait until the first one finishes.
+//!
+//! A lower priority for the threads of the bulk lane would not help, because the sending task does the encoding, on a
+//! thread that also serves calls. A rate limit on long messages would slow them down even where CPU time is plentiful.
 
-/// Longest copy that is made in one. Bytes.
+/// The largest number of bytes that are copied in one piece.
 ///
-/// From some 2 KiB on the C library copies by one instruction of the processor (`rep movsb`), which on
-/// AMD's Zen 3 and 4 takes 20 times as long if the target lies 1 to 63 bytes behind the source, modulo
-/// 4096: 1400 ns in place of 60 for 4 KiB. That is where an encoded payload stands, behind the few
-/// bytes of its header, since large pieces of memory all begin at the same place of a page. Pieces of
-/// this length cost nothing elsewhere.
+/// From about 2 KiB on, the C library copies with a single instruction (`rep movsb`). On AMD's Zen 3 and 4, that takes
+/// 20 times as long if the target lies 1 to 63 bytes after the source, modulo 4096: 1400 ns instead of 60 ns for 4 KiB.
+/// An encoded payload lies exactly there, because it follows a header of a few bytes, and large allocations all begin
+/// at the same offset within a page. Pieces of this length cost nothing on other processors.
 const PIECE_BYTES: usize = 2 << 10;
 
-/// A long copy lets other threads have the processor each time it has done so much. Bytes; some 30 us.
+/// A long copy yields the CPU each time it has copied this many bytes, which takes about 30 us.
 ///
-/// See the top of this file.
-const TURN_BYTES: usize = 256 << 10;
+/// The module's documentation explains why.
+const YIELD_BYTES: usize = 256 << 10;
 
-/// Before a copy of this length, the thread hands over what else it has to do. Bytes; a millisecond or so.
-const HANDOVER_BYTES: usize = 4 << 20;
+/// Before a copy of at least this many bytes, which takes about a millisecond, the thread offloads its other tasks.
+const OFFLOAD_BYTES: usize = 4 << 20;
 
-/// Appends `bytes` to `out`, quickly wherever both lie.
+/// Appends `bytes` to `out`, at a speed that does not depend on their relative alignment.
 #[inline]
 pub fn append_bytes(bytes: &[u8], out: &mut Vec<u8>) {
     if bytes.len() <= PIECE_BYTES {
@@ -41,25 +41,27 @@ pub fn append_bytes(bytes: &[u8], out: &mut Vec<u8>) {
 }
 
 fn append_long(bytes: &[u8], out: &mut Vec<u8>) {
-    if bytes.len() >= HANDOVER_BYTES {
-        hand_over();
+    if bytes.len() >= OFFLOAD_BYTES {
+        offload_ready_tasks();
     }
     out.reserve(bytes.len());
-    for turn in bytes.chunks(TURN_BYTES) {
-        turn.chunks(PIECE_BYTES).for_each(|piece| out.extend_from_slice(piece));
-        if turn.len() == TURN_BYTES {
+    for chunk in bytes.chunks(YIELD_BYTES) {
+        for piece in chunk.chunks(PIECE_BYTES) {
+            out.extend_from_slice(piece);
+        }
+        if chunk.len() == YIELD_BYTES {
             std::thread::yield_now();
         }
     }
 }
 
-/// Has another thread of the runtime take the tasks that wait for this one, and look after the sockets.
+/// Makes another worker of the runtime take over this thread's ready tasks, and poll the sockets.
 ///
-/// tokio does neither by itself while a task runs: who was woken last waits in a place of its own, where
-/// nobody else takes it, and a thread that sleeps is not the one that is told of sockets. Two new tasks
-/// drive the first out of its place, and wake a thread for what is then in the queue. `block_in_place`
-/// would do more, but panics within a `LocalSet`, which cannot be asked for.
-fn hand_over() {
+/// tokio does neither by itself while a task is running: the most recently woken task waits in a slot from which no
+/// other worker steals, and a sleeping worker is not the one that polls sockets. Spawning two tasks pushes that task
+/// out of the slot into the queue, and wakes a worker for it. `block_in_place` would do more, but it panics within a
+/// `LocalSet`, and there is no way to detect one.
+fn offload_ready_tasks() {
     if let Ok(runtime) = tokio::runtime::Handle::try_current() {
         crate::spawn_boxed(&runtime, Box::pin(async {}));
         crate::spawn_boxed(&runtime, Box::pin(async {}));
@@ -75,8 +77,7 @@ mod tests {
 
     const PATIENCE: Duration = Duration::from_secs(10);
 
-    /// Goal: neither who was woken by this thread nor who waits for the clock, or a socket, waits for a
-    /// long copy.
+    /// Goal: a long copy delays neither a task that this thread has woken, nor one that waits for a timer or a socket.
     #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
     async fn others_run_while_a_thread_that_handed_over_is_busy() {
         let busy = tokio::spawn(async {
@@ -86,7 +87,7 @@ mod tests {
                 tokio::time::sleep(Duration::from_millis(1)).await;
                 tell.send("an event").unwrap();
             });
-            hand_over();
+            offload_ready_tasks();
             assert_eq!(told.recv_timeout(PATIENCE), Ok("woken"));
             assert_eq!(told.recv_timeout(PATIENCE), Ok("an event"));
         });

@@ -1,7 +1,7 @@
-//! postcard's serializer, which does not let through what would be read as something else.
+//! Wraps postcard's serializer, in order to refuse values that would be decoded as something else.
 //!
-//! The bytes have no names: a field that `Serialize` leaves out is missed by nobody, and those behind it are
-//! read in its place. What else a value is made of can be noted on the way: see [`Notes`].
+//! The bytes contain no field names. If `Serialize` skips a field, the reader does not notice, and reads the following
+//! fields in its place. The encoder can also report the structure of a value as it goes: see [`Observer`].
 
 mod parts;
 
@@ -15,9 +15,9 @@ use serde::ser::{Serialize, Serializer};
 use super::Refused;
 use super::form::Kind;
 
-/// What is noted of a value while it is encoded. What is not, costs nothing.
-pub(crate) trait Notes {
-    /// How the next part is read.
+/// Observes the structure of a value while it is encoded. Methods that are not overridden cost nothing.
+pub(crate) trait Observer {
+    /// Reports the kind of the next part.
     #[inline]
     fn kind(&mut self, _: Kind) {}
 
@@ -27,39 +27,39 @@ pub(crate) trait Notes {
     #[inline]
     fn variant(&mut self, _name: &'static str, _index: u32, _variant: &'static str) {}
 
-    /// There is something in an `Option`, a sequence or a map.
+    /// Reports that an `Option`, a sequence or a map is non-empty.
     #[inline]
     fn filled(&mut self) {}
 
-    /// The number of the place that this is.
+    /// Returns a number that identifies the current position within the type.
     #[inline]
-    fn place(&self) -> u64 {
+    fn position(&self) -> u64 {
         0
     }
 
-    /// The number of the place at which the parts of a named type stand.
+    /// Returns the position that the fields of the type with this name belong to.
     #[inline]
     fn named(&mut self, _: &'static str) -> u64 {
         0
     }
 
-    /// The part with this number, of what stands at `place`, is next.
+    /// Reports that the next part is the one with this number, within the value at `position`.
     #[inline]
-    fn part(&mut self, _place: u64, _number: u64) {}
+    fn part(&mut self, _position: u64, _number: u64) {}
 }
 
-impl Notes for () {}
+impl Observer for () {}
 
 pub(crate) struct Encoder<F: Flavor, N> {
     pub(crate) to: Postcard<F>,
-    pub(crate) notes: N,
+    pub(crate) observer: N,
 }
 
-impl<F: Flavor, N: Notes> Encoder<F, N> {
+impl<F: Flavor, N: Observer> Encoder<F, N> {
     #[inline]
     fn parts(&mut self, name: &'static str) -> Parts<'_, F, N> {
-        let place = self.notes.place();
-        Parts { encoder: self, name, place, next: 0 }
+        let position = self.observer.position();
+        Parts { encoder: self, name, position, next: 0 }
     }
 
     #[inline]
@@ -69,7 +69,7 @@ impl<F: Flavor, N: Notes> Encoder<F, N> {
         index: u32,
         variant: &'static str,
     ) -> Result<(), Refused> {
-        self.notes.variant(name, index, variant);
+        self.observer.variant(name, index, variant);
         Ok(self.to.serialize_u32(index)?)
     }
 }
@@ -78,13 +78,13 @@ macro_rules! plain {
     ($($method:ident($ty:ty) $kind:ident;)*) => {$(
         #[inline]
         fn $method(self, value: $ty) -> Result<(), Refused> {
-            self.notes.kind(Kind::$kind);
+            self.observer.kind(Kind::$kind);
             Ok(self.to.$method(value)?)
         }
     )*};
 }
 
-impl<'a, F: Flavor, N: Notes> Serializer for &'a mut Encoder<F, N> {
+impl<'a, F: Flavor, N: Observer> Serializer for &'a mut Encoder<F, N> {
     type Ok = ();
     type Error = Refused;
     type SerializeSeq = Parts<'a, F, N>;
@@ -115,7 +115,7 @@ impl<'a, F: Flavor, N: Notes> Serializer for &'a mut Encoder<F, N> {
 
     #[inline]
     fn serialize_bytes(self, value: &[u8]) -> Result<(), Refused> {
-        self.notes.bytes(value);
+        self.observer.bytes(value);
         Ok(self.to.serialize_bytes(value)?)
     }
 
@@ -126,7 +126,7 @@ impl<'a, F: Flavor, N: Notes> Serializer for &'a mut Encoder<F, N> {
 
     #[inline]
     fn serialize_none(self) -> Result<(), Refused> {
-        self.notes.kind(Kind::Option);
+        self.observer.kind(Kind::Option);
         Ok(self.to.serialize_none()?)
     }
 
@@ -137,9 +137,9 @@ impl<'a, F: Flavor, N: Notes> Serializer for &'a mut Encoder<F, N> {
 
     #[inline]
     fn serialize_some<T: Serialize + ?Sized>(self, value: &T) -> Result<(), Refused> {
-        self.notes.kind(Kind::Option);
-        self.notes.filled();
-        // As postcard says that there is something.
+        self.observer.kind(Kind::Option);
+        self.observer.filled();
+        // postcard encodes `Some` like `true`.
         self.to.serialize_bool(true)?;
         value.serialize(self)
     }
@@ -160,8 +160,8 @@ impl<'a, F: Flavor, N: Notes> Serializer for &'a mut Encoder<F, N> {
         name: &'static str,
         value: &T,
     ) -> Result<(), Refused> {
-        let place = self.notes.named(name);
-        self.notes.part(place, 0);
+        let position = self.observer.named(name);
+        self.observer.part(position, 0);
         value.serialize(self)
     }
 
@@ -179,10 +179,10 @@ impl<'a, F: Flavor, N: Notes> Serializer for &'a mut Encoder<F, N> {
 
     #[inline]
     fn serialize_seq(self, len: Option<usize>) -> Result<Parts<'a, F, N>, Refused> {
-        self.notes.kind(Kind::Many);
+        self.observer.kind(Kind::Many);
         self.to.serialize_seq(len)?;
         if len != Some(0) {
-            self.notes.filled();
+            self.observer.filled();
         }
         Ok(self.parts(""))
     }
@@ -198,8 +198,8 @@ impl<'a, F: Flavor, N: Notes> Serializer for &'a mut Encoder<F, N> {
         name: &'static str,
         _: usize,
     ) -> Result<Parts<'a, F, N>, Refused> {
-        let place = self.notes.named(name);
-        Ok(Parts { encoder: self, name, place, next: 0 })
+        let position = self.observer.named(name);
+        Ok(Parts { encoder: self, name, position, next: 0 })
     }
 
     #[inline]
@@ -237,7 +237,7 @@ impl<'a, F: Flavor, N: Notes> Serializer for &'a mut Encoder<F, N> {
 
     #[inline]
     fn collect_str<T: fmt::Display + ?Sized>(self, value: &T) -> Result<(), Refused> {
-        self.notes.kind(Kind::Text);
+        self.observer.kind(Kind::Text);
         Ok(self.to.collect_str(value)?)
     }
 

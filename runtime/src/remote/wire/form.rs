@@ -1,9 +1,10 @@
-//! The form of a stored value: which encoding its bytes have and, for postcard, a digest of its structure.
+//! The form of a stored value: a type tag that gives the encoding of its bytes and, for postcard, a digest of its
+//! structure.
 //!
-//! A stored value is read as whatever type the reader names, and in postcard the bytes of `7_i32` are those of
-//! `14_u32`. So the form is stored beside the value, and compared with the way in which the value is read. Integers of
-//! all sizes count as one kind. The names of structs and fields do not count: a program may write a `UserRef<'_>` and
-//! read a `User`. The names of variants do count.
+//! A stored value is read as whatever type the reader names, and in postcard, `7_i32` has the same bytes as `14_u32`.
+//! So the form is stored beside the value, and compared with the way in which the value is read. The size of an integer
+//! does not matter, except for single bytes. The names of structs and fields do not matter either, so a program may
+//! write a `UserRef<'_>` and read a `User`. The names of variants do matter.
 
 mod reader;
 mod variants;
@@ -14,41 +15,41 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use variants::{Pass, Written};
 
-use super::encoder::{Encoder, Notes};
+use super::encoder::{Encoder, Observer};
 use super::nesting::{self, BoundedOutput};
 use super::{Append, Refused, decode, named};
 use crate::panics::catch_panic;
 
-/// How the bytes of a stored value are read.
+/// The type tag of a stored value, which says how its bytes are read.
 ///
 /// | form | bytes |
 /// |---|---|
-/// | 0 | postcard without a check: raw bytes, or a value of a build that knows no forms |
+/// | 0 | postcard without a check: raw bytes, or a value from a build that predates forms |
 /// | [`NAMED_FORM`] | MessagePack with the names of fields and variants |
-/// | with bit 40 set | postcard; the upper 24 bits are a digest of the kinds of its parts, the rest one of its variants |
+/// | with bit 40 set | postcard; the upper 24 bits are a digest of the kinds of its parts, the rest a digest of its variants |
 pub type Form = u64;
 
 /// The form of a value that is stored with its names. Builds that do not know it refuse it, since bit 40 is not set.
 pub const NAMED_FORM: Form = 1;
 
-/// The bits of a form below the digest of the kinds. Count.
+/// The number of low bits of a form that describe its variants. The digest of the kinds lies above them.
 const VARIANT_BITS: u32 = 40;
 
-/// Why a value was refused by the bound on the stack.
+/// The error text for a value that exceeds the stack limit.
 const TOO_DEEP: &str = "the value is nested too deeply";
 
-/// A value in postcard.
+/// A value that is encoded in postcard.
 pub(crate) struct Positional {
     pub(crate) bytes: Vec<u8>,
     /// With this form, every variant has to be read under the name that it was written with.
     pub(crate) strict_form: Form,
     /// With this form, a variant may also be read under another name, unless its own name belongs to another variant.
     pub(crate) tolerant_form: Form,
-    /// With this form, which release 0.1.2 writes, that is checked for one variant only.
+    /// Like `tolerant_form`, but only one variant is checked. Release 0.1.2 writes this form.
     pub(crate) lenient_form: Form,
 }
 
-/// What is read in one way.
+/// A class of types that postcard encodes in the same way.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Kind {
     Bool = 1,
@@ -76,7 +77,7 @@ impl Kinds {
     #[inline]
     fn add(&mut self, kind: Kind) {
         let kind = kind as u8;
-        // Many of a kind have one form: how many there are is in the bytes.
+        // A run of one kind counts once, so that the form does not depend on a length, which is in the bytes anyway.
         if kind != self.last {
             self.last = kind;
             self.digest = (self.digest.rotate_left(5) ^ u32::from(kind)).wrapping_mul(0x9e37_79b1);
@@ -84,7 +85,7 @@ impl Kinds {
     }
 
     fn add_bytes(&mut self, bytes: &[u8]) {
-        // As a sequence of them, which has the same bytes.
+        // Treat them as a sequence of `u8`, which has the same encoding.
         self.add(Kind::Many);
         if !bytes.is_empty() {
             self.add(Kind::Byte);
@@ -97,14 +98,14 @@ impl Kinds {
     }
 }
 
-/// What is noted of a value while it is encoded.
+/// The structure of a value, as collected while it is encoded.
 #[derive(Default)]
 struct Structure {
     kinds: Kinds,
     variants: Written,
 }
 
-impl Notes for Structure {
+impl Observer for Structure {
     #[inline]
     fn kind(&mut self, kind: Kind) {
         self.kinds.add(kind);
@@ -120,11 +121,12 @@ impl Notes for Structure {
     }
 }
 
-/// Encodes a value in postcard, and returns its form. This is for values whose bytes are their identity, and for the
-/// library's own values. Those of the program go through [`Node::encode_stored`](crate::Node::encode_stored).
+/// Encodes a value in postcard for storage, and returns its bytes and form. This is for values whose bytes are their
+/// identity, and for the library's own values. The program's values go through
+/// [`Node::encode_stored`](crate::Node::encode_stored).
 ///
 /// # Errors
-/// Why it does not serialize, or would not be read as what it is.
+/// Fails if the value cannot be serialized, or would be decoded as a different value.
 pub fn encode_kept<T: Serialize + ?Sized>(value: &T) -> Result<(Vec<u8>, Form), String> {
     encode(value).map(|encoded| (encoded.bytes, encoded.lenient_form))
 }
@@ -133,14 +135,14 @@ pub fn encode_kept<T: Serialize + ?Sized>(value: &T) -> Result<(Vec<u8>, Form), 
 pub(crate) fn encode<T: Serialize + ?Sized>(value: &T) -> Result<Positional, String> {
     let mut bytes = Vec::new();
     let to = postcard::Serializer { output: BoundedOutput::new(Append(&mut bytes)) };
-    let mut encoder = Encoder { to, notes: Structure::default() };
+    let mut encoder = Encoder { to, observer: Structure::default() };
     match catch_panic(|| value.serialize(&mut encoder)) {
         Ok(Ok(())) => {}
         Ok(Err(refused)) if refused.is(&SerializeBufferFull) => return Err(TOO_DEEP.to_owned()),
         Ok(Err(refused)) => return Err(refused.to_string()),
         Err(reason) => return Err(format!("the type's `Serialize` panicked: {reason}")),
     }
-    let Structure { kinds, variants } = encoder.notes;
+    let Structure { kinds, variants } = encoder.observer;
     let kinds = kinds.bits() << VARIANT_BITS;
     Ok(Positional {
         bytes,
@@ -153,7 +155,7 @@ pub(crate) fn encode<T: Serialize + ?Sized>(value: &T) -> Result<Positional, Str
 /// Decodes a value that was stored with this form.
 ///
 /// # Errors
-/// Why it is not a `T`.
+/// Fails with the reason why the value cannot be read as a `T`.
 pub fn decode_kept<T: DeserializeOwned>(bytes: &[u8], form: Form) -> Result<T, String> {
     let type_name = std::any::type_name::<T>();
     match form {
@@ -165,7 +167,7 @@ pub fn decode_kept<T: DeserializeOwned>(bytes: &[u8], form: Form) -> Result<T, S
     }
 }
 
-/// Decodes a value in postcard once.
+/// Runs one decoding pass over a value in postcard.
 fn read<T: DeserializeOwned>(bytes: &[u8], form: Form, pass: &mut Pass) -> Result<T, Refused> {
     let mut reader = Reader::new(nesting::deserializer(bytes), pass);
     let value = T::deserialize(&mut reader)?;

@@ -31,11 +31,11 @@ pub(crate) struct MethodId {
 
 /// A method as an envelope names it.
 ///
-/// The greeting of a node lists the methods of its types in the order of their keys; within that
-/// session, a method of the list is named by its place, in one to three bytes. Types that cannot be
-/// spawned are not in the list; their methods are named by their keys.
+/// A node's greeting lists the methods of its types in the order of their keys. Within that session, a listed method is
+/// identified by its index, in one to three bytes. Types that cannot be spawned are not listed, so their methods are
+/// identified by key.
 ///
-/// Bytes: a varint, the place plus one; or 0, and then the eight bytes of the key.
+/// The encoding is the index plus one as a varint, or 0 followed by the eight bytes of the key.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum MethodRef {
     Listed(u32),
@@ -46,7 +46,7 @@ impl Serialize for MethodRef {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         let mut parts = serializer.serialize_tuple(2)?;
         match self {
-            Self::Listed(place) => parts.serialize_element(&place.saturating_add(1))?,
+            Self::Listed(index) => parts.serialize_element(&index.saturating_add(1))?,
             Self::Keyed(key) => {
                 parts.serialize_element(&0_u32)?;
                 parts.serialize_element(key)?;
@@ -69,9 +69,9 @@ impl<'de> Deserialize<'de> for MethodRef {
 
             fn visit_seq<A: SeqAccess<'de>>(self, mut parts: A) -> Result<MethodRef, A::Error> {
                 let missing = |len| de::Error::invalid_length(len, &self);
-                let place: u32 = parts.next_element()?.ok_or_else(|| missing(0))?;
-                match place.checked_sub(1) {
-                    Some(place) => Ok(MethodRef::Listed(place)),
+                let index: u32 = parts.next_element()?.ok_or_else(|| missing(0))?;
+                match index.checked_sub(1) {
+                    Some(index) => Ok(MethodRef::Listed(index)),
                     None => parts.next_element()?.map(MethodRef::Keyed).ok_or_else(|| missing(1)),
                 }
             }

@@ -1,7 +1,8 @@
-//! Stored values with the names of their fields and variants, as MessagePack. The bytes are frozen: files have them.
+//! Encodes stored values as MessagePack, with the names of their fields and variants. The format must not change,
+//! because existing files use it.
 //!
-//! Structs are maps, and variants are known by their names. Types are asked for their human-readable representation,
-//! because serde always expects that one inside tagged and untagged enums.
+//! Structs are encoded as maps, and variants by name. Types are asked for their human-readable representation, because
+//! serde always expects it inside tagged and untagged enums.
 //!
 //! The codec recurses without a bound, so the depth of a value is checked before it is encoded (`walk`) and before it
 //! is decoded (`scan`).
@@ -15,7 +16,7 @@ use serde::de::DeserializeOwned;
 
 use crate::panics::catch_panic;
 
-/// How deeply maps, sequences and variants with data may be nested in a value. Count. `serde_json` has the same limit.
+/// How deeply maps, sequences and variants with data may be nested in a value. `serde_json` has the same limit.
 const DEPTH_MAX: usize = 128;
 
 /// A value in MessagePack.

@@ -1,4 +1,5 @@
-//! Bounds the stack that postcard may use for one value. A stack overflow cannot be caught, and would end the process.
+//! Bounds the stack that postcard may use for one value. A stack overflow cannot be caught, and would abort the
+//! process.
 //!
 //! A recursive type, such as a tree, is encoded and decoded level by level on the stack. serde does not report the
 //! depth, but each level reads or writes at least one byte, and the stack in use can be measured at that moment.
@@ -7,11 +8,11 @@ use postcard::de_flavors::{Flavor, Slice};
 use postcard::{Deserializer, Error, Result, ser_flavors};
 use serde::Deserialize;
 
-/// The stack that encoding or decoding one value may use. Bytes. Half of the smallest stack that is common, the 1 MiB
-/// of the main thread on Windows. Dropping the value needs less.
+/// The number of bytes of stack that encoding or decoding one value may use. This is half of the smallest common stack,
+/// the 1 MiB of the main thread on Windows. Dropping the value needs less.
 const STACK_BYTES_MAX: usize = 512 << 10;
 
-/// Decodes a value that `bytes` begin with; and what follows it.
+/// Decodes a value from the start of `bytes`, and returns it with the remaining bytes.
 #[inline]
 pub(super) fn take<'a, T: Deserialize<'a>>(bytes: &'a [u8]) -> Result<(T, &'a [u8])> {
     let mut deserializer = deserializer(bytes);
@@ -19,13 +20,13 @@ pub(super) fn take<'a, T: Deserialize<'a>>(bytes: &'a [u8]) -> Result<(T, &'a [u
     Ok((value, deserializer.finalize()?))
 }
 
-/// What decodes values that `bytes` begin with.
+/// Returns a deserializer for `bytes` that enforces the stack limit.
 #[inline]
 pub(super) fn deserializer(bytes: &[u8]) -> Deserializer<'_, Bounded<'_>> {
     Deserializer::from_flavor(Bounded { bytes: Slice::new(bytes), stack: Stack::here() })
 }
 
-/// The position of the stack at which the work on a value began.
+/// The stack address at which encoding or decoding began.
 #[derive(Clone, Copy)]
 struct Stack(usize);
 
@@ -129,12 +130,13 @@ mod tests {
         assert!(rest.is_empty());
         let mut length = 0;
         while let Chain::Link(next) = chain {
-            (chain, length) = (*next, length + 1);
+            chain = *next;
+            length += 1;
         }
         Ok(length)
     }
 
-    /// Goal: bytes of a peer do not end the process, however deep the value is that they say they are.
+    /// Goal: a peer's bytes cannot crash the process, however deeply nested the value that they describe.
     #[test]
     fn value_that_is_nested_too_deeply_is_refused() {
         assert_eq!(chain(100), Ok(100));

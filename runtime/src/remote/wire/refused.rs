@@ -1,28 +1,28 @@
-//! Why a value is not encoded, in more words than postcard has.
+//! An error for encoding and decoding that carries more detail than postcard's.
 
 use std::fmt;
 
 use serde::{de, ser};
 
-/// Why a value is not encoded. One pointer: it is handed up through all that the value is made of.
+/// Why a value cannot be encoded or decoded. It is boxed, because it is returned through every level of the value.
 pub(crate) struct Refused(Box<Why>);
 
 enum Why {
     Postcard(postcard::Error),
-    Said(String),
+    Text(String),
 }
 
 impl Refused {
     pub(crate) fn new(why: impl fmt::Display) -> Self {
-        Self(Box::new(Why::Said(why.to_string())))
+        Self(Box::new(Why::Text(why.to_string())))
     }
 
-    /// Whether it is this error of postcard.
+    /// Whether this is the given postcard error.
     pub(super) fn is(&self, error: &postcard::Error) -> bool {
         matches!(&*self.0, Why::Postcard(own) if own == error)
     }
 
-    /// Something would only be read from a format that says what follows.
+    /// The error for a type that can be read only from a self-describing format.
     #[cold]
     pub(crate) fn any() -> Self {
         Self::new(
@@ -52,7 +52,7 @@ impl From<Refused> for postcard::Error {
     fn from(refused: Refused) -> Self {
         match *refused.0 {
             Why::Postcard(error) => error,
-            Why::Said(_) => Self::SerdeSerCustom,
+            Why::Text(_) => Self::SerdeSerCustom,
         }
     }
 }
@@ -61,7 +61,7 @@ impl fmt::Display for Refused {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match &*self.0 {
             Why::Postcard(error) => error.fmt(f),
-            Why::Said(why) => f.write_str(why),
+            Why::Text(why) => f.write_str(why),
         }
     }
 }

@@ -1,8 +1,8 @@
-//! Arguments that not every version of a method has: `#[evolve]`.
+//! Tail arguments: those that `#[evolve]` has added, so that not every version of a method has them.
 //!
-//! Behind the arguments that all versions have, each further one stands with a key of its schema and its
-//! size. So an older receiver skips what it does not know, a newer one makes up what is missing, and
-//! neither misreads one whose type was changed.
+//! They follow the arguments that all versions have, and each is prefixed with a key of its schema and with its size.
+//! An older receiver can therefore skip those it does not know, a newer one uses defaults for those that are missing,
+//! and neither misreads one whose type has changed.
 
 use postcard::Error;
 use serde::de::DeserializeOwned;
@@ -13,7 +13,7 @@ use crate::remote::envelope::Envelope;
 use crate::remote::fingerprint::Shape;
 use crate::remote::round_trip::RoundTrip;
 
-/// One argument more.
+/// One encoded tail argument.
 #[derive(Serialize, Deserialize)]
 struct Tail<'a> {
     key: u32,
@@ -21,16 +21,17 @@ struct Tail<'a> {
     value: &'a [u8],
 }
 
-/// The key of the schema of such an argument.
+/// Returns the key of a tail argument's schema.
 #[must_use]
 pub(crate) fn tail_key<T: DeserializeOwned>() -> u32 {
     Shape::of::<T>().tail_key()
 }
 
-/// Appends such an argument.
+/// Appends a tail argument.
 ///
 /// # Errors
-/// It does not serialize, or would be read as something else; `out` may then hold a part of it.
+/// Fails if the value cannot be serialized, or would be decoded as a different value. `out` may then contain part of
+/// it.
 pub(crate) fn append_tail<T: Serialize + DeserializeOwned + 'static>(
     (key, trip): (u32, &RoundTrip),
     value: &T,
@@ -41,20 +42,20 @@ pub(crate) fn append_tail<T: Serialize + DeserializeOwned + 'static>(
     append(&Tail { key, value: &bytes }, out.end())
 }
 
-/// Takes the arguments that every version has, and leaves what follows them.
+/// Decodes the arguments that every version has, and advances past them.
 ///
 /// # Errors
-/// The bytes do not begin with a `T`.
+/// Fails if the bytes do not begin with a `T`.
 pub(crate) fn take_fixed<'a, T: Deserialize<'a>>(bytes: &mut &'a [u8]) -> Result<T, Error> {
     let (value, rest) = nesting::take(bytes)?;
     *bytes = rest;
     Ok(value)
 }
 
-/// Takes one further argument, or makes it up if the sender does not have it.
+/// Decodes the next tail argument, or returns the default if the sender's version lacks it.
 ///
 /// # Errors
-/// It has another schema there.
+/// Fails if the argument has a different schema at the sender.
 pub fn take_tail<T: DeserializeOwned + Default>(key: u32, bytes: &mut &[u8]) -> Result<T, Error> {
     if bytes.is_empty() {
         return Ok(T::default());
@@ -63,10 +64,10 @@ pub fn take_tail<T: DeserializeOwned + Default>(key: u32, bytes: &mut &[u8]) -> 
     if tail.key == key { decode(tail.value) } else { Err(Error::DeserializeBadEncoding) }
 }
 
-/// Skips further arguments, which the sender has and the receiver does not.
+/// Skips the tail arguments that the sender's version has and the receiver's does not.
 ///
 /// # Errors
-/// What follows is something else.
+/// Fails if the remaining bytes are not tail arguments.
 pub fn skip_tails(mut bytes: &[u8]) -> Result<(), Error> {
     while !bytes.is_empty() {
         take_fixed::<Tail<'_>>(&mut bytes)?;

@@ -3,11 +3,14 @@ use crate::routing::wait_clock::Stamp;
 
 mod golden;
 
-/// The first bytes of every kind of envelope: what is sent today must be read for ever.
+/// The first bytes of every kind of envelope. Every future build must be able to read them.
 #[test]
 fn headers_have_golden_bytes() {
-    let (key, call, monitor) = (MethodKey([1, 2, 3, 4, 5, 6, 7, 8]), CallRef(300), MonitorRef(9));
-    let (listed, keyed) = (MethodRef::Listed(127), MethodRef::Keyed(key));
+    let key = MethodKey([1, 2, 3, 4, 5, 6, 7, 8]);
+    let call = CallRef(300);
+    let monitor = MonitorRef(9);
+    let listed = MethodRef::Listed(127);
+    let keyed = MethodRef::Keyed(key);
     let name = || "n".to_owned();
     let request = SpawnRequest {
         call,
@@ -98,7 +101,8 @@ fn header_of_a_long_trace_id_has_golden_bytes() {
 
 #[test]
 fn a_check_has_golden_bytes_and_survives_a_shortened_deadline() {
-    let (check, mut envelope) = (Check(&[1, 2, 3, 4, 5, 6, 7, 8]), Vec::new());
+    let check = Check(&[1, 2, 3, 4, 5, 6, 7, 8]);
+    let mut envelope = Vec::new();
     Check::default().put(&mut envelope);
     check.put(&mut envelope);
     assert_eq!(envelope, [27, 8, 1, 2, 3, 4, 5, 6, 7, 8]);
@@ -119,7 +123,7 @@ fn a_check_has_golden_bytes_and_survives_a_shortened_deadline() {
     }
 }
 
-/// Goal: what is written and read without the general encoder has the same bytes.
+/// Goal: the fast paths write and read the same bytes as the general encoder.
 #[test]
 fn calls_and_replies_are_as_the_general_encoder_has_them() {
     let numbers = [0, 1, 127, 128, 300, u64::from(u32::MAX), u64::MAX >> 1, u64::MAX];
@@ -127,13 +131,15 @@ fn calls_and_replies_are_as_the_general_encoder_has_them() {
     let methods = methods.into_iter().chain([MethodRef::Keyed(MethodKey([9; 8]))]);
     let calls = methods.flat_map(|method| {
         numbers.map(|number| {
-            let (call, deadline_ms) = (CallRef(number), u32::try_from(number).unwrap_or(u32::MAX));
+            let call = CallRef(number);
+            let deadline_ms = u32::try_from(number).unwrap_or(u32::MAX);
             Header::Call { to: number, method, call, deadline_ms }
         })
     });
     let replies = numbers.map(|call| Header::Reply { call: CallRef(call) });
     for header in calls.chain(replies) {
-        let (mut bytes, mut general) = (Vec::new(), Vec::new());
+        let mut bytes = Vec::new();
+        let mut general = Vec::new();
         put(&header, &mut bytes).unwrap();
         append(&header, &mut general).unwrap();
         assert_eq!(bytes, general, "{header:?}");
@@ -150,7 +156,8 @@ fn casts_are_split_as_the_general_decoder_does() {
         [0, 1, 127, 128, 300, u64::from(u32::MAX), u64::MAX >> 1].map(|to| (to, method))
     }) {
         let header = Header::Cast { to, method };
-        let (mut bytes, mut general) = (Vec::new(), Vec::new());
+        let mut bytes = Vec::new();
+        let mut general = Vec::new();
         put(&header, &mut bytes).unwrap();
         append(&header, &mut general).unwrap();
         assert_eq!(bytes, general, "{header:?}");
@@ -160,9 +167,8 @@ fn casts_are_split_as_the_general_decoder_does() {
     }
 }
 
-/// Goal: bytes never make a panic, and what is taken for an envelope is what its sender wrote: it encodes
-/// to the same bytes again.
-/// Method: random bytes, half of them behind the first byte of a kind that there is.
+/// Goal: no input causes a panic, and any input that decodes as an envelope encodes to the same envelope again.
+/// Method: random bytes, half of which follow the first byte of an existing kind of envelope.
 #[test]
 fn what_is_no_envelope_is_refused_whatever_it_is() {
     let mut random: u64 = 7;
@@ -170,7 +176,8 @@ fn what_is_no_envelope_is_refused_whatever_it_is() {
         random = random.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
         random.to_le_bytes()[7]
     };
-    let (mut taken, mut refused) = (0, 0);
+    let mut taken = 0;
+    let mut refused = 0;
     for round in 0..20_000_usize {
         let mut bytes: Vec<u8> = (0..round % 64).map(|_| byte()).collect();
         if let Some(kind) = bytes.first_mut().filter(|_| round % 2 == 0) {
@@ -192,8 +199,8 @@ fn what_is_no_envelope_is_refused_whatever_it_is() {
 /// How many kinds of envelopes there are.
 const KINDS: u8 = 24;
 
-/// Whether the bytes are an envelope. Numbers may be written longer than they have to be, so that what is
-/// compared is what the encoded envelope decodes to, and that the tail is the same.
+/// Whether the bytes are an envelope. A varint may be longer than necessary, so this compares the decoded header and
+/// the tail after encoding again, and not the bytes.
 fn encodes_to_the_same(bytes: &[u8]) -> bool {
     let split_as_any = split(bytes);
     if let Some((to, method, tail)) = split_cast(bytes) {

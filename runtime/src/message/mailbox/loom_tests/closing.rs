@@ -1,4 +1,4 @@
-//! The mailbox of an actor that is killed: it is closed, whatever is in it.
+//! The mailbox of a killed actor is closed, regardless of its contents.
 
 use super::*;
 
@@ -9,9 +9,11 @@ fn message_is_refused_or_dropped_when_its_actor_is_killed() {
     let outcomes = Arc::new([const { AtomicUsize::new(0) }; 2]);
     let counted = Arc::clone(&outcomes);
     loom::model(move || {
-        let (mailbox, message) = (Arc::new(Mailbox::new(8, Overflow::Refuse)), Arc::new(()));
+        let mailbox = Arc::new(Mailbox::new(8, Overflow::Refuse));
+        let message = Arc::new(());
         let sender = {
-            let (mailbox, message) = (Arc::clone(&mailbox), Arc::clone(&message));
+            let mailbox = Arc::clone(&mailbox);
+            let message = Arc::clone(&message);
             thread::spawn(move || mailbox.push(message, None).is_ok())
         };
         mailbox.close();
@@ -25,15 +27,17 @@ fn message_is_refused_or_dropped_when_its_actor_is_killed() {
 /// The actor may make room before it is killed, and the sender may come too late for it.
 #[test]
 fn sender_that_waits_for_room_learns_that_the_actor_is_killed() {
-    // Without room, and with some: whether the sender can be refused, and whether it can be let in.
+    // Without room and with room: whether the sender can be refused, and whether it can be accepted.
     for (makes_room, is_possible) in [(false, [true, false]), (true, [true, true])] {
         let outcomes = Arc::new([const { AtomicUsize::new(0) }; 2]);
         let counted = Arc::clone(&outcomes);
         bounded().check(move || {
-            let (mailbox, message) = (Arc::new(Mailbox::new(1, Overflow::Wait)), Arc::new(()));
+            let mailbox = Arc::new(Mailbox::new(1, Overflow::Wait));
+            let message = Arc::new(());
             mailbox.push(Arc::default(), None).expect("there is room");
             let sender = {
-                let (mailbox, message) = (Arc::clone(&mailbox), Arc::clone(&message));
+                let mailbox = Arc::clone(&mailbox);
+                let message = Arc::clone(&message);
                 thread::spawn(move || block_on(mailbox.push_wait(message, None)).is_ok())
             };
             if makes_room {

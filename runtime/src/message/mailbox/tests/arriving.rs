@@ -36,11 +36,12 @@ fn sessions_are_told_to_pause_once_and_flood_only_so_far() {
     assert!(mailbox.push_arrived(std::iter::once(Item::Message(0)), &arrival).is_err());
 }
 
-/// A message without arguments has no bytes, and takes memory all the same.
+/// A message without arguments has no encoded bytes, but still takes memory.
 #[test]
 fn messages_without_bytes_flood_too() {
     const ITEM_BYTES: usize = size_of::<Item<[u64; 1024]>>();
-    let (mailbox, peer) = (Mailbox::<[u64; 1024]>::new(1, Overflow::Refuse), peer());
+    let mailbox = Mailbox::<[u64; 1024]>::new(1, Overflow::Refuse);
+    let peer = peer();
     let arrive = |count: usize| {
         let arrival = arrival(&peer, 0);
         let messages = (0..count).map(|_| Item::Message([0; 1024]));
@@ -81,7 +82,7 @@ fn room_that_is_made_before_the_pause_is_sent_is_told_by_who_sends_it() {
     assert_eq!(recorder.told()[3..], [false, false, true, false, true, false]);
 }
 
-/// Otherwise the sender would send on without another pause, until its session ends for that.
+/// Otherwise the sender would keep sending without another pause, until its session is closed for flooding.
 #[test]
 fn pause_that_is_sent_before_the_resume_of_an_earlier_one_is_told_again() {
     let (mailbox, woken, mut batch) = mailbox(Overflow::Refuse);
@@ -95,15 +96,16 @@ fn pause_that_is_sent_before_the_resume_of_an_earlier_one_is_told_again() {
     fill();
     assert!(poll(mailbox.take(&mut batch), &woken).is_ready());
     messages(&mut batch).iter().for_each(|_| mailbox.note_handled());
-    let goes_on = mailbox.tell_the_rest(&mut mailbox.state.lock());
+    let wakeups = mailbox.take_waiters_for_batch(&mut mailbox.state.lock());
     fill();
-    goes_on.go_on(&mailbox);
+    wakeups.wake(&mailbox);
     assert_eq!(recorder.told(), [true, true, false, true]);
 }
 
 #[test]
 fn the_age_of_what_comes_from_elsewhere_is_known() {
-    let (mailbox, peer) = (Mailbox::<u32>::new(2, Overflow::Refuse), peer());
+    let mailbox = Mailbox::<u32>::new(2, Overflow::Refuse);
+    let peer = peer();
     assert_eq!(mailbox.fill().oldest, None);
     mailbox.push_arrived(std::iter::once(Item::Message(0)), &arrival(&peer, 1)).unwrap();
     assert!(mailbox.fill().oldest.is_some());
@@ -118,12 +120,14 @@ fn bytes_fill_a_mailbox_too() {
     assert_eq!([arrive(), arrive()], [Verdict::Go, Verdict::Pause(KEY)]);
 }
 
-/// Otherwise senders on this node that take each free place would keep those on other nodes waiting for ever.
+/// Otherwise local senders that take every free slot would starve the senders on other nodes.
 #[test]
 fn sender_elsewhere_goes_on_though_another_one_keeps_the_mailbox_full() {
     const CAPACITY: usize = 4;
-    let (mailbox, woken) = (Mailbox::<u32>::new(CAPACITY, Overflow::Wait), Arc::default());
-    let (peer, mut batch) = (peer(), Queue::default());
+    let mailbox = Mailbox::<u32>::new(CAPACITY, Overflow::Wait);
+    let woken = Arc::default();
+    let peer = peer();
+    let mut batch = Queue::default();
     let arrive = || {
         let messages = std::iter::once(Item::Message(0));
         mailbox.push_arrived(messages, &arrival(&peer, 1)).unwrap()

@@ -1,10 +1,11 @@
-//! Signals that are on their way out as a session is lost, and what comes from the other side by the next one.
+//! Signals that are being sent when a session is lost, and those that the other side sends over the next session.
 
 use super::*;
 
-/// A link of `me` with an actor elsewhere, which is about to be told of it.
+/// Links `me` with a remote actor, and queues the signal.
 fn asked(other: &AnyPid) -> (Bonds, Signal) {
-    let (mut bonds, link) = (Bonds::default(), Signal::Link { from: me() });
+    let mut bonds = Bonds::default();
+    let link = Signal::Link { from: me() };
     assert!(bonds.link(other.clone()));
     bonds.on_signal_queued(other, &link);
     (bonds, link)

@@ -1,8 +1,8 @@
-//! Children whose birth their supervisor has not heard of.
+//! Children whose starts have not been reported to their supervisor yet.
 
 use super::*;
 
-/// A link with a child whose birth its supervisor has not heard of.
+/// Links with a child whose start has not been reported yet.
 fn with_newborn(child: &AnyPid) -> Bonds {
     let mut bonds = Bonds::default();
     bonds.set_trap_exits(true);
@@ -13,7 +13,8 @@ fn with_newborn(child: &AnyPid) -> Bonds {
 
 #[test]
 fn exit_of_a_newborn_is_held_back_until_its_birth_is_known() {
-    let (child, stranger) = (pid("a@h", 1), pid("a@h", 2));
+    let child = pid("a@h", 1);
+    let stranger = pid("a@h", 2);
     let mut bonds = with_newborn(&child);
     bonds.handle(&me(), Signal::Link { from: stranger.clone() });
     let ended = exit(&child, ExitReason::Killed, true);
@@ -75,7 +76,8 @@ fn newborn_is_told_of_the_end_of_its_supervisor() {
 
 #[test]
 fn exits_that_are_ignored_leave_nothing_behind_and_links_that_stand_hear_of_the_end() {
-    let (ended, lives) = (pid("a@h", 1), pid("a@h", 2));
+    let ended = pid("a@h", 1);
+    let lives = pid("a@h", 2);
     let mut bonds = with_newborn(&ended);
     bonds.link(lives.clone());
     bonds.ignore_exits();

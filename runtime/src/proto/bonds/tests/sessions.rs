@@ -1,11 +1,11 @@
-//! Actors on 2 to 7 nodes that link and monitor each other, while sessions are lost, of which they hear one
-//! after the other, and made again, and nodes die and start anew.
+//! Simulates actors on 2 to 7 nodes that link and monitor each other, while sessions are lost and re-established, and
+//! nodes crash and restart. The actors learn of each loss one at a time.
 //!
 //! | property | source |
 //! |---|---|
-//! | every monitor ends in one `Down`, is taken back and ends in none, or stands on both sides | `monitor/2`, `demonitor/2` |
-//! | a `Down` is of the life that was watched, and its reason the true one or that of a loss | the same |
-//! | a link stands on both sides or on neither, once nothing is on its way | `link/1`: bidirectional |
+//! | every monitor ends in one `Down`, is removed and produces none, or exists on both sides | `monitor/2`, `demonitor/2` |
+//! | a `Down` names the monitored instance, with its real exit reason or that of a loss | the same |
+//! | a link exists on both sides or on neither, once no signal is in flight | `link/1`: bidirectional |
 
 mod network;
 
@@ -23,16 +23,16 @@ const SEEDS: u64 = 20_000;
 #[derive(Default)]
 struct World {
     random: Random,
-    /// Of all lives of all nodes; the place of each is its serial.
+    /// The actors of all incarnations of all nodes, indexed by serial.
     actors: Vec<Actor>,
     lives: Vec<u64>,
-    /// Which life of the second node the first one takes itself for connected with.
+    /// The incarnation of the second node to which the first node believes it is connected.
     peers: BTreeMap<(usize, usize), u64>,
-    /// Sessions that still carry something, the lesser node first.
+    /// The sessions that still work, with the lower node index first.
     whole: BTreeSet<(usize, usize)>,
-    /// By node, and by the life of the other one.
+    /// Keyed by a node and its peer's incarnation.
     sides: BTreeMap<(usize, NodeInstance), Side>,
-    /// Signals on their way, by sender and receiver.
+    /// Signals in flight, by sender and receiver.
     ways: BTreeMap<(usize, usize), VecDeque<Signal>>,
     monitors: BTreeMap<MonitorRef, Watched>,
     refs: u64,
@@ -44,7 +44,8 @@ struct Actor {
     node: usize,
     pid: AnyPid,
     bonds: Bonds,
-    /// What it says, and what it has said, in which epoch, and not noted yet.
+    /// The signals to send, each with the epoch in which it was queued. `said` is the signal that has been sent, but
+    /// whose outcome is not recorded yet.
     outgoing: VecDeque<(AnyPid, Signal, u64)>,
     said: Option<(AnyPid, Signal, u64, Result<u64, ExitReason>)>,
     mailbox: VecDeque<Event>,
@@ -59,7 +60,7 @@ enum Event {
 struct Watched {
     watcher: usize,
     target: AnyPid,
-    /// How often it ended: in a `Down`, or since it was taken back.
+    /// How many times the monitor ended, by a `Down` or by `demonitor`.
     ends: u32,
 }
 
@@ -85,12 +86,13 @@ impl World {
         world
     }
 
-    /// A node starts, again if it ran: what was there is gone without a word.
+    /// Starts or restarts a node. Its previous actors vanish without sending signals.
     fn start(&mut self, node: usize) {
         for index in 0..self.actors.len() {
             let actor = &mut self.actors[index];
             if actor.node == node && actor.ended.is_none() {
-                (actor.ended, actor.bonds) = (Some(ExitReason::NoConnection), Bonds::default());
+                actor.ended = Some(ExitReason::NoConnection);
+                actor.bonds = Bonds::default();
                 self.ways.retain(|(_, to), _| *to != index);
             }
             if actor.node == node {
@@ -104,17 +106,18 @@ impl World {
         for _ in 0..ACTORS_OF_A_NODE {
             let pid = AnyPid::unbound(instance(node, self.lives[node]), self.actors.len() as u64);
             let (bonds, mailbox, outgoing) = Default::default();
-            let (said, ended) = (None, None);
+            let said = None;
+            let ended = None;
             self.actors.push(Actor { node, pid, bonds, outgoing, said, mailbox, ended });
         }
     }
 
-    /// The epoch in which a node is with a life of another.
+    /// A node's connection epoch with an incarnation of another node.
     fn epoch(&mut self, of: usize, with: &AnyPid) -> u64 {
         self.sides.entry((of, with.instance().clone())).or_default().epoch
     }
 
-    /// An actor is to send a signal.
+    /// Queues a signal for an actor to send.
     fn say(&mut self, me: usize, to: &AnyPid, signal: Signal) {
         let epoch = self.epoch(self.actors[me].node, to);
         let Actor { bonds, outgoing, .. } = &mut self.actors[me];
@@ -164,15 +167,17 @@ impl World {
 
     /// One living actor does something.
     fn act(&mut self) {
-        let (me, other) =
-            (self.random.below(self.actors.len()), self.random.below(self.actors.len()));
+        let me = self.random.below(self.actors.len());
+        let other = self.random.below(self.actors.len());
         if self.actors[me].ended.is_some() || me == other {
             return;
         }
-        let (from, to) = (self.actors[me].pid.clone(), self.actors[other].pid.clone());
+        let from = self.actors[me].pid.clone();
+        let to = self.actors[other].pid.clone();
         self.refs += 1;
         let what = self.random.below(16);
-        let (next, bonds) = (self.refs, &mut self.actors[me].bonds);
+        let next = self.refs;
+        let bonds = &mut self.actors[me].bonds;
         match what {
             0..4 => {
                 if bonds.link(to.clone()) {
@@ -199,14 +204,15 @@ impl World {
                     self.say(me, &target, Signal::Demonitor { watcher: from, monitor });
                 }
             }
-            13 | 14 => bonds.set_trap_exits(next % 4 > 0),
+            13 | 14 => bonds.set_trap_exits(!next.is_multiple_of(4)),
             _ => self.end(me, ExitReason::error(me)),
         }
     }
 
     fn end(&mut self, me: usize, reason: ExitReason) {
         let actor = &mut self.actors[me];
-        let (farewell, target) = (actor.bonds.take_all(), actor.pid.clone());
+        let farewell = actor.bonds.take_all();
+        let target = actor.pid.clone();
         actor.ended = Some(reason.clone());
         actor.mailbox.clear();
         for (to, signal) in last_words(farewell, &target, &reason) {
@@ -214,7 +220,7 @@ impl World {
         }
     }
 
-    /// A signal arrives, if any is on its way.
+    /// A signal arrives, if any is in flight.
     fn deliver(&mut self) -> bool {
         self.ways.retain(|_, way| !way.is_empty());
         let nth = self.random.below(self.ways.len().max(1));
@@ -322,7 +328,9 @@ impl World {
 // promise: link.agree
 #[test]
 fn bonds_agree_whatever_becomes_of_sessions_and_nodes() {
-    let (mut losses, mut downs, mut lives) = (0, 0, 0);
+    let mut losses = 0;
+    let mut downs = 0;
+    let mut lives = 0;
     for seed in 0..SEEDS {
         let mut world = World::new(seed);
         let run = std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| {
@@ -346,6 +354,6 @@ fn bonds_agree_whatever_becomes_of_sessions_and_nodes() {
         downs += world.downs;
         lives += world.lives.iter().sum::<u64>();
     }
-    // The world must have been one in which things happen.
+    // Check that the simulation exercised enough cases.
     assert!(losses > 10_000 && downs > 10_000 && lives > 70_000, "{losses} {downs} {lives}");
 }

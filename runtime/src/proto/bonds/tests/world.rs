@@ -1,13 +1,13 @@
-//! Four actors that link, unlink, monitor, demonitor, trap, send exits and end in random order, their
-//! signals on their way for a random time, in order for each pair.
+//! Simulates four actors that link, unlink, monitor, demonitor, trap exits, send exits and exit in random order.
+//! Signals have random delays, but stay in order between each pair of actors.
 //!
 //! | property | source |
 //! |---|---|
-//! | a link stands on both sides or on neither, once nothing is on its way | `link/1`: bidirectional |
+//! | a link exists on both sides or on neither, once no signal is in flight | `link/1`: bidirectional |
 //! | after `unlink` no exit of that link is seen, unless it was linked again | `unlink/1` |
-//! | every monitor ends in one `Down`, or is taken back and ends in none | `monitor/2`, `demonitor/2` |
+//! | every monitor ends in one `Down`, or is removed and produces none | `monitor/2`, `demonitor/2` |
 //! | the reason seen is the true one, or `NoProc` | `monitor/2`, `link/1` |
-//! | who is linked to one that ended abnormally has ended or has seen it | `exit signals` |
+//! | an actor linked to one that exited abnormally has exited too, or has seen the exit | `exit signals` |
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -22,11 +22,11 @@ struct World {
     random: Random,
     bonds: Vec<Bonds>,
     ended: Vec<Option<ExitReason>>,
-    /// Signals on their way, by sender and receiver.
+    /// Signals in flight, by sender and receiver.
     ways: BTreeMap<(usize, usize), VecDeque<Signal>>,
     mailboxes: Vec<VecDeque<Effect>>,
     monitors: BTreeMap<MonitorRef, Watched>,
-    /// Whether the actor's last word on a link was to end it, and nobody has linked since.
+    /// Whether the actor's last action on a link was to unlink, and neither side has linked since.
     unlinked: BTreeMap<(usize, usize), bool>,
     /// Exits of links that an actor has seen.
     exits: Vec<(usize, usize)>,
@@ -69,11 +69,13 @@ impl World {
 
     /// One living actor does something.
     fn act(&mut self) {
-        let (me, other) = (self.random.below(ACTORS), self.random.below(ACTORS));
+        let me = self.random.below(ACTORS);
+        let other = self.random.below(ACTORS);
         if self.ended[me].is_some() || me == other {
             return;
         }
-        let (from, to) = (actor(me), actor(other));
+        let from = actor(me);
+        let to = actor(other);
         self.refs += 1;
         let next = self.refs;
         match self.random.below(16) {
@@ -125,7 +127,7 @@ impl World {
         }
     }
 
-    /// A signal arrives, if any is on its way.
+    /// A signal arrives, if any is in flight.
     fn deliver(&mut self) -> bool {
         let ways: Vec<_> =
             self.ways.iter().filter(|(_, way)| !way.is_empty()).map(|(w, _)| *w).collect();
@@ -157,7 +159,8 @@ impl World {
     fn see(&mut self, me: usize) -> bool {
         match self.mailboxes[me].pop_front() {
             Some(Effect::LinkEnded(queued)) => {
-                let (from, exit) = (index(&queued.exit.pid), &queued.exit);
+                let from = index(&queued.exit.pid);
+                let exit = &queued.exit;
                 if self.bonds[me].take_exit(&queued) {
                     assert_ne!(self.unlinked.get(&(me, from)), Some(&true), "seen after unlink");
                     self.check_reason(from, &exit.reason);
@@ -213,7 +216,9 @@ impl World {
 // promise: link.agree
 #[test]
 fn bonds_agree_whatever_crosses_on_the_way() {
-    let (mut ends, mut exits, mut downs) = (0, 0, 0);
+    let mut ends = 0;
+    let mut exits = 0;
+    let mut downs = 0;
     for seed in 0..SEEDS {
         let mut world = World::new(seed);
         let run = std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| {
@@ -235,6 +240,6 @@ fn bonds_agree_whatever_crosses_on_the_way() {
         exits += world.exits.len();
         downs += world.monitors.values().map(|watched| watched.downs).sum::<u32>();
     }
-    // The world must have been one in which things happen.
+    // Check that the simulation exercised enough cases.
     assert!(ends > 10_000 && exits > 1_000 && downs > 1_000, "{ends} {exits} {downs}");
 }

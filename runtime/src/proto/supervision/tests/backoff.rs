@@ -63,20 +63,22 @@ fn waiting_child_counts_against_the_intensity_and_can_be_terminated() {
     assert!(matches!(&refused[..], [Output::Answer { answer, .. }] if *answer == restarting));
     restart(&mut run, key, 2);
     let gave_up = run.exited(2, ExitReason::Killed);
-    assert!(matches!(&gave_up[..], [Output::End { cause: EndCause::Intensity, .. }]));
+    assert!(matches!(&gave_up[..], [Output::Exit { cause: ExitCause::Intensity, .. }]));
 
     let mut run = Run::new(Strategy::OneForOne, 1);
     run.running(delayed(0.0), 1);
     crash(&mut run, 1);
-    run.ask(Request::Terminate(Whom::Id("c".to_owned())));
+    run.ask(Request::Terminate(ChildSelector::Id("c".to_owned())));
     assert_eq!(run.state.deadline(), None);
 }
 
 #[test]
 fn siblings_of_a_group_are_stopped_at_once_and_started_after_the_delay() {
     let mut run = Run::new(Strategy::OneForAll, 3);
-    let (first, last) = (child("a", Restart::Permanent), delayed(0.0));
-    let (first, last) = (run.running(first, 1), run.running(last, 2));
+    let first = child("a", Restart::Permanent);
+    let last = delayed(0.0);
+    let first = run.running(first, 1);
+    let last = run.running(last, 2);
     let stops = run.exited(2, ExitReason::Killed);
     assert!(matches!(&stops[..], [Output::Stop { key, .. }] if *key == first));
     assert_eq!(run.state.deadline(), None, "the delay begins when they have stopped");
@@ -86,16 +88,17 @@ fn siblings_of_a_group_are_stopped_at_once_and_started_after_the_delay() {
     assert_eq!(run.started(first, 3), [start(last)]);
 }
 
-/// Goal: who waits only for the sake of a sibling is started, also if that is not wanted any more.
+/// Goal: a child that only waits for a sibling's delay is started, even if that sibling has been terminated.
 #[test]
 fn siblings_are_started_though_the_child_they_wait_for_was_terminated() {
     for strategy in [Strategy::OneForAll, Strategy::RestForOne] {
         let mut run = Run::new(strategy, 3);
-        let (first, last) = (delayed(0.0), child("last", Restart::Permanent));
+        let first = delayed(0.0);
+        let last = child("last", Restart::Permanent);
         let (_, last) = (run.running(first, 1), run.running(last, 2));
         run.exited(1, ExitReason::Killed);
         assert_eq!(run.input(Input::Stopped { key: last, pid: pid(2) }), []);
-        run.ask(Request::Terminate(Whom::Id("c".to_owned())));
+        run.ask(Request::Terminate(ChildSelector::Id("c".to_owned())));
         run.now = run.state.deadline().unwrap();
         assert_eq!(run.input(Input::Elapsed), [start(last)]);
         assert_eq!(run.started(last, 3), []);
@@ -103,7 +106,7 @@ fn siblings_are_started_though_the_child_they_wait_for_was_terminated() {
     }
 }
 
-/// Goal: a significant child that waits for a sibling has not ended for good.
+/// Goal: a significant child that waits for a sibling does not trigger auto-shutdown.
 #[test]
 fn siblings_that_wait_keep_their_supervisor() {
     let significant = |id| ChildRules { significant: true, ..child(id, Restart::Transient) };

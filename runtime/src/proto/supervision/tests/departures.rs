@@ -1,4 +1,4 @@
-//! Nodes that go, and what that counts.
+//! How departures of nodes count towards the restart intensity.
 
 use std::time::Duration;
 
@@ -18,7 +18,7 @@ fn lost(key: ChildKey) -> Input {
     Input::StartFailed { key, error }
 }
 
-/// Children with serials from 1 on another node; the first restart of a supervisor is its last.
+/// Starts children on another node, with serials from 1, under a supervisor that allows only one restart.
 fn on_another_node(count: u64, restart: Restart) -> (Run, Vec<ChildKey>) {
     let mut run = Run::new(Strategy::OneForOne, 1);
     let keys = (1..=count).map(|serial| {
@@ -34,7 +34,7 @@ fn end(run: &mut Run, serial: u64, reason: ExitReason) -> Vec<Output> {
     run.input(Input::Exited { pid: there(serial), reason })
 }
 
-/// A supervisor of independent children starts them; it stops them only when it ends.
+/// A supervisor of independent children responds to an exit with something other than a start only if it gives up.
 fn has_given_up(outputs: &[Output]) -> bool {
     !outputs.is_empty() && !outputs.iter().any(|output| matches!(output, Output::Start { .. }))
 }
@@ -110,7 +110,8 @@ fn crashes_of_children_elsewhere_count_each() {
 fn losses_of_two_nodes_count_each() {
     let (mut run, keys) = on_another_node(1, Restart::Permanent);
     let instance = NodeInstance { node: "c@h".parse().unwrap(), incarnation: Incarnation(1) };
-    let (key, elsewhere) = (run.add(child("c", Restart::Permanent)), AnyPid::unbound(instance, 1));
+    let key = run.add(child("c", Restart::Permanent));
+    let elsewhere = AnyPid::unbound(instance, 1);
     run.input(Input::Started { key, pid: elsewhere.clone() });
     assert_eq!(end(&mut run, 1, ExitReason::NoConnection), [start(keys[0])]);
     let exited = Input::Exited { pid: elsewhere, reason: ExitReason::NoConnection };
@@ -124,7 +125,7 @@ fn transient_child_elsewhere_that_its_node_stopped_is_restarted_and_one_that_shu
     for (serial, reason) in [(2, ExitReason::Normal), (3, ExitReason::Shutdown)] {
         assert_eq!(end(&mut run, serial, reason), []);
     }
-    assert_eq!(run.state.children().get(keys[2]).unwrap().life, Life::Stopped);
+    assert_eq!(run.state.children().get(keys[2]).unwrap().status, ChildStatus::Stopped);
 }
 
 #[test]

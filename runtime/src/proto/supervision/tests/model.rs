@@ -1,29 +1,28 @@
-//! The decisions against independent models of OTP's rules, on random traces.
+//! Compares the state machine with independent models of OTP's rules, on random traces.
 //!
-//! `world` drives `State`: it performs its outputs in random order, lets children end, asks for
-//! things, lets time pass, and writes down what arrived when (`log`). A model reads the same log, and
-//! must do the same: each start, stop and cancelled start in the same order, each answer, and the
-//! same children in the same places at the end, or the same end. No trace is compared in part.
+//! `world` drives `State`: it completes the outputs in random order, makes children exit, sends requests, advances
+//! time, and records the inputs (`log`). A model reads the same log, and must produce the same starts, stops and
+//! cancelled starts in the same order, and the same answers. It must finish with the same children in the same states,
+//! or exit for the same cause. Every trace is compared in full.
 //!
-//! | model | what it is | for which traces |
+//! | Model | Description | Traces |
 //! |---|---|---|
-//! | `otp` | a supervisor as OTP's manual describes it: a mailbox, one thing at a time | groups; independent children, of half the traces, of whom one does something at a time |
-//! | `apart` | such a supervisor for each child, which share the list of children and the bounds | independent children |
+//! | `otp` | a supervisor as OTP's manual describes it: a mailbox, one operation at a time | restart groups; the half of the traces of independent children in which operations do not overlap |
+//! | `apart` | one such supervisor for each child, sharing the list of children and the limits | independent children |
 //!
-//! Traces of independent children in which one thing is done at a time are held against both, and so
-//! both models against each other. What they share is what a loss of a node counts (`losses`), how a
-//! child waits that lost a cluster name (`standby`), and how a supervisor ends (`ending`).
+//! Traces of independent children in which only one operation runs at a time are checked against both models, which
+//! also checks the models against each other. The models share the code for counting node losses (`losses`), for
+//! standbys (`standby`), and for the supervisor's shutdown (`ending`).
 //!
-//! In all traces time passes also while starts and stops are under way, children live on several
-//! nodes that go, at once or in order, the number of children may be bounded, so may that of the
-//! requests that wait, tightly, and the supervisor may be told to end in the middle of something.
-//! `world` has invariants of its own beside: no child has two lives at once, each is stopped as its
-//! spec says, all are stopped in reverse order at the end, nothing is left then, and the places that
-//! children take on nodes are those of the children there are. The figures that are printed say how
-//! many traces were compared with which model, and how often what was tried.
+//! In all traces, time also passes during starts and stops. Children run on several nodes, which crash or shut down
+//! gracefully. The number of children may be limited, the limit on waiting requests may be very low, and the supervisor
+//! may be told to stop in the middle of an operation.
 //!
-//! Not in the traces: jitter of delays and specs that a supervisor cannot begin with, which have tests of
-//! their own beside this file.
+//! `world` also checks its own invariants: no child has two instances at once, each child is stopped as its spec says,
+//! a shutdown stops the children in reverse order and leaves none running, and exactly the active children are assigned
+//! to nodes. The test prints how many traces were compared with each model, and how often each case occurred.
+//!
+//! The traces do not cover jitter or invalid supervisor specs, which have their own tests next to this file.
 
 mod apart;
 mod ending;
@@ -41,10 +40,10 @@ use self::log::{Answered, History, Log, Op, Report};
 use self::otp::Otp;
 use self::setup::Setup;
 use self::world::World;
-use super::super::{EndCause, Strategy};
+use super::super::{ExitCause, Strategy};
 use crate::proto::random::Random;
 
-/// Traces of a normal run; `STARLINGS_TRACES` sets another number.
+/// The default number of traces. `STARLINGS_TRACES` overrides it.
 const TRACES: u64 = 100_000;
 
 const STRATEGIES: [Strategy; 4] =
@@ -59,7 +58,7 @@ struct Figures {
     with_both: u64,
     entries: u64,
     restarts: u64,
-    /// Restarts that did not count, since the loss of a node did.
+    /// Restarts that were not counted, because they belonged to a node loss that was.
     explained: u64,
     /// Restarts that did not count, since the child had lost a cluster name.
     standby: u64,
@@ -70,7 +69,7 @@ struct Figures {
     auto_shutdown: u64,
     not_begun: u64,
     told_to_end: u64,
-    /// Of those: in the middle of something.
+    /// How many of the requested shutdowns interrupted an operation.
     cut_short: u64,
 }
 
@@ -108,7 +107,8 @@ fn compare(seed: u64, strategy: Strategy, figures: &mut Figures) {
     let setup = Setup::random(strategy, &mut random);
     let mut world = World::new(&setup, random);
     world.run();
-    let (one_at_a_time, cut_short) = (world.is_one_at_a_time(), world.is_cut_short());
+    let one_at_a_time = world.is_one_at_a_time();
+    let cut_short = world.is_cut_short();
     let (ours, log) = world.into_report();
     figures.count(&ours, &log);
     figures.cut_short += u64::from(cut_short);
@@ -148,11 +148,11 @@ impl Figures {
         self.busy += answered(Answered::Busy) as u64;
         self.beyond_bound += answered(Answered::MaxChildren) as u64;
         match ours.ended {
-            Some(EndCause::Intensity) => self.gave_up += 1,
-            Some(EndCause::AutoShutdown) => self.auto_shutdown += 1,
-            Some(EndCause::StartFailed) => self.not_begun += 1,
-            Some(EndCause::Asked) => self.told_to_end += 1,
-            Some(EndCause::BadSpec) | None => {}
+            Some(ExitCause::Intensity) => self.gave_up += 1,
+            Some(ExitCause::AutoShutdown) => self.auto_shutdown += 1,
+            Some(ExitCause::StartFailed) => self.not_begun += 1,
+            Some(ExitCause::Asked) => self.told_to_end += 1,
+            Some(ExitCause::BadSpec) | None => {}
         }
     }
 }

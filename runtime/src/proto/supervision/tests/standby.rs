@@ -1,4 +1,4 @@
-//! Children whose cluster name another actor has.
+//! Standbys: children whose cluster name is held by another actor.
 
 use std::time::Duration;
 
@@ -11,7 +11,7 @@ const STRATEGIES: [Strategy; 4] =
 /// A supervisor that gives up at the first restart that counts; the delays have no random part.
 fn run(strategy: Strategy) -> Run {
     let mut run = Run::new(strategy, 0);
-    run.state.standby = run.state.standby.jitter(0.0);
+    run.state.standby_backoff = run.state.standby_backoff.jitter(0.0);
     run
 }
 
@@ -19,7 +19,7 @@ fn conflict() -> ExitReason {
     ExitReason::custom("NameConflict", "leader belongs to <b@h.7>")
 }
 
-/// Lets the delay pass, and gives it in seconds.
+/// Lets the delay pass, and returns it in seconds.
 fn wait(run: &mut Run, expected: &[Output]) -> u64 {
     let until = run.state.deadline().unwrap();
     let delay = until - run.now;
@@ -44,15 +44,16 @@ fn loser_of_a_name_is_started_until_it_comes_up_and_spends_no_intensity() {
         assert_eq!(run.exited(2, conflict()), [], "it lost once more");
         assert_eq!(wait(&mut run, &[start(key)]), 1, "the delays begin anew");
         assert_eq!(run.started(key, 3), []);
-        assert!(run.exited(3, panicked()).contains(&end(EndCause::Intensity)), "that counts");
+        assert!(run.exited(3, panicked()).contains(&end(ExitCause::Intensity)), "that counts");
     }
 }
 
-/// Goal: a child of its own backoff waits as a standby while it is one, and by its own rule afterwards.
+/// Goal: a child with its own backoff uses the standby delays while it is a standby, and its own backoff afterwards.
 #[test]
 fn backoff_of_the_child_begins_at_its_base_after_it_took_over() {
     let mut run = run(Strategy::OneForOne);
-    run.state.recent = RecentRestarts::new(Intensity { restarts: 9, ..Intensity::default() });
+    run.state.recent_restarts =
+        RecentRestarts::new(Intensity { restarts: 9, ..Intensity::default() });
     let backoff = Backoff::new(Duration::from_secs(3), Duration::from_secs(60)).jitter(0.0);
     let rules = ChildRules { backoff: Some(Box::new(backoff)), ..child("c", Restart::Permanent) };
     let key = run.running(rules, 1);
@@ -65,8 +66,8 @@ fn backoff_of_the_child_begins_at_its_base_after_it_took_over() {
     assert_eq!(wait(&mut run, &[start(key)]), 3);
 }
 
-/// Goal: under `OneForAll` all children wait with the loser, and one that loses a name while it is being
-/// stopped for that is a standby too.
+/// Goal: under `OneForAll`, all children wait with the one that lost its name, and a child that loses a name while it
+/// is being stopped for that restart also becomes a standby.
 #[test]
 fn group_of_a_loser_waits_with_it() {
     let mut run = run(Strategy::OneForAll);
@@ -95,7 +96,7 @@ fn child_that_finds_its_name_taken_starts_at_the_end_of_the_owner() {
             |id| ChildRules { has_cluster_name: id == "b", ..child(id, Restart::Permanent) };
         let children = ["a", "b", "c"].map(|id| (run.state.next_key(), rules(id)));
         let [a, b, c] = children.clone().map(|(key, _)| key);
-        assert_eq!(run.input(Input::Begin(children.into())), [start(a)]);
+        assert_eq!(run.input(Input::Init(children.into())), [start(a)]);
         assert_eq!(run.started(a, 1), [start(b)]);
         match strategy {
             Strategy::OneForOne => {
@@ -110,9 +111,9 @@ fn child_that_finds_its_name_taken_starts_at_the_end_of_the_owner() {
                 assert_eq!(run.input(Input::Stopped { key: a, pid: pid(1) }), []);
             }
         }
-        assert!(run.state.has_begun(), "{strategy:?}");
+        assert!(run.state.is_running(), "{strategy:?}");
         let first = if strategy == Strategy::OneForAll { a } else { b };
-        assert_eq!(run.input(Input::Freed { key: b }), [start(first)]);
-        assert_eq!(run.input(Input::Freed { key: b }), [], "it is on its way");
+        assert_eq!(run.input(Input::NameFreed { key: b }), [start(first)]);
+        assert_eq!(run.input(Input::NameFreed { key: b }), [], "it is on its way");
     }
 }

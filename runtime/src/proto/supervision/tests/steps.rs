@@ -1,4 +1,4 @@
-//! A supervisor step by step: what comes out of each input.
+//! Checks the outputs of a supervisor for each input, step by step.
 
 use std::time::Duration;
 
@@ -37,7 +37,7 @@ pub(super) struct Run {
 impl Run {
     pub(super) fn new(strategy: Strategy, restarts: usize) -> Self {
         let mut run = Self::before(strategy, restarts);
-        assert_eq!(run.input(Input::Begin(Vec::new())), []);
+        assert_eq!(run.input(Input::Init(Vec::new())), []);
         run
     }
 
@@ -58,7 +58,7 @@ impl Run {
 
     pub(super) fn ask(&mut self, what: Request) -> Vec<Output> {
         self.requests += 1;
-        self.input(Input::Asked(RequestId(self.requests), what))
+        self.input(Input::Requested(RequestId(self.requests), what))
     }
 
     /// Adds a child; it is then starting.
@@ -89,15 +89,15 @@ impl Run {
 
     /// The answer to the latest request.
     fn answer(&self, answer: Answer) -> Output {
-        Output::Answer { request: RequestId(self.requests), answer }
+        Output::Answer { request_id: RequestId(self.requests), answer }
     }
 
     fn refused(&self, error: ChildError) -> Vec<Output> {
         vec![self.answer(Answer::Refused(error))]
     }
 
-    fn life(&self, key: ChildKey) -> Option<Life> {
-        self.state.children().get(key).map(|child| child.life.clone())
+    fn status(&self, key: ChildKey) -> Option<ChildStatus> {
+        self.state.children().get(key).map(|child| child.status.clone())
     }
 }
 
@@ -109,12 +109,12 @@ pub(super) fn stop(key: ChildKey, serial: u64) -> Output {
     Output::Stop { key, pid: pid(serial), shutdown: Shutdown::Brutal }
 }
 
-pub(super) fn end(cause: EndCause) -> Output {
-    Output::End { reason: ExitReason::Shutdown, cause }
+pub(super) fn end(cause: ExitCause) -> Output {
+    Output::Exit { reason: ExitReason::Shutdown, cause }
 }
 
 fn terminate(id: &str) -> Request {
-    Request::Terminate(Whom::Id(id.to_owned()))
+    Request::Terminate(ChildSelector::Id(id.to_owned()))
 }
 
 #[test]
@@ -142,7 +142,7 @@ fn restart_type_and_reason_decide_over_a_restart() {
             let forgotten = restart == Restart::Temporary || strategy == Strategy::Dynamic;
             let expected = match (restarts, forgotten) {
                 (true, _) => vec![start(key)],
-                (false, true) => vec![Output::Forget { key }],
+                (false, true) => vec![Output::SlotGuard { key }],
                 (false, false) => vec![],
             };
             assert_eq!(
@@ -162,7 +162,7 @@ fn more_restarts_than_the_intensity_within_the_period_give_up() {
         assert_eq!(run.exited(serial, panicked()), [start(key)]);
         assert_eq!(run.started(key, serial + 1), []);
     }
-    assert_eq!(run.exited(3, panicked()), [end(EndCause::Intensity)]);
+    assert_eq!(run.exited(3, panicked()), [end(ExitCause::Intensity)]);
 }
 
 #[test]
@@ -180,7 +180,7 @@ fn restarts_that_are_older_than_the_period_do_not_count() {
 fn intensity_zero_never_restarts() {
     let mut run = Run::new(Strategy::OneForOne, 0);
     run.running(child("c", Restart::Permanent), 1);
-    assert_eq!(run.exited(1, panicked()), [end(EndCause::Intensity)]);
+    assert_eq!(run.exited(1, panicked()), [end(ExitCause::Intensity)]);
 }
 
 #[test]
@@ -190,7 +190,7 @@ fn exit_of_somebody_else_is_nothing_to_a_start_that_is_under_way() {
     assert_eq!(run.exited(2, panicked()), []);
     let answer = run.answer(Answer::Started(pid(2)));
     assert_eq!(run.started(key, 2), [answer]);
-    assert_eq!(run.life(key), Some(Life::Running { pid: pid(2), since: run.now }));
+    assert_eq!(run.status(key), Some(ChildStatus::Running { pid: pid(2), since: run.now }));
 }
 
 #[test]
@@ -203,7 +203,7 @@ fn child_terminated_while_it_starts_is_stopped_when_it_is_up_and_never_runs_twic
     assert_eq!(run.started(key, 1).last(), Some(&stop(key, 1)));
     let done = run.input(Input::Stopped { key, pid: pid(1) });
     assert_eq!(done.last(), Some(&start(key)));
-    assert_eq!(run.life(key), Some(Life::Starting));
+    assert_eq!(run.status(key), Some(ChildStatus::Starting));
 }
 
 #[test]
@@ -213,7 +213,7 @@ fn terminated_child_is_not_restarted_whatever_its_reason() {
     assert_eq!(run.ask(terminate("c")), [stop(key, 1)]);
     assert_eq!(run.exited(1, ExitReason::Killed), [run.answer(Answer::Done)]);
     assert_eq!(run.input(Input::Stopped { key, pid: pid(1) }), []);
-    assert_eq!(run.life(key), Some(Life::Stopped));
+    assert_eq!(run.status(key), Some(ChildStatus::Stopped));
 }
 
 #[test]
@@ -222,7 +222,7 @@ fn start_that_fails_counts_as_a_restart() {
     let key = run.running(child("c", Restart::Permanent), 1);
     assert_eq!(run.exited(1, panicked()), [start(key)]);
     assert_eq!(run.failed(key), [start(key)]);
-    assert_eq!(run.failed(key), [end(EndCause::Intensity)]);
+    assert_eq!(run.failed(key), [end(ExitCause::Intensity)]);
 }
 
 #[test]
@@ -230,8 +230,8 @@ fn child_that_does_not_start_when_it_is_added_is_not_there() {
     let mut run = Run::new(Strategy::OneForOne, 3);
     let key = run.add(child("c", Restart::Permanent));
     let answer = run.answer(Answer::Failed(SpawnError::Timeout));
-    assert_eq!(run.failed(key), [answer, Output::Forget { key }]);
-    assert_eq!(run.life(key), None);
+    assert_eq!(run.failed(key), [answer, Output::SlotGuard { key }]);
+    assert_eq!(run.status(key), None);
 }
 
 #[test]
@@ -239,9 +239,9 @@ fn child_that_declines_to_start_is_kept_stopped_and_a_temporary_one_forgotten() 
     let mut run = Run::new(Strategy::OneForOne, 3);
     let key = run.add(child("c", Restart::Permanent));
     assert_eq!(run.input(Input::Ignored { key }), [run.answer(Answer::Ignored)]);
-    assert_eq!(run.life(key), Some(Life::Stopped));
+    assert_eq!(run.status(key), Some(ChildStatus::Stopped));
     let key = run.add(child("t", Restart::Temporary));
-    let expected = [Output::Forget { key }, run.answer(Answer::Ignored)];
+    let expected = [Output::SlotGuard { key }, run.answer(Answer::Ignored)];
     assert_eq!(run.input(Input::Ignored { key }), expected);
 }
 
@@ -278,7 +278,7 @@ fn specs_that_cannot_be_are_refused_and_change_nothing() {
     let why = SpecError::SignificantUnderNever("c".to_owned());
     assert_eq!(
         refused,
-        [Output::Forget { key }, run.answer(Answer::Refused(ChildError::BadSpec(why)))]
+        [Output::SlotGuard { key }, run.answer(Answer::Refused(ChildError::BadSpec(why)))]
     );
     let mut rules = Rules {
         strategy: Strategy::OneForOne,

@@ -1,4 +1,4 @@
-//! Stops, by the clock.
+//! The timeouts of stops.
 
 use std::time::Duration;
 
@@ -21,13 +21,13 @@ impl Run {
         outbox
     }
 
-    /// Has the child with this number stopped.
+    /// Requests the stop of the child with this number.
     fn stop(&mut self, child: u64, shutdown: Shutdown) -> Vec<StopOutput> {
-        self.input(StopInput::Asked { key: ChildKey(child), pid: pid(child), shutdown })
+        self.input(StopInput::Requested { key: ChildKey(child), pid: pid(child), shutdown })
     }
 
     fn ended(&mut self, child: u64) -> Vec<StopOutput> {
-        self.input(StopInput::Ended(pid(child)))
+        self.input(StopInput::Exited(pid(child)))
     }
 
     /// Lets time pass up to the deadline.
@@ -38,7 +38,7 @@ impl Run {
 }
 
 fn ask(child: u64) -> StopOutput {
-    StopOutput::Ask { pid: pid(child) }
+    StopOutput::RequestStop { pid: pid(child) }
 }
 
 fn kill(child: u64, is_late: bool) -> StopOutput {
@@ -46,7 +46,7 @@ fn kill(child: u64, is_late: bool) -> StopOutput {
 }
 
 fn over(child: u64) -> StopOutput {
-    StopOutput::Over { key: ChildKey(child), pid: pid(child) }
+    StopOutput::Finished { key: ChildKey(child), pid: pid(child) }
 }
 
 #[test]

@@ -1,4 +1,4 @@
-//! The turns of standbys: single rules, and failovers of several candidates that learn of everything late.
+//! The standby election: individual rules, and failovers among several candidates that learn of events late.
 
 use std::time::Duration;
 
@@ -9,7 +9,7 @@ use crate::proto::random::Random;
 
 const KEY: ChildKey = ChildKey(1);
 
-/// When the name becomes free. Milliseconds.
+/// When the name becomes free, in milliseconds.
 const FREE_AT: u64 = 10_000;
 
 fn ms(count: u64) -> Duration {
@@ -27,7 +27,7 @@ fn standby() -> Turns<ChildKey> {
     turns
 }
 
-/// How long after `from` its turn comes. Milliseconds.
+/// Returns how many milliseconds after `from` the candidate's turn comes.
 fn wait(turns: &mut Turns<ChildKey>, from: u64, rank: u32, is_lost: bool) -> u128 {
     let mut now = ms(from);
     while !turns.look(now, KEY, Sight::Free { rank, is_lost }) {
@@ -55,7 +55,8 @@ fn an_owner_in_between_begins_the_turns_anew_and_a_taken_name_costs_nothing() {
 
 #[test]
 fn a_candidate_whose_starts_fail_pauses_longer_each_time_until_another_has_lasted() {
-    let (mut turns, mut now) = (standby(), FREE_AT);
+    let mut turns = standby();
+    let mut now = FREE_AT;
     for pause in [1000, 2000, 4000] {
         turns.note_failed(ms(now), KEY);
         turns.look(ms(now), KEY, Sight::Taken);
@@ -85,17 +86,21 @@ fn the_holder_comes_first_and_names_spread_over_the_others() {
 fn one_candidate_starts_whenever_each_learns_of_the_end() {
     for seed in 0..2000 {
         let mut random = Random(seed);
-        let (len, name, is_lost) = (2 + random.below(6), seed.to_string(), random.one_in(2));
+        let len = 2 + random.below(6);
+        let name = seed.to_string();
+        let is_lost = random.one_in(2);
         let mut all: Vec<_> = (0..len).map(|it| (supervisor(it), Standing::Ready as u8)).collect();
         all.push((supervisor(len), Standing::Holder as u8));
-        let (mut starts, mut stuck) = (Vec::new(), 0);
+        let mut starts = Vec::new();
+        let mut stuck = 0;
         for (number, (me, _)) in all[..len].iter().enumerate() {
             if number > 0 && random.one_in(4) {
                 stuck += 1;
                 continue;
             }
             let mut now = ms(FREE_AT + random.below(1500) as u64);
-            let (mut turns, left_at) = (standby(), now + ms(random.below(200) as u64));
+            let mut turns = standby();
+            let left_at = now + ms(random.below(200) as u64);
             loop {
                 let seen = if now < left_at { &all[..] } else { &all[..len] };
                 let rank = Turns::rank(&name, (me, Standing::Ready), seen);

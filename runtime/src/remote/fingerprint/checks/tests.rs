@@ -121,7 +121,8 @@ fn checks_have_golden_bytes() {
     let node = |word: &str, parts: &[[u8; 8]]| {
         xxh3_64(&[word.as_bytes(), b" ", &parts.concat()].concat()).to_le_bytes()
     };
-    let (text, number) = (node("visit_string", &[]), node("visit_u32", &[]));
+    let text = node("visit_string", &[]);
+    let number = node("visit_u32", &[]);
     let transfer = node("Transfer{account,to,amount}", &[text, text, number]);
     let fixed = node("", &[transfer, node("unit", &[])]);
     let args = [Shape::of::<Transfer<u32>>()];
@@ -134,7 +135,8 @@ fn checks_have_golden_bytes() {
 /// The candidates decide which tuple elements are reached, and so what other builds compute.
 #[test]
 fn samples_are_the_same_in_every_build() {
-    let (mut samples, mut texts) = (super::super::Samples::default(), Vec::new());
+    let mut samples = super::super::Samples::default();
+    let mut texts = Vec::new();
     loop {
         samples.rewind();
         texts.push(samples.text());

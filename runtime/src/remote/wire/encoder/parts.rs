@@ -1,4 +1,4 @@
-//! The parts of structs, sequences and the like.
+//! Encodes the fields and elements of compound values, such as structs and sequences.
 
 use postcard::ser_flavors::Flavor;
 use serde::ser::{
@@ -6,36 +6,41 @@ use serde::ser::{
     SerializeTupleStruct, SerializeTupleVariant,
 };
 
-use super::{Encoder, Notes};
+use super::{Encoder, Observer};
 use crate::remote::wire::Refused;
 
-/// The parts of one value.
+/// The serializer for the fields or elements of one compound value.
 pub(crate) struct Parts<'a, F: Flavor, N> {
     pub(super) encoder: &'a mut Encoder<F, N>,
     pub(super) name: &'static str,
-    pub(super) place: u64,
+    pub(super) position: u64,
     pub(super) next: u64,
 }
 
-impl<F: Flavor, N: Notes> Parts<'_, F, N> {
+impl<F: Flavor, N: Observer> Parts<'_, F, N> {
     #[inline]
     fn put<T: Serialize + ?Sized>(&mut self, value: &T) -> Result<(), Refused> {
-        self.encoder.notes.part(self.place, self.next);
+        self.encoder.observer.part(self.position, self.next);
         self.next += 1;
         value.serialize(&mut *self.encoder)
     }
 
-    /// One of many that are alike.
+    /// Encodes an element of a sequence, or a key or value of a map. All those with the same `number` share one
+    /// position.
     #[inline]
-    fn put_alike<T: Serialize + ?Sized>(&mut self, value: &T, number: u64) -> Result<(), Refused> {
-        self.encoder.notes.part(self.place, number);
+    fn put_repeated<T: Serialize + ?Sized>(
+        &mut self,
+        value: &T,
+        number: u64,
+    ) -> Result<(), Refused> {
+        self.encoder.observer.part(self.position, number);
         value.serialize(&mut *self.encoder)
     }
 }
 
 macro_rules! in_order {
     ($($part:ident $method:ident;)*) => {$(
-        impl<F: Flavor, N: Notes> $part for Parts<'_, F, N> {
+        impl<F: Flavor, N: Observer> $part for Parts<'_, F, N> {
             type Ok = ();
             type Error = Refused;
 
@@ -60,7 +65,7 @@ in_order! {
 
 macro_rules! by_name {
     ($($part:ident;)*) => {$(
-        impl<F: Flavor, N: Notes> $part for Parts<'_, F, N> {
+        impl<F: Flavor, N: Observer> $part for Parts<'_, F, N> {
             type Ok = ();
             type Error = Refused;
 
@@ -91,13 +96,13 @@ by_name! {
     SerializeStructVariant;
 }
 
-impl<F: Flavor, N: Notes> SerializeSeq for Parts<'_, F, N> {
+impl<F: Flavor, N: Observer> SerializeSeq for Parts<'_, F, N> {
     type Ok = ();
     type Error = Refused;
 
     #[inline]
     fn serialize_element<T: Serialize + ?Sized>(&mut self, value: &T) -> Result<(), Refused> {
-        self.put_alike(value, 0)
+        self.put_repeated(value, 0)
     }
 
     #[inline]
@@ -106,18 +111,18 @@ impl<F: Flavor, N: Notes> SerializeSeq for Parts<'_, F, N> {
     }
 }
 
-impl<F: Flavor, N: Notes> SerializeMap for Parts<'_, F, N> {
+impl<F: Flavor, N: Observer> SerializeMap for Parts<'_, F, N> {
     type Ok = ();
     type Error = Refused;
 
     #[inline]
     fn serialize_key<T: Serialize + ?Sized>(&mut self, key: &T) -> Result<(), Refused> {
-        self.put_alike(key, 0)
+        self.put_repeated(key, 0)
     }
 
     #[inline]
     fn serialize_value<T: Serialize + ?Sized>(&mut self, value: &T) -> Result<(), Refused> {
-        self.put_alike(value, 1)
+        self.put_repeated(value, 1)
     }
 
     #[inline]

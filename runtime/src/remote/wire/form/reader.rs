@@ -1,4 +1,4 @@
-//! postcard's deserializer, which notes how the parts of a value are read.
+//! Wraps postcard's deserializer, in order to record how the parts of a value are read.
 
 use postcard::Deserializer as Postcard;
 use serde::Deserialize as _;
@@ -7,7 +7,7 @@ use serde::de::{
     VariantAccess, Visitor,
 };
 
-use super::variants::{Pass, Place};
+use super::variants::{Pass, VariantSite};
 use super::{Kind, Kinds};
 use crate::remote::wire::Refused;
 use crate::remote::wire::nesting::Bounded;
@@ -23,7 +23,7 @@ impl<'de> Reader<'de> {
         Self { from, kinds: Kinds::default(), pass }
     }
 
-    /// All bytes must have been read.
+    /// Returns the kinds that were read. Fails if any bytes are left over.
     pub(super) fn finish(self) -> Result<Kinds, Refused> {
         if self.from.finalize()?.is_empty() {
             Ok(self.kinds)
@@ -162,8 +162,10 @@ impl<'de> Deserializer<'de> for &mut Reader<'de> {
     ) -> Result<V::Value, Refused> {
         self.kinds.add(Kind::Variant);
         let index = u32::deserialize(&mut self.from)?;
-        visitor
-            .visit_enum(Variant { reader: self, place: Place { enum_name: name, variants, index } })
+        visitor.visit_enum(Variant {
+            reader: self,
+            site: VariantSite { enum_name: name, variants, index },
+        })
     }
 
     fn is_human_readable(&self) -> bool {
@@ -171,7 +173,7 @@ impl<'de> Deserializer<'de> for &mut Reader<'de> {
     }
 }
 
-/// What is left of a sequence, a tuple or a map.
+/// The remaining elements of a sequence, a tuple or a map.
 struct Items<'a, 'de> {
     reader: &'a mut Reader<'de>,
     len: usize,
@@ -212,7 +214,7 @@ impl<'de> MapAccess<'de> for Items<'_, 'de> {
 
 struct Variant<'a, 'de> {
     reader: &'a mut Reader<'de>,
-    place: Place,
+    site: VariantSite,
 }
 
 impl<'a, 'de> EnumAccess<'de> for Variant<'a, 'de> {
@@ -223,13 +225,13 @@ impl<'a, 'de> EnumAccess<'de> for Variant<'a, 'de> {
         self,
         seed: S,
     ) -> Result<(S::Value, Self::Variant), Refused> {
-        let variant = match self.reader.pass.name_at(&self.place) {
+        let variant = match self.reader.pass.name_at(&self.site) {
             Some(name) => seed.deserialize(IntoDeserializer::<Refused>::into_deserializer(name)),
             None => {
-                seed.deserialize(IntoDeserializer::<Refused>::into_deserializer(self.place.index))
+                seed.deserialize(IntoDeserializer::<Refused>::into_deserializer(self.site.index))
             }
         }?;
-        self.reader.pass.note_selected(&self.place, &std::mem::discriminant(&variant))?;
+        self.reader.pass.note_selected(&self.site, &std::mem::discriminant(&variant))?;
         Ok((variant, self.reader))
     }
 }

@@ -4,7 +4,7 @@ use serde::{Deserialize, Deserializer};
 
 use super::*;
 
-/// What `value` is read as by who takes it for a `T`.
+/// Stores `value`, and reads it back as a `T`.
 fn read<T: DeserializeOwned>(value: &(impl Serialize + ?Sized)) -> Result<T, String> {
     let (bytes, form) = encode_kept(value)?;
     assert_eq!(bytes, postcard::to_allocvec(value).unwrap(), "its bytes do not depend on its form");
@@ -130,7 +130,7 @@ fn what_is_for_formats_with_names_says_so() {
     assert!(any.contains("deserialize_any"), "{any}");
 }
 
-/// What was written as bytes, or by an older build, has no form: then its bytes say all that there is.
+/// A value that was written as raw bytes, or by an older build, has no form, and is read without a check.
 #[test]
 fn value_without_a_form_is_read_by_its_bytes() {
     assert_eq!(decode_kept::<u32>(&[14], 0), Ok(14));
@@ -140,10 +140,11 @@ fn value_without_a_form_is_read_by_its_bytes() {
     assert!(form != 0 && decode_kept::<i32>(&[bytes, vec![0]].concat(), form).is_err());
 }
 
-/// Forms go from node to node: what two builds have in common must have the same in both.
+/// Forms are sent between nodes, so two builds must compute the same form for the same value.
 #[test]
 fn forms_have_golden_values() {
-    let (number, user) = (encode_kept(&7).unwrap().1, encode_kept(&user()).unwrap().1);
+    let number = encode_kept(&7).unwrap().1;
+    let user = encode_kept(&user()).unwrap().1;
     assert_eq!((number, user), (0x1715_6100_0000_0000, 0x63a5_ff03_33e5_4c65));
 }
 

@@ -30,12 +30,12 @@ use xxhash_rust::xxh3::xxh3_64;
 use super::Form;
 use crate::remote::wire::Refused;
 
-/// The combinations of names that are tried for one value. Count. A value with more combinations of aliases is read
-/// unchecked. With this many, a wrong combination matches the digest for one value in 250,000.
+/// The number of combinations of names that are tried for one value. A value with more combinations of aliases is read
+/// unchecked. At this limit, a wrong combination matches the digest for one value in 250,000.
 const COMBINATIONS_MAX: usize = 4096;
 
-/// The different variants of one enum that a reader can find after any reordering. Count. With this many, 16 names for
-/// each fit into [`COMBINATIONS_MAX`].
+/// The number of distinct variants of one enum that a reader can identify after any reordering. For this many, 16
+/// candidate names each fit into [`COMBINATIONS_MAX`].
 const SEARCHABLE_MAX: u32 = 3;
 
 /// The bit that tells a tolerant form from a strict one.
@@ -100,17 +100,18 @@ impl Written {
     }
 }
 
-/// A variant as the reader meets it.
+/// A variant that the reader has encountered.
 #[derive(Clone, Copy)]
-pub(super) struct Place {
+pub(super) struct VariantSite {
     pub(super) enum_name: &'static str,
     /// The names and aliases of all variants of the reader's enum.
     pub(super) variants: &'static [&'static str],
     pub(super) index: u32,
 }
 
-impl Place {
-    /// The names from its index on. Its own names are among them, since each earlier variant has at least one.
+impl VariantSite {
+    /// Returns the names from this variant's index on. They include its own names, because each earlier variant has at
+    /// least one.
     fn later_names(&self) -> &'static [&'static str] {
         self.variants.get(self.index as usize..).unwrap_or_default()
     }
@@ -119,7 +120,7 @@ impl Place {
 /// One pass of the reader over a value.
 pub(super) struct Pass {
     stored: Stored,
-    /// The number of the current variant of the value. The first has 1.
+    /// The ordinal of the current variant within the value, starting at 1.
     number: u64,
     task: Task,
 }
@@ -127,16 +128,17 @@ pub(super) struct Pass {
 enum Task {
     /// Selects each variant by the name at its index, and sums up these names.
     ByName { sum: u64 },
-    /// Selects each variant by its index, and lists the distinct ones by the address of their names and their index.
+    /// Selects each variant by its index, and collects the distinct variants, keyed by the address of their enum's name
+    /// list and by their index.
     ByIndex(BTreeMap<(usize, u32), Found>),
-    /// Stops at the variant with this number, and finds out what a name selects there.
+    /// Stops at the variant with this ordinal, and finds out which variant `name` selects there.
     Probe { number: u64, name: &'static str, selected: Option<u64> },
 }
 
 /// A variant that occurs in the value, once or several times.
 struct Found {
-    place: Place,
-    /// The number of its first occurrence.
+    site: VariantSite,
+    /// The ordinal of its first occurrence.
     number: u64,
     /// The sum of the weights of its occurrences.
     weight: u64,
@@ -151,12 +153,12 @@ impl Pass {
 
     /// Moves on to the next variant of the value. Returns the name to select it by, or `None` to use its index.
     #[inline]
-    pub(super) fn name_at(&mut self, place: &Place) -> Option<&'static str> {
+    pub(super) fn name_at(&mut self, site: &VariantSite) -> Option<&'static str> {
         self.number += 1;
         match &mut self.task {
             Task::ByName { sum } => {
                 let weight = self.stored.weight(self.number)?;
-                let name = *place.later_names().first()?;
+                let name = *site.later_names().first()?;
                 *sum = sum.wrapping_add(term(weight, name));
                 Some(name)
             }
@@ -165,11 +167,11 @@ impl Pass {
         }
     }
 
-    /// Notes which variant the type has selected. An error ends the pass.
+    /// Records which variant the type has selected. An error ends the pass.
     #[inline]
     pub(super) fn note_selected(
         &mut self,
-        place: &Place,
+        site: &VariantSite,
         variant: &impl Hash,
     ) -> Result<(), Refused> {
         if matches!(self.task, Task::ByName { .. }) {
@@ -177,17 +179,17 @@ impl Pass {
         }
         let mut hasher = DefaultHasher::new();
         variant.hash(&mut hasher);
-        self.note_identity(place, hasher.finish())
+        self.note_identity(site, hasher.finish())
     }
 
-    fn note_identity(&mut self, place: &Place, identity: u64) -> Result<(), Refused> {
+    fn note_identity(&mut self, site: &VariantSite, identity: u64) -> Result<(), Refused> {
         match &mut self.task {
             Task::ByIndex(found) => {
                 if let Some(weight) = self.stored.weight(self.number) {
                     let first =
-                        Found { place: *place, number: self.number, weight: 0, selected: identity };
+                        Found { site: *site, number: self.number, weight: 0, selected: identity };
                     let found =
-                        found.entry((place.variants.as_ptr().addr(), place.index)).or_insert(first);
+                        found.entry((site.variants.as_ptr().addr(), site.index)).or_insert(first);
                     found.weight = found.weight.wrapping_add(weight);
                 }
             }
@@ -222,7 +224,7 @@ impl Stored {
         }
     }
 
-    /// The weight of the variant with this number, if the form covers it.
+    /// Returns the weight of the variant with this ordinal, if the form covers it.
     #[inline]
     fn weight(self, variant: u64) -> Option<u64> {
         match self {
@@ -271,7 +273,7 @@ fn check(pass: Pass, type_name: &'static str, read: &dyn Fn(&mut Pass)) -> Resul
     let found: Vec<_> = found.into_values().collect();
     let names: Vec<_> =
         found.iter().map(|variant| Names::of(variant, type_name, stored, read)).collect();
-    // A `Deserialize` that is written by hand may take indices only. Its names cannot be checked.
+    // A hand-written `Deserialize` may accept only indices, in which case its names cannot be checked.
     let combinations = names.iter().map(|names| names.own.len()).fold(1, usize::saturating_mul);
     if combinations == 0
         || combinations > COMBINATIONS_MAX
@@ -288,8 +290,8 @@ fn check(pass: Pass, type_name: &'static str, read: &dyn Fn(&mut Pass)) -> Resul
     match (stored, found.first()) {
         (Stored::Nothing, _) | (Stored::Lenient { .. }, None) => Ok(()),
         // The variant was renamed or removed: a lenient form cannot tell which.
-        (Stored::Lenient { enum_hash, .. }, Some(Found { place, .. })) => {
-            let name = place.enum_name;
+        (Stored::Lenient { enum_hash, .. }, Some(Found { site, .. })) => {
+            let name = site.enum_name;
             if short(term(1, name)) == enum_hash {
                 Ok(())
             } else {
@@ -313,7 +315,7 @@ fn check(pass: Pass, type_name: &'static str, read: &dyn Fn(&mut Pass)) -> Resul
 /// The names that select one variant of a reader.
 struct Names {
     own: Vec<&'static str>,
-    /// Whether it is the variant with `#[serde(other)]`, which stands for every name that the reader does not know.
+    /// Whether this is the variant with `#[serde(other)]`, which matches every name that the reader does not know.
     takes_unknown: bool,
 }
 
@@ -326,7 +328,7 @@ struct VariantKey {
 }
 
 impl Names {
-    /// Decodes the value once for each name that it tries, so the result is kept.
+    /// Finds the names of a variant. This decodes the value once for each name that it tries, so the result is cached.
     fn of(
         variant: &Found,
         type_name: &'static str,
@@ -334,7 +336,7 @@ impl Names {
         read: &dyn Fn(&mut Pass),
     ) -> Arc<Self> {
         static KNOWN: RwLock<BTreeMap<VariantKey, Arc<Names>>> = RwLock::new(BTreeMap::new());
-        let Place { variants, index, .. } = variant.place;
+        let VariantSite { variants, index, .. } = variant.site;
         let key = VariantKey {
             variants_address: variants.as_ptr().addr(),
             index: variants.len().min(index as usize),
@@ -349,7 +351,7 @@ impl Names {
             read(&mut pass);
             matches!(pass.task, Task::Probe { selected, .. } if selected == Some(variant.selected))
         };
-        let later = variant.place.later_names().iter().copied();
+        let later = variant.site.later_names().iter().copied();
         let own = later.skip_while(|name| !selects(name)).take_while(selects).collect();
         let names = Arc::new(Self { own, takes_unknown: selects(&UNKNOWN_NAME) });
         KNOWN.write().insert(key, Arc::clone(&names));
@@ -357,7 +359,7 @@ impl Names {
     }
 }
 
-/// Whether the value was written with some choice of one name for each variant.
+/// Whether some choice of one name for each variant matches the stored digest.
 fn is_any_written<'a>(
     stored: Stored,
     choices: impl Iterator<Item = (&'a Found, &'a [&'static str])>,
@@ -372,17 +374,17 @@ fn is_any_written<'a>(
 
 /// Whether some variant, and all later ones of its enum, have moved by the same distance, as after an insertion or a removal.
 fn is_shifted(stored: Stored, found: &[Found]) -> bool {
-    let sum = |first: &Place, distance: isize| {
-        found.iter().try_fold(0_u64, |sum, Found { place, weight, .. }| {
-            let has_moved = place.enum_name == first.enum_name && place.index >= first.index;
+    let sum = |first: &VariantSite, distance: isize| {
+        found.iter().try_fold(0_u64, |sum, Found { site, weight, .. }| {
+            let has_moved = site.enum_name == first.enum_name && site.index >= first.index;
             let index =
-                (place.index as usize).checked_add_signed(if has_moved { distance } else { 0 })?;
-            Some(sum.wrapping_add(term(*weight, place.variants.get(index)?)))
+                (site.index as usize).checked_add_signed(if has_moved { distance } else { 0 })?;
+            Some(sum.wrapping_add(term(*weight, site.variants.get(index)?)))
         })
     };
     let shifts = found.iter().flat_map(|first| (-8..=8).map(move |distance| (first, distance)));
     let mut sums =
-        shifts.take(COMBINATIONS_MAX).filter_map(|(first, distance)| sum(&first.place, distance));
+        shifts.take(COMBINATIONS_MAX).filter_map(|(first, distance)| sum(&first.site, distance));
     sums.any(|sum| stored.matches(sum))
 }
 
@@ -392,7 +394,7 @@ fn have_several_moved(stored: Stored, found: &[Found]) -> bool {
     let fits = |width: &usize| width.checked_pow(count).is_some_and(|all| all <= COMBINATIONS_MAX);
     let width = (2..=64).take_while(fits).last().unwrap_or(1);
     let nearby = found.iter().map(|variant| {
-        let Place { variants, index, .. } = variant.place;
+        let VariantSite { variants, index, .. } = variant.site;
         let centred = (index as usize).saturating_sub((width - 1) / 2);
         let first = centred.min(variants.len().saturating_sub(width));
         (variant, variants.get(first..variants.len().min(first + width)).unwrap_or_default())
@@ -400,26 +402,26 @@ fn have_several_moved(stored: Stored, found: &[Found]) -> bool {
     is_any_written(stored, nearby)
 }
 
-/// Names the variant that has another index for the reader, if a single one explains the digest.
+/// Returns an error that names the variant whose index has changed, if a single such variant explains the digest.
 fn moved_variant(stored: Stored, found: &[Found]) -> Option<Refused> {
     let own_term = |variant: &Found| {
-        variant.place.later_names().first().map_or(0, |name| term(variant.weight, name))
+        variant.site.later_names().first().map_or(0, |name| term(variant.weight, name))
     };
     let sum = found.iter().map(own_term).fold(0, u64::wrapping_add);
     found.iter().find_map(|variant| {
         let others = sum.wrapping_sub(own_term(variant));
-        let mut names = variant.place.variants.iter();
+        let mut names = variant.site.variants.iter();
         let name =
             names.find(|name| stored.matches(others.wrapping_add(term(variant.weight, name))))?;
         Some(Refused::new(format_args!(
             "`{}::{name}` would be read as another variant, since variants were inserted, \
              removed or reordered, or an earlier variant has `#[serde(skip)]`",
-            variant.place.enum_name
+            variant.site.enum_name
         )))
     })
 }
 
-/// The factor for the variant with this number, so that the order of the names counts.
+/// The multiplier for the variant with this ordinal, which makes the sum depend on the order of the names.
 #[inline]
 const fn weight(number: u64) -> u64 {
     let mixed = number.wrapping_mul(0x9e37_79b9_7f4a_7c15);

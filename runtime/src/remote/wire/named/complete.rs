@@ -1,5 +1,5 @@
-//! Wraps a deserializer so that it refuses a value of which the type would drop a part: a field that it does not know, or
-//! a variant that it reads as `#[serde(other)]`.
+//! Wraps a deserializer so that it refuses a value if the type would drop part of it: an unknown field, or a variant
+//! that is read as `#[serde(other)]`.
 //!
 //! serde buffers the content of flattened structs and of untagged and internally tagged enums, so this cannot see into them.
 
@@ -176,7 +176,7 @@ impl<'de, A: EnumAccess<'de>> EnumAccess<'de> for Complete<A> {
         seed: S,
     ) -> Result<(S::Value, Self::Variant), A::Error> {
         let (name, content) = self.inner.variant::<&str>()?;
-        // A `Deserialize` that is written by hand may list no names.
+        // A hand-written `Deserialize` may list no names.
         if !self.variants.is_empty() && !self.variants.contains(&name) {
             return Err(Error::unknown_variant(name, self.variants));
         }

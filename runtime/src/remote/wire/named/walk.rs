@@ -11,7 +11,8 @@ use serde::ser::{
 use super::{DEPTH_MAX, too_deep};
 use crate::remote::wire::Refused;
 
-/// How deep the walk goes. Count. It also counts options and newtypes, which use stack but are no level in the bytes.
+/// The maximum depth of the walk. It also counts options and newtypes, which use stack but add no nesting level to the
+/// bytes.
 const STEPS_MAX: usize = 4 * DEPTH_MAX;
 
 /// Whether the value contains a `Some` whose content is written as nil, like `None`.

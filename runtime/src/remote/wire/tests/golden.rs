@@ -1,5 +1,5 @@
-//! The bytes of what stands in headers, tails and greetings: what is sent today must be read for ever.
-//! Every variant of what travels has its line here; a new one gets the next number.
+//! Golden tests for the bytes of headers, tails and greetings, which every future build must be able to read. Every
+//! variant that is sent has a line here; a new one gets the next number.
 
 use std::collections::BTreeMap;
 use std::fmt::Debug;
@@ -25,7 +25,7 @@ fn word(word: &str) -> String {
     word.to_owned()
 }
 
-/// The bytes of one value of each variant, behind the number of the variant.
+/// The bytes of one value of each variant, after the variant's index.
 fn golden<T>(table: Vec<(T, Vec<u8>)>)
 where
     T: Serialize + DeserializeOwned + PartialEq + Debug,
@@ -39,7 +39,7 @@ where
             assert!(decode::<T>(&bytes[..cut]).is_err(), "{bytes:?} cut at {cut}");
         }
     }
-    // What lacks nothing but its parts ends too early; what there is not is refused as such.
+    // An existing variant without its fields fails as truncated; an index that does not exist fails with another error.
     let none = decode::<T>(&[u8::try_from(count).unwrap()]);
     assert_eq!(none, Err(postcard::Error::SerdeDeCustom), "a variant that has no line here");
 }
@@ -137,7 +137,8 @@ fn greetings_have_golden_bytes() {
 /// `#[evolve]`: the arguments of all versions, then key, size and value of each further one.
 #[test]
 fn further_arguments_have_golden_bytes() {
-    let (first, second) = (300, 7);
+    let first = 300;
+    let second = 7;
     let mut envelope = Envelope::from(vec![42]);
     append_tail((first, &RoundTrip::new()), &300_u16, &mut envelope).unwrap();
     append_tail((second, &RoundTrip::new()), &word("no"), &mut envelope).unwrap();
@@ -155,7 +156,7 @@ fn further_arguments_have_golden_bytes() {
     assert_eq!(misread, Err(postcard::Error::DeserializeBadEncoding), "another schema");
 }
 
-/// The keys of schemas go over the wire: what two builds have in common must have the same in both.
+/// Schema keys are sent between nodes, so two builds must compute the same key for the same schema.
 #[test]
 fn keys_of_schemas_have_golden_bytes() {
     assert_eq!(tail_key::<u16>().to_le_bytes(), [209, 29, 152, 65]);
@@ -163,7 +164,7 @@ fn keys_of_schemas_have_golden_bytes() {
     assert_eq!(tail_key::<Vec<u32>>(), 0xd6d2_b182);
 }
 
-/// What is hashed for keys, as `docs/contributing/protocol/envelopes.md` has it.
+/// The text that is hashed for keys, as `docs/contributing/protocol/envelopes.md` specifies it.
 #[test]
 fn schemas_have_golden_texts() {
     type Map = BTreeMap<(char, bool), [Option<Box<f32>>; 2]>;
@@ -191,7 +192,7 @@ fn arguments_one_by_one_have_the_key_of_their_tuple() {
     assert_eq!(of(1), method_key::<(CallError,), ExitReason>("actor", "cast it"));
     type All = (CallError, NodeId, Option<RunError>);
     assert_eq!(of(3), method_key::<All, ExitReason>("actor", "cast it"));
-    // One that refuses what is made up for it ends the description.
+    // An argument that rejects its sample ends the description.
     let parts = [Shape::of::<std::num::NonZeroU8>(), Shape::of::<Never>(), Shape::of::<u8>()];
     type Refusing = (std::num::NonZeroU8, Never, u8);
     assert_eq!(method_key_of("", "", &parts, &answer), method_key::<Refusing, ExitReason>("", ""));

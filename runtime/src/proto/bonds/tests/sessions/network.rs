@@ -1,13 +1,13 @@
-//! Sessions of the simulated nodes: made, lost, and heard of by one actor after the other.
+//! The sessions between simulated nodes. Actors learn of a lost session one at a time.
 
 use super::*;
 
-/// What one node has of a life of another.
+/// One node's state for one incarnation of another node.
 pub(super) struct Side {
     pub(super) epoch: u64,
-    /// For the next session, with the sender.
+    /// The signals that are buffered for the next session, each with its sender.
     kept: Vec<(usize, AnyPid, Signal)>,
-    /// Who has yet to hear of the end of which epoch.
+    /// The actors that have not been notified of a loss yet, each with the epoch that ended.
     untold: VecDeque<(usize, u64, ExitReason)>,
 }
 
@@ -18,15 +18,17 @@ impl Default for Side {
 }
 
 impl World {
-    /// In which epoch a signal goes, by this session or the next, or why it cannot.
+    /// Sends a signal over this session or the next. Returns its epoch, or the reason why it cannot be sent.
     pub(super) fn send(
         &mut self,
         from: usize,
         to: &AnyPid,
         signal: Signal,
     ) -> Result<u64, ExitReason> {
-        let (here, there) = (self.actors[from].node, self.actors[index(to)].node);
-        let (life, met) = (to.instance().incarnation.0, self.peers.get(&(here, there)).copied());
+        let here = self.actors[from].node;
+        let there = self.actors[index(to)].node;
+        let life = to.instance().incarnation.0;
+        let met = self.peers.get(&(here, there)).copied();
         if here == there || met == Some(life) && self.whole.contains(&pair(here, there)) {
             self.ways.entry((from, index(to))).or_default().push_back(signal);
         } else if met != Some(life) {
@@ -42,8 +44,7 @@ impl World {
         Ok(self.sides.entry((here, to.instance().clone())).or_default().epoch)
     }
 
-    /// A dial ends: there is a session, unless somebody has yet to hear of the loss of the last one, or it
-    /// was in vain.
+    /// Establishes a session, unless an actor has not been notified of the previous session's loss yet.
     fn connect(&mut self, here: usize, there: usize) {
         let ways = [(here, there), (there, here)];
         let ends = ways.map(|(of, to)| (of, instance(to, self.lives[to])));
@@ -63,7 +64,7 @@ impl World {
         }
     }
 
-    /// What was kept for a life of a node cannot be sent, if something was.
+    /// Fails a dial for which signals are buffered, if there is one.
     pub(super) fn dial_in_vain(&mut self) -> bool {
         let is_met = |of: usize, there: &NodeInstance| {
             (0..self.lives.len()).any(|to| {
@@ -81,7 +82,7 @@ impl World {
         true
     }
 
-    /// All that hung on a session is to end.
+    /// Ends an epoch, and queues a notification of the loss for each of the node's actors.
     fn end_epoch(&mut self, here: usize, there: &NodeInstance, reason: &ExitReason) {
         self.losses += 1;
         let side = self.sides.entry((here, there.clone())).or_default();
@@ -91,7 +92,7 @@ impl World {
         side.epoch += 1;
     }
 
-    /// A node hears of the end of a session, if there was one and it is over.
+    /// Lets a node notice that its session is broken, if it is.
     pub(super) fn hear_loss(&mut self, here: usize, there: usize) -> bool {
         if self.whole.contains(&pair(here, there)) {
             return false;
@@ -103,7 +104,7 @@ impl World {
         true
     }
 
-    /// One more actor hears of a loss, if there is one that has not.
+    /// Notifies one more actor of a loss, if any is waiting.
     pub(super) fn tell(&mut self) -> bool {
         let waits = self.sides.iter_mut().filter(|(_, side)| !side.untold.is_empty());
         let mut waits: Vec<_> = waits.collect();
@@ -119,10 +120,11 @@ impl World {
         true
     }
 
-    /// Something happens to a session or a node.
+    /// Applies a random event to a session or a node.
     pub(super) fn fail(&mut self) {
         let nodes = self.lives.len();
-        let (here, there) = (self.random.below(nodes), self.random.below(nodes));
+        let here = self.random.below(nodes);
+        let there = self.random.below(nodes);
         match self.random.below(16) {
             0 => self.start(here),
             1..4 => drop(self.whole.remove(&pair(here, there))),

@@ -1,8 +1,8 @@
-//! Independent children as OTP would have them under supervisors of their own: each has a mailbox,
-//! and one thing is done with it at a time. They share the list of children, the count of restarts,
-//! and the bounds; and the mailbox of the time when they begin, which they do one after another.
+//! A model of independent children, as if each had its own OTP supervisor: each child has a mailbox, and one operation
+//! at a time. They share the list of children, the restart count and the limits. During initialization, they start in
+//! order and share one mailbox.
 //!
-//! Where one thing is done after another this does what `otp` does, and both are run.
+//! When operations do not overlap, this model behaves like `otp`, and both are run.
 
 mod calls;
 mod lives;
@@ -10,7 +10,7 @@ mod lives;
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
-use super::super::super::{EndCause, Strategy};
+use super::super::super::{ExitCause, Strategy};
 use super::ending::{self, Left};
 use super::log::{
     Answered, Asked, Attempt, Entry, Go, History, Log, Message, Name, Op, Place, Report, Stop,
@@ -24,9 +24,9 @@ enum Life {
     Down,
     Starting(Attempt, For),
     Up(Attempt, Duration),
-    /// And which request is answered then.
+    /// The instance being stopped, and the request to answer afterwards.
     Stopping(Attempt, u64),
-    /// Its start failed; whether its node was lost.
+    /// The child's start failed. The flag says whether its node was lost.
     Restarting(bool),
     Waiting(Duration),
 }
@@ -41,12 +41,12 @@ enum For {
 }
 
 impl Life {
-    /// Whether it is up or being stopped, in this life.
+    /// Whether this instance is running or stopping.
     fn is_of(self, attempt: Attempt) -> bool {
         matches!(self, Self::Up(life, _) | Self::Stopping(life, _) if life == attempt)
     }
 
-    /// What the start of this life is for, if that is under way.
+    /// The purpose of this instance's start, if it is starting.
     fn started_for(self, attempt: Attempt) -> Option<For> {
         if let Self::Starting(starts, what_for) = self {
             return (starts == attempt).then_some(what_for);
@@ -54,7 +54,7 @@ impl Life {
         None
     }
 
-    /// Which request has this life stopped, if that is under way.
+    /// The request that is stopping this instance, if it is stopping.
     fn stopped_for(self, attempt: Attempt) -> Option<u64> {
         if let Self::Stopping(stops, request) = self {
             return (stops == attempt).then_some(request);
@@ -66,13 +66,13 @@ impl Life {
 #[derive(Debug)]
 struct Child {
     spec: Spec,
-    /// The request that it came with; 0 for those at the beginning. Children stand in this order.
+    /// The request that added the child, or 0 for an initial child. Children are sorted by this number.
     asked: u64,
     life: Life,
     streak: u32,
-    /// How often it was restarted since it lost a cluster name, up to a start that succeeds.
+    /// The number of restarts since the child lost a cluster name, until a start succeeds.
     standby: Option<u32>,
-    /// Its waits for a node, until a start succeeds.
+    /// How many times the child has waited for a node, until a start succeeds.
     pauses: usize,
 }
 
@@ -89,9 +89,9 @@ pub(super) struct Apart<'a> {
     children: Vec<Child>,
     restarts: Restarts<'a>,
     begun: bool,
-    /// While they begin: those whose turn has not come.
+    /// The initial children that have not been started yet.
     to_begin: VecDeque<Name>,
-    /// What has arrived while they begin.
+    /// The messages that arrived during initialization.
     early: VecDeque<Message>,
     mailboxes: BTreeMap<Name, VecDeque<Message>>,
     report: Report,
@@ -164,7 +164,7 @@ impl<'a> Apart<'a> {
         Ok(())
     }
 
-    /// Starts the next of those that it begins with; after the last, what waited is done.
+    /// Starts the next initial child. After the last one, handles the messages that have waited.
     fn begin_next(&mut self) -> Go {
         if let Some(name) = self.to_begin.pop_front() {
             self.start(name, For::Beginning);
@@ -201,7 +201,7 @@ impl<'a> Apart<'a> {
                     self.deliver(name, Message::Due(name, at))?;
                 }
             }
-            Message::End => return Err(Stop::For(EndCause::Asked)),
+            Message::End => return Err(Stop::For(ExitCause::Asked)),
             Message::Exit(name, attempt, _) => match self.life(name).stopped_for(attempt) {
                 Some(request) => self.stopped(name, request)?,
                 None => self.deliver(name, message)?,
@@ -237,7 +237,7 @@ impl<'a> Apart<'a> {
         self.deliver(name, Message::Asked(request, asked))
     }
 
-    /// Puts a message into the mailbox of a child, which heeds it when it can.
+    /// Puts a message into a child's mailbox, to be handled when the child is not busy.
     fn deliver(&mut self, name: Name, message: Message) -> Go {
         if !self.begun {
             self.early.push_back(message);
@@ -247,7 +247,7 @@ impl<'a> Apart<'a> {
         self.heed(name)
     }
 
-    /// Takes what is in the mailbox of a child, up to something that takes its time.
+    /// Handles the messages in a child's mailbox until one of them begins a start or a stop.
     fn heed(&mut self, name: Name) -> Go {
         while !self.is_busy(name)
             && let Some(message) = self.mailboxes.get_mut(&name).and_then(VecDeque::pop_front)
@@ -258,7 +258,7 @@ impl<'a> Apart<'a> {
         Ok(())
     }
 
-    /// Who asks by the pid of a life that is gone need not wait for the next one.
+    /// Answers the requests that name the pid of an exited instance, which need not wait for the next instance.
     fn answer_for_the_gone(&mut self, name: Name) {
         let waiting = self.mailboxes.remove(&name).unwrap_or_default();
         let (gone, waiting) = waiting.into_iter().partition(
@@ -273,7 +273,7 @@ impl<'a> Apart<'a> {
         }
     }
 
-    /// Whether it is asked by an id, or by the pid of a life that the child has.
+    /// Whether the request names an id, or the pid of the child's current instance.
     fn is_known(&self, asked: Asked) -> bool {
         let Asked::TerminatePid(name, attempt) = asked else { return true };
         self.life(name).is_of(attempt)
@@ -313,7 +313,7 @@ impl<'a> Apart<'a> {
         messages.any(|message| message.is_exit_of(name, attempt))
     }
 
-    /// `Down` also if there is no such child.
+    /// Returns `Down` if there is no such child.
     fn life(&self, name: Name) -> Life {
         let child = self.children.iter().find(|child| child.spec.name == name);
         child.map_or(Life::Down, |child| child.life)

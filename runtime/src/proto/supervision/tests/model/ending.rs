@@ -1,11 +1,11 @@
-//! The end of a supervisor, as both models have it: from the last child to the first each is stopped
-//! and waited for; dynamic ones all at once. What was under way is waited for when its turn comes.
+//! The supervisor's shutdown, shared by both models. Children are stopped one at a time in reverse order, or all at
+//! once if they are dynamic. A start or stop in progress is awaited when that child's turn comes.
 
 use super::super::super::Strategy;
 use super::log::{Attempt, Entry, Go, History, Log, Message, Name, Op, Outcome, Report, Stop};
 use super::losses::Restarts;
 
-/// Where a child is when its supervisor ends.
+/// The state of a child during its supervisor's shutdown.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Left {
     Down,
@@ -16,8 +16,8 @@ pub(super) enum Left {
     Stopping(Attempt),
 }
 
-/// What came of a trace that was lived so; `left` is where the children were then, in start order, and
-/// the report has their places.
+/// Finishes a trace whose run by a model returned `lived`. `left` has the states of the children at that point, in
+/// start order, and `report` already lists the children.
 pub(super) fn conclude(
     lived: Go,
     left: Vec<(Name, Left)>,
@@ -40,7 +40,7 @@ pub(super) fn conclude(
     History { report, restarts: count, explained, standby, differs }
 }
 
-/// Reads the rest of a trace and writes down what is done; `children` stand in start order.
+/// Reads the rest of a trace and records the operations of the shutdown. `children` must be in start order.
 fn end(strategy: Strategy, mut children: Vec<(Name, Left)>, log: &mut Log, ops: &mut Vec<Op>) {
     for (name, left) in &children {
         if let Left::Starting(attempt) = left {
@@ -64,7 +64,7 @@ fn end(strategy: Strategy, mut children: Vec<(Name, Left)>, log: &mut Log, ops: 
     }
 }
 
-/// Where a child is after the report of a start, or, with no outcome, after the end of this life.
+/// Returns a child's state after the report of a start or, if there is no `outcome`, after this instance has exited.
 fn next(left: Left, attempt: Attempt, outcome: Option<Outcome>) -> Left {
     match (left, outcome) {
         (Left::Starting(this), Some(Outcome::Up)) if this == attempt => Left::Up(attempt),

@@ -1,13 +1,13 @@
-//! What happened in a trace: what arrived when, and what was done.
+//! The record of a trace: the inputs in order, and the supervisor's actions.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::fmt;
 use std::time::Duration;
 
-use super::super::super::EndCause;
+use super::super::super::ExitCause;
 use crate::reason::ExitReason;
 
-/// A child of a trace, and which of its lives: starts are numbered from 1.
+/// A `Name` identifies a child in a trace, and an `Attempt` one of its instances. Attempts are numbered from 1.
 pub(super) type Name = u64;
 pub(super) type Attempt = u32;
 
@@ -22,19 +22,19 @@ pub(super) enum Outcome {
     Taken,
 }
 
-/// What arrives at a supervisor.
+/// An input of a supervisor.
 #[derive(Debug, Clone, PartialEq)]
 pub(super) enum Message {
     Exit(Name, Attempt, ExitReason),
     Asked(u64, Asked),
-    /// It is this time: not a message, but what a clock shows from here on.
+    /// The clock has advanced to this time. This is not a real message.
     Clock(Duration),
     /// Delays may be over.
     Elapsed,
     End,
-    /// Of the models: a start failed, and is to be tried again.
+    /// Used only inside the models: a failed start must be retried.
     TryAgain(Name),
-    /// Of the models: a delay is over.
+    /// Used only inside the models: a delay has elapsed.
     Due(Name, Duration),
 }
 
@@ -43,7 +43,7 @@ impl Message {
         matches!(self, Self::Asked(..))
     }
 
-    /// Whether it is the exit of this life.
+    /// Whether this is the exit of the given instance.
     pub(super) fn is_exit_of(&self, name: Name, attempt: Attempt) -> bool {
         matches!(self, Self::Exit(of, life, _) if (*of, *life) == (name, attempt))
     }
@@ -53,7 +53,7 @@ impl Message {
 pub(super) enum Asked {
     Add(Name),
     Terminate(Name),
-    /// By the pid of this life.
+    /// Terminates a child by the pid of this instance.
     TerminatePid(Name, Attempt),
     StartAgain(Name),
     Delete(Name),
@@ -71,7 +71,7 @@ impl Asked {
     }
 }
 
-/// What was answered, without texts and pids.
+/// An answer, without its text or pid.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Answered {
     Started,
@@ -113,7 +113,7 @@ impl Log {
         self.0.pop_front()
     }
 
-    /// All that was asked.
+    /// The ids of all requests.
     pub(super) fn requests(&self) -> impl Iterator<Item = u64> {
         self.0.iter().filter_map(|entry| match entry {
             Entry::Arrived(Message::Asked(request, _)) => Some(*request),
@@ -137,7 +137,7 @@ pub(super) enum Op {
     Stop(Name, Attempt),
 }
 
-/// Where a child is when a trace is over.
+/// The state of a child at the end of a trace.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Place {
     Up(Attempt),
@@ -145,28 +145,28 @@ pub(super) enum Place {
     Stopped,
 }
 
-/// What came of a trace.
+/// The outcome of a trace.
 #[derive(Debug, Default, PartialEq)]
 pub(super) struct Report {
     pub(super) ops: Vec<Op>,
     pub(super) answers: BTreeMap<u64, Answered>,
     pub(super) children: Vec<(Name, Place)>,
-    pub(super) ended: Option<EndCause>,
+    pub(super) ended: Option<ExitCause>,
 }
 
-/// What a model did, how often it restarted a child, and what of that did not count.
+/// A model's outcome, its number of restarts, and how many of them were exempt from the intensity.
 pub(super) struct History {
     pub(super) report: Report,
     pub(super) restarts: u64,
     pub(super) explained: u64,
     pub(super) standby: u64,
-    /// Where the trace is not what the model would have done.
+    /// How the trace differs from the model, if it does.
     pub(super) differs: Option<String>,
 }
 
-/// Why a model stops: as the supervisor does, or since the trace is not what it would have done.
+/// Why a model stops: the supervisor exits, or the trace differs from the model.
 pub(super) enum Stop {
-    For(EndCause),
+    For(ExitCause),
     Differs(String),
 }
 

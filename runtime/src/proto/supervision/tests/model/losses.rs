@@ -1,7 +1,7 @@
-//! What counts as one restart: the loss of a node, and its orderly end, whatever children it had.
+//! Counts the loss or graceful shutdown of a node as one restart, however many children ran on it.
 //!
-//! Told in another way than in `departures`: a restart that counts has the names of all lives that
-//! are on the node then, and excuses them.
+//! This deliberately differs from the algorithm in `departures`: a counted restart lists all instances that are on the
+//! node at that time, and exempts their restarts.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -15,12 +15,12 @@ pub(super) fn is_unsent(attempt: Attempt) -> bool {
     !attempt.is_multiple_of(3)
 }
 
-/// The wait after a start that found no node, and this many such waits. That restart does not count.
+/// The delay after a start that found no node, given `pauses` earlier delays. Such a restart is not counted.
 pub(super) fn pause(pauses: usize) -> Duration {
     Duration::from_millis([100, 200, 400, 800, 1600].get(pauses).copied().unwrap_or(2000))
 }
 
-/// The lives that children had, and which restarts count.
+/// Tracks the instances of children, and which restarts are counted.
 pub(super) struct Restarts<'a> {
     setup: &'a Setup,
     attempts: BTreeMap<Name, Attempt>,
@@ -28,7 +28,7 @@ pub(super) struct Restarts<'a> {
     pub(super) count: u64,
     /// Restarts that did not count.
     pub(super) explained: u64,
-    /// Those of children that lost a cluster name.
+    /// Restarts of children that lost a cluster name.
     pub(super) standby: u64,
 }
 
@@ -45,7 +45,7 @@ struct Loss {
     is_gone: bool,
 }
 
-/// How a life on another node came to its end, if the node may have to do with it.
+/// How an instance on another node exited, if the node's departure may be the cause.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Why {
     Stopped,
@@ -72,7 +72,7 @@ impl<'a> Restarts<'a> {
         }
     }
 
-    /// One more life of a child begins.
+    /// Returns the number of a child's next instance.
     pub(super) fn next_life(&mut self, name: Name) -> Attempt {
         let attempt = self.attempts.entry(name).or_default();
         *attempt += 1;
@@ -88,7 +88,8 @@ impl<'a> Restarts<'a> {
         self.setup.place(name, self.attempts.get(&name).copied().unwrap_or_default())
     }
 
-    /// Counts a restart, unless a loss that counts excuses it.
+    /// Counts a restart, unless it belongs to a loss that was already counted. Returns whether the intensity is
+    /// exceeded.
     pub(super) fn is_too_often(&mut self, now: Duration, name: Name, why: Option<Why>) -> bool {
         let too_often = self.weigh(now, name, why);
         self.count += u64::from(!too_often);
@@ -96,7 +97,8 @@ impl<'a> Restarts<'a> {
     }
 
     fn weigh(&mut self, now: Duration, name: Name, why: Option<Why>) -> bool {
-        let (period, place) = (self.setup.period, self.place(name));
+        let period = self.setup.period;
+        let place = self.place(name);
         let why = why.filter(|_| place > 0);
         let lives = self.attempts.iter().map(|(name, attempt)| (*name, *attempt));
         let there: BTreeSet<_> =

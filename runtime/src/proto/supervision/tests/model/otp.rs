@@ -1,7 +1,8 @@
-//! A supervisor as the manual of OTP describes it: a list of children, a mailbox, and one thing at a
-//! time. Source: `supervisor.erl` of OTP 27 and its documentation; delays are ours, and what the
-//! loss of a node counts (`losses`), that a request is refused when too many wait, and that it ends
-//! when it is told to, whatever it is at.
+//! A model of a supervisor as OTP's manual describes it: a list of children, a mailbox, and one operation at a time.
+//!
+//! Source: `supervisor.erl` of OTP 27 and its documentation. Our additions are restart delays, the counting of node
+//! losses (`losses`), refusing requests when too many are waiting, and stopping on request in the middle of an
+//! operation.
 
 mod calls;
 mod restarting;
@@ -9,7 +10,7 @@ mod restarting;
 use std::collections::VecDeque;
 use std::time::Duration;
 
-use super::super::super::{EndCause, Restart, Strategy};
+use super::super::super::{ExitCause, Restart, Strategy};
 use super::ending::{self, Left};
 use super::log::{
     Answered, Asked, Attempt, Entry, Go, History, Log, Message, Name, Op, Outcome, Place, Report,
@@ -22,7 +23,7 @@ use super::standby::loser;
 #[derive(Debug, Clone, Copy, PartialEq)]
 enum Pid {
     Undefined,
-    /// Its start failed; whether its node was lost.
+    /// The child's start failed. The flag says whether its node was lost.
     Restarting(bool),
     Waiting(Duration),
     Up(Attempt, Duration),
@@ -33,9 +34,9 @@ struct Child {
     spec: Spec,
     pid: Pid,
     streak: u32,
-    /// Its starts since it lost a cluster name, until one succeeds.
+    /// The number of starts since the child lost a cluster name, until one succeeds.
     standby: Option<u32>,
-    /// Its waits for a node, until a start succeeds.
+    /// How many times the child has waited for a node, until a start succeeds.
     pauses: usize,
 }
 
@@ -52,9 +53,9 @@ pub(super) struct Otp<'a> {
     children: Vec<Child>,
     restarts: Restarts<'a>,
     now: Duration,
-    /// Whether the children that it begins with are up.
+    /// Whether the initial children have started.
     begun: bool,
-    /// The start or stop that it waits for.
+    /// The start or stop for which the supervisor is waiting.
     at: Option<(Name, Left)>,
     report: Report,
 }
@@ -101,12 +102,12 @@ impl<'a> Otp<'a> {
         for name in self.children.iter().map(|child| child.spec.name).collect::<Vec<_>>() {
             match self.start(name)? {
                 Outcome::Failed | Outcome::Lost => {
-                    return Err(Stop::For(EndCause::StartFailed));
+                    return Err(Stop::For(ExitCause::StartFailed));
                 }
                 Outcome::Taken => {
                     let temporary = |child: &mut Child| child.spec.restart == Restart::Temporary;
                     if self.find(name).is_some_and(temporary) {
-                        return Err(Stop::For(EndCause::StartFailed));
+                        return Err(Stop::For(ExitCause::StartFailed));
                     }
                     self.found_taken(name);
                     if self.setup.strategy != Strategy::OneForOne {
@@ -139,7 +140,7 @@ impl<'a> Otp<'a> {
         }
     }
 
-    /// That a child lost its name is known as soon as its exit has arrived.
+    /// Reads the next entry. A child's loss of its name takes effect as soon as its exit arrives.
     fn next_entry(&mut self) -> Option<Entry> {
         let entry = self.log.next()?;
         if let Some((name, attempt)) = loser(&entry)
@@ -151,7 +152,7 @@ impl<'a> Otp<'a> {
         Some(entry)
     }
 
-    /// Clocks and timers go on whatever the supervisor is at; all else waits in its mailbox.
+    /// Clock and timer messages take effect immediately. All other messages wait in the mailbox.
     fn arrive(&mut self, message: Message) {
         match message {
             Message::Clock(now) => self.now = now,
@@ -193,7 +194,7 @@ impl<'a> Otp<'a> {
                 Some(_) | None => Ok(()),
             },
             Message::Clock(_) | Message::Elapsed => Ok(()),
-            Message::End => Err(Stop::For(EndCause::Asked)),
+            Message::End => Err(Stop::For(ExitCause::Asked)),
             Message::Asked(request, asked) => {
                 let answer = self.handle_call(asked)?;
                 self.report.answers.insert(request, answer);
@@ -202,7 +203,7 @@ impl<'a> Otp<'a> {
         }
     }
 
-    /// In reverse order; temporary children are not kept.
+    /// Stops children in reverse order. Temporary children are removed.
     fn terminate_children(&mut self, names: Vec<Name>) -> Go {
         for name in names.into_iter().rev() {
             self.do_terminate(name)?;
@@ -214,7 +215,7 @@ impl<'a> Otp<'a> {
         Ok(())
     }
 
-    /// Asks a child to end and waits for it, unless its exit has come already.
+    /// Asks a child to stop and waits for it, unless its exit has already arrived.
     fn do_terminate(&mut self, name: Name) -> Go {
         let Some(Child { pid: Pid::Up(attempt, _), .. }) = self.find(name) else { return Ok(()) };
         let attempt = *attempt;
@@ -250,7 +251,7 @@ impl<'a> Otp<'a> {
         Ok(outcome)
     }
 
-    /// Waits for something to be done; what arrives meanwhile goes to the mailbox.
+    /// Waits for a matching entry. Messages that arrive in the meantime go to the mailbox.
     fn wait(&mut self, is_it: impl Fn(&Entry) -> bool) -> Result<Entry, Stop> {
         while let Some(entry) = self.next_entry() {
             if is_it(&entry) {
@@ -258,7 +259,7 @@ impl<'a> Otp<'a> {
                 return Ok(entry);
             }
             match entry {
-                Entry::Arrived(Message::End) => return Err(Stop::For(EndCause::Asked)),
+                Entry::Arrived(Message::End) => return Err(Stop::For(ExitCause::Asked)),
                 Entry::Arrived(Message::Asked(request, asked)) => self.put_off(request, asked),
                 Entry::Arrived(message) => self.arrive(message),
                 done @ (Entry::Started(..) | Entry::Stopped(..)) => {
@@ -270,7 +271,7 @@ impl<'a> Otp<'a> {
         Err(Stop::Differs(format!("OTP would have done {op:?}")))
     }
 
-    /// A request has to wait. Who is to be stopped need not come up first.
+    /// Queues a request. If it terminates a child that is starting, that start is cancelled.
     fn put_off(&mut self, request: u64, asked: Asked) {
         let waiting = self.mailbox.iter().filter(|message| message.is_asked()).count();
         if waiting >= self.setup.requests_max {
@@ -286,7 +287,7 @@ impl<'a> Otp<'a> {
         self.mailbox.push_back(Message::Asked(request, asked));
     }
 
-    /// It has ended for now: temporary and dynamic children are not kept.
+    /// Marks a child as stopped. Temporary and dynamic children are removed.
     fn del_child(&mut self, name: Name) {
         self.set_pid(name, Pid::Undefined);
         let dynamic = self.setup.strategy == Strategy::Dynamic;

@@ -1,4 +1,4 @@
-//! What the supervisor of a trace is made of.
+//! Generates the supervisor's configuration for a trace.
 
 use std::time::Duration;
 
@@ -12,10 +12,10 @@ use crate::proto::random::Random;
 
 const SECOND: Duration = Duration::from_secs(1);
 
-/// Ids that children of a trace have; dynamic ones have names without an end.
+/// The number of distinct child ids in a trace. The names of dynamic children are unbounded.
 pub(super) const POOL: usize = 5;
 
-/// Requests that may wait where few may.
+/// The highest limit on waiting requests in the traces that use a low one.
 pub(super) const REQUESTS_TIGHT: usize = 2;
 
 /// Nodes of a trace: the supervisor's own, and others.
@@ -30,7 +30,7 @@ pub(super) struct Spec {
     pub(super) backoff: Option<Backoff>,
 }
 
-/// What a supervisor is made of, in a trace.
+/// The supervisor's configuration in one trace.
 #[derive(Debug)]
 pub(super) struct Setup {
     pub(super) strategy: Strategy,
@@ -40,13 +40,12 @@ pub(super) struct Setup {
     pub(super) children: Vec<Spec>,
     pool: Vec<Spec>,
     pub(super) fails_one_in: usize,
-    /// Whether all that is under way is done before the next thing happens, under a strategy where
-    /// it need not be.
+    /// Whether all starts and stops finish before the next event, under a strategy that would let them overlap.
     pub(super) one_by_one: bool,
     pub(super) children_max: Option<usize>,
-    /// Requests that may wait.
+    /// The limit on waiting requests.
     pub(super) requests_max: usize,
-    /// Where children are started, the supervisor's own node first.
+    /// The nodes on which children are started, the supervisor's own node first.
     pub(super) nodes: Vec<NodeInstance>,
     salt: u64,
 }
@@ -93,11 +92,12 @@ impl Setup {
 
     pub(super) fn rules(&self) -> Rules {
         let intensity = Intensity { restarts: self.restarts, period: self.period };
-        let (strategy, auto_shutdown) = (self.strategy, self.auto_shutdown);
+        let strategy = self.strategy;
+        let auto_shutdown = self.auto_shutdown;
         Rules { strategy, intensity, auto_shutdown, children_max: self.children_max }
     }
 
-    /// The place of the node on which this life of a child is started: 0 is the supervisor's own.
+    /// The index of the node on which this instance of a child is started. 0 is the supervisor's own node.
     pub(super) fn place(&self, name: Name, attempt: Attempt) -> usize {
         Random(self.salt ^ (name << 32) ^ u64::from(attempt)).below(self.nodes.len())
     }
@@ -106,13 +106,13 @@ impl Setup {
         self.nodes[place].node.clone()
     }
 
-    /// The pid of one life of a child.
+    /// The pid of one instance of a child.
     pub(super) fn life(&self, name: Name, attempt: Attempt) -> AnyPid {
         let instance = self.nodes[self.place(name, attempt)].clone();
         AnyPid::unbound(instance, 1000 * (name + 1) + u64::from(attempt))
     }
 
-    /// What a child with this name is asked to be when it is added.
+    /// The spec with which the child of this name is added.
     pub(super) fn pool(&self, name: Name) -> Spec {
         Spec { name, ..self.pool[(name % POOL as u64) as usize].clone() }
     }

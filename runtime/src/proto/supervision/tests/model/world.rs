@@ -1,4 +1,4 @@
-//! The world of a trace: performs the outputs of `State`, and lets things happen.
+//! The simulated environment of a trace: it performs the outputs of `State`, and generates random events.
 
 mod asking;
 mod performing;
@@ -13,7 +13,7 @@ use crate::proto::random::Random;
 
 const SECOND: Duration = Duration::from_secs(1);
 
-/// Things that happen in a trace, at most.
+/// The most events in a trace.
 const STEPS_MAX: usize = 30;
 
 struct Start {
@@ -30,20 +30,21 @@ pub(super) struct World<'a> {
     names: BTreeMap<ChildKey, Name>,
     attempts: BTreeMap<Name, Attempt>,
     starts: BTreeMap<ChildKey, Start>,
-    /// Whom a stop is under way for, and whether the exit was seen: then its report is late.
+    /// The instances that are being stopped. The flag says that the exit was seen, so that the stop's report comes
+    /// after it.
     stops: BTreeMap<(Name, Attempt), (ChildKey, bool)>,
-    /// Who is alive, whether or not the start was reported.
+    /// The live instances, whether or not their starts have been reported.
     alive: BTreeMap<(Name, Attempt), ChildKey>,
-    /// Who has ended before its start was reported: until then its exit is held back.
+    /// The instances that exited before their starts were reported. Their exits are held back until then.
     held: BTreeMap<(Name, Attempt), ExitReason>,
-    /// Who takes a place on a node, as far as the supervisor has been told.
+    /// The children that are assigned to a node, as far as the supervisor has been told.
     placed: BTreeSet<ChildKey>,
-    /// Once the supervisor is ending: the latest child that it stopped.
+    /// The child that the supervisor stopped last during its shutdown.
     last_stop: Option<ChildKey>,
     begins: bool,
-    /// Whether two things were under way at once, before the end.
+    /// Whether two starts or stops overlapped before the shutdown.
     overlapped: bool,
-    /// Whether it was told to end in the middle of something.
+    /// Whether the supervisor was told to stop in the middle of an operation.
     cut_short: bool,
     log: Log,
     report: Report,
@@ -54,7 +55,7 @@ impl<'a> World<'a> {
     pub(super) fn new(setup: &'a Setup, random: Random) -> Self {
         let mut state =
             State::with_requests_max(setup.node(0), setup.rules(), 1, setup.requests_max);
-        state.standby = state.standby.jitter(0.0);
+        state.standby_backoff = state.standby_backoff.jitter(0.0);
         Self {
             setup,
             random,
@@ -84,8 +85,8 @@ impl<'a> World<'a> {
             (key, rules(spec, self.setup.strategy))
         });
         let children = children.collect();
-        self.input(Input::Begin(children));
-        // Else things happen while they begin.
+        self.input(Input::Init(children));
+        // In the other half of the traces, events occur during initialization.
         if self.random.one_in(2) {
             self.drain();
         }
@@ -99,20 +100,20 @@ impl<'a> World<'a> {
             self.step();
         }
         self.drain();
-        assert_eq!(self.state.has_ended(), self.is_over());
+        assert_eq!(self.state.has_stopped(), self.is_over());
     }
 
     pub(super) fn into_report(mut self) -> (Report, Log) {
         let place = |(key, child): (ChildKey, &Child)| {
             let attempt = |pid: &AnyPid| (pid.serial() % 1000) as Attempt;
-            let place = match &child.life {
-                Life::Running { pid, .. } => Place::Up(attempt(pid)),
-                Life::Waiting { at } => Place::Waiting(*at),
-                Life::Stopped => Place::Stopped,
-                other @ (Life::Starting
-                | Life::Ended { .. }
-                | Life::Stopping { .. }
-                | Life::Retrying) => {
+            let place = match &child.status {
+                ChildStatus::Running { pid, .. } => Place::Up(attempt(pid)),
+                ChildStatus::Waiting { at } => Place::Waiting(*at),
+                ChildStatus::Stopped => Place::Stopped,
+                other @ (ChildStatus::Starting
+                | ChildStatus::Exited { .. }
+                | ChildStatus::Stopping { .. }
+                | ChildStatus::Retrying) => {
                     panic!("{other:?} and nothing under way\n{:?}\n{}", self.setup, self.log)
                 }
             };
@@ -124,7 +125,7 @@ impl<'a> World<'a> {
         (self.report, self.log)
     }
 
-    /// Whether one thing was done after another, and nothing came in between.
+    /// Whether no starts or stops overlapped, and no event interrupted one.
     pub(super) fn is_one_at_a_time(&self) -> bool {
         self.setup.one_by_one && !self.overlapped
     }
@@ -141,7 +142,7 @@ impl<'a> World<'a> {
         self.starts.is_empty() && self.stops.is_empty()
     }
 
-    /// Lets everything that is under way be done, which may take time.
+    /// Completes all starts and stops in progress. Time may pass in between.
     fn drain(&mut self) {
         while !self.is_quiet() || self.is_due() {
             if self.is_quiet() {
@@ -163,7 +164,7 @@ impl<'a> World<'a> {
         self.state.deadline().is_some_and(|at| at <= self.now)
     }
 
-    /// Says that a delay is over: at any time after it is.
+    /// Sends `Elapsed`. This may happen at any time after the deadline.
     fn ring(&mut self) {
         self.arrived(Message::Elapsed);
         self.input(Input::Elapsed);
@@ -189,17 +190,17 @@ impl<'a> World<'a> {
             9 if self.random.one_in(6) => {
                 self.cut_short |= !self.is_ending() && !self.is_quiet();
                 self.arrived(Message::End);
-                self.input(Input::End(ExitReason::Shutdown));
+                self.input(Input::Terminate(ExitReason::Shutdown));
             }
             _ => self.pass_time(),
         }
     }
 
     fn is_ending(&self) -> bool {
-        !self.begins && !self.state.has_begun()
+        !self.begins && !self.state.is_running()
     }
 
-    /// A node goes, at once or in order: all that are there end, one after the other.
+    /// A node crashes or shuts down gracefully, and its children exit one after another.
     fn lose_a_node(&mut self) {
         let place = 1 + self.random.below(self.setup.nodes.len() - 1);
         let in_order = self.random.one_in(2);
@@ -229,9 +230,10 @@ impl<'a> World<'a> {
         }
     }
 
-    /// One of the starts and stops that are under way is done.
+    /// Completes a random start or stop.
     fn complete(&mut self) {
-        let (starts, stops) = (self.starts.len(), self.stops.len());
+        let starts = self.starts.len();
+        let stops = self.stops.len();
         let which = self.random.below(starts + stops);
         if which < starts {
             let key = *self.starts.keys().nth(which).unwrap();
@@ -287,12 +289,13 @@ impl<'a> World<'a> {
         }
     }
 
-    /// Somebody ends by itself; its start may not have been reported yet.
+    /// Makes a random child exit. Its start may not have been reported yet.
     fn exit(&mut self) {
         let which = self.random.below(self.alive.len());
         let (name, attempt) = *self.alive.keys().nth(which).unwrap();
         let panic = ExitReason::Panic(String::new());
-        let (killed, lost) = (ExitReason::Killed, ExitReason::NoConnection);
+        let killed = ExitReason::Killed;
+        let lost = ExitReason::NoConnection;
         let conflict = ExitReason::custom("NameConflict", "leader belongs to another");
         let reasons = [ExitReason::Normal, ExitReason::Shutdown, killed, lost, panic, conflict];
         let reason = self.random.pick(&reasons);

@@ -1,11 +1,11 @@
-//! What independent children are asked: as the calls of `supervisor`, without waiting.
+//! Requests about independent children: the calls of OTP's `supervisor`, without blocking.
 
 use super::super::super::super::{AutoShutdown, Restart};
 use super::super::log::{Answered, Asked, Attempt, Name, Op, Outcome};
 use super::{Apart, Child, For, Life};
 
 impl Apart<'_> {
-    /// The answer; none yet if something has to be waited for.
+    /// Returns the answer, or `None` if the request has to wait.
     pub(super) fn call(&mut self, request: u64, asked: Asked) -> Option<Answered> {
         let name = asked.name();
         let is_there = self.find(name).is_some();
@@ -37,7 +37,7 @@ impl Apart<'_> {
         if spec.significant && (never || spec.restart == Restart::Permanent) {
             return Some(Answered::BadSpec);
         }
-        // Whoever is there has a place, also while it starts or does not live.
+        // Every child counts towards the limit, even if it is starting or stopped.
         if self.setup.children_max.is_some_and(|most| self.children.len() >= most) {
             return Some(Answered::MaxChildren);
         }

@@ -1,8 +1,8 @@
-//! How the lives of independent children begin and end.
+//! How instances of independent children start and exit.
 
 use std::time::Duration;
 
-use super::super::super::super::{AutoShutdown, Backoff, EndCause, Restart, Strategy};
+use super::super::super::super::{AutoShutdown, Backoff, ExitCause, Restart, Strategy};
 use super::super::log::{Answered, Attempt, Go, Message, Name, Op, Outcome, Stop};
 use super::super::losses::{Why, pause};
 use super::super::standby;
@@ -10,13 +10,14 @@ use super::{Apart, Child, For, Life, calls};
 use crate::reason::ExitReason;
 
 impl Apart<'_> {
-    /// It ended by itself.
+    /// Handles a child that exited by itself.
     pub(super) fn ended(&mut self, name: Name, reason: &ExitReason, up: Duration) -> Go {
         let Some(child) = self.find(name) else { return Ok(()) };
         if child.spec.backoff.is_some_and(|backoff| up >= backoff.reset_after) {
             child.streak = 0;
         }
-        let (restart, significant) = (child.spec.restart, child.spec.significant);
+        let restart = child.spec.restart;
+        let significant = child.spec.significant;
         let normal = matches!(reason, ExitReason::Normal | ExitReason::Shutdown);
         let restarts = match restart {
             Restart::Permanent => true,
@@ -35,7 +36,7 @@ impl Apart<'_> {
                 significant && !left.any(|child| child.spec.significant)
             }
         };
-        if ends { Err(Stop::For(EndCause::AutoShutdown)) } else { Ok(()) }
+        if ends { Err(Stop::For(ExitCause::AutoShutdown)) } else { Ok(()) }
     }
 
     pub(super) fn restart(&mut self, name: Name, why: Option<Why>, lacks_node: bool) -> Go {
@@ -55,7 +56,7 @@ impl Apart<'_> {
         }
         if self.restarts.is_too_often(now, name, why) {
             self.put_down(name);
-            return Err(Stop::For(EndCause::Intensity));
+            return Err(Stop::For(ExitCause::Intensity));
         }
         let Some(child) = self.find(name) else { return Ok(()) };
         if let Some(Backoff { base, max, .. }) = child.spec.backoff {
@@ -103,7 +104,7 @@ impl Apart<'_> {
             Outcome::Failed | Outcome::Lost | Outcome::Taken => match what_for {
                 For::Beginning => {
                     self.put_down(name);
-                    return Err(Stop::For(EndCause::StartFailed));
+                    return Err(Stop::For(ExitCause::StartFailed));
                 }
                 For::Add(_) => self.children.retain(|child| child.spec.name != name),
                 For::StartAgain(_) => self.set_life(name, Life::Down),
@@ -136,7 +137,7 @@ impl Apart<'_> {
         self.heed(name)
     }
 
-    /// It is not started again by itself: temporary and dynamic children are not kept.
+    /// Marks a child as stopped. Temporary and dynamic children are removed.
     pub(super) fn put_down(&mut self, name: Name) {
         self.set_life(name, Life::Down);
         let dynamic = self.setup.strategy == Strategy::Dynamic;

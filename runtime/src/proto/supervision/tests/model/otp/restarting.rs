@@ -1,8 +1,8 @@
-//! Whether a child is restarted, and who with it: `do_restart` and `restart` of `supervisor`.
+//! Whether a child is restarted, and with which siblings: `do_restart` and `restart` of OTP's `supervisor`.
 
 use std::time::Duration;
 
-use super::super::super::super::{AutoShutdown, Backoff, EndCause, Restart, Strategy};
+use super::super::super::super::{AutoShutdown, Backoff, ExitCause, Restart, Strategy};
 use super::super::log::{Go, Message, Name, Outcome, Stop};
 use super::super::losses::{Why, pause};
 use super::super::standby;
@@ -16,7 +16,8 @@ impl Otp<'_> {
         if child.spec.backoff.is_some_and(|backoff| up >= backoff.reset_after) {
             child.streak = 0;
         }
-        let (restart, significant) = (child.spec.restart, child.spec.significant);
+        let restart = child.spec.restart;
+        let significant = child.spec.significant;
         let normal = matches!(reason, ExitReason::Normal | ExitReason::Shutdown);
         if restart == Restart::Permanent || (restart == Restart::Transient && !normal) {
             return self.restart(name, Why::of(reason), false);
@@ -31,7 +32,7 @@ impl Otp<'_> {
                 AutoShutdown::AnySignificant => true,
                 AutoShutdown::AllSignificant => !others,
             };
-        if shuts_down { Err(Stop::For(EndCause::AutoShutdown)) } else { Ok(()) }
+        if shuts_down { Err(Stop::For(ExitCause::AutoShutdown)) } else { Ok(()) }
     }
 
     /// `supervisor:restart/2`, with delays.
@@ -40,7 +41,7 @@ impl Otp<'_> {
         let standby = self.find(name).and_then(|child| child.standby);
         if standby.is_none() && !lacks_node && self.restarts.is_too_often(now, name, why) {
             self.del_child(name);
-            return Err(Stop::For(EndCause::Intensity));
+            return Err(Stop::For(ExitCause::Intensity));
         }
         self.restarts.standby += u64::from(standby.is_some());
         let Some(child) = self.find(name) else { return Ok(()) };
@@ -68,7 +69,7 @@ impl Otp<'_> {
         Ok(())
     }
 
-    /// Those whose delay is over: not who was terminated meanwhile.
+    /// Starts the children whose delay has elapsed, except those that were terminated in the meantime.
     pub(super) fn restart_delayed(&mut self, name: Name) -> Go {
         let is_there = |child: &&Child| child.pid != Pid::Undefined;
         let there: Vec<_> =
@@ -97,7 +98,7 @@ impl Otp<'_> {
         Ok(())
     }
 
-    /// Its cluster name is another actor's. It is a standby, which is tried again.
+    /// Makes a child a standby, because another actor has its cluster name. Its start is retried.
     pub(super) fn found_taken(&mut self, name: Name) {
         if let Some(child) = self.find(name) {
             child.standby = child.standby.or(Some(0));

@@ -1,4 +1,4 @@
-//! What is asked of the supervisor of a trace.
+//! Generates the requests of a trace.
 
 use super::super::super::super::*;
 use super::super::log::{Asked, Attempt, Message, Name};
@@ -6,13 +6,13 @@ use super::super::setup::{POOL, REQUESTS_TIGHT, rules};
 use super::World;
 
 impl World<'_> {
-    /// Whether something more is asked before anything else happens.
+    /// Whether to send another request before any other event.
     pub(super) fn asks_more(&mut self) -> bool {
         !self.setup.one_by_one && self.random.one_in(4)
     }
 
-    /// Asks for somebody who is being stopped as often as may wait, and twice more: under a dynamic
-    /// supervisor nothing else waits.
+    /// Sends two more requests than may wait, all about a child that is being stopped. Under a dynamic supervisor, no
+    /// other kind of request has to wait.
     pub(super) fn ask_too_often(&mut self) {
         let stopping = self.stops.iter().find(|(_, (_, exited))| !exited);
         let Some((name, attempt)) = stopping.map(|(life, _)| *life) else { return };
@@ -21,8 +21,8 @@ impl World<'_> {
             return;
         }
         for _ in 0..self.setup.requests_max + 2 {
-            let whom = Whom::Pid(self.setup.life(name, attempt));
-            self.say(Asked::TerminatePid(name, attempt), Request::Terminate(whom));
+            let selector = ChildSelector::Pid(self.setup.life(name, attempt));
+            self.say(Asked::TerminatePid(name, attempt), Request::Terminate(selector));
         }
     }
 
@@ -31,7 +31,7 @@ impl World<'_> {
         let name = self.random.below(POOL) as Name;
         let id = name.to_string();
         let which = match self.random.below(8) {
-            // By ids a dynamic supervisor can only refuse.
+            // A dynamic supervisor refuses all requests by id.
             6 if dynamic && self.random.one_in(2) => 5,
             which => which,
         };
@@ -39,16 +39,19 @@ impl World<'_> {
             0..=2 => {
                 let name = if dynamic { self.dynamic_names } else { name };
                 self.dynamic_names += 1;
-                let (key, spec) = (self.state.next_key(), self.setup.pool(name));
+                let key = self.state.next_key();
+                let spec = self.setup.pool(name);
                 self.names.insert(key, name);
                 let rules = rules(&spec, self.setup.strategy);
                 (Asked::Add(name), Request::Add(key, rules))
             }
-            3 | 4 if !dynamic => (Asked::Terminate(name), Request::Terminate(Whom::Id(id))),
+            3 | 4 if !dynamic => {
+                (Asked::Terminate(name), Request::Terminate(ChildSelector::Id(id)))
+            }
             3..=5 => {
                 let Some((name, attempt)) = self.some_life() else { return };
-                let whom = Whom::Pid(self.setup.life(name, attempt));
-                (Asked::TerminatePid(name, attempt), Request::Terminate(whom))
+                let selector = ChildSelector::Pid(self.setup.life(name, attempt));
+                (Asked::TerminatePid(name, attempt), Request::Terminate(selector))
             }
             6 => (Asked::StartAgain(name), Request::StartAgain(id)),
             _ => (Asked::Delete(name), Request::Delete(id)),
@@ -57,13 +60,13 @@ impl World<'_> {
     }
 
     fn say(&mut self, asked: Asked, what: Request) {
-        // From 1: for the models 0 is what was there from the beginning.
+        // Request ids start at 1, because the models use 0 for the initial children.
         let request = 1 + self.report.answers.len() as u64 + self.log.steps();
         self.arrived(Message::Asked(request, asked));
-        self.input(Input::Asked(RequestId(request), what));
+        self.input(Input::Requested(RequestId(request), what));
     }
 
-    /// One whose pid somebody can know, since its start was reported: most are alive.
+    /// Picks an instance whose start has been reported, so that a caller could know its pid. Most picks are alive.
     fn some_life(&mut self) -> Option<(Name, Attempt)> {
         if !self.stops.is_empty() && self.random.one_in(2) {
             let which = self.random.below(self.stops.len());
@@ -73,7 +76,8 @@ impl World<'_> {
         let most = if dynamic { self.alive.len() + 1 } else { self.alive.len().max(POOL) };
         let which = self.random.below(most);
         let alive = self.alive.keys().nth(which).copied();
-        let (name, attempts) = (self.random.below(POOL) as Name, &self.attempts);
+        let name = self.random.below(POOL) as Name;
+        let attempts = &self.attempts;
         let earlier = attempts.get(&name).map(|most| 1 + self.random.below(*most as usize));
         let life = alive.or_else(|| earlier.map(|attempt| (name, attempt as Attempt)));
         life.filter(|(name, attempt)| !self.is_starting(*name, *attempt))

@@ -1,4 +1,4 @@
-//! How the world of a trace performs the outputs of `State`, and what must hold of them.
+//! Performs the outputs of `State`, and checks their invariants.
 
 use super::super::super::super::*;
 use super::super::log::{Answered, Attempt, Op, Outcome};
@@ -7,15 +7,15 @@ use super::{Start, World};
 impl World<'_> {
     pub(super) fn input(&mut self, input: Input) {
         let mut outbox = Vec::new();
-        let begins = matches!(input, Input::Begin(_)) || self.begins;
+        let begins = matches!(input, Input::Init(_)) || self.begins;
         let about = self.state.child_of(&input);
         self.state.handle(self.now, input, &mut outbox);
-        self.begins = begins && !self.state.has_begun();
-        // As the driver does.
-        let takes_a_place = |key: &ChildKey| {
-            self.state.children().get(*key).is_some_and(|child| child.life.takes_a_place())
+        self.begins = begins && !self.state.is_running();
+        // Release the child's node, as the real driver does.
+        let is_active = |key: &ChildKey| {
+            self.state.children().get(*key).is_some_and(|child| child.status.is_active())
         };
-        if let Some(key) = about.filter(|key| !takes_a_place(key)) {
+        if let Some(key) = about.filter(|key| !is_active(key)) {
             self.placed.remove(&key);
         }
         outbox.into_iter().for_each(|output| self.perform(output));
@@ -24,7 +24,7 @@ impl World<'_> {
         self.overlapped |= !self.is_ending() && under_way > 1;
     }
 
-    /// Who starts or lives has a place on a node, and nobody else.
+    /// Checks that exactly the starting and live children are assigned to nodes.
     fn check_places(&self) {
         let alive = |key: &ChildKey| self.alive.values().any(|alive| alive == key);
         let here = |key: &ChildKey| self.starts.contains_key(key) || alive(key);
@@ -34,7 +34,7 @@ impl World<'_> {
         assert!(same, "places {:?}\n{:?}\n{}", self.placed, self.setup, self.log);
     }
 
-    /// At the end children are stopped in reverse order, but for dynamic ones.
+    /// Checks that a shutdown stops children in reverse order, unless they are dynamic.
     fn check_order(&mut self, key: ChildKey) {
         if !self.is_ending() || self.setup.strategy == Strategy::Dynamic {
             return;
@@ -46,7 +46,7 @@ impl World<'_> {
     fn perform(&mut self, output: Output) {
         let over = self.is_over();
         let late =
-            matches!(output, Output::Start { .. } | Output::Stop { .. } | Output::End { .. });
+            matches!(output, Output::Start { .. } | Output::Stop { .. } | Output::Exit { .. });
         assert!(!(over && late), "{output:?} after the end");
         match output {
             Output::Start { key } => self.perform_start(key),
@@ -57,21 +57,22 @@ impl World<'_> {
                 self.perform_cancel(key);
             }
             Output::Stop { key, pid, shutdown } => {
-                let (name, attempt) = (self.names[&key], (pid.serial() % 1000) as Attempt);
+                let name = self.names[&key];
+                let attempt = (pid.serial() % 1000) as Attempt;
                 assert_eq!(pid, self.setup.life(name, attempt));
                 assert_eq!(shutdown, self.setup.pool(name).shutdown);
                 self.check_order(key);
                 self.report.ops.push(Op::Stop(name, attempt));
                 self.stops.insert((name, attempt), (key, false));
             }
-            Output::Forget { key } => {
+            Output::SlotGuard { key } => {
                 self.placed.remove(&key);
             }
-            Output::Answer { request, answer } => {
+            Output::Answer { request_id: request, answer } => {
                 let before = self.report.answers.insert(request.0, answered(&answer));
                 assert_eq!(before, None, "one answer to each request");
             }
-            Output::End { cause, .. } => {
+            Output::Exit { cause, .. } => {
                 let late = self.stops.values().all(|(_, exited)| *exited);
                 assert!(self.starts.is_empty() && late, "something is under way at the end");
                 assert!(self.alive.is_empty(), "somebody is left at the end");
@@ -101,7 +102,7 @@ impl World<'_> {
         self.starts.insert(key, Start { name, attempt, outcome });
     }
 
-    /// A start that is given up may fail for it.
+    /// A cancelled start may fail as a result.
     fn perform_cancel(&mut self, key: ChildKey) {
         let gives_up = self.random.one_in(2);
         let start = self.starts.get_mut(&key).unwrap();

@@ -1,8 +1,8 @@
-//! The signals about an actor's bonds that go to their other sides.
+//! Sends the signals about an actor's bonds to the actors on the other side.
 
 use std::collections::VecDeque;
 
-use super::{Core, Life};
+use super::{Core, Lifecycle};
 use crate::actor::info::MonitorRef;
 use crate::bond::signal::Signal;
 use crate::node::Node;
@@ -11,34 +11,41 @@ use crate::proto::bonds::{Bonds, Effect};
 use crate::reason::ExitReason;
 use crate::remote::carrier::LaneKey;
 
-/// Signals about links leave in the order in which the table changed, whichever threads changed it: one
-/// thread sends for all. Otherwise a link could overtake the acknowledgement of an earlier unlink, and exist
-/// on one side only.
+/// The queue of outgoing link signals. They are sent in the order in which the table of bonds changed, because one
+/// thread at a time sends for all threads that changed it. Otherwise a link could overtake the acknowledgement of an
+/// earlier unlink, and would exist on one side only.
 #[derive(Default)]
 pub(super) struct Outgoing {
-    /// Each signal with the epoch in which it was queued.
-    queue: VecDeque<(AnyPid, Signal, u64)>,
+    /// The signals that wait to be sent, oldest first.
+    queue: VecDeque<QueuedSignal>,
     sending: bool,
     queued: u64,
     sent: u64,
 }
 
+struct QueuedSignal {
+    to: AnyPid,
+    signal: Signal,
+    /// The connection epoch in which the signal was queued.
+    epoch: u64,
+}
+
 impl Core {
-    /// Changes links, and sends the signal that `change` returns. If another thread is sending for this
-    /// actor, that thread sends the signal, perhaps after this has returned.
+    /// Changes the actor's links, and sends the signal that `change` returns. If another thread is already sending for
+    /// this actor, that thread sends the signal, possibly after this method has returned.
     pub(crate) fn change_links<T>(
         &self,
         node: &Node,
         change: impl FnOnce(&mut Bonds) -> (T, Option<(AnyPid, Signal)>),
     ) -> Result<T, ExitReason> {
         let (outcome, sends) = {
-            let mut life = self.life.lock();
-            if let Some(reason) = life.ended() {
+            let mut lifecycle = self.lifecycle.lock();
+            if let Some(reason) = lifecycle.ended() {
                 return Err(reason.clone());
             }
-            let (outcome, signal) = change(life.bonds.get_or_insert_default());
-            life.queue(signal);
-            (outcome, life.outgoing.is_some())
+            let (outcome, signal) = change(lifecycle.bonds.get_or_insert_default());
+            lifecycle.queue(signal);
+            (outcome, lifecycle.outgoing.is_some())
         };
         if sends {
             self.send_outgoing(node);
@@ -46,36 +53,40 @@ impl Core {
         Ok(outcome)
     }
 
-    /// Sends the last signals about links.
-    pub(crate) fn say_farewell(&self, node: &Node, exits: Vec<(AnyPid, Signal)>) {
+    /// Sends the exit signals of an actor that has exited to its links.
+    pub(crate) fn send_exit_signals(&self, node: &Node, exits: Vec<(AnyPid, Signal)>) {
         if !exits.is_empty() {
-            self.life.lock().queue(exits);
+            self.lifecycle.lock().queue(exits);
             self.send_outgoing(node);
         }
     }
 
-    /// Waits until the signals queued so far are sent, if another thread sends them. Only for callers that
-    /// are not sending themselves: the sending threads wait for nothing.
+    /// Waits until another thread has sent the signals that are queued so far. The caller must not be sending itself.
+    /// The wait ends because sending threads never wait for anything.
     pub(crate) fn await_outgoing(&self) {
-        let queued = |life: &Life| life.outgoing.as_ref().map_or(0, |outgoing| outgoing.queued);
-        let until = queued(&self.life.lock());
-        let is_sent =
-            |life: &Life| life.outgoing.as_ref().is_none_or(|outgoing| outgoing.sent >= until);
-        while !is_sent(&self.life.lock()) {
+        let queued = |lifecycle: &Lifecycle| {
+            lifecycle.outgoing.as_ref().map_or(0, |outgoing| outgoing.queued)
+        };
+        let until = queued(&self.lifecycle.lock());
+        let is_sent = |lifecycle: &Lifecycle| {
+            lifecycle.outgoing.as_ref().is_none_or(|outgoing| outgoing.sent >= until)
+        };
+        while !is_sent(&self.lifecycle.lock()) {
             std::thread::yield_now();
         }
     }
 
     fn send_outgoing(&self, node: &Node) {
         loop {
-            let (to, signal, epoch) = {
-                let mut life = self.life.lock();
-                let Some(outgoing) = life.outgoing.as_mut().filter(|outgoing| !outgoing.sending)
+            let QueuedSignal { to, signal, epoch } = {
+                let mut lifecycle = self.lifecycle.lock();
+                let Some(outgoing) =
+                    lifecycle.outgoing.as_mut().filter(|outgoing| !outgoing.sending)
                 else {
                     return;
                 };
                 let Some(next) = outgoing.queue.pop_front() else {
-                    life.outgoing = None;
+                    lifecycle.outgoing = None;
                     return;
                 };
                 outgoing.sending = true;
@@ -85,14 +96,14 @@ impl Core {
                 node.bond(&self.pid, &to);
             }
             self.send_bond(node, self.lane(), &to, signal, epoch);
-            if let Some(outgoing) = self.life.lock().outgoing.as_mut() {
+            if let Some(outgoing) = self.lifecycle.lock().outgoing.as_mut() {
                 outgoing.sending = false;
                 outgoing.sent += 1;
             }
         }
     }
 
-    /// Monitors an actor. Signals to the other side go by `lane`.
+    /// Monitors an actor. Signals to the target are sent on `lane`.
     pub(crate) fn monitor(&self, node: &Node, lane: LaneKey, target: &AnyPid) -> MonitorRef {
         let monitor = node.next_monitor();
         let signal = Signal::Monitor { watcher: self.pid.clone(), monitor };
@@ -105,16 +116,16 @@ impl Core {
         monitor
     }
 
-    /// Sends a signal about a bond, queued in the epoch `said`, and notes the session on which the bond
-    /// depends from then on.
-    fn send_bond(&self, node: &Node, lane: LaneKey, to: &AnyPid, signal: Signal, said: u64) {
+    /// Sends a signal about a bond, and records the session on which the bond depends from then on. The signal was
+    /// queued in the connection epoch `queued_in`.
+    fn send_bond(&self, node: &Node, lane: LaneKey, to: &AnyPid, signal: Signal, queued_in: u64) {
         if to.is_local() {
             node.signal_by(lane, to, signal);
             return;
         }
         let sent = to.home().signal(lane, to.serial(), signal.clone());
-        let unlink = sent.as_ref().is_ok_and(|epoch| *epoch > said).then(|| node.next_ref());
-        let effect = self.life.lock().on_signal_sent(to, &signal, sent, unlink);
+        let unlink = sent.as_ref().is_ok_and(|epoch| *epoch > queued_in).then(|| node.next_ref());
+        let effect = self.lifecycle.lock().on_signal_sent(to, &signal, sent, unlink);
         match effect {
             Ok(Effect::Answer(to, signal)) => {
                 node.bond(&self.pid, &to);
@@ -125,10 +136,11 @@ impl Core {
                     cell.act(node, effect);
                 }
             }
-            // This actor has ended meanwhile. If the other side had ended an earlier link before that, the
-            // end was not reported to it, so it is reported here.
+            // This actor has exited in the meantime. If the other side had removed an earlier link before that, it was
+            // not told of the exit, so tell it here.
             Err(reason) if matches!(signal, Signal::Link { .. }) => {
-                let (from, reason) = (self.pid.clone(), node.reason_for(to, self, &reason));
+                let from = self.pid.clone();
+                let reason = node.exit_reason_for(to, self, &reason);
                 node.signal_by(lane, to, Signal::Exit { from, reason, linked: true });
             }
             Err(_) => {}
@@ -136,9 +148,9 @@ impl Core {
     }
 }
 
-impl Life {
-    /// Notes the outcome of sending a signal, unless a later signal about the same bond waits to be sent.
-    /// Gives the exit reason if the actor has ended.
+impl Lifecycle {
+    /// Records the outcome of sending a signal, unless a later signal about the same bond is waiting to be sent. If the
+    /// actor has exited, returns its exit reason.
     fn on_signal_sent(
         &mut self,
         to: &AnyPid,
@@ -150,8 +162,9 @@ impl Life {
             return Err(reason.clone());
         }
         let mut waiting = self.outgoing.iter().flat_map(|outgoing| &outgoing.queue);
-        // Read under the lock: a thread that reports a later loss to this actor waits for the lock.
-        let is_last = !waiting.any(|(next, later, _)| next == to && later.replaces(signal));
+        // The epoch is read under the lock, because a thread that reports a later session loss to this actor waits for
+        // the same lock.
+        let is_last = !waiting.any(|later| later.to == *to && later.signal.replaces(signal));
         Ok(match &mut self.bonds {
             Some(bonds) if is_last => {
                 bonds.on_signal_sent(to, signal, sent, to.home().epoch(), unlink)
@@ -168,7 +181,7 @@ impl Life {
             let epoch = to.home().epoch();
             let outgoing = self.outgoing.get_or_insert_default();
             outgoing.queued += 1;
-            outgoing.queue.push_back((to, signal, epoch));
+            outgoing.queue.push_back(QueuedSignal { to, signal, epoch });
         }
     }
 }

@@ -1,4 +1,4 @@
-//! The life of one actor, as the future that its task runs: `init`, messages, end.
+//! The future that an actor's task runs: `init`, the message loop, and the exit.
 
 use std::convert::Infallible;
 use std::future::Future;
@@ -12,8 +12,8 @@ use crate::actor::{Actor, Result};
 use crate::error::{CallError, SpawnError};
 use crate::life::backlog::{self, Inherit, Part, SessionLost};
 use crate::life::cell::{ActorCell, AnyCell};
-use crate::life::draining::{Mark, MayEnd};
-use crate::life::ending::{Ending, FailedStart};
+use crate::life::draining::{CheckDrained, DrainMarker};
+use crate::life::ending::{ExitReporter, FailedStart};
 use crate::life::gate::{self, Admission, Gate};
 use crate::life::handoff::Handoff;
 use crate::life::postponed::{Postponed, waits_for};
@@ -27,30 +27,30 @@ use crate::panics::{catch_panic, caught};
 use crate::reason::ExitReason;
 use crate::remote::carrier::BoxFuture;
 
-/// An actor, from before its `init` to its end. However it ends, also if it is dropped, `Ending` reports the
-/// end once.
-pub(crate) struct Resident<A: Actor> {
-    // Before `ending`, so that the actor's state is dropped before its end is reported.
+/// An actor, from before its `init` until its exit. However the actor exits, even by being dropped, [`ExitReporter`] reports
+/// the exit exactly once.
+pub(crate) struct ActorTask<A: Actor> {
+    // Declared before `ending`, so that the actor's state is dropped before its exit is reported.
     stage: Stage<A>,
-    pub(crate) ending: Ending,
+    pub(crate) ending: ExitReporter,
 }
 
-/// How far an actor has come.
+/// The lifecycle stage of an actor.
 enum Stage<A: Actor> {
-    Starting(Initialising<A>),
+    Starting(InitFuture<A>),
     Alive(A, Cx<A>),
     Gone,
 }
 
-/// Boxed: the spawner polls `init` first, and then the actor moves into a task.
-type Initialising<A> = Pin<Box<dyn Future<Output = Initialised<A>> + Send>>;
+/// The future of `init`. It is boxed because the spawner polls it first, before the actor moves into its own task.
+type InitFuture<A> = Pin<Box<dyn Future<Output = InitResult<A>> + Send>>;
 
 /// The result of `init`, and its context.
-struct Initialised<A: Actor>(Result<Result<A>>, Cx<A>);
+struct InitResult<A: Actor>(Result<Result<A>>, Cx<A>);
 
-impl<A: Actor> Resident<A> {
+impl<A: Actor> ActorTask<A> {
     pub(crate) fn new(
-        ending: Ending,
+        ending: ExitReporter,
         cell: Arc<ActorCell<A>>,
         args: A::Args,
         handoff: Option<Arc<Handoff>>,
@@ -60,15 +60,18 @@ impl<A: Actor> Resident<A> {
             if let Some(arrival) = cx.handoff().and_then(Handoff::take_arrival) {
                 arrival.await;
                 if cx.handoff().and_then(Handoff::refusal).is_some() {
-                    return Initialised(Err(ExitReason::Normal), cx);
+                    return InitResult(Err(ExitReason::Normal), cx);
                 }
             }
-            cx.handoff().inspect(|handoff| handoff.note_started());
-            // Called within the future: an `init` written by hand may panic before it returns one.
+            if let Some(handoff) = cx.handoff() {
+                handoff.note_started();
+            }
+            // `init` is called inside the future, because a hand-written `init` may panic before it returns its own
+            // future.
             let outcome = caught(async { A::init(args, &mut cx).await }).await;
-            Initialised(outcome, cx)
+            InitResult(outcome, cx)
         };
-        let init: Initialising<A> = if trace::is_wanted() {
+        let init: InitFuture<A> = if trace::is_wanted() {
             let trace = trace::outgoing(&ending.node);
             Box::pin(trace::within(trace, ending.cell.core(), init))
         } else {
@@ -77,35 +80,35 @@ impl<A: Actor> Resident<A> {
         Self { stage: Stage::Starting(init), ending }
     }
 
-    /// Polls `init` in the task of the waiting spawner. Most are ready after that, so that no task has to be
-    /// woken for the answer. A failure is the caller's to report.
+    /// Polls `init` once in the task of the waiting spawner. Most actors are ready after that, so no task has to be
+    /// woken for the answer. The caller must report a failure.
     ///
-    /// The poll has no waker, since the actor's own task polls `init` again.
+    /// The poll needs no waker, because the actor's own task polls `init` again.
     pub(crate) fn begin(&mut self) -> Result<(), FailedStart> {
         let Stage::Starting(init) = &mut self.stage else { return Ok(()) };
         match init.as_mut().poll(&mut Context::from_waker(Waker::noop())) {
-            Poll::Ready(initialised) => self.settle(initialised),
+            Poll::Ready(result) => self.finish_init(result),
             Poll::Pending => Ok(()),
         }
     }
 
-    /// Runs the actor, from its current stage, to its end.
+    /// Runs the actor from its current stage until it exits.
     ///
-    /// This is no `async fn`, and no future is moved once it is here: each would be stored twice, and they
-    /// are most of an actor's memory.
+    /// This is not an `async fn`, and it never moves a future that it holds. Either would store the futures twice, and
+    /// they make up most of an actor's memory.
     #[expect(clippy::manual_async_fn, reason = "arguments of an async fn are stored twice")]
     pub(crate) fn live(mut self) -> impl Future<Output = ()> + Send {
         async move {
             let this = &mut self;
             if let Stage::Starting(init) = &mut this.stage {
-                let settled = match this.ending.wait_for(init).await {
-                    Some(initialised) => this.settle(initialised),
+                let started = match this.ending.wait_for(init).await {
+                    Some(result) => this.finish_init(result),
                     None => {
                         let _ = this.drop_state();
                         Err((SpawnError::Timeout, ExitReason::Killed))
                     }
                 };
-                if let Err(failed) = settled {
+                if let Err(failed) = started {
                     this.ending.fail(failed);
                     return;
                 }
@@ -115,14 +118,17 @@ impl<A: Actor> Resident<A> {
                 Ok(Err(reason)) | Err(reason) => reason,
                 Ok(Ok(never)) => match never {},
             };
-            // The actor may be killed, or its node may crash, before `terminate` returns.
+            // Record the exit now, because the actor may be killed, or its node may crash, before `terminate` returns.
             this.ending.node.platform().note_exit(std::any::type_name::<A>(), &reason);
             note_exit(cx, &mut reason);
-            // One await point: a value that lives across two shares no memory with the loop, and the task would grow.
+            // Keep this to one await point. A value that is live across two cannot share memory with the message loop,
+            // so the task would grow.
             let finishing = async {
                 let terminated = caught(async { actor.terminate(&reason, cx).await }).await;
                 if cx.has_gate() {
-                    cx.handoff().inspect(|handoff| handoff.note_flushing());
+                    if let Some(handoff) = cx.handoff() {
+                        handoff.note_flushing();
+                    }
                     on_gate(cx, Gate::close).await;
                 }
                 terminated
@@ -137,8 +143,9 @@ impl<A: Actor> Resident<A> {
         }
     }
 
-    /// `init` has finished: the actor is born if `init` succeeded, and if the actor could join its group.
-    fn settle(&mut self, Initialised(outcome, cx): Initialised<A>) -> Result<(), FailedStart> {
+    /// Handles the result of `init`. The actor has started if `init` succeeded and the actor could join its process
+    /// group.
+    fn finish_init(&mut self, InitResult(outcome, cx): InitResult<A>) -> Result<(), FailedStart> {
         let actor = match outcome {
             Ok(Ok(actor)) => actor,
             Ok(Err(reason)) | Err(reason) => {
@@ -150,19 +157,20 @@ impl<A: Actor> Resident<A> {
             }
         };
         if let Some(handoff) = cx.handoff() {
-            handoff.note_born(&self.ending.cell);
+            handoff.note_init_succeeded(&self.ending.cell);
         }
         self.stage = Stage::Alive(actor, cx);
         self.ending
-            .born()
+            .complete_start()
             .map_err(|error| (error, self.drop_state().err().unwrap_or(ExitReason::Shutdown)))
     }
 
-    /// Drops the actor, then its tasks and timers: when its end is reported, none of them runs any more.
+    /// Drops the actor, then its tasks and timers, so that none of them is running when the exit is reported.
     fn drop_state(&mut self) -> Result<()> {
         match std::mem::replace(&mut self.stage, Stage::Gone) {
             Stage::Alive(actor, cx) => {
-                let (dropped, rest) = (catch_panic(|| drop(actor)), catch_panic(|| drop(cx)));
+                let dropped = catch_panic(|| drop(actor));
+                let rest = catch_panic(|| drop(cx));
                 dropped.and(rest)
             }
             Stage::Starting(init) => catch_panic(|| drop(init)),
@@ -171,9 +179,9 @@ impl<A: Actor> Resident<A> {
     }
 }
 
-impl<A: Actor> Drop for Resident<A> {
-    /// If the actor was killed, the values of its handler are dropped before this. If that panicked, another
-    /// panic from here would end the process.
+impl<A: Actor> Drop for ActorTask<A> {
+    /// If the actor was killed, its handler's local values are dropped before this runs. If that panicked, a second
+    /// panic from here would abort the process, so panics are caught.
     fn drop(&mut self) {
         if let Err(reason) = self.drop_state() {
             self.ending.node.platform().note_exit(std::any::type_name::<A>(), &reason);
@@ -181,86 +189,92 @@ impl<A: Actor> Drop for Resident<A> {
     }
 }
 
-/// Messages handled for one unit of tokio's cooperative budget, of which a task has 128 before it must
-/// yield. Count. 8: a thousand messages of some 50 ns, far less than a scheduler tick. A unit for each
-/// message costs 7 to 9 % of a small cast.
+/// How many messages are handled for one unit of tokio's cooperative budget. A task has 128 units before it must yield,
+/// so it handles about a thousand messages. At about 50 ns each, that is far less than a scheduler tick. Spending a
+/// unit on every message would cost 7 to 9% of a small cast.
 const MESSAGES_PER_BUDGET_UNIT: u32 = 8;
 
-/// Handles messages until the actor ends; gives the reason. No `async fn`, whose arguments would be stored twice.
+/// Handles messages until the actor exits, and returns the exit reason. This is not an `async fn`, whose arguments
+/// would be stored twice.
 fn serve<'a, A: Actor>(
     actor: &'a mut A,
     cx: &'a mut Cx<A>,
     node: &'a Node,
 ) -> impl Future<Output = Result<Infallible>> + Send + 'a {
-    // No further references to its parts: each would be stored in every actor's task.
-    let mut own = Counted { cell: cx.cell(), node, told: 0 };
-    let mut hand = InHand { cx, batch: Queue::default(), postponed: None };
-    if hand.cx.handoff().is_some_and(Handoff::has_backlog) {
-        hand.batch.push_back(Item::Info(Info::new(Inherit)));
+    // Avoid separate references to the fields of these values, because each would be stored in every actor's task.
+    let mut counter = MessageCounter { cell: cx.cell(), node, reported: 0 };
+    let mut taken = TakenMessages { cx, batch: Queue::default(), postponed: None };
+    if taken.cx.handoff().is_some_and(Handoff::has_backlog) {
+        taken.batch.push_back(Item::Info(Info::new(Inherit)));
     }
     async move {
-        let mut unpaid = 0;
+        let mut since_last_unit = 0;
         let mut waited = false;
         loop {
-            match next(actor, hand.cx, &own.cell, &mut hand.batch, &mut hand.postponed) {
+            match next(actor, taken.cx, &counter.cell, &mut taken.batch, &mut taken.postponed) {
                 Next::First => {
-                    if let Some(Item::Message(message)) = hand.batch.pop_front() {
-                        actor.handle(message, hand.cx).await?;
+                    if let Some(Item::Message(message)) = taken.batch.pop_front() {
+                        actor.handle(message, taken.cx).await?;
                     }
                 }
-                Next::Item(Item::Message(message)) => actor.handle(message, hand.cx).await?,
+                Next::Item(Item::Message(message)) => actor.handle(message, taken.cx).await?,
                 Next::Item(Item::Traced(traced)) => {
-                    trace::within(traced.0, own.cell.core(), actor.handle(traced.1, hand.cx))
+                    trace::within(traced.0, counter.cell.core(), actor.handle(traced.1, taken.cx))
                         .await?;
                 }
                 Next::Item(Item::Info(info)) if trace::is_wanted() => {
-                    let trace = trace::of_event(own.node, info.follows());
-                    trace::within(trace, own.cell.core(), actor.info(info, hand.cx)).await?;
+                    let trace = trace::of_event(counter.node, info.follows());
+                    trace::within(trace, counter.cell.core(), actor.info(info, taken.cx)).await?;
                 }
-                Next::Item(Item::Info(info)) => actor.info(info, hand.cx).await?,
+                Next::Item(Item::Info(info)) => actor.info(info, taken.cx).await?,
                 Next::Nothing => {}
-                Next::Gate => on_gate(hand.cx, Gate::changed).await,
+                Next::Gate => on_gate(taken.cx, Gate::changed).await,
                 Next::Wait => {
-                    own.tell(COUNTED_AT_ONCE);
-                    // Not after the first messages: a spawner with one question often goes on at once, and
-                    // another thread handles the actor's end meanwhile.
-                    let gives_up =
-                        || std::mem::replace(&mut waited, true) || own.cell.mailbox.handled() == 0;
-                    let taken = Last::new(own.cell.mailbox.take(&mut hand.batch), gives_up).await;
-                    if taken.is_err() && own.node.is_draining() && hand.cx.handoff().is_none() {
-                        own.cell.turn_away(&mut || hand.take_oldest());
-                        own.cell.turn_away_queued();
+                    counter.report(COUNTED_AT_ONCE);
+                    // Keep the time slice after the first messages. A spawner that makes a single call often continues
+                    // immediately, while another thread handles the actor's exit.
+                    let gives_up = || {
+                        std::mem::replace(&mut waited, true) || counter.cell.mailbox.handled() == 0
+                    };
+                    let refilled =
+                        Last::new(counter.cell.mailbox.take(&mut taken.batch), gives_up).await;
+                    if refilled.is_err()
+                        && counter.node.is_draining()
+                        && taken.cx.handoff().is_none()
+                    {
+                        counter.cell.reject_unhandled(&mut || taken.take_oldest());
+                        counter.cell.reject_queued();
                     }
-                    taken?;
+                    refilled?;
                     continue;
                 }
             }
-            // Messages do not come through a tokio channel, so nothing else spends the budget that keeps a
-            // busy actor from starving the others on its thread.
-            unpaid += 1;
-            if unpaid == MESSAGES_PER_BUDGET_UNIT {
-                unpaid = 0;
+            // Messages do not arrive through a tokio channel, so nothing else spends the budget that keeps a busy actor
+            // from starving the others on its thread.
+            since_last_unit += 1;
+            if since_last_unit == MESSAGES_PER_BUDGET_UNIT {
+                since_last_unit = 0;
                 tokio::task::coop::consume_budget().await;
             }
         }
     }
 }
 
-/// The messages that an actor has taken from its mailbox and not begun.
-struct InHand<'a, A: Actor> {
+/// The messages that an actor has taken from its mailbox, but has not started to handle.
+struct TakenMessages<'a, A: Actor> {
     cx: &'a mut Cx<A>,
     batch: Queue<Item<A::Message>>,
     postponed: AnyPostponed<A>,
 }
 
-impl<A: Actor> InHand<'_, A> {
+impl<A: Actor> TakenMessages<'_, A> {
     fn take_oldest(&mut self) -> Option<Item<A::Message>> {
         let postponed = self.postponed.as_mut().and_then(|it| it.take_oldest());
         postponed.or_else(|| self.batch.pop_front())
     }
 }
 
-impl<A: Actor> Drop for InHand<'_, A> {
+impl<A: Actor> Drop for TakenMessages<'_, A> {
     /// However the loop ends, a keyed or named actor leaves these messages to its next instance.
     fn drop(&mut self) {
         if self.cx.handoff().is_none() {
@@ -285,7 +299,8 @@ impl<A: Actor> Drop for InHand<'_, A> {
     }
 }
 
-/// A handler that passes on the error of a refused save has not crashed.
+/// Changes the exit reason of a replaced instance: a handler that propagates the error of a refused save has not
+/// crashed.
 fn note_exit<A: Actor>(cx: &Cx<A>, reason: &mut ExitReason) {
     if matches!(reason, ExitReason::Error(_)) && cx.any_gate().is_some_and(|it| it.is_replaced()) {
         *reason = gate::replaced();
@@ -301,16 +316,16 @@ fn on_gate<A: Actor>(
     cx.any_gate().map_or_else(|| Box::pin(std::future::ready(())) as _, wait)
 }
 
-/// `None` until a message is postponed: most actors have no guards, and this is a part of each one's task.
+/// `None` until a message is postponed, because most actors have no guards, and this is stored in every actor's task.
 type AnyPostponed<A> = Option<Box<Postponed<<A as Actor>::Message>>>;
 
 /// What an actor's loop does next.
 enum Next<M> {
-    /// Handle the first message of the batch, from where it lies.
+    /// Handle the first message of the batch. It stays in the batch until then, which saves a move.
     First,
-    /// Handle this item: an info in the form that the actor sees.
+    /// Handle this item. If it is an event, it is already in the form that the actor sees.
     Item(Item<M>),
-    /// Handle nothing: the item was postponed, or is not wanted any more.
+    /// Handle nothing, because the item was postponed or is no longer wanted.
     Nothing,
     /// Wait for the gate.
     Gate,
@@ -318,7 +333,7 @@ enum Next<M> {
     Wait,
 }
 
-/// Takes the next item, from the batch or from what comes before it.
+/// Takes the next item, either from the batch or from the items that have priority over it.
 #[inline]
 fn next<A: Actor>(
     actor: &A,
@@ -328,14 +343,14 @@ fn next<A: Actor>(
     postponed: &mut AnyPostponed<A>,
 ) -> Next<A::Message> {
     if cell.mailbox.needs_attention() || cx.has_gate() {
-        return called(actor, cx, cell, batch, postponed);
+        return next_slow_path(actor, cx, cell, batch, postponed);
     }
     if (cx.has_next() || postponed.as_ref().is_some_and(|it| !it.is_empty()))
-        && let Some(item) = ahead(actor, cx, cell, postponed)
+        && let Some(item) = take_priority_item(actor, cx, cell, postponed)
     {
         return unless_given_up(cell, item);
     }
-    // The case of nearly all messages: through `in_turn`, a message costs a third more.
+    // This is the fast path for nearly all messages. Going through `next_from_batch` would cost a third more.
     if let Some(Item::Message(message)) = batch.front()
         && waits_for(actor, message).is_none()
         && !A::is_given_up(message)
@@ -343,13 +358,13 @@ fn next<A: Actor>(
         cell.mailbox.note_handled();
         return Next::First;
     }
-    in_turn(actor, cx, cell, batch, postponed)
+    next_from_batch(actor, cx, cell, batch, postponed)
 }
 
-/// As [`next`], for an actor with a gate, and when the mailbox needs attention: the actor stops, or wakes senders
-/// that wait for room.
+/// The slow path of [`next`]. It is used if the actor has a gate, or if the mailbox needs attention because the actor
+/// must stop or must wake senders that wait for room.
 #[cold]
-fn called<A: Actor>(
+fn next_slow_path<A: Actor>(
     actor: &A,
     cx: &mut Cx<A>,
     cell: &ActorCell<A>,
@@ -377,7 +392,8 @@ fn called<A: Actor>(
     next
 }
 
-/// Asks the actor's gate, if it has one and a handler may be next. The marks of a drain run no handler, and pass.
+/// Asks the actor's gate, if it has one and a handler may run next. Drain and session markers run no handler, so they
+/// always pass.
 fn admission<A: Actor>(
     cx: &mut Cx<A>,
     batch: &Queue<Item<A::Message>>,
@@ -385,7 +401,9 @@ fn admission<A: Actor>(
 ) -> Admission {
     let Some(gate) = cx.any_gate() else { return Admission::Open };
     let is_mark = |item: &Item<A::Message>| match item {
-        Item::Info(info) => info.is::<Mark>() || info.is::<MayEnd>() || info.is::<SessionLost>(),
+        Item::Info(info) => {
+            info.is::<DrainMarker>() || info.is::<CheckDrained>() || info.is::<SessionLost>()
+        }
         Item::Message(_) | Item::Traced(_) => false,
     };
     let has_work = batch.front().is_some_and(|item| !is_mark(item))
@@ -403,7 +421,7 @@ fn next_unexpired<A: Actor>(
     batch: &mut Queue<Item<A::Message>>,
     postponed: &mut AnyPostponed<A>,
 ) -> Next<A::Message> {
-    while let Some(item) = ahead(actor, cx, cell, postponed) {
+    while let Some(item) = take_priority_item(actor, cx, cell, postponed) {
         if let next @ Next::Item(_) = unless_given_up(cell, item) {
             return next;
         }
@@ -414,11 +432,11 @@ fn next_unexpired<A: Actor>(
         cell.mailbox.note_handled();
         refuse_given_up(cell, call);
     }
-    in_turn(actor, cx, cell, batch, postponed)
+    next_from_batch(actor, cx, cell, batch, postponed)
 }
 
 /// Takes the next item of the batch.
-fn in_turn<A: Actor>(
+fn next_from_batch<A: Actor>(
     actor: &A,
     cx: &mut Cx<A>,
     cell: &ActorCell<A>,
@@ -427,7 +445,9 @@ fn in_turn<A: Actor>(
 ) -> Next<A::Message> {
     match batch.pop_front() {
         Some(Item::Info(info)) if info.is::<Inherit>() => {
-            cx.handoff().inspect(|handoff| backlog::inherit(cx.node(), cell, handoff, batch));
+            if let Some(handoff) = cx.handoff() {
+                backlog::inherit(cx.node(), cell, handoff, batch);
+            }
             Next::Nothing
         }
         Some(Item::Info(info)) if info.is::<SessionLost>() => {
@@ -438,18 +458,18 @@ fn in_turn<A: Actor>(
             }
             Next::Nothing
         }
-        Some(Item::Info(info)) => wanted(cx, cell, info),
+        Some(Item::Info(info)) => unwrap_event(cx, cell, info),
         Some(item) => {
             cell.mailbox.note_handled();
-            put_off(actor, cell, item, postponed)
+            postpone_if_blocked(actor, cell, item, postponed)
         }
         None => Next::Wait,
     }
 }
 
-/// What comes before the rest of the queue: events that a handler wants next, then postponed messages whose
-/// guard holds.
-fn ahead<A: Actor>(
+/// Takes an item that has priority over the batch: first the events that a handler has scheduled to run next, then
+/// postponed messages whose guard holds.
+fn take_priority_item<A: Actor>(
     actor: &A,
     cx: &mut Cx<A>,
     cell: &ActorCell<A>,
@@ -461,8 +481,9 @@ fn ahead<A: Actor>(
     postponed.as_mut()?.take_ready(actor, &cell.mailbox)
 }
 
-/// An event from the mailbox, if the actor still wants it.
-fn wanted<A: Actor>(cx: &mut Cx<A>, cell: &ActorCell<A>, info: Info) -> Next<A::Message> {
+/// Unwraps an event from the mailbox, unless the actor no longer wants it. An exit of the parent stops the actor
+/// instead.
+fn unwrap_event<A: Actor>(cx: &mut Cx<A>, cell: &ActorCell<A>, info: Info) -> Next<A::Message> {
     let Some(info) = cx.unwrap(info) else {
         return Next::Nothing;
     };
@@ -475,9 +496,9 @@ fn wanted<A: Actor>(cx: &mut Cx<A>, cell: &ActorCell<A>, info: Info) -> Next<A::
     }
 }
 
-/// Postpones a message whose guard does not hold; gives back any other. A postponed message leaves the
-/// mailbox, so that the message that opens the guard finds room.
-fn put_off<A: Actor>(
+/// Postpones a message whose guard does not hold, and returns any other message. A postponed message leaves the
+/// mailbox, so that the message which would satisfy the guard finds room.
+fn postpone_if_blocked<A: Actor>(
     actor: &A,
     cell: &ActorCell<A>,
     item: Item<A::Message>,
@@ -486,7 +507,7 @@ fn put_off<A: Actor>(
     let Some(method) = item.message().and_then(|message| waits_for(actor, message)) else {
         return unless_given_up(cell, item);
     };
-    let dropped = postponed.get_or_insert_default().put_off::<A>(&cell.mailbox, method, item);
+    let dropped = postponed.get_or_insert_default().postpone::<A>(&cell.mailbox, method, item);
     for message in dropped.into_iter().filter_map(Item::into_message) {
         cell.mailbox.note_dropped();
         cell.drop_message(message);
@@ -494,7 +515,7 @@ fn put_off<A: Actor>(
     Next::Nothing
 }
 
-/// Counts and refuses a call whose caller has given up; gives back any other item.
+/// Counts and refuses a call whose caller has given up, and returns any other item.
 fn unless_given_up<A: Actor>(cell: &ActorCell<A>, item: Item<A::Message>) -> Next<A::Message> {
     if !item.message().is_some_and(A::is_given_up) {
         return Next::Item(item);
@@ -510,35 +531,35 @@ fn refuse_given_up<A: Actor>(cell: &ActorCell<A>, item: Item<A::Message>) {
     }
 }
 
-/// Messages that an actor handles before it adds them to the node's count. Count. All actors share the node's
-/// count, and an actor that answers a call now and then should not touch it each time.
+/// How many messages an actor handles before it adds them to the node's counter. All actors share that counter, so an
+/// actor that answers an occasional call should not update it each time.
 const COUNTED_AT_ONCE: u64 = 64;
 
-/// Adds the messages of one actor to the node's count, and the rest when it ends.
-struct Counted<'a, A: Actor> {
+/// Adds the messages that one actor has handled to the node's counter, in batches and when the actor exits.
+struct MessageCounter<'a, A: Actor> {
     cell: Arc<ActorCell<A>>,
     node: &'a Node,
-    told: u64,
+    reported: u64,
 }
 
-impl<A: Actor> Counted<'_, A> {
-    fn tell(&mut self, at_least: u64) {
+impl<A: Actor> MessageCounter<'_, A> {
+    fn report(&mut self, at_least: u64) {
         let handled = self.cell.mailbox.handled();
-        if handled - self.told >= at_least {
-            self.node.counters().note_messages(handled - self.told);
-            self.told = handled;
+        if handled - self.reported >= at_least {
+            self.node.counters().note_messages(handled - self.reported);
+            self.reported = handled;
         }
     }
 }
 
-impl<A: Actor> Drop for Counted<'_, A> {
+impl<A: Actor> Drop for MessageCounter<'_, A> {
     fn drop(&mut self) {
-        self.tell(1);
+        self.report(1);
     }
 }
 
-/// The reason of an exit from the actor's parent, which spawned it with a link: the actor ends with its
-/// parent even if it traps exits. Source: OTP `gen_server`, on the exit of its parent.
+/// Returns the exit reason if `info` is an exit from the parent that spawned this actor with a link. The actor exits
+/// with its parent even if it traps exits. Source: how OTP's `gen_server` handles the exit of its parent.
 fn parents_exit<A: Actor>(cell: &ActorCell<A>, info: &Info) -> Option<ExitReason> {
     let exit = info.get::<Exit>().filter(|exit| cell.core().parent() == Some(&exit.pid))?;
     Some(exit.reason.clone())

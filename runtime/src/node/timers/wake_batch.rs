@@ -1,18 +1,16 @@
-//! Wakes tasks together whose answers came together.
+//! Batches the wake-ups of callers whose answers arrived in the same read.
 //!
-//! tokio has one slot for a woken task in each thread. When the next task is woken, the first one moves to
-//! the thread's queue, and tokio wakes a sleeping thread for it. With 64 callers that is a system call or
-//! two for each answer, and a thread that finds a single task each time. For tasks that are woken while
-//! their thread polls for events, tokio wakes only one thread. So callers whose answers came in one read
-//! are woken at that moment, which makes calls of 64 callers a third to a half faster.
+//! Each tokio worker has one slot for a woken task. When a second task is woken, the first moves to the worker's queue,
+//! and tokio wakes a sleeping thread for it. With 64 callers, that costs a system call or two per answer, and the woken
+//! thread finds only a single task each time. But for tasks that are woken while their worker polls for events, tokio
+//! wakes only one thread. This module defers the wake-ups to that moment, which makes calls from 64 callers a third to
+//! a half faster.
 //!
-//! The price: a caller may be woken later than its answer came, after some 60 ready tasks of the same
-//! thread. The answer itself is available at once: a caller that polls finds it before anything that was
-//! sent after it.
+//! The cost is that a caller may be woken late, after about 60 other ready tasks on the same thread. The answer itself
+//! is available at once: a caller that polls finds it before anything that was sent after it.
 //!
-//! This relies on the moment at which tokio wakes a task that yields. If tokio woke it at once, calls would
-//! be slower, but still correct. A separate thread that reads would cost a single caller the switch between
-//! two threads.
+//! This relies on when tokio wakes a task that yields. If tokio woke such a task at once, calls would be slower, but
+//! still correct. The alternative, a separate reader thread, would cost a lone caller a switch between two threads.
 
 use std::future::Future;
 use std::pin::pin;
@@ -26,64 +24,67 @@ use tokio::time::Instant;
 use super::{Shared, Timers};
 use crate::panics::wake;
 
-/// A task that waited longer than this waited for a thread that was busy.
+/// A deferred wake-up that takes longer than this indicates a busy thread.
 const LATE: Duration = Duration::from_millis(1);
 
-/// After such a wait, tasks are woken at once for this many times its length. Count. So where threads are
-/// always busy, answers wait for them for a tenth of the time at most.
-const CAREFUL_FOR: u32 = 10;
+/// After a late wake-up, batching is suspended for this many times the delay. Even if the threads are always busy,
+/// answers are then delayed for at most a tenth of the time.
+const SUSPEND_FACTOR: u32 = 10;
 
-/// The limit of that period, as the whole process may have been suspended.
-const CAREFUL_MAX: Duration = Duration::from_secs(10);
+/// The longest suspension of batching. A delay can be very long if the whole process was paused.
+const SUSPEND_MAX: Duration = Duration::from_secs(10);
 
 /// Tasks that are about to be woken.
 #[derive(Debug, Default)]
-pub(super) struct Together(Mutex<Waiting>);
+pub(super) struct DeferredWakes(Mutex<Waiting>);
 
 #[derive(Debug, Default)]
 struct Waiting {
     wakers: Vec<Waker>,
-    careful_until: Option<Instant>,
+    suspended_until: Option<Instant>,
 }
 
 impl Timers {
-    /// Wakes these tasks as soon as this thread has nothing else to do, or has run some 60 others. If one
-    /// of those blocks the thread, the next sweep wakes these tasks, or the end of their own timeout if
-    /// that is short.
-    pub(crate) fn wake_together(&self, wakers: Vec<Waker>) {
+    /// Wakes these tasks as soon as this thread is idle, or has run about 60 other tasks. If one of those blocks the
+    /// thread, these tasks are woken by the next sweep, or by their own timeout if that is short.
+    pub(crate) fn wake_batched(&self, wakers: Vec<Waker>) {
         let since = Instant::now();
         {
-            let mut waiting = self.shared.together.0.lock();
-            if waiting.careful_until.is_some_and(|until| since < until) {
+            let mut waiting = self.shared.deferred.0.lock();
+            if waiting.suspended_until.is_some_and(|until| since < until) {
                 drop(waiting);
-                return wakers.into_iter().for_each(wake);
+                for waker in wakers {
+                    wake(waker);
+                }
+                return;
             }
             waiting.wakers.extend(wakers);
         }
         let waker = Waker::from(Arc::new(WhenIdle { shared: Arc::clone(&self.shared), since }));
-        // tokio wakes a task that yields once its thread has polled for events, and at once outside of a
-        // runtime.
+        // tokio wakes a yielding task after its thread has polled for events, or immediately outside of a runtime.
         let _ = pin!(tokio::task::yield_now()).poll(&mut Context::from_waker(&waker));
     }
 }
 
-impl Together {
+impl DeferredWakes {
     pub(super) fn wake_all(&self) {
         let wakers = std::mem::take(&mut self.0.lock().wakers);
-        wakers.into_iter().for_each(wake);
+        for waker in wakers {
+            wake(waker);
+        }
     }
 
-    fn waited(&self, since: Instant) {
+    fn note_delay(&self, since: Instant) {
         let now = Instant::now();
         let waited = now.saturating_duration_since(since);
         if waited > LATE {
-            let careful_for = waited.saturating_mul(CAREFUL_FOR).min(CAREFUL_MAX);
-            self.0.lock().careful_until = now.checked_add(careful_for);
+            let suspend_for = waited.saturating_mul(SUSPEND_FACTOR).min(SUSPEND_MAX);
+            self.0.lock().suspended_until = now.checked_add(suspend_for);
         }
     }
 }
 
-/// Its drop wakes all waiting tasks: after tokio woke this waker, or with the end of the runtime.
+/// Wakes all waiting tasks on drop, which happens when tokio wakes this waker, or when the runtime is dropped.
 struct WhenIdle {
     shared: Arc<Shared>,
     since: Instant,
@@ -95,8 +96,8 @@ impl Wake for WhenIdle {
 
 impl Drop for WhenIdle {
     fn drop(&mut self) {
-        self.shared.together.waited(self.since);
-        self.shared.together.wake_all();
+        self.shared.deferred.note_delay(self.since);
+        self.shared.deferred.wake_all();
     }
 }
 
@@ -111,15 +112,16 @@ mod tests {
     use crate::node::timers::Deadline;
     use crate::woken::Woken;
 
-    /// Has two tasks woken. Returns the number of wake-ups so far.
+    /// Requests the wake-up of two tasks. Returns the number of wake-ups so far.
     fn wake_two(woken: &Arc<Woken>, timers: &Timers) -> u32 {
-        timers.wake_together(vec![Waker::from(Arc::clone(woken)); 2]);
+        timers.wake_batched(vec![Waker::from(Arc::clone(woken)); 2]);
         woken.count()
     }
 
     #[tokio::test]
     async fn tasks_are_woken_when_the_thread_has_nothing_else() {
-        let (timers, woken) = (Timers::new(Platform::current()), Arc::<Woken>::default());
+        let timers = Timers::new(Platform::current());
+        let woken = Arc::<Woken>::default();
         assert_eq!(wake_two(&woken, &timers), 0);
         yield_now().await;
         assert_eq!(woken.count(), 2);
@@ -127,7 +129,8 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn after_a_thread_was_busy_tasks_are_woken_at_once_for_ten_times_as_long() {
-        let (timers, woken) = (Timers::new(Platform::current()), Arc::<Woken>::default());
+        let timers = Timers::new(Platform::current());
+        let woken = Arc::<Woken>::default();
         assert_eq!(wake_two(&woken, &timers), 0);
         tokio::time::advance(Duration::from_millis(100)).await;
         yield_now().await;
@@ -151,14 +154,14 @@ mod tests {
         }
 
         let timers = Timers::new(Platform::current());
-        let mut waits = Deadline::patient(Duration::from_secs(60));
+        let mut waits = Deadline::from_first_poll(Duration::from_secs(60));
         assert!(waits.poll(&timers, &mut Context::from_waker(Waker::noop())).is_pending());
         let blocked = tokio::spawn(async move {
             for _ in 0..2 {
                 tokio::spawn(yield_now());
             }
             let (sender, woken) = mpsc::sync_channel(1);
-            timers.wake_together(vec![Waker::from(Arc::new(Tell(sender)))]);
+            timers.wake_batched(vec![Waker::from(Arc::new(Tell(sender)))]);
             woken.recv_timeout(Duration::from_secs(10))
         });
         blocked.await.unwrap().expect("it is woken while the thread is blocked");

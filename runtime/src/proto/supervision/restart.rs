@@ -1,0 +1,187 @@
+//! Decides whether a child that exited is restarted, and which siblings are restarted with it.
+//!
+//! Source: OTP's `supervisor:do_restart/3`. For children on other nodes, see D43 in `docs/contributing/decisions.md`.
+
+use std::collections::VecDeque;
+use std::time::Duration;
+
+use super::children::{Child, ChildKey, ChildStatus};
+use super::departures::{Evidence, EvidenceKind};
+use super::rules::{Restart, Strategy};
+use super::shutdown::ExitCause;
+use super::tracks::Purpose;
+use super::{Outbox, State};
+use crate::pid::AnyPid;
+use crate::reason::ExitReason;
+
+impl State {
+    /// Handles the exit of a child that the supervisor did not stop.
+    pub(super) fn handle_exit(
+        &mut self,
+        now: Duration,
+        key: ChildKey,
+        pid: &AnyPid,
+        outbox: &mut Outbox,
+    ) {
+        let Some(child) = self.children.get_mut(key) else { return };
+        // While this work was queued, the child may have been restarted or stopped with its group.
+        let ChildStatus::Exited { pid: exited, reason, since } = &child.status else { return };
+        if exited != pid {
+            return;
+        }
+        let is_remote = *pid.node() != self.own_node;
+        let kind = EvidenceKind::from_exit_reason(reason).filter(|_| is_remote);
+        let evidence = kind.map(|kind| Evidence {
+            node: pid.node().clone(),
+            kind,
+            start_sequence: child.start_sequence,
+        });
+        let abnormal = match reason {
+            ExitReason::Normal | ExitReason::Shutdown => false,
+            ExitReason::Killed
+            | ExitReason::NoProc
+            | ExitReason::NoConnection
+            | ExitReason::Panic(_)
+            | ExitReason::Error(_)
+            | ExitReason::Custom { .. } => true,
+        };
+        let uptime = now.saturating_sub(*since);
+        if child.rules.backoff.as_ref().is_some_and(|backoff| uptime >= backoff.reset_after) {
+            child.streak = 0;
+        }
+        let is_wanted = match child.rules.restart {
+            Restart::Permanent => true,
+            Restart::Transient => abnormal,
+            Restart::Temporary => false,
+        };
+        if is_wanted && !child.is_drained {
+            return self.restart(now, key, evidence, outbox);
+        }
+        let significant = child.rules.significant;
+        self.mark_stopped(key, outbox);
+        if significant {
+            self.consider_auto_shutdown(outbox);
+        }
+    }
+
+    /// Records that a child is being drained, so that it is not restarted when this instance exits.
+    pub(super) fn on_drained(&mut self, pid: &AnyPid) {
+        if let Some(child) = self.children.by_pid(pid).and_then(|key| self.children.get_mut(key)) {
+            child.is_drained = true;
+        }
+    }
+
+    /// Retries a start that failed during a restart. The retry counts as another restart.
+    pub(super) fn retry_start(&mut self, now: Duration, key: ChildKey, outbox: &mut Outbox) {
+        let Some(child) = self.children.get(key) else { return };
+        if child.status == ChildStatus::Retrying {
+            let kind = EvidenceKind::Lost;
+            let start_sequence = child.start_sequence;
+            let evidence =
+                child.lost_node.clone().map(|node| Evidence { node, kind, start_sequence });
+            self.restart(now, key, evidence, outbox);
+        }
+    }
+
+    /// Starts a child whose restart delay has elapsed. The restart was already counted when it was scheduled.
+    pub(super) fn start_delayed(
+        &mut self,
+        now: Duration,
+        key: ChildKey,
+        at: Duration,
+        outbox: &mut Outbox,
+    ) {
+        let Some(child) = self.children.get(key) else { return };
+        if child.status == (ChildStatus::Waiting { at }) {
+            let is_stopped = |key: &ChildKey| {
+                self.children.get(*key).is_none_or(|child| child.status == ChildStatus::Stopped)
+            };
+            // Children that were terminated during the delay stay stopped.
+            let starts = self.group(key).filter(|key| !is_stopped(key)).collect();
+            self.start_group(now, key, starts, outbox);
+        }
+    }
+
+    /// One burst of bad casts counts as one failure. The runtime reports only a limited number of these crashes.
+    pub(super) fn on_inherited_crash(&mut self, pid: &AnyPid) {
+        if let Some(child) = self.children.by_pid(pid).and_then(|key| self.children.get_mut(key)) {
+            child.is_exempt_from_intensity = true;
+        }
+    }
+
+    fn restart(
+        &mut self,
+        now: Duration,
+        key: ChildKey,
+        evidence: Option<Evidence>,
+        outbox: &mut Outbox,
+    ) {
+        let is_exempt_from_intensity = |child: &mut Child| {
+            std::mem::take(&mut child.is_exempt_from_intensity)
+                || child.is_standby()
+                || child.lacks_node
+        };
+        if !self.children.get_mut(key).is_some_and(is_exempt_from_intensity)
+            && !self.is_within_intensity(now, evidence)
+        {
+            self.mark_stopped(key, outbox);
+            return self.shut_down(ExitReason::Shutdown, ExitCause::Intensity, outbox);
+        }
+        let Some(child) = self.children.get_mut(key) else { return };
+        child.restarts += 1;
+        let delay = child.next_delay(&self.standby_backoff, || self.rng.next_fraction());
+        if delay.is_zero() {
+            return self.start_group(now, key, self.group(key).collect(), outbox);
+        }
+        self.children.set_status(key, ChildStatus::Retrying);
+        let stops = self.siblings_to_stop(key);
+        let purpose = Purpose::Delay(key, now.saturating_add(delay));
+        self.start_operation(now, self.track_of(key), purpose, stops, VecDeque::new(), outbox);
+    }
+
+    /// Counts one more restart, unless it belongs to a node's departure that was counted before. Returns
+    /// whether the restarts are still within the intensity.
+    fn is_within_intensity(&mut self, now: Duration, evidence: Option<Evidence>) -> bool {
+        let sequence = self.tracks.next_sequence();
+        if evidence
+            .as_ref()
+            .is_some_and(|evidence| self.departures.is_already_counted(now, evidence, sequence))
+        {
+            return true;
+        }
+        if let Some(evidence) = evidence {
+            self.departures.record(now, evidence, sequence);
+        }
+        self.recent_restarts.allows(now)
+    }
+
+    /// Stops the rest of a child's group, and starts the children in `starts`.
+    fn start_group(
+        &mut self,
+        now: Duration,
+        key: ChildKey,
+        starts: VecDeque<ChildKey>,
+        outbox: &mut Outbox,
+    ) {
+        // If an earlier child fails to start and is then terminated, this child is never started, so it must be left as
+        // stopped.
+        self.children.set_status(key, ChildStatus::Stopped);
+        let stops = self.siblings_to_stop(key);
+        self.start_operation(now, self.track_of(key), Purpose::Restart, stops, starts, outbox);
+    }
+
+    /// Returns the siblings that must be stopped before this child is restarted.
+    fn siblings_to_stop(&self, key: ChildKey) -> Vec<ChildKey> {
+        self.group(key).filter(|other| *other != key).collect()
+    }
+
+    /// Returns a child's restart group in start order: the child itself, and the siblings that are restarted with it.
+    pub(super) fn group(&self, key: ChildKey) -> impl Iterator<Item = ChildKey> {
+        let first = match self.rules.strategy {
+            Strategy::OneForAll => ChildKey(0),
+            Strategy::OneForOne | Strategy::RestForOne | Strategy::Dynamic => key,
+        };
+        let alone = !self.rules.strategy.is_grouped();
+        self.children.keys_from(first).take(if alone { 1 } else { usize::MAX })
+    }
+}
