@@ -1,7 +1,7 @@
-//! Handshakes of incoming connections: many at once, none for long, and none that keeps others out.
+//! Runs the handshakes of incoming connections concurrently, so that a slow client cannot keep others out.
 //!
-//! [`Places`] decides which handshake gives way; this runs the handshakes, and aborts those that give way.
-//! Each listener has one of these, and so has each listener of a pipe with a handshake of its own.
+//! [`Places`] decides which handshake is evicted; this module runs the handshakes and aborts the evicted ones. Each
+//! listener has one [`Arrivals`], and so does each pipe listener that has a handshake of its own.
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
@@ -23,7 +23,7 @@ pub struct Arrivals<T> {
     tasks: JoinSet<(T, Arc<Place>)>,
     shared: Arc<Mutex<Shared>>,
     clock: Clock,
-    /// The node that the handshakes belong to, if that may be simulated.
+    /// The platform to run the handshakes on, if the node may be simulated.
     platform: Option<Platform>,
 }
 
@@ -42,7 +42,7 @@ pub struct Place {
 }
 
 impl<T: Send + 'static> Arrivals<T> {
-    /// Has this many places.
+    /// Creates a set that runs at most `places_max` handshakes at once.
     pub fn new(places_max: usize) -> Self {
         let places = Places::new(places_max);
         let shared = Shared { places, tasks: BTreeMap::new(), places_max };
@@ -66,7 +66,7 @@ impl<T: Send + 'static> Arrivals<T> {
         shared.places.room(self.clock.now())
     }
 
-    /// Waits until there is room, if that only takes time; for ever otherwise.
+    /// Waits until the instant given by [`Room::At`]. For any other `room`, it never completes.
     pub fn opens(&self, room: Room) -> impl Future<Output = ()> + use<T> {
         let then = match room {
             Room::At(then) => Some(then),
@@ -75,28 +75,28 @@ impl<T: Send + 'static> Arrivals<T> {
         self.clock.sleep_until(then)
     }
 
-    /// Runs the handshake of a connection from `remote`. Another handshake gives way if there is no free
-    /// place. If none can, `handshake` is dropped without being called.
+    /// Runs the handshake of a connection from `remote`. If there is no free place, another handshake is evicted. If
+    /// none can be evicted, `handshake` is dropped without being called.
     pub fn spawn<F>(&mut self, remote: &str, handshake: impl FnOnce(Arc<Place>) -> F)
     where
         F: Future<Output = T> + Send + 'static,
     {
-        let (entered, closed) = {
+        let (entered, evicted) = {
             let mut shared = self.shared.lock();
             let entered = shared.places.enter(self.clock.now(), &source(remote));
-            let closed = entered.and_then(|entered| entered.gives_way);
-            let closed = closed.and_then(|number| shared.tasks.remove(&number));
-            (entered, closed)
+            let evicted = entered.and_then(|entered| entered.gives_way);
+            let evicted = evicted.and_then(|number| shared.tasks.remove(&number));
+            (entered, evicted)
         };
         let Some(entered) = entered else { return };
-        if let Some(closed) = closed {
-            closed.abort();
+        if let Some(evicted) = evicted {
+            evicted.abort();
         }
         let place = Arc::new(Place { number: entered.number, shared: self.shared.clone() });
         let handshake = handshake(place.clone());
         let task: BoxFuture<'static, _> = Box::pin(async move {
             let outcome = handshake.await;
-            // It gives way to no other handshake until the outcome is taken.
+            // Protect the finished handshake from eviction until its outcome is taken.
             place.prove();
             (outcome, place)
         });
@@ -111,8 +111,8 @@ impl<T: Send + 'static> Arrivals<T> {
         }
     }
 
-    /// The outcome of the next handshake that ends, or `Some(None)` if it gave way. `None` if none is in
-    /// progress.
+    /// Waits for the next handshake to end, and returns its outcome, or `Some(None)` if it was evicted or panicked.
+    /// Returns `None` if no handshake is in progress.
     ///
     /// # Cancel safety
     /// Nothing is lost.
@@ -129,7 +129,7 @@ impl<T: Send + 'static> Arrivals<T> {
 }
 
 impl Place {
-    /// The peer has proven itself: its handshake gives way to no other.
+    /// Records that the peer has authenticated, which protects its handshake from eviction.
     pub fn prove(&self) {
         self.shared.lock().places.prove(self.number);
     }
@@ -143,8 +143,8 @@ impl Drop for Place {
     }
 }
 
-/// What connections from the same source have in common: an IPv4 address without its port, the 64 bits of the
-/// network of an IPv6 address, and the whole of any other address.
+/// The key that groups connections by source: an IPv4 address without its port, the 64-bit network prefix of an IPv6
+/// address, or the whole of any other address.
 fn source(remote: &str) -> String {
     let Ok(address) = remote.parse::<SocketAddr>() else { return remote.to_owned() };
     match address.ip().to_canonical() {

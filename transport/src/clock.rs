@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-/// Measures instants as the time since the node started, and up to a second more.
+/// Measures instants as the time since the node started, plus an offset of up to a second (see `aligned`).
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Clock {
     start: Instant,
@@ -25,8 +25,8 @@ impl Clock {
         Self { start: read(), read }
     }
 
-    /// Counts from the last whole second of the machine instead, so that the heartbeats of all nodes fall together, and
-    /// a node wakes once for many.
+    /// Counts from the last whole second of the wall clock instead, so that the heartbeats of all nodes coincide, and a
+    /// node wakes once for many of them.
     pub(crate) fn aligned(self, wall_clock: Duration) -> Self {
         let within_second = Duration::from_nanos(wall_clock.subsec_nanos().into());
         Self { start: self.start.checked_sub(within_second).unwrap_or(self.start), ..self }

@@ -26,7 +26,7 @@ pub struct Cookie {
     others: Vec<Arc<Secret>>,
 }
 
-/// The bytes of one cookie. Clones share them, and the last one wipes them.
+/// The bytes of one cookie. Clones share them, and dropping the last clone wipes them.
 #[derive(PartialEq, Eq)]
 struct Secret(Vec<u8>);
 
@@ -36,11 +36,11 @@ impl Drop for Secret {
     }
 }
 
-/// Shorter cookies can be guessed. Bytes. 16 random ones cannot.
+/// The minimum safe length of a cookie, in bytes. Shorter cookies can be guessed, but 16 random bytes cannot.
 pub(crate) const COOKIE_BYTES_MIN: usize = 16;
 
-/// The end of a handshake that makes a proof. It is part of what is proved, so that no proof can be played
-/// back to the end that made it.
+/// The end of a handshake that makes a proof. The proof covers this role, so that it cannot be reflected back to the
+/// end that made it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Prover {
     /// The end that dials. It proves itself first.
@@ -49,14 +49,14 @@ pub enum Prover {
     Listener,
 }
 
-/// What a proof covers.
+/// The handshake transcript, which a proof covers.
 #[derive(Debug, Clone, Copy)]
 pub struct Said<'a> {
     /// The first message of the dialler.
     pub hello: &'a Hello,
     /// The answer of the listener.
     pub challenge: &'a Challenge,
-    /// The channel of the connection, if it is encrypted. Counts from [`CHANNEL_SINCE`] on.
+    /// The channel binding of the connection, if it is encrypted. Proofs cover it from version [`CHANNEL_SINCE`] on.
     pub channel: Option<&'a ChannelBinding>,
 }
 
@@ -106,14 +106,14 @@ impl Cookie {
         mac.map_or([0; PROOF_BYTES], |mac| mac.finalize().into_bytes().into())
     }
 
-    /// Whether `proof` is valid for `prover`. Takes the same time for all proofs that are not.
+    /// Whether `proof` is valid for `prover`. Rejecting a proof takes constant time.
     #[must_use]
     #[doc(hidden)]
     pub fn verifies(&self, prover: Prover, said: Said<'_>, proof: &[u8; PROOF_BYTES]) -> bool {
         self.proven(prover, said, proof).is_some()
     }
 
-    /// The cookie that the other end has proven to know: it may know no other.
+    /// Returns the accepted cookie that `proof` was made with. The other end may know only that cookie.
     pub(crate) fn proven(
         &self,
         prover: Prover,
@@ -143,14 +143,14 @@ impl Cookie {
 }
 
 impl Secret {
-    /// `None` only if the cookie cannot be a key, but any bytes can.
+    /// Returns `None` only if HMAC rejects the cookie as a key, which cannot happen: HMAC accepts any bytes.
     fn derive(&self, purpose: &[u8]) -> Option<Hmac<Sha256>> {
         let key = Hmac::<Sha256>::new_from_slice(&self.0).ok()?.chain_update(purpose);
         Hmac::new_from_slice(&key.finalize().into_bytes()).ok()
     }
 
-    /// `None` only if a part cannot be encoded or the cookie cannot be a key, which no input of ours causes.
-    /// No proof is valid then.
+    /// Returns `None` only if a message cannot be encoded or HMAC rejects the key, which none of our inputs can cause.
+    /// In that case no proof is valid.
     fn mac(
         &self,
         prover: Prover,
@@ -168,7 +168,8 @@ impl Secret {
             mac.update(&u64::try_from(part.len()).ok()?.to_le_bytes());
             mac.update(&part);
         }
-        // An attacker cannot pretend an earlier version: the proof covers the versions of both ends.
+        // An attacker cannot force a downgrade to an earlier version, because the proof covers the versions of both
+        // ends.
         if let Some(channel) = channel.filter(|_| challenge.version >= CHANNEL_SINCE) {
             mac.update(&u64::try_from(channel.len()).ok()?.to_le_bytes());
             mac.update(channel);
@@ -193,7 +194,9 @@ mod tests {
     // promise: node.cookie
     #[test]
     fn proof_holds_for_its_prover_cookie_and_transcript_only() {
-        let (cookie, hello, challenge) = (Cookie::new(*b"secret"), hello(), challenge());
+        let cookie = Cookie::new(*b"secret");
+        let hello = hello();
+        let challenge = challenge();
         let said = Said { hello: &hello, challenge: &challenge, channel: None };
         let proof = cookie.prove(Prover::Dialler, said);
         assert!(cookie.verifies(Prover::Dialler, said, &proof));
@@ -207,7 +210,8 @@ mod tests {
 
     #[test]
     fn proof_holds_for_its_channel_only_from_the_version_on_that_has_it() {
-        let (cookie, hello) = (Cookie::new(*b"secret"), hello());
+        let cookie = Cookie::new(*b"secret");
+        let hello = hello();
         for (version, counts) in [(CHANNEL_SINCE, true), (CHANNEL_SINCE - 1, false)] {
             let challenge = challenge_of(version);
             let on = |channel| Said { hello: &hello, challenge: &challenge, channel };
@@ -240,7 +244,8 @@ mod tests {
 
     #[test]
     fn each_cookie_is_accepted_and_the_first_proves() {
-        let (hello, challenge) = (hello(), challenge());
+        let hello = hello();
+        let challenge = challenge();
         let said = Said { hello: &hello, challenge: &challenge, channel: None };
         let cookie = |text: &str| Cookie::new(text);
         let both = cookie("new").or(cookie("old"));

@@ -18,30 +18,31 @@ use crate::wire::FrameKind;
 #[cfg(test)]
 mod tests;
 
-/// Largest envelope that shares frames with others. Bytes. Longer ones take the bulk lane.
+/// The maximum size in bytes of an envelope that shares a frame with others. Longer envelopes use the bulk lane.
 pub const ENVELOPE_BYTES_MAX: usize = 64 << 10;
 
-/// A frame of envelopes takes no more of them from this length on. Bytes.
+/// The size in bytes at which a frame is full and takes no more envelopes.
 pub(crate) const FRAME_BYTES_FULL: usize = 32 << 10;
 
-/// Largest body of a frame. Bytes. A peer that announces a larger one loses its session before anything is
-/// allocated for the frame.
+/// The maximum size in bytes of a frame's body. A peer that announces a larger body loses its session before anything
+/// is allocated for the frame.
 pub const FRAME_BYTES_MAX: usize = 128 << 10;
 
 const _: () = assert!(FRAME_BYTES_FULL + ENVELOPE_BYTES_MAX + VARINT_BYTES_MAX <= FRAME_BYTES_MAX);
 
-/// Bytes that a reader requests from the socket at once. Large enough for thousands of small frames per
+/// The number of bytes that a reader requests from the socket at once. Large enough for thousands of small frames per
 /// system call, small enough for a buffer per lane.
 pub const READ_BYTES: usize = 128 << 10;
 
-/// The same before a read has filled the buffer: most lanes of a large cluster are idle. Bytes.
+/// The initial read size in bytes, used until a read fills the buffer. It is small because most lanes of a large
+/// cluster are idle.
 const READ_BYTES_MIN: usize = 1 << 10;
 
-/// Largest length of an envelope, as a varint. Bytes.
+/// The maximum size in bytes of the varint that holds an envelope's length.
 pub(crate) const VARINT_BYTES_MAX: usize = 5;
 
 const LENGTH_BYTES: usize = 4;
-/// Length of the header of a frame. Bytes.
+/// The size in bytes of a frame's header.
 pub(crate) const HEADER_BYTES: usize = LENGTH_BYTES + 5;
 
 /// One frame, in the buffer that it was read into.
@@ -83,10 +84,10 @@ fn header_of(body_bytes: usize, [s0, s1, s2, s3]: [u8; 4], kind: u8) -> [u8; HEA
     [l0, l1, l2, l3, s0, s1, s2, s3, kind]
 }
 
-/// The bit of the kind's byte that marks a packed body.
+/// The bit of the kind's byte that marks a compressed body.
 pub(crate) const PACKED: u8 = 0x80;
 
-/// The header of a frame whose body was packed to this many bytes.
+/// The header of a frame whose body was compressed to this many bytes.
 pub(crate) fn packed_header(raw: &[u8; HEADER_BYTES], body_bytes: usize) -> [u8; HEADER_BYTES] {
     let [.., s0, s1, s2, s3, kind] = *raw;
     header_of(body_bytes, [s0, s1, s2, s3], kind | PACKED)
@@ -94,7 +95,7 @@ pub(crate) fn packed_header(raw: &[u8; HEADER_BYTES], body_bytes: usize) -> [u8;
 
 /// Splits off the first complete frame. Returns its header, its body, and the bytes after it.
 pub(crate) fn split(bytes: &[u8]) -> Option<(&[u8; HEADER_BYTES], &[u8], &[u8])> {
-    let length = announced(bytes).ok().flatten()?;
+    let length = announced_length(bytes).ok().flatten()?;
     let (header, rest) = bytes.split_first_chunk()?;
     let (body, after) = rest.split_at_checked(length + LENGTH_BYTES - HEADER_BYTES)?;
     Some((header, body, after))
@@ -131,13 +132,14 @@ impl<'a> Envelopes<'a> {
         Self { rest: body, is_broken: false }
     }
 
-    /// Whether an envelope exceeds the body.
+    /// Whether an envelope extends past the end of the body.
     pub(crate) fn is_broken(&self) -> bool {
         self.is_broken
     }
 
     fn split(&self) -> Option<(&'a [u8], &'a [u8])> {
-        let (mut length, mut rest) = (0, self.rest);
+        let mut length = 0;
+        let mut rest = self.rest;
         for shift in (0..).step_by(7).take(VARINT_BYTES_MAX) {
             let (byte, after) = rest.split_first()?;
             length |= usize::from(byte & 0x7f) << shift;
@@ -165,7 +167,7 @@ impl<'a> Iterator for Envelopes<'a> {
     }
 }
 
-/// Splits what is read into frames. All of them share one buffer; none is allocated or copied.
+/// Splits the incoming bytes into frames. All frames borrow from one buffer; none is allocated or copied.
 #[derive(Debug)]
 pub(crate) struct Frames {
     bytes: Vec<u8>,
@@ -197,7 +199,7 @@ impl Frames {
     /// The next complete frame, if there is one.
     pub(crate) fn next(&mut self) -> Result<Option<Frame<'_>>, FrameError> {
         let rest = self.bytes.get(self.at..).unwrap_or_default();
-        let Some(length) = announced(rest)? else {
+        let Some(length) = announced_length(rest)? else {
             return Ok(None);
         };
         let Some(frame) = rest.get(LENGTH_BYTES..LENGTH_BYTES + length) else {
@@ -209,21 +211,21 @@ impl Frames {
 
     /// The frame that is being received, with the received part of its body and the number of missing bytes.
     /// `None` until its header has arrived.
-    pub(crate) fn begun(&self) -> Result<Option<(Frame<'_>, usize)>, FrameError> {
+    pub(crate) fn partial(&self) -> Result<Option<(Frame<'_>, usize)>, FrameError> {
         let rest = self.bytes.get(self.at..).unwrap_or_default();
-        let Some(length) = announced(rest)? else {
+        let Some(length) = announced_length(rest)? else {
             return Ok(None);
         };
-        let there = rest.get(LENGTH_BYTES..).unwrap_or_default();
-        if there.len() < HEADER_BYTES - LENGTH_BYTES {
+        let received = rest.get(LENGTH_BYTES..).unwrap_or_default();
+        if received.len() < HEADER_BYTES - LENGTH_BYTES {
             return Ok(None);
         }
-        Ok(Some((parse(there)?, length.saturating_sub(there.len()))))
+        Ok(Some((parse(received)?, length.saturating_sub(received.len()))))
     }
 
-    /// Reads once into `into`, which lacks the last `missing` bytes of the begun frame. Reads up to `ahead`
-    /// bytes more, to see the next frame; these stay in this buffer. Everything that was in it counts as
-    /// returned. Returns the number of bytes, 0 at the end of the stream.
+    /// Reads once into `into`, which lacks the last `missing` bytes of the partly received frame. Reads up to `ahead`
+    /// further bytes to see the next frame, and keeps those in this buffer, whose previous contents are discarded.
+    /// Returns the number of bytes read, or 0 at the end of the stream.
     pub(crate) async fn fill_into(
         &mut self,
         from: &mut (impl AsyncRead + Unpin),
@@ -241,13 +243,13 @@ impl Frames {
         Ok(count)
     }
 
-    /// Moves the begun frame to the front, and reserves memory to read on.
+    /// Moves the partly received frame to the front, and reserves memory for the next read.
     fn make_room(&mut self) {
-        let begun = self.bytes.len() - self.at;
+        let partial = self.bytes.len() - self.at;
         self.bytes.copy_within(self.at.., 0);
-        self.bytes.truncate(begun);
+        self.bytes.truncate(partial);
         self.at = 0;
-        let frame_bytes = match announced(&self.bytes) {
+        let frame_bytes = match announced_length(&self.bytes) {
             Ok(Some(length)) => LENGTH_BYTES + length,
             Ok(None) | Err(_) => 0,
         };
@@ -255,8 +257,8 @@ impl Frames {
             self.bytes.shrink_to(self.read_bytes);
         }
         // The capacity doubles, so that a frame costs memory only as its bytes arrive.
-        let capacity = frame_bytes.min(2 * begun).max(self.read_bytes);
-        self.bytes.reserve_exact(capacity.saturating_sub(begun).max(1));
+        let capacity = frame_bytes.min(2 * partial).max(self.read_bytes);
+        self.bytes.reserve_exact(capacity.saturating_sub(partial).max(1));
     }
 }
 
@@ -271,8 +273,8 @@ fn parse(frame: &[u8]) -> Result<Frame<'_>, FrameError> {
     Ok(Frame { seq, kind, is_packed, body })
 }
 
-/// The length of the frame that begins here, if those bytes have arrived.
-fn announced(bytes: &[u8]) -> Result<Option<usize>, FrameError> {
+/// The length of the frame that begins here, if its length field has arrived.
+fn announced_length(bytes: &[u8]) -> Result<Option<usize>, FrameError> {
     let Some(length) = bytes.first_chunk() else {
         return Ok(None);
     };

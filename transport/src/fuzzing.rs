@@ -1,5 +1,4 @@
-//! What the fuzz targets of `fuzz/` need of this crate, beside its public items. Exists only with
-//! `--cfg starlings_fuzz`.
+//! The internals of this crate that the fuzz targets in `fuzz/` need. Exists only with `--cfg starlings_fuzz`.
 
 use std::future::Future as _;
 use std::pin::pin;
@@ -26,11 +25,11 @@ pub fn named(binding: Binding, certificate: &[u8]) -> Option<PeerIdentity> {
 /// A frame: its sequence number, the byte of its kind, whether it is packed, its body.
 pub type Cut = (u32, u8, bool, Vec<u8>);
 
-/// Cuts frames out of bytes that arrive in pieces of at most `step`. Also returns whether invalid bytes
-/// follow.
+/// Parses frames from bytes that arrive in chunks of at most `step`. Also returns whether invalid bytes follow.
 #[must_use]
 pub fn cut(bytes: &[u8], step: usize) -> (Vec<Cut>, bool) {
-    let (mut frames, mut cut) = (Frames::default(), Vec::new());
+    let mut frames = Frames::default();
+    let mut cut = Vec::new();
     for mut piece in bytes.chunks(step.max(1)) {
         while !piece.is_empty() {
             let filled =
@@ -63,7 +62,9 @@ pub fn envelopes(body: &[u8]) -> (Vec<Vec<u8>>, bool) {
 #[must_use]
 pub fn body(envelopes: &[Vec<u8>]) -> Vec<u8> {
     let mut body = Vec::new();
-    envelopes.iter().for_each(|envelope| frame::put_envelope(&envelope.clone().into(), &mut body));
+    for envelope in envelopes {
+        frame::put_envelope(&envelope.clone().into(), &mut body);
+    }
     body
 }
 
@@ -74,7 +75,7 @@ pub fn frame(seq: u32, kind: u8, body: &[u8]) -> Option<Vec<u8>> {
     Some([&header[..], body].concat())
 }
 
-/// Packs the frames in `batch` that get smaller by it.
+/// Packs the frames in `batch` that shrink when compressed.
 pub fn pack(batch: &mut Vec<u8>) {
     pack::pack(batch, 1);
 }

@@ -1,5 +1,5 @@
-//! Moves the messages of a handshake over a connection. Reads no byte beyond them: the reader of frames gets
-//! what follows.
+//! Sends and receives handshake messages on a connection. It never reads past a message, because the following bytes
+//! belong to the frame reader.
 
 use std::io;
 use std::time::Duration;
@@ -12,12 +12,12 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use crate::pipe::Connection;
 use crate::wire::NONCE_BYTES;
 
-/// Largest message of a handshake, without a greeting. Bytes. A larger one is refused before anything is
-/// allocated for it. A hello with two of the longest node names has less than 700.
+/// The maximum size in bytes of a handshake message, excluding the greeting. A larger message is refused before
+/// anything is allocated for it. A hello with two node names of the maximum length takes less than 700 bytes.
 pub const HANDSHAKE_BYTES_MAX: usize = 64 << 10;
 
-/// Largest greeting. Bytes. It lists what a node can spawn; 1 MiB is enough for thousands of types. A node
-/// whose own greeting is larger cannot connect.
+/// The maximum size in bytes of a greeting, which lists the actor types that a node can spawn. 1 MiB is enough for
+/// thousands of types. A node whose own greeting is larger cannot connect.
 pub const GREETING_BYTES_MAX: usize = 1 << 20;
 
 /// How long the handshake of an accepted connection may take. Then the connection is closed.
@@ -70,7 +70,7 @@ pub(crate) async fn send(connection: &mut Connection, message: &impl Serialize) 
     connection.write.flush().await
 }
 
-/// A nonce from the system.
+/// Generates a nonce from the operating system's random source.
 pub(crate) fn nonce() -> io::Result<[u8; NONCE_BYTES]> {
     let mut nonce = [0; NONCE_BYTES];
     SysRng.try_fill_bytes(&mut nonce).map_err(io::Error::other)?;

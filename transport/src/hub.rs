@@ -1,8 +1,8 @@
-//! What all sessions, dials and handshakes of a node share.
+//! The state that all sessions, dials and handshakes of a node share.
 //!
-//! The pure [`peers::State`] decides. The board holds what the decisions are about, under one lock:
-//! connections that wait until their session is complete, live sessions, running dials, and the callers that
-//! wait for them. The runtime is never called under that lock.
+//! The pure [`peers::State`] makes the decisions. `HubState` holds it under one lock together with the resources that
+//! it decides about: connections that wait for the remaining lanes of their session, live sessions, running dials, and
+//! the callers that wait for them. The runtime is never called under that lock.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::AtomicBool;
@@ -13,16 +13,16 @@ use parking_lot::Mutex;
 use starlings_runtime::{BoxFuture, ConnectError, DownReason, NodeId, NodeInstance};
 use tokio::sync::{Notify, Semaphore, oneshot, watch};
 
-mod board;
 mod book;
-mod counting;
 mod dials;
 mod namesakes;
 mod settings;
+mod state;
+mod traffic_stats;
 
-use board::{Board, Effects, Live, Parked};
-pub(crate) use dials::{Asked, For, Outcome, Step};
+pub(crate) use dials::{DialTargets, Outcome, Purpose, Step};
 pub(crate) use settings::Settings;
+use state::{Effects, HubState, LiveSession, PendingSession};
 
 use crate::clock::Clock;
 use crate::pipe::{Connection, PipeListener};
@@ -41,22 +41,22 @@ pub(crate) struct Hub<R: Receiver> {
     pub(crate) settings: Settings,
     pub(crate) clock: Clock,
     receiver: R,
-    board: Mutex<Board>,
+    state: Mutex<HubState>,
     stopping: watch::Sender<bool>,
     /// Notified when a session has ended.
     pub(crate) ended: Notify,
-    /// Notified when the program wants to stay connected with a node.
-    pub(crate) wanted: Notify,
-    turns: Semaphore,
-    /// Diallers that were not let in.
+    /// Notified when the program asks to keep a node connected.
+    pub(crate) keep_requested: Notify,
+    mesh_dial_permits: Semaphore,
+    /// Counts and logs rejected incoming connections.
     pub(crate) refusals: Refusals,
-    /// Whether the log says already that another process has this node's name.
-    has_namesake: AtomicBool,
+    /// Whether this node has already logged that another process uses its name.
+    has_logged_duplicate_name: AtomicBool,
 }
 
-/// Nodes of the mesh that are dialled at once. Count. Each takes a handshake for each of its lanes; a node
-/// that joins a large cluster would begin hundreds of them.
-pub(crate) const TURNS: usize = 16;
+/// The maximum number of mesh nodes that are dialled at once. Each dial needs one handshake per lane, so without a
+/// limit a node that joins a large cluster would start hundreds of handshakes.
+pub(crate) const MESH_DIALS_MAX: usize = 16;
 
 impl<R: Receiver> Hub<R> {
     pub(crate) fn new(
@@ -70,23 +70,23 @@ impl<R: Receiver> Hub<R> {
         Arc::new(Self {
             clock: settings.threads.clock(),
             receiver,
-            board: Mutex::new(Board {
+            state: Mutex::new(HubState {
                 peers: peers::State::new(me, join_timeout),
-                parked: BTreeMap::new(),
+                pending: BTreeMap::new(),
                 live: BTreeMap::new(),
-                tries: BTreeMap::new(),
+                attempts: BTreeMap::new(),
                 dials: BTreeMap::new(),
                 waiters: BTreeMap::new(),
                 book: Book::default(),
                 listener,
-                ended: Default::default(),
+                ended_traffic: Default::default(),
             }),
             stopping: watch::Sender::new(false),
             ended: Notify::new(),
-            wanted: Notify::new(),
-            turns: Semaphore::new(TURNS),
+            keep_requested: Notify::new(),
+            mesh_dial_permits: Semaphore::new(MESH_DIALS_MAX),
             refusals,
-            has_namesake: AtomicBool::new(false),
+            has_logged_duplicate_name: AtomicBool::new(false),
             settings,
         })
     }
@@ -95,42 +95,42 @@ impl<R: Receiver> Hub<R> {
         &self.receiver
     }
 
-    /// The runtime's greeting for a lane whose version is chosen. Only the control lane has one.
+    /// The runtime's greeting for the negotiated version. It is empty on all lanes except the control lane.
     pub(crate) fn greeting(&self, lane: u8, version: Option<u16>) -> Vec<u8> {
         let version = version.filter(|_| lane == CONTROL_LANE);
         version.map(|version| self.receiver.greeting(version)).unwrap_or_default()
     }
 
     pub(crate) fn listener(&self) -> Option<Arc<dyn PipeListener>> {
-        self.board.lock().listener.clone()
+        self.state.lock().listener.clone()
     }
 
     pub(crate) fn is_idle(&self) -> bool {
-        self.board.lock().peers.is_idle()
+        self.state.lock().peers.is_idle()
     }
 
-    /// The number of lanes that wait until their session is complete.
+    /// The number of lanes that wait for the remaining lanes of their session.
     #[cfg(test)]
     pub(crate) fn lanes_parked(&self) -> usize {
-        self.board.lock().parked.values().map(|parked| parked.lanes.len()).sum()
+        self.state.lock().pending.values().map(|pending| pending.lanes.len()).sum()
     }
 
     /// Whether the hub holds no session, no dial, no waiting caller and no address.
     #[cfg(test)]
     pub(crate) fn holds_nothing(&self) -> bool {
-        let board = self.board.lock();
-        board.peers.is_idle()
-            && board.parked.is_empty()
-            && board.live.is_empty()
-            && board.tries.is_empty()
-            && board.dials.is_empty()
-            && board.waiters.is_empty()
-            && board.book.is_empty()
+        let state = self.state.lock();
+        state.peers.is_idle()
+            && state.pending.is_empty()
+            && state.live.is_empty()
+            && state.attempts.is_empty()
+            && state.dials.is_empty()
+            && state.waiters.is_empty()
+            && state.book.is_empty()
     }
 
     /// When [`Input::Elapsed`] is due.
     pub(crate) fn deadline(&self) -> Option<Duration> {
-        self.board.lock().peers.deadline()
+        self.state.lock().peers.deadline()
     }
 
     /// Resolves once the node shuts down.
@@ -143,12 +143,12 @@ impl<R: Receiver> Hub<R> {
         *self.stopping.borrow()
     }
 
-    /// Ends all sessions and dials, in order.
+    /// Closes all sessions gracefully, and abandons all dials.
     pub(crate) fn stop(self: &Arc<Self>) {
         self.stopping.send_replace(true);
         let (listener, waiters) = {
-            let mut board = self.board.lock();
-            (board.listener.take(), std::mem::take(&mut board.waiters))
+            let mut state = self.state.lock();
+            (state.listener.take(), std::mem::take(&mut state.waiters))
         };
         drop(listener);
         for waiter in waiters.into_values().flatten() {
@@ -167,30 +167,31 @@ impl<R: Receiver> Hub<R> {
 
     /// The sessions are copied out, so that the caller can use them without the hub's lock.
     fn live_sessions(&self) -> Vec<Arc<Session>> {
-        self.board.lock().live.values().map(|live| Arc::clone(&live.session)).collect()
+        self.state.lock().live.values().map(|live| Arc::clone(&live.session)).collect()
     }
 
     /// Whether a session with the node is live and not being closed.
     pub(crate) fn is_connected(&self, node: &NodeId) -> bool {
-        self.board.lock().peers.is_connected(node)
+        self.state.lock().peers.is_connected(node)
     }
 
-    /// Whether there is a session with this incarnation of a node: then it was heard within the silent
-    /// period.
-    pub(crate) fn hears(&self, peer: &NodeInstance) -> bool {
-        let board = self.board.lock();
-        board.peers.is_connected_with(peer)
+    /// Whether there is a session with this incarnation of a node, which implies that the node was heard from within
+    /// the silent period.
+    pub(crate) fn is_connected_with(&self, peer: &NodeInstance) -> bool {
+        let state = self.state.lock();
+        state.peers.is_connected_with(peer)
     }
 
-    /// Decides whether a proven dialler at `remote` gets its lane.
+    /// Decides whether to accept the lane that an authenticated dialler at `remote` asks for.
     pub(crate) fn admit(self: &Arc<Self>, claim: Claim, remote: &str) -> Result<(), Refusal> {
         if !self.allows(&claim.peer.node) {
             return Err(Refusal::NotAllowed);
         }
-        let (node, before) = (claim.peer.node.clone(), self.other_life(&claim.peer));
+        let node = claim.peer.node.clone();
+        let earlier_address = self.other_incarnation_address(&claim.peer);
         match self.handle(Input::Claimed(claim)) {
             Some(Output::Admitted) => {
-                self.note_later_life(&node, before.as_deref(), remote);
+                self.warn_peer_replaced(&node, earlier_address.as_deref(), remote);
                 Ok(())
             }
             Some(Output::Refused(refusal)) => Err(refusal),
@@ -198,7 +199,7 @@ impl<R: Receiver> Hub<R> {
         }
     }
 
-    /// The handshake of a lane is complete.
+    /// Adds a lane whose handshake is complete to its session.
     pub(crate) fn join(
         self: &Arc<Self>,
         key: SessionKey,
@@ -206,43 +207,44 @@ impl<R: Receiver> Hub<R> {
         connection: Connection,
         agreement: Agreement,
     ) {
-        let (peer, lanes) = (agreement.peer.clone(), agreement.lanes);
-        self.change(|board| {
-            let parked = board.parked.entry((peer.node.clone(), key)).or_default();
-            parked.lanes.insert(lane, connection);
+        let peer = agreement.peer.clone();
+        let lanes = agreement.lanes;
+        self.change(|state| {
+            let pending = state.pending.entry((peer.node.clone(), key)).or_default();
+            pending.lanes.insert(lane, connection);
             if lane == CONTROL_LANE {
-                parked.agreement = Some(agreement);
+                pending.agreement = Some(agreement);
             }
             Input::Joined { peer, key, lane, lanes }
         });
     }
 
-    /// An attempt has ended without a session, or its success is known already.
+    /// Reports that an attempt has ended without a session. Has no effect if the attempt has already succeeded.
     pub(crate) fn fail(self: &Arc<Self>, node: &NodeId, key: SessionKey) {
-        self.change(|board| {
-            board.tries.remove(&(node.clone(), key));
+        self.change(|state| {
+            state.attempts.remove(&(node.clone(), key));
             let node = node.clone();
             Input::Failed { node, key }
         });
     }
 
-    /// The runtime knows of the session.
+    /// Records that the runtime has accepted the session, and wakes the callers that wait for it.
     pub(crate) fn announce(&self, node: &NodeId, key: SessionKey) {
-        let mut board = self.board.lock();
-        if let Some(live) = board.live.get_mut(node).filter(|live| live.key == key) {
+        let mut state = self.state.lock();
+        if let Some(live) = state.live.get_mut(node).filter(|live| live.key == key) {
             live.is_announced = true;
         }
-        board.resolve(node, &Ok(()));
+        state.resolve(node, &Ok(()));
     }
 
-    /// The runtime refuses the session.
+    /// Fails the waiting callers, because the runtime has refused the session.
     pub(crate) fn refuse(&self, node: &NodeId, why: &str) {
         let error = handshake_failed(node, why);
-        self.board.lock().resolve(node, &Err(error));
+        self.state.lock().resolve(node, &Err(error));
     }
 
-    /// A session is over, and its down is about to be reported. A caller that hears of the down and connects
-    /// gets another session.
+    /// Marks a session as closing just before it is reported down, so that a caller who reacts to the report by
+    /// connecting gets a new session.
     pub(crate) fn ending(
         self: &Arc<Self>,
         node: &NodeId,
@@ -250,20 +252,22 @@ impl<R: Receiver> Hub<R> {
         reason: &DownReason,
         is_by_hand: bool,
     ) {
-        self.change(|board| {
-            board.book.on_down(node, reason, is_by_hand);
+        self.change(|state| {
+            state.book.on_down(node, reason, is_by_hand);
             Input::Ending { node: node.clone(), key }
         });
     }
 
-    /// A session is over, and its down was reported.
+    /// Removes a session after it has been reported down.
     pub(crate) fn end(self: &Arc<Self>, node: &NodeId, key: SessionKey) {
-        self.change(|board| {
-            let live = board.live.remove(node);
-            live.iter().for_each(|live| traffic::add(&mut board.ended, live.session.carried()));
+        self.change(|state| {
+            let live = state.live.remove(node);
+            if let Some(live) = &live {
+                traffic::add(&mut state.ended_traffic, live.session.carried());
+            }
             if live.is_some_and(|live| !live.is_announced) {
                 let why = "the connection closed before it was fully established: try again, or look for the reason in the other node's log";
-                board.resolve(node, &Err(handshake_failed(node, why)));
+                state.resolve(node, &Err(handshake_failed(node, why)));
             }
             let node = node.clone();
             Input::Ended { node, key }
@@ -271,31 +275,33 @@ impl<R: Receiver> Hub<R> {
         self.ended.notify_waiters();
     }
 
-    /// Gives an input to the state machine, and performs its outputs. Returns the answer, if the input has
-    /// one.
+    /// Passes an input to the state machine, and performs its outputs. Returns the answer, if the input has one.
     pub(crate) fn handle(self: &Arc<Self>, input: Input) -> Option<Output> {
         self.change(|_| input).0
     }
 
+    /// Locks the state, builds an input with `prepare`, and handles it. Returns the state machine's answer and, if the
+    /// answer is a new dial, a receiver that completes when that dial is abandoned.
     fn change(
         self: &Arc<Self>,
-        prepare: impl FnOnce(&mut Board) -> Input,
+        prepare: impl FnOnce(&mut HubState) -> Input,
     ) -> (Option<Output>, Option<oneshot::Receiver<()>>) {
         let mut effects = Effects::default();
         {
-            let mut board = self.board.lock();
-            let input = prepare(&mut board);
+            let mut state = self.state.lock();
+            let input = prepare(&mut state);
             let mut outbox = Vec::new();
-            board.peers.handle(self.clock.now(), input, &mut outbox);
+            state.peers.handle(self.clock.now(), input, &mut outbox);
             for output in outbox {
-                self.perform(&mut board, output, &mut effects);
+                self.perform(&mut state, output, &mut effects);
             }
         }
         for (session, reason) in effects.closes {
             session.handle(session::Input::Close(reason));
         }
         for (delivery, lanes, agreement) in effects.starts {
-            // At once: the peer waits for heartbeats, and the program may block its own threads for a while.
+            // Start the session without waiting for the spawner: the peer expects heartbeats, and the program may block
+            // its own threads for a while.
             let session = drive_session(delivery, lanes, agreement);
             let running = self.settings.threads.run_now(session);
             (self.settings.spawner)(
@@ -308,21 +314,21 @@ impl<R: Receiver> Hub<R> {
         (effects.verdict, effects.abandoned)
     }
 
-    fn perform(self: &Arc<Self>, board: &mut Board, output: Output, effects: &mut Effects<R>) {
+    fn perform(self: &Arc<Self>, state: &mut HubState, output: Output, effects: &mut Effects<R>) {
         match output {
             Output::Abandon { node, key } => {
-                board.tries.remove(&(node.clone(), key));
-                effects.dropped.extend(board.parked.remove(&(node, key)));
+                state.attempts.remove(&(node.clone(), key));
+                effects.dropped.extend(state.pending.remove(&(node, key)));
             }
             Output::Close { node, key, reason } => {
-                if let Some(live) = board.live.get(&node).filter(|live| live.key == key) {
+                if let Some(live) = state.live.get(&node).filter(|live| live.key == key) {
                     effects.closes.push((live.session.clone(), reason));
                 }
             }
-            Output::Up { peer, key } => self.start(board, peer, key, effects),
+            Output::Up { peer, key } => self.start(state, peer, key, effects),
             Output::Dial { ref node, key } => {
                 let (sender, abandoned) = oneshot::channel();
-                board.tries.insert((node.clone(), key), sender);
+                state.attempts.insert((node.clone(), key), sender);
                 effects.abandoned = Some(abandoned);
                 effects.verdict = Some(output);
             }
@@ -334,45 +340,45 @@ impl<R: Receiver> Hub<R> {
 
     fn start(
         self: &Arc<Self>,
-        board: &mut Board,
+        state: &mut HubState,
         peer: NodeInstance,
         key: SessionKey,
         effects: &mut Effects<R>,
     ) {
-        let at = (peer.node.clone(), key);
-        board.tries.remove(&at);
-        let parked = board.parked.remove(&at);
-        let Some((agreement, lanes)) = parked.and_then(Parked::complete) else {
+        let map_key = (peer.node.clone(), key);
+        state.attempts.remove(&map_key);
+        let pending = state.pending.remove(&map_key);
+        let Some((agreement, lanes)) = pending.and_then(PendingSession::complete) else {
             debug_assert!(false, "a session is up without its lanes");
             return;
         };
         let lane_count = u8::try_from(lanes.len()).unwrap_or(LANES_MAX);
-        let terms = self.settings.terms();
-        let session = Session::new(self.clock, (key.side, lane_count), &agreement, terms);
+        let session_options = self.settings.session_options();
+        let session = Session::new(self.clock, key.side, lane_count, &agreement, session_options);
         let remote = lanes.first().map(|lane| lane.remote_address.clone()).unwrap_or_default();
-        let live = Live {
+        let live = LiveSession {
             key,
             session: session.clone(),
             remote,
             is_announced: false,
             since: self.clock.now(),
         };
-        board.live.insert(peer.node.clone(), live);
-        board.book.on_up(&peer.node);
+        state.live.insert(peer.node.clone(), live);
+        state.book.on_up(&peer.node);
         let delivery =
             Arc::new(Delivery { hub: self.clone(), peer, key, session, receiver: OnceLock::new() });
         effects.starts.push((delivery, lanes, agreement));
     }
 
     /// Runs a future on the transport's threads, until the spawner drops it.
-    pub(crate) fn spawn(&self, what: &'static str, future: BoxFuture<'static, ()>) {
-        (self.settings.spawner)(what, self.on_threads(future));
+    pub(crate) fn spawn(&self, name: &'static str, future: BoxFuture<'static, ()>) {
+        (self.settings.spawner)(name, self.on_threads(future));
     }
 
     pub(crate) fn on_threads(&self, future: BoxFuture<'static, ()>) -> BoxFuture<'static, ()> {
         let running = self.settings.threads.run(future);
         Box::pin(async move {
-            // tokio has reported a task that panicked.
+            // If the task panicked, tokio has already reported that.
             let _ = running.await;
         })
     }

@@ -1,4 +1,4 @@
-//! Peers that a node stays connected with: dialled, and dialled again whenever their session is lost.
+//! Keeps peers connected: dials them, and dials again whenever their session is lost.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,13 +11,13 @@ use crate::hub::Hub;
 use crate::proto::book::Keep;
 use crate::receiver::Receiver;
 
-/// How long a peer of the mesh is dialled after its session was lost. A day: a node that is away for longer
-/// needs an operator, or never comes back.
-const LOST_MAX: Duration = Duration::from_secs(24 * 60 * 60);
+/// How long a mesh peer is redialled after its session was lost. A node that is away for more than a day needs an
+/// operator, or will never come back.
+const REDIAL_LOST_MAX: Duration = Duration::from_secs(24 * 60 * 60);
 
-/// How long a node is dialled that other nodes have told of, and that was never reached. If it is up, they
-/// tell of it again.
-const HEARD_MAX: Duration = Duration::from_secs(5 * 60);
+/// How long a node is dialled that was learned from other nodes but has never been reached. If it is up, they will
+/// report it again.
+const REDIAL_UNREACHED_MAX: Duration = Duration::from_secs(5 * 60);
 
 /// The delays before a peer that is kept connected is dialled again.
 #[must_use]
@@ -25,46 +25,53 @@ pub fn reconnect() -> Backoff {
     Backoff::new(Duration::from_millis(100), Duration::from_secs(30))
 }
 
-/// Keeps a session with `node`, until the hub does not want it any more, or the node stops.
+/// Keeps a session with `node` open, until the node is no longer kept connected or this node stops.
 ///
 /// # Cancel safety
-/// A session that is up lives on, but is not made again.
+/// A live session stays up, but is not re-established if it is lost.
 pub(crate) async fn keep<R: Receiver>(hub: Arc<Hub<R>>, node: NodeId, backoff: Backoff) {
-    let (mut streak, mut missed) = (0, Instant::now());
-    let mut patience = if hub.book(|book| book.was_lost(&node)) { LOST_MAX } else { HEARD_MAX };
-    let mut told = Told::default();
+    let mut retries = 0;
+    let mut unreachable_since = Instant::now();
+    let mut give_up_after =
+        if hub.book(|book| book.was_lost(&node)) { REDIAL_LOST_MAX } else { REDIAL_UNREACHED_MAX };
+    let mut last_warning = LastWarning::default();
     while let Some(keep) = hub.book(|book| book.next_keep(&node)) {
         let asks = hub.book(|book| book.asks(&node));
-        // Dials for the program do not wait for a turn. With a session that is up, no dial is needed.
-        let turn = match keep {
-            Keep::Meshed if !hub.is_connected(&node) => hub.turn().await,
+        // Only mesh dials need a permit, and only if there is no session yet. Dials that the program asked for do not
+        // wait.
+        let permit = match keep {
+            Keep::Meshed if !hub.is_connected(&node) => hub.mesh_dial_permit().await,
             Keep::Asked | Keep::Meshed => None,
         };
         let outcome = dial::connect_kept(&hub, &node).await;
-        drop(turn);
+        drop(permit);
         hub.book(|book| book.on_tried(&node));
         match outcome {
             Ok(()) => {
                 let up = Instant::now();
-                hub.lost(&node).await;
-                (missed, patience, told) = (Instant::now(), LOST_MAX, Told::default());
+                hub.wait_until_disconnected(&node).await;
+                unreachable_since = Instant::now();
+                give_up_after = REDIAL_LOST_MAX;
+                last_warning = LastWarning::default();
                 if up.elapsed() >= backoff.reset_after {
-                    streak = 0;
+                    retries = 0;
                 }
             }
             Err(error) => {
                 let me = &hub.settings.party.me.node;
                 tracing::debug!(node = %me, peer = %node, %error, "not connected");
                 if keep == Keep::Asked
-                    && let Some(remedy) = told.news(&error)
+                    && let Some(remedy) = last_warning.new_remedy(&error)
                 {
                     let address = hub.book(|book| book.addresses(&node)).join(", ");
                     tracing::warn!(node = %me, peer = %node, address, %error, remedy,
                         "cannot connect to a peer; retrying");
                 }
-                let is_hopeless =
+                let is_permanent =
                     matches!(error, ConnectError::NoAddress(_) | ConnectError::NotAllowed(_));
-                if keep == Keep::Meshed && (is_hopeless || missed.elapsed() >= patience) {
+                if keep == Keep::Meshed
+                    && (is_permanent || unreachable_since.elapsed() >= give_up_after)
+                {
                     hub.book(|book| book.release(&node));
                 }
             }
@@ -72,25 +79,25 @@ pub(crate) async fn keep<R: Receiver>(hub: Arc<Hub<R>>, node: NodeId, backoff: B
         if !hub.book(|book| book.is_kept(&node)) {
             continue;
         }
-        let pause = backoff.delay(streak, fraction(hub.settings.random()));
-        streak = streak.saturating_add(1);
+        let pause = backoff.delay(retries, fraction(hub.settings.random()));
+        retries = retries.saturating_add(1);
         tokio::select! {
             biased;
             () = hub.stopped() => return,
-            () = hub.asked_again(&node, asks) => streak = 0,
+            () = hub.wait_for_keep_request(&node, asks) => retries = 0,
             () = tokio::time::sleep(pause) => {}
         }
     }
 }
 
-/// The last warning about a node that cannot be reached. The operator is warned once, and again when there is
-/// something else to do about it.
+/// The remedy and the cause in the last warning about an unreachable node. The operator is warned once, and again only
+/// when either changes.
 #[derive(Debug, Default)]
-struct Told(Option<(&'static str, String)>);
+struct LastWarning(Option<(&'static str, String)>);
 
-impl Told {
-    /// What to do about an error, if that differs from the last warning.
-    fn news(&mut self, error: &ConnectError) -> Option<&'static str> {
+impl LastWarning {
+    /// Returns the remedy for an error, if the warning would differ from the last one.
+    fn new_remedy(&mut self, error: &ConnectError) -> Option<&'static str> {
         let (remedy, why) = match error {
             ConnectError::BadAddress { .. } => ("correct the address", ""),
             ConnectError::Unreachable { .. } | ConnectError::Timeout(_) => {
@@ -100,7 +107,7 @@ impl Told {
                 ("compare the cookies, names, certificates and versions of both nodes", &**why)
             }
             ConnectError::NotAllowed(_) => ("allow that node in `allow_peers`", ""),
-            // This node ends, or does not want the connection.
+            // This node is stopping, or does not want the connection.
             ConnectError::NoAddress(_)
             | ConnectError::SelfConnect(_)
             | ConnectError::NoTransport
@@ -134,7 +141,7 @@ mod tests {
             let why = why.to_owned();
             ConnectError::HandshakeFailed { node: node.clone(), why }
         };
-        let mut told = Told::default();
+        let mut last_warning = LastWarning::default();
         for (error, is_news) in [
             (refused("refused"), true),
             (refused("no route"), false),
@@ -145,7 +152,7 @@ mod tests {
             (ConnectError::NoTransport, false),
             (refused("refused"), true),
         ] {
-            assert_eq!(told.news(&error).is_some(), is_news, "{error}");
+            assert_eq!(last_warning.new_remedy(&error).is_some(), is_news, "{error}");
         }
     }
 }

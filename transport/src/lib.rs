@@ -1,21 +1,21 @@
 //! Sessions between Starlings nodes: dial, handshake, lanes, heartbeats.
 //!
 //! ```text
-//!   transport     what the facade starts; the runtime's Carrier
+//!   transport     started by the facade; the runtime's Carrier
 //!      │
-//!     hub         what is shared; asks proto::peers
+//!     hub         the state shared by all connections; drives proto::peers
 //!    ╱   ╲
-//! dial  listener  connections and their handshakes, by proto::handshake
+//! dial  listener  connections and their handshakes; drive proto::handshake
 //!    ╲   ╱
-//!   session       the runtime's Outlet; readers, writers, by proto::session
+//!   session       the runtime's Outlet; readers and writers; drives proto::session
 //!      │                                  membership, if there is one, tells the hub which nodes are up
 //!  lane, frame    outgoing buffers; frames in a byte stream
 //!      │
 //!     pipe        TCP, Unix sockets, TLS, QUIC, WebSocket, memory
 //! ```
 //!
-//! The runtime knows what envelopes mean; this crate moves them, in order per lane and at most once. If an
-//! envelope is lost, the session ends. `docs/contributing/protocol/session.md` has the protocol.
+//! The runtime interprets envelopes; this crate only moves them, in order within each lane and at most once. If an
+//! envelope is lost, the session ends. `docs/contributing/protocol/session.md` describes the protocol.
 
 pub mod arrivals;
 pub mod pipe;

@@ -1,4 +1,4 @@
-//! Accepts connections, and lets those in whose dialler proves itself.
+//! Accepts connections, and admits those whose dialler authenticates.
 
 use std::io;
 use std::sync::Arc;
@@ -16,45 +16,46 @@ use crate::proto::handshake::{Claim, Failure, Listener, ListenerInput, Output};
 use crate::proto::peers::{Input, SessionKey, Side};
 use crate::proto::places::Room;
 use crate::receiver::Receiver;
-use crate::refusals::{ROUND, SILENT, has_left};
+use crate::refusals::{AUTH_TIMED_OUT, REPORT_INTERVAL, is_closed_by_peer};
 use crate::wire::{self, Opening, Refusal};
 
-/// Handshakes of accepted connections that run at once. Count. A further connection takes the place of one
-/// that takes long: see [`crate::proto::places`]. A quarter of the descriptors that a process usually may
-/// have, and enough for a whole cluster to come back at once: each handshake takes a few milliseconds.
+/// The maximum number of concurrent handshakes on accepted connections. A further connection evicts a slow handshake:
+/// see [`crate::proto::places`]. The limit is a quarter of a process's usual limit on file descriptors. It is enough
+/// for a whole cluster to reconnect at once, because each handshake takes only a few milliseconds.
 pub const HANDSHAKES_MAX: usize = 256;
 
-/// The pause after the system could not accept a connection, for want of descriptors for instance.
+/// The pause after `accept` fails, for example because the process has run out of file descriptors.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
 
-/// Accepts connections until the node shuts down, and keeps the deadlines of dials. A node that does not
+/// Accepts connections until the node shuts down, and drives the deadlines of connection attempts. A node that does not
 /// listen runs this too, since it dials.
 ///
 /// # Cancel safety
-/// Handshakes in progress are dropped; the bound socket and the sessions live on.
+/// Handshakes in progress are dropped; the bound socket and the sessions are unaffected.
 pub(crate) async fn drive_listener<R: Receiver>(hub: Arc<Hub<R>>) {
     let mut handshakes = Arrivals::new(HANDSHAKES_MAX).on(hub.settings.threads.own().clone());
     let mut stopped = std::pin::pin!(hub.stopped());
-    let mut round = interval_at(Instant::now() + ROUND, ROUND);
+    let mut report_timer = interval_at(Instant::now() + REPORT_INTERVAL, REPORT_INTERVAL);
     loop {
         let room = handshakes.room();
         let opens = handshakes.opens(room);
         tokio::select! {
             biased;
             () = &mut stopped => return,
-            _ = round.tick() => hub.refusals.report(),
+            _ = report_timer.tick() => hub.refusals.report(),
             () = hub.clock.sleep_until(hub.deadline()) => {
                 hub.handle(Input::Elapsed);
             }
             Some(ended) = handshakes.next() => {
                 if ended.is_none() {
-                    hub.refusals.add(SILENT, "", &SILENT);
+                    hub.refusals.add(AUTH_TIMED_OUT, "", &AUTH_TIMED_OUT);
                 }
             }
             () = opens, if room != Room::Now => {}
             accepted = next(&hub), if room == Room::Now => match accepted {
                 Ok(connection) => {
-                    let (hub, remote) = (hub.clone(), connection.remote_address.clone());
+                    let hub = hub.clone();
+                    let remote = connection.remote_address.clone();
                     handshakes.spawn(&remote, |place| accept(hub, connection, place));
                 }
                 Err(error) => {
@@ -76,39 +77,40 @@ async fn next<R: Receiver>(hub: &Hub<R>) -> io::Result<Connection> {
 
 /// Handles one accepted connection, from its first byte until it is a lane of a session or has ended.
 async fn accept<R: Receiver>(hub: Arc<Hub<R>>, connection: Connection, place: Arc<Place>) {
-    let (remote, deadline) =
-        (connection.remote_address.clone(), Instant::now() + HANDSHAKE_TIMEOUT);
+    let remote = connection.remote_address.clone();
+    let deadline = Instant::now() + HANDSHAKE_TIMEOUT;
     match timeout_at(deadline, handshake(&hub, connection, &place)).await {
         Ok(Ok(Ok(()))) => {}
-        Ok(Ok(Err(NotLetIn { failure, mut connection }))) => {
-            // A dial that crossed another one is nobody's fault, and discovery asks for nobody to learn a name.
-            let is_passing = matches!(&failure, Failure::Refusing(refusal)
+        Ok(Ok(Err(Rejected { failure, mut connection }))) => {
+            // These refusals are expected: simultaneous dials are nobody's fault, and discovery asks for a nonexistent
+            // node to learn the listener's name.
+            let is_expected = matches!(&failure, Failure::Refusing(refusal)
                 if refusal.is_passing() || matches!(refusal, Refusal::NotThisNode(_)));
-            if is_passing {
+            if is_expected {
                 tracing::debug!(remote, %failure, "rejected an incoming connection");
             } else {
                 hub.refusals.add(&failure.to_string(), &remote, &failure);
             }
-            // The refusal may still be on its way. If the pipe is not a socket of the system, closing the
-            // connection would drop it.
+            // Flush the refusal. If the pipe is not an operating system socket, dropping the connection would discard
+            // it.
             let _ = timeout_at(deadline, connection.write.shutdown()).await;
         }
         Ok(Err(error)) if error.kind() == io::ErrorKind::PermissionDenied => {
             hub.refusals.add("the client's certificate belongs to another node", &remote, &error);
         }
-        Ok(Err(error)) if has_left(&error) => {
+        Ok(Err(error)) if is_closed_by_peer(&error) => {
             hub.refusals.add_silently();
             tracing::debug!(remote, error = %Plain(&error), "an incoming connection closed during the handshake");
         }
         Ok(Err(error)) => {
             hub.refusals.add("the client does not follow the protocol", &remote, &error);
         }
-        Err(_) => hub.refusals.add(SILENT, &remote, &SILENT),
+        Err(_) => hub.refusals.add(AUTH_TIMED_OUT, &remote, &AUTH_TIMED_OUT),
     }
 }
 
 /// Why a dialler was refused, and its connection, on which the refusal was sent if possible.
-struct NotLetIn {
+struct Rejected {
     failure: Failure,
     connection: Connection,
 }
@@ -117,9 +119,10 @@ async fn handshake<R: Receiver>(
     hub: &Arc<Hub<R>>,
     mut connection: Connection,
     place: &Place,
-) -> io::Result<Result<(), NotLetIn>> {
+) -> io::Result<Result<(), Rejected>> {
     let settings = &hub.settings;
-    let (party, cookie) = (settings.party(), settings.cookie.clone());
+    let party = settings.party();
+    let cookie = settings.cookie.clone();
     let listener = Listener::new(party, cookie, greet::nonce()?);
     let mut listener = listener.by(connection.channel);
     let bytes = greet::receive(&mut connection, Expect::Plain).await?;
@@ -146,11 +149,11 @@ async fn handshake<R: Receiver>(
                 Output::Done(agreement) => {
                     if let Some(lane) = admitted.take() {
                         hub.join(lane.key(), lane.claim.lane, connection, agreement);
-                        lane.keep();
+                        lane.mark_joined();
                     }
                     return Ok(Ok(()));
                 }
-                Output::Failed(failure) => return Ok(Err(NotLetIn { failure, connection })),
+                Output::Failed(failure) => return Ok(Err(Rejected { failure, connection })),
                 Output::Challenged => debug_assert!(false, "only diallers are challenged"),
             }
         }
@@ -188,7 +191,7 @@ impl<R: Receiver> Admitted<'_, R> {
         SessionKey { side: Side::Accepted, id: self.claim.session }
     }
 
-    fn keep(mut self) {
+    fn mark_joined(mut self) {
         self.is_joined = true;
     }
 }

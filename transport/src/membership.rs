@@ -1,9 +1,9 @@
 //! Gossip membership on a real network: datagrams at the address that the node listens on.
 //!
-//! The pure [`State`] decides; this driver receives, calls, sends and sleeps. It reports to the hub: a member
-//! that is up can be dialled by its name, so its pids work. The address of a member that is down is
-//! forgotten, and its session is left to its own heartbeats. The state is kept outside of the driver, so that
-//! another driver can take over from one that was dropped.
+//! The pure [`State`] makes the decisions; this driver receives datagrams, calls it, sends and sleeps. The driver
+//! reports to the hub, so that a member that is up can be dialled by name and its pids work. When a member goes down,
+//! its address is forgotten, but its session is left to its own heartbeats. The state is stored outside the driver, so
+//! that a new driver can take over from one that was dropped.
 
 use std::fmt;
 use std::io;
@@ -29,10 +29,10 @@ mod names;
 #[cfg(test)]
 mod tests;
 
-use names::Names;
+use names::Resolver;
 
-/// Datagrams that are handled at once, without a look at the clock. Count. If more wait, the node counts as
-/// slow: at the rate of gossip, this many arrive within seconds.
+/// The maximum number of datagrams that are handled in a row before the deadlines are checked. If more are waiting, the
+/// node considers itself slow: at the rate of gossip, this many take seconds to arrive.
 const BURST: usize = 64;
 
 /// The pause after the system could not receive a datagram.
@@ -104,7 +104,7 @@ pub(crate) struct Membership<R: Receiver> {
     hub: Arc<Hub<R>>,
     state: Mutex<State>,
     socket: UdpSocket,
-    /// Whether the leave is announced.
+    /// Whether this node's departure has been announced.
     left: watch::Sender<bool>,
     /// Wakes the driver for new seeds.
     joins: Notify,
@@ -118,14 +118,14 @@ impl<R: Receiver> Membership<R> {
         config: MembershipConfig,
     ) -> Result<Arc<Self>, MembershipError> {
         let listener = hub.listener().ok_or(MembershipError::NotListening)?;
-        let listens = listener.local_address();
+        let listen_address = listener.local_address();
         if !listener.leaves_datagrams() {
-            return Err(MembershipError::NoDatagrams(listens));
+            return Err(MembershipError::NoDatagrams(listen_address));
         }
         if !config.timings.is_possible() {
             return Err(MembershipError::BadTimings);
         }
-        let bind = |why| MembershipError::Bind { address: listens.clone(), why };
+        let bind = |why| MembershipError::Bind { address: listen_address.clone(), why };
         let advertised = match config.advertise {
             Some(address) => checked(&address)?,
             None => checked(&listener.told_address())?,
@@ -134,11 +134,12 @@ impl<R: Receiver> Membership<R> {
             return Err(MembershipError::NoAddress(advertised.to_string()));
         }
         let seeds: Result<_, _> = config.seeds.iter().map(|seed| checked(seed)).collect();
-        let socket = UdpSocket::bind(&listens).await.map_err(bind)?;
+        let socket = UdpSocket::bind(&listen_address).await.map_err(bind)?;
         let seed = hub.settings.random();
-        let (now, me) = (hub.clock.now(), hub.receiver().local().clone());
+        let now = hub.clock.now();
+        let me = hub.receiver().local().clone();
         let mut state = State::new(now, me, advertised, &cookie, config.timings, seed);
-        // Asks nobody yet: that takes the driver.
+        // This only stores the seeds. Nothing is sent until the driver runs.
         state.handle(now, Input::Join(seeds?), &mut Vec::new());
         let left = watch::Sender::new(false);
         Ok(Arc::new(Self { hub, state: Mutex::new(state), socket, left, joins: Notify::new() }))
@@ -150,7 +151,7 @@ impl<R: Receiver> Membership<R> {
         state.members().map(|(member, address)| (member, address.to_string())).collect()
     }
 
-    /// Adds possible members. Those that cannot be addresses are left out, as is what goes beyond the bound of seeds.
+    /// Adds seeds. Invalid addresses are ignored, and so are seeds beyond the limit.
     pub(crate) fn join(&self, seeds: &[String]) {
         let seeds = seeds.iter().filter_map(|seed| checked(seed).ok()).collect();
         self.handle(Input::Join(seeds), &mut Vec::new());
@@ -161,7 +162,7 @@ impl<R: Receiver> Membership<R> {
         self.state.lock().metrics()
     }
 
-    /// Waits until the leave is announced. The node is stopping.
+    /// Waits until this node's departure has been announced. The node is stopping.
     pub(crate) async fn left(&self) {
         // The sender is ours, so this does not fail.
         let _ = self.left.subscribe().wait_for(|left| *left).await;
@@ -187,19 +188,19 @@ impl<R: Receiver> Membership<R> {
         self.handle(Input::Behind, outbox);
     }
 
-    /// Performs the outputs of the state. Returns `false` once nothing more follows.
-    fn perform(&self, outbox: Vec<Output>, names: &mut Names) -> bool {
+    /// Performs the outputs of the state. Returns `false` once the node has left the cluster.
+    fn perform(&self, outbox: Vec<Output>, resolver: &mut Resolver) -> bool {
         for output in outbox {
             match output {
-                Output::Send { to, bytes } => names.send(&self.socket, to, bytes),
+                Output::Send { to, bytes } => resolver.send(&self.socket, to, bytes),
                 Output::Up { member, address } => {
                     tracing::info!(peer = %member.node, %address, "member up");
-                    self.hub.hear(&member.node, address.as_str().to_owned());
+                    self.hub.learn_address(&member.node, address.as_str().to_owned());
                 }
                 Output::Suspected { member, accuser } => {
                     tracing::debug!(peer = %member.node, %accuser, "member suspected");
                 }
-                Output::Down { member, reason } => self.lose(&member, &reason),
+                Output::Down { member, reason } => self.on_member_down(&member, &reason),
                 Output::Superseded { by } => {
                     tracing::warn!(%by, "another process with this node's name has joined the cluster through gossip: if both are running, give each a unique node name");
                 }
@@ -212,17 +213,18 @@ impl<R: Receiver> Membership<R> {
         true
     }
 
-    /// Its session stays. A member that left ends it in order, a later life by its handshake, and after a verdict the
-    /// heartbeats decide: any node of the cluster can say anything of another one by datagrams.
-    fn lose(&self, member: &NodeInstance, reason: &Reason) {
+    /// Handles a member that is down, without closing its session. Any node of the cluster can claim anything about
+    /// another in a datagram, so gossip alone never ends a session. A member that left closes the session gracefully, a
+    /// new incarnation replaces it in its handshake, and after a verdict the session's heartbeats decide.
+    fn on_member_down(&self, member: &NodeInstance, reason: &Reason) {
         tracing::info!(peer = %member.node, ?reason, "member down");
         self.hub.book(|book| book.forget_heard(&member.node));
     }
 
     /// Handles the passing of time. A member that did not answer a probe is still up if its session is alive.
-    fn elapse(&self, outbox: &mut Vec<Output>) {
+    fn on_elapsed(&self, outbox: &mut Vec<Output>) {
         let probed = self.state.lock().probed().cloned();
-        if let Some(member) = probed.filter(|member| self.hub.hears(member)) {
+        if let Some(member) = probed.filter(|member| self.hub.is_connected_with(member)) {
             self.handle(Input::Heard(member), outbox);
         }
         self.handle(Input::Elapsed, outbox);
@@ -238,7 +240,7 @@ impl<R: Receiver> fmt::Debug for Membership<R> {
 /// Takes part in gossip until the node shuts down, and then leaves.
 ///
 /// # Cancel safety
-/// The state and the socket live on: datagrams wait until it is driven again.
+/// The state and the socket are preserved: datagrams wait until the membership is driven again.
 pub(crate) async fn drive_membership<R: Receiver>(membership: Arc<Membership<R>>) {
     if *membership.left.borrow() {
         return;
@@ -246,7 +248,7 @@ pub(crate) async fn drive_membership<R: Receiver>(membership: Arc<Membership<R>>
     let hub = &membership.hub;
     // One byte more, so that a datagram that is too long is recognized.
     let mut buffer = vec![0; DATAGRAM_BYTES_MAX + 1];
-    let mut names = Names::new(hub.clock);
+    let mut resolver = Resolver::new(hub.clock);
     let mut stopped = std::pin::pin!(hub.stopped());
     let mut is_leaving = false;
     loop {
@@ -260,15 +262,15 @@ pub(crate) async fn drive_membership<R: Receiver>(membership: Arc<Membership<R>>
                     sleep(RECEIVE_PAUSE).await;
                 }
             },
-            () = hub.clock.sleep_until(deadline) => membership.elapse(&mut outbox),
-            () = names.resolved(&membership.socket) => {}
-            () = membership.joins.notified() => membership.elapse(&mut outbox),
+            () = hub.clock.sleep_until(deadline) => membership.on_elapsed(&mut outbox),
+            () = resolver.resolved(&membership.socket) => {}
+            () = membership.joins.notified() => membership.on_elapsed(&mut outbox),
             () = &mut stopped, if !is_leaving => {
                 is_leaving = true;
                 membership.handle(Input::Leave, &mut outbox);
             }
         }
-        if !membership.perform(outbox, &mut names) {
+        if !membership.perform(outbox, &mut resolver) {
             return;
         }
     }

@@ -1,4 +1,4 @@
-//! Packed frames: bodies compressed with lz4, if both ends support it and the settings ask for it.
+//! Compressed ("packed") frames. A body is compressed with lz4 if both ends support that and the settings ask for it.
 //!
 //! ```text
 //!   0          4
@@ -34,7 +34,7 @@ impl Compress {
     }
 }
 
-/// Length of the raw size before a packed body. Bytes.
+/// The size in bytes of the field that precedes a packed body and holds its uncompressed size.
 const SIZE_BYTES: usize = 4;
 
 /// A packed body that cannot be unpacked. The session has to end.
@@ -53,7 +53,8 @@ pub(crate) const CAN_PACK: bool = cfg!(feature = "lz4");
 
 /// Packs the bodies of the frames in `batch` that have at least `above` bytes and come out smaller.
 pub(crate) fn pack(batch: &mut Vec<u8>, above: usize) {
-    let (mut packed, mut rest) = (Vec::new(), &batch[..]);
+    let mut packed = Vec::new();
+    let mut rest = &batch[..];
     let mut kept = 0;
     while let Some((header, body, after)) = frame::split(rest) {
         let start = batch.len() - rest.len();
@@ -86,8 +87,8 @@ fn pack_body(_: &[u8]) -> Option<Vec<u8>> {
     None
 }
 
-/// Unpacks a body into `out`, in place of what it held. Nothing is allocated if the raw size is larger than a
-/// frame may be.
+/// Unpacks a body into `out`, replacing its contents. Nothing is allocated if the raw size is larger than a frame may
+/// be.
 pub(crate) fn unpack(body: &[u8], out: &mut Vec<u8>) -> Result<(), UnpackError> {
     let (size, packed) = body.split_first_chunk().ok_or(UnpackError::Malformed)?;
     let size = usize::try_from(u32::from_le_bytes(*size)).unwrap_or(usize::MAX);
@@ -127,13 +128,17 @@ mod tests {
         })
         .take(2000)
         .collect();
-        let (small, zeros) = (frame(0, &[7; 99]), frame(1, &[0; 5000]));
-        let (other, more) = (frame(2, &noise), frame(3, &[1; 300]));
+        let small = frame(0, &[7; 99]);
+        let zeros = frame(1, &[0; 5000]);
+        let other = frame(2, &noise);
+        let more = frame(3, &[1; 300]);
         let mut batch = [&small[..], &zeros, &other, &more].concat();
         let raw = batch.len();
         pack(&mut batch, 100);
         assert!(batch.len() < raw - 5000 && batch.len() > 2000, "{} of {raw}", batch.len());
-        let (mut rest, mut bodies, mut unpacked) = (&batch[..], Vec::new(), Vec::new());
+        let mut rest = &batch[..];
+        let mut bodies = Vec::new();
+        let mut unpacked = Vec::new();
         while let Some((header, body, after)) = frame::split(rest) {
             let is_packed = header[HEADER_BYTES - 1] & frame::PACKED != 0;
             let body = if is_packed {
@@ -154,7 +159,8 @@ mod tests {
     /// from one byte back, more literals. Another program may leave fewer literals at the end than this one.
     #[test]
     fn packed_frame_has_golden_bytes() {
-        let (head, raw_size) = ([0, 0, 0, 3, 0, 0, 0, 0x80 | 1], [100, 0, 0, 0]);
+        let head = [0, 0, 0, 3, 0, 0, 0, 0x80 | 1];
+        let raw_size = [100, 0, 0, 0];
         let frame_of = |len: u8, block: &[u8]| [&[len], &head[..], &raw_size, block].concat();
         let ours = frame_of(21, &[0x1f, 7, 1, 0, 74, 0x60, 7, 7, 7, 7, 7, 7]);
         let theirs = frame_of(20, &[0x1f, 7, 1, 0, 75, 0x50, 7, 7, 7, 7, 7]);

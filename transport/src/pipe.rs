@@ -1,7 +1,8 @@
-//! The port to the network: byte pipes, dialled and accepted.
+//! The interface to the network: transports (pipes) that dial and accept byte streams.
 //!
-//! A pipe carries bytes in order, and ends. Everything else is up to the sessions: the identity of the peer,
-//! frames, liveness. `pipe/tests.rs` pins what every pipe has to guarantee, and runs over all of them.
+//! A pipe only delivers bytes in order, and reports the end of the stream. The sessions handle everything else: the
+//! identity of the peer, framing and liveness. `pipe/tests.rs` checks the guarantees of a pipe against every
+//! implementation.
 //!
 //! | Pipe | Addresses | Feature | Who can connect |
 //! |---|---|---|---|
@@ -150,7 +151,7 @@ pub trait PipeListener: Send + Sync + fmt::Debug + 'static {
         self.local_address()
     }
 
-    /// Where a pipe with a handshake of its own counts those that fail.
+    /// The counter in which a pipe with a handshake of its own records failed handshakes.
     #[doc(hidden)]
     fn refusals(&self) -> Refusals {
         Refusals::default()
@@ -162,11 +163,11 @@ pub trait PipeListener: Send + Sync + fmt::Debug + 'static {
     }
 }
 
-/// Whether an address stands for all interfaces, so that other nodes cannot dial it.
+/// Whether an address is a wildcard address, which other nodes cannot dial.
 pub(crate) fn is_unspecified(address: &str) -> bool {
-    let place = address.split_once("://").map_or(address, |(_, rest)| rest);
-    let place = place.split('/').next().unwrap_or_default();
-    place.parse::<SocketAddr>().is_ok_and(|place| place.ip().is_unspecified())
+    let endpoint = address.split_once("://").map_or(address, |(_, rest)| rest);
+    let endpoint = endpoint.split('/').next().unwrap_or_default();
+    endpoint.parse::<SocketAddr>().is_ok_and(|endpoint| endpoint.ip().is_unspecified())
 }
 
 /// One open connection. Dropping both halves closes it.
@@ -191,7 +192,8 @@ impl Connection {
         write: impl AsyncWrite + Send + Unpin + 'static,
         remote_address: String,
     ) -> Self {
-        let (read, write) = (Box::new(read), Box::new(write));
+        let read = Box::new(read);
+        let write = Box::new(write);
         Self { read, write, remote_address, identity: None, channel: None }
     }
 
@@ -206,8 +208,8 @@ impl Connection {
 
     /// Moves the connection to the tokio runtime that this is called in, if its pipe depends on one. Other
     /// connections stay with the runtime that they were opened in.
-    pub(crate) fn rehome(self) -> io::Result<Self> {
-        let (read, write) = tcp::rehome(self.read, self.write)?;
+    pub(crate) fn move_to_current_runtime(self) -> io::Result<Self> {
+        let (read, write) = tcp::move_to_current_runtime(self.read, self.write)?;
         Ok(Self { read, write, ..self })
     }
 

@@ -1,16 +1,16 @@
-//! Every decision of the transport that depends on order, time, loss or restart. Pure.
+//! The pure state machines of the transport. They make every decision that depends on order, time, loss or restart.
 //!
 //! ```text
-//!   peers       one per node: which dial or session of a peer counts
+//!   peers       one per node: which dial or session of a peer is the current one
 //!   book        one per node: the addresses of other nodes, and which of them are kept connected
 //!   handshake   one per connection: which node the peer is, and whether it is in our cluster
-//!   bulk        one per session: long messages, cut and put together
-//!   places      one per listener: which handshake gives way when too many connect
-//!   session     one per session: is the peer alive, and how does the session end
+//!   bulk        one per session: fragmentation and reassembly of long messages
+//!   places      one per listener: which handshake is evicted when too many clients connect
+//!   session     one per session: whether the peer is alive, and how the session ends
 //! ```
 //!
-//! The drivers give inputs to these machines and perform their outputs. The simulator of `starlings-simulation` is
-//! another such driver. An instant is the time since some start.
+//! The drivers pass inputs to these machines and perform their outputs. The simulator of `starlings-simulation` is
+//! another such driver. An instant is represented as the time since an arbitrary start.
 
 pub mod book;
 pub mod bulk;

@@ -16,7 +16,7 @@ pub(crate) trait Receiver: Send + Sync + 'static {
 
     fn local(&self) -> &NodeInstance;
 
-    /// Where the transport runs: in the current runtime, and under the simulator of the node if it has one.
+    /// The platform that the transport runs on: the current runtime, under the node's simulator if it has one.
     fn platform(&self) -> Platform;
 
     /// The greeting for a session of this version.
@@ -44,8 +44,8 @@ pub(crate) trait SessionReceiver: Send + Sync + 'static {
     /// Whether the runtime needs the session, or has used it since the last call.
     fn is_needed(&self) -> bool;
 
-    /// Envelopes that were refused with [`OutletError::Idle`](starlings_runtime::OutletError::Idle) are
-    /// accepted again.
+    /// Tells the runtime that envelopes refused with [`OutletError::Idle`](starlings_runtime::OutletError::Idle) can be
+    /// sent again.
     fn resumed(&self);
 
     fn down(&self, reason: DownReason);

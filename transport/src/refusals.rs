@@ -1,5 +1,5 @@
-//! Connections that were not let in: all are counted, and the log has the first of each kind at once, then how many
-//! more came each minute.
+//! Counts rejected incoming connections, and rate-limits their log lines. The first rejection of each kind is logged at
+//! once; after that, one line per minute reports how many more there were.
 
 use std::collections::BTreeMap;
 use std::fmt::Display;
@@ -11,45 +11,46 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use starlings_runtime::Plain;
 
-/// How often the log has how many more came.
-pub(crate) const ROUND: Duration = Duration::from_secs(60);
+/// How often the number of further rejections is logged.
+pub(crate) const REPORT_INTERVAL: Duration = Duration::from_secs(60);
 
-/// Kinds that are told apart. Count. There are some ten; further ones count as the last.
+/// The maximum number of kinds of rejection that are counted separately. About ten exist; any beyond the limit are
+/// added to the last kind.
 const KINDS_MAX: usize = 32;
 
-/// The kind of those that had to go because they did not prove themselves in time.
-pub(crate) const SILENT: &str = "the client did not authenticate in time";
+/// The kind of rejection for connections that did not authenticate in time.
+pub(crate) const AUTH_TIMED_OUT: &str = "the client did not authenticate in time";
 
 /// Whether the other end has closed the connection.
-pub(crate) fn has_left(error: &io::Error) -> bool {
+pub(crate) fn is_closed_by_peer(error: &io::Error) -> bool {
     use io::ErrorKind::{BrokenPipe, ConnectionReset, UnexpectedEof};
     matches!(error.kind(), BrokenPipe | ConnectionReset | UnexpectedEof)
 }
 
-/// Those of one node: its listener and the pipe below it share them.
+/// The rejected connections of one node. The node's listener and the pipe below it share one value.
 #[derive(Debug, Clone, Default)]
 pub struct Refusals(Arc<Shared>);
 
 #[derive(Debug, Default)]
 struct Shared {
     count: Arc<AtomicU64>,
-    /// For each kind of this round and the last, how many the log does not have yet.
-    untold: Mutex<BTreeMap<String, u64>>,
+    /// For each kind seen in this interval or the previous one, the number of rejections that have not been logged yet.
+    unlogged: Mutex<BTreeMap<String, u64>>,
 }
 
 impl Refusals {
-    /// Counts all of them.
+    /// The counter of all rejections.
     pub(crate) fn count(&self) -> Arc<AtomicU64> {
         Arc::clone(&self.0.count)
     }
 
-    /// A connection that nobody needs to know of: it was closed before anything was said, as those of port scans and
-    /// health checks are.
+    /// Counts a connection without logging it. This is for connections that close before they send anything, such as
+    /// port scans and health checks.
     pub(crate) fn add_silently(&self) {
         self.0.count.fetch_add(1, Ordering::Relaxed);
     }
 
-    /// A connection from `remote` was refused. `kind` is one of a few texts.
+    /// Counts and logs a rejected connection from `remote`. `kind` must come from a small set of strings.
     pub(crate) fn add(&self, kind: &str, remote: &str, why: &dyn Display) {
         self.add_silently();
         let failure = Plain(why);
@@ -61,41 +62,44 @@ impl Refusals {
     }
 
     fn is_first(&self, kind: &str) -> bool {
-        let mut untold = self.0.untold.lock();
-        if let Some(more) = untold.get_mut(kind) {
+        let mut unlogged = self.0.unlogged.lock();
+        if let Some(more) = unlogged.get_mut(kind) {
             *more += 1;
             return false;
         }
-        if untold.len() < KINDS_MAX {
-            untold.insert(kind.to_owned(), 0);
+        if unlogged.len() < KINDS_MAX {
+            unlogged.insert(kind.to_owned(), 0);
             return true;
         }
-        if let Some(mut last) = untold.last_entry() {
+        if let Some(mut last) = unlogged.last_entry() {
             *last.get_mut() += 1;
         }
         false
     }
 
-    /// How many kinds there are in this round.
+    /// How many kinds there are in this interval.
     #[cfg(test)]
     pub(crate) fn kinds(&self) -> usize {
-        self.0.untold.lock().len()
+        self.0.unlogged.lock().len()
     }
 
-    /// A round is over.
+    /// Logs the rejections of the interval that has just ended.
     pub(crate) fn report(&self) {
-        for (kind, count) in self.take_untold() {
+        for (kind, count) in self.take_unlogged() {
             tracing::warn!(count, failure = %Plain(kind), "rejected more incoming connections");
         }
     }
 
-    /// What the log gets for this round. A kind that did not come again is news the next time.
-    fn take_untold(&self) -> BTreeMap<String, u64> {
-        let mut untold = self.0.untold.lock();
-        untold.retain(|_, more| *more > 0);
-        let told = untold.clone();
-        untold.values_mut().for_each(|more| *more = 0);
-        told
+    /// Takes the counts to log for this interval. A kind that did not recur is forgotten, so its next occurrence is
+    /// logged at once.
+    fn take_unlogged(&self) -> BTreeMap<String, u64> {
+        let mut unlogged = self.0.unlogged.lock();
+        unlogged.retain(|_, more| *more > 0);
+        let counts = unlogged.clone();
+        for more in unlogged.values_mut() {
+            *more = 0;
+        }
+        counts
     }
 }
 
@@ -108,12 +112,12 @@ mod tests {
         let refusals = Refusals::default();
         assert!(refusals.is_first("cookie") && refusals.is_first("silent"));
         (0..999).for_each(|_| assert!(!refusals.is_first("cookie")));
-        assert_eq!(refusals.take_untold(), [("cookie".to_owned(), 999)].into());
+        assert_eq!(refusals.take_unlogged(), [("cookie".to_owned(), 999)].into());
         assert!(refusals.is_first("silent") && !refusals.is_first("cookie"));
-        assert_eq!(refusals.take_untold(), [("cookie".to_owned(), 1)].into());
-        assert_eq!(refusals.take_untold(), BTreeMap::new());
+        assert_eq!(refusals.take_unlogged(), [("cookie".to_owned(), 1)].into());
+        assert_eq!(refusals.take_unlogged(), BTreeMap::new());
         assert!(refusals.is_first("cookie"));
         (0..2 * KINDS_MAX).for_each(|kind| _ = refusals.is_first(&kind.to_string()));
-        assert_eq!(refusals.0.untold.lock().len(), KINDS_MAX);
+        assert_eq!(refusals.0.unlogged.lock().len(), KINDS_MAX);
     }
 }

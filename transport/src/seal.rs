@@ -1,4 +1,4 @@
-//! The tag that proves that a datagram comes from a node of the cluster.
+//! The message authentication code (MAC) that proves that a datagram comes from a node of the cluster.
 
 use std::fmt;
 
@@ -7,17 +7,17 @@ use sha2::Sha256;
 
 use crate::cookie::Cookie;
 
-/// Bytes of the tag at the end of each datagram: HMAC-SHA256, truncated. 16: an attacker has to send 2^127
-/// datagrams on average to guess one.
+/// The size in bytes of the tag at the end of each datagram, which is a truncated HMAC-SHA256. With 16 bytes, an
+/// attacker has to send 2^127 datagrams on average to guess a tag.
 pub const TAG_BYTES: usize = 16;
 
-/// The key for the datagrams of a cluster, of one purpose. Handshakes have another key, so that no proof of one is
-/// valid for the other. Of several cookies, each has a key.
+/// The MAC key for a cluster's datagrams of one purpose. Handshakes use a different key, so a handshake proof is never
+/// a valid tag, or the reverse. If several cookies are accepted, each has its own key.
 #[derive(Clone)]
 pub struct Seal(Vec<Hmac<Sha256>>);
 
 impl Seal {
-    /// The key for a purpose, which names its version.
+    /// Derives the key for `purpose`, which should include the version of its protocol.
     #[must_use]
     pub fn new(cookie: &Cookie, purpose: &str) -> Self {
         Self(cookie.derive(purpose.as_bytes()))
@@ -30,7 +30,7 @@ impl Seal {
         datagram.extend(tag.unwrap_or_default().iter().take(TAG_BYTES));
     }
 
-    /// The bytes before the tag, if the tag is valid. Takes the same time for all tags that are not.
+    /// Verifies the tag, and returns the bytes before it. Rejecting a tag takes constant time.
     #[must_use]
     pub fn open<'a>(&self, datagram: &'a [u8]) -> Option<&'a [u8]> {
         let body_bytes = datagram.len().checked_sub(TAG_BYTES)?;

@@ -6,9 +6,9 @@
 //!                    heard, sent, ended ─▶ proto::session ─▶ heartbeat, goodbye, closed
 //! ```
 //!
-//! Invariant: down is reported once, after the last `deliver` has returned, however the session ends, even
-//! when the future that drives it is dropped. The drop of the [`Delivery`] reports it; the driver shares that
-//! with the readers.
+//! Invariant: the session is reported down exactly once, after the last `deliver` has returned. That holds however the
+//! session ends, even if the future that drives it is dropped. The report is made by dropping the [`Delivery`], which
+//! the driver and the readers share.
 
 use std::fmt;
 use std::sync::atomic::Ordering;
@@ -47,8 +47,9 @@ use confirmations::{Confirmations, drive_confirmations};
 use idle::User;
 use reader::Reader;
 
-/// Time between two looks of a reader that may not deliver. That lasts for a heartbeat or two after a standstill.
-const DOUBT_LOOK: Duration = Duration::from_millis(10);
+/// How often a reader checks whether it may deliver again. After this process has been paused, delivery is suspended
+/// for one or two heartbeats.
+const DOUBT_POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 /// Shared by the senders, readers, writers and the driver of a session.
 pub(crate) struct Session {
@@ -58,28 +59,28 @@ pub(crate) struct Session {
     state: Mutex<State>,
     /// The control lane first, the bulk lane last.
     lanes: Vec<Lane>,
-    /// The user lanes that senders are spread over. The service lane follows them, if there is one.
-    spread_over: u8,
+    /// The number of user lanes that senders are spread over. The service lane, if there is one, comes after them.
+    user_lanes_len: u8,
     bulk: Bulk,
-    /// Delivered frames of each lane.
+    /// The number of delivered frames on each lane.
     progress: Vec<Progress>,
     confirmations: Confirmations,
     /// The goodbye of the bulk lane, held back until its long messages are written.
     goodbye: Mutex<Option<Vec<u8>>>,
     user: OnceLock<Weak<dyn User>>,
-    /// Whether the peer may send packed frames.
+    /// Whether the peer may send compressed frames.
     unpacks: bool,
     compress: Compress,
     closed: OnceLock<DownReason>,
-    /// Notified when the session is closed, and when its deadline has come nearer.
+    /// Notified when the session is closed, and when its deadline has moved earlier.
     changed: Notify,
 }
 
 /// The node's settings for a session.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Terms {
+pub(crate) struct SessionOptions {
     pub(crate) compress: Compress,
-    /// The session is closed after it has been idle for this long. `None`: never.
+    /// The session is closed after it has been idle for this long. With `None`, it stays open.
     pub(crate) close_idle: Option<Duration>,
 }
 
@@ -94,9 +95,10 @@ enum LaneKind {
 impl Session {
     pub(crate) fn new(
         clock: Clock,
-        (side, lanes): (Side, u8),
+        side: Side,
+        lanes: u8,
         agreement: &Agreement,
-        Terms { compress, close_idle }: Terms,
+        SessionOptions { compress, close_idle }: SessionOptions,
     ) -> Arc<Self> {
         let Agreement { version, pulses, unpacks, .. } = *agreement;
         let mut state = State::new(clock.now(), lanes, pulses).in_version(version);
@@ -109,7 +111,7 @@ impl Session {
             version,
             state: Mutex::new(state),
             lanes: (0..lanes).map(|_| Lane::default()).collect(),
-            spread_over: lanes.saturating_sub(2 + service_lanes(version)),
+            user_lanes_len: lanes.saturating_sub(2 + service_lanes(version)),
             bulk: Bulk::default(),
             progress: (0..lanes).map(|_| Progress::default()).collect(),
             confirmations: Confirmations::default(),
@@ -122,10 +124,10 @@ impl Session {
         })
     }
 
-    /// Gives an input to the state machine, and performs its outputs.
+    /// Passes an input to the state machine, and performs its outputs.
     pub(crate) fn handle(&self, input: Input) {
         let mut outbox = Vec::new();
-        let nears = match &input {
+        let may_advance_deadline = match &input {
             Input::GoodbyeHeard { .. }
             | Input::PulseHeard(_)
             | Input::Looked(_)
@@ -144,13 +146,15 @@ impl Session {
         {
             let mut state = self.state.lock();
             state.handle(self.clock.now(), input, &mut outbox);
-            // Under the lock, so that frames are sent in the order in which they were decided.
-            outbox.iter().for_each(|output| self.perform(output));
+            // Performed under the lock, so that frames are sent in the order in which the state machine produced them.
+            for output in &outbox {
+                self.perform(output);
+            }
         }
         for output in &outbox {
             self.perform_unlocked(output);
         }
-        if nears || !outbox.is_empty() {
+        if may_advance_deadline || !outbox.is_empty() {
             self.changed.notify_one();
         }
     }
@@ -158,26 +162,29 @@ impl Session {
     /// Performs the outputs that only need the lanes.
     fn perform(&self, output: &Output) {
         match output {
-            // Refused only if the lane has ended, or is so full that its frames prove this end alive anyway.
-            Output::Heartbeat => drop(self.say(FrameKind::Heartbeat, &[])),
+            // Appending fails only if the lane has ended, or is so full that its other frames prove this end alive
+            // anyway.
+            Output::Heartbeat => drop(self.append_frame(FrameKind::Heartbeat, &[])),
             Output::Pulse(new) => {
                 let body = postcard::to_allocvec(new).unwrap_or_default();
-                drop(self.say(FrameKind::Pulse, &body));
+                drop(self.append_frame(FrameKind::Pulse, &body));
             }
-            Output::Idle(said) => {
-                let body = postcard::to_allocvec(said).unwrap_or_default();
-                drop(self.say(FrameKind::Idle, &body));
+            Output::Idle(message) => {
+                let body = postcard::to_allocvec(message).unwrap_or_default();
+                drop(self.append_frame(FrameKind::Idle, &body));
             }
             Output::Look | Output::Thaw => {}
             Output::Goodbye(goodbye) => {
                 let body = postcard::to_allocvec(goodbye).unwrap_or_default();
                 if let Some((bulk, others)) = self.lanes.split_last() {
-                    // The bulk lane first: a long message waits for all earlier frames of its user lane. One
-                    // that is accepted after the goodbye of that lane would wait for the goodbye too.
+                    // Close the bulk lane first. A long message waits for all earlier frames of its user lane, so one
+                    // that was accepted after that lane's goodbye would wait for the goodbye too.
                     self.bulk.close();
-                    others.iter().for_each(|lane| lane.finish(&body));
+                    for lane in others {
+                        lane.finish(&body);
+                    }
                     *self.goodbye.lock() = Some(body);
-                    bulk.nudge();
+                    bulk.wake_writer();
                 }
             }
             Output::Closed(reason) => {
@@ -190,7 +197,7 @@ impl Session {
     /// Performs the outputs that call the runtime, which may send.
     fn perform_unlocked(&self, output: &Output) {
         if *output == Output::Look {
-            self.look();
+            self.check_usage();
         } else if *output == Output::Thaw {
             self.thaw();
         }
@@ -206,14 +213,16 @@ impl Session {
 
     fn close_lanes(&self) {
         self.bulk.close();
-        self.lanes.iter().for_each(Lane::close);
+        for lane in &self.lanes {
+            lane.close();
+        }
     }
 
     /// Appends a frame to the control lane.
-    fn say(&self, kind: FrameKind, body: &[u8]) -> Result<(), AppendError> {
+    fn append_frame(&self, kind: FrameKind, body: &[u8]) -> Result<(), AppendError> {
         debug_assert!(kind.since() <= self.version, "{kind:?} in version {}", self.version);
         let control = self.lanes.get(usize::from(CONTROL_LANE));
-        control.map_or(Ok(()), |control| control.say(kind, body))
+        control.map_or(Ok(()), |control| control.append_frame(kind, body))
     }
 
     /// Waits until the session is closed.
@@ -225,7 +234,7 @@ impl Session {
                 () = self.clock.sleep_until(deadline) => self.handle(Input::Elapsed),
                 Some(ended) = tasks.join_next() => {
                     if let Err(error) = ended {
-                        // It is cancelled when the program's runtime ends.
+                        // A task is cancelled, without a panic, when the program's runtime shuts down.
                         if error.is_panic() {
                             tracing::error!(%error, "a task that serves a connection to a peer has failed");
                         }
@@ -237,19 +246,19 @@ impl Session {
         }
     }
 
-    /// Waits while this end doubts that the peer still has the session: see [`State::allows_delivery`].
+    /// Waits while it is uncertain whether the peer still has the session: see [`State::allows_delivery`].
     async fn allowed_to_deliver(&self) {
         while self.is_in_doubt() {
-            tokio::time::sleep(DOUBT_LOOK).await;
+            tokio::time::sleep(DOUBT_POLL_INTERVAL).await;
         }
     }
 
-    /// What its lanes have carried, by their kind. Takes no lock.
+    /// The traffic so far, by kind of lane. Takes no lock.
     pub(crate) fn carried(&self) -> [Traffic; 3] {
         self.by_kind(|lane| lane.meter.read())
     }
 
-    /// What waits in its lanes, by their kind.
+    /// The bytes that are queued for writing, by kind of lane.
     pub(crate) fn queued(&self) -> [Traffic; 3] {
         let queued = |bytes: usize| Traffic { queued_bytes: bytes as u64, ..Traffic::default() };
         let [control, user, mut bulk] = self.by_kind(|lane| queued(lane.queued()));
@@ -257,13 +266,13 @@ impl Session {
         [control, user, bulk]
     }
 
-    fn by_kind(&self, of: impl Fn(&Lane) -> Traffic) -> [Traffic; 3] {
+    fn by_kind(&self, measure: impl Fn(&Lane) -> Traffic) -> [Traffic; 3] {
         let [mut control, mut user, mut bulk] = [Traffic::default(); 3];
-        for (at, lane) in (0..=u8::MAX).zip(&self.lanes) {
-            match self.lane_kind(at) {
-                LaneKind::Control => control += of(lane),
-                LaneKind::User => user += of(lane),
-                LaneKind::Bulk => bulk += of(lane),
+        for (index, lane) in (0..=u8::MAX).zip(&self.lanes) {
+            match self.lane_kind(index) {
+                LaneKind::Control => control += measure(lane),
+                LaneKind::User => user += measure(lane),
+                LaneKind::Bulk => bulk += measure(lane),
             }
         }
         [control, user, bulk]
@@ -280,11 +289,11 @@ impl Session {
 
     /// The number of the service lane, if the session has one.
     fn service_lane(&self) -> Option<u8> {
-        (self.version >= SERVICE_LANE_SINCE).then_some(1 + self.spread_over)
+        (self.version >= SERVICE_LANE_SINCE).then_some(1 + self.user_lanes_len)
     }
 
-    /// The size in bytes from which on bodies are packed on lanes of this kind.
-    fn packs_above(&self, lane_kind: LaneKind) -> Option<usize> {
+    /// The minimum size in bytes at which frame bodies are compressed on lanes of this kind.
+    fn compression_threshold(&self, lane_kind: LaneKind) -> Option<usize> {
         match lane_kind {
             LaneKind::Control => None,
             LaneKind::User => self.compress.messages,
@@ -327,7 +336,7 @@ impl fmt::Debug for Session {
     }
 }
 
-/// The runtime's end of a session. Its drop ends the session.
+/// The runtime's end of a session. Dropping it ends the session.
 pub(crate) struct Delivery<R: Receiver> {
     pub(crate) hub: Arc<Hub<R>>,
     pub(crate) peer: NodeInstance,
@@ -345,7 +354,7 @@ impl<R: Receiver> Drop for Delivery<R> {
         let reason = self.session.closed.get_or_init(|| DownReason::Closed).clone();
         let is_by_hand = self.session.state.lock().is_by_hand();
         if reason.is_replaced() {
-            self.hub.note_replaced(&self.peer.node);
+            self.hub.warn_replaced(&self.peer.node);
         }
         self.hub.ending(&self.peer.node, self.key, &reason, is_by_hand);
         if let Some(receiver) = self.receiver.get() {
@@ -383,29 +392,31 @@ pub(crate) async fn drive_session<R: Receiver>(
     }
     tracing::debug!(peer = %delivery.peer.node, incarnation = %delivery.peer.incarnation, "session up");
     delivery.hub.announce(&delivery.peer.node, delivery.key);
-    let (asked, wanted) = (agreement.pulses, *delivery.hub.settings.pulse.lock());
-    if asked.first() != Some(&wanted) {
+    let negotiated = agreement.pulses;
+    let wanted = *delivery.hub.settings.pulse.lock();
+    if negotiated.first() != Some(&wanted) {
         // The setting was changed during the handshake.
         session.handle(Input::NewPulse(wanted));
     }
     session.set_user(&delivery);
-    let (mut tasks, threads) = (JoinSet::new(), &delivery.hub.settings.threads);
+    let mut tasks = JoinSet::new();
+    let threads = &delivery.hub.settings.threads;
     for (lane, connection) in (0..).zip(lanes) {
-        let place = match session.lane_kind(lane) {
+        let platform = match session.lane_kind(lane) {
             LaneKind::Control => threads.own(),
             LaneKind::User if session.service_lane() == Some(lane) => threads.services(),
             LaneKind::User | LaneKind::Bulk => threads.program(),
         };
         let moved = {
-            let _there = place.runtime().enter();
-            connection.rehome()
+            let _guard = platform.runtime().enter();
+            connection.move_to_current_runtime()
         };
         match moved {
             Ok(Connection { read, write, .. }) => {
                 let reader = Reader::new(&delivery, lane).drive(read);
-                tasks.spawn_on(place.adopt(Box::pin(reader)), place.runtime());
-                let writer = writer::drive_writer(session.clone(), lane, write, place.clone());
-                tasks.spawn_on(place.adopt(Box::pin(writer)), place.runtime());
+                tasks.spawn_on(platform.adopt(Box::pin(reader)), platform.runtime());
+                let writer = writer::drive_writer(session.clone(), lane, write, platform.clone());
+                tasks.spawn_on(platform.adopt(Box::pin(writer)), platform.runtime());
             }
             Err(error) => {
                 tracing::warn!(lane, %error, "closing the session: cannot move a connection to its network thread");
@@ -416,8 +427,8 @@ pub(crate) async fn drive_session<R: Receiver>(
     let confirmations = Box::pin(drive_confirmations(session.clone()));
     tasks.spawn_on(threads.own().adopt(confirmations), threads.own().runtime());
     session.drive(&mut tasks).await;
-    // The tasks are not awaited: the program may block their threads. Those that deliver keep the `Delivery`
-    // alive.
+    // The tasks are not awaited, because the program may block their threads. A task that is in the middle of a
+    // delivery keeps the `Delivery` alive.
     tasks.abort_all();
     session.bulk.clear();
 }

@@ -246,7 +246,7 @@ impl Node {
     }
 
     pub(crate) fn disconnect(&self, other: &Self) -> bool {
-        self.hub.part(&other.id())
+        self.hub.disconnect(&other.id())
     }
 
     pub(crate) async fn shut_down(&self) {

@@ -1,12 +1,12 @@
-//! The text in a file, whatever encoding it was saved in.
+//! Decodes the text of a file, whichever encoding it was saved in.
 
 use std::borrow::Cow;
 
 /// The byte order mark of UTF-8.
 const UTF8: &[u8] = b"\xef\xbb\xbf";
 
-/// Text as UTF-8 without a byte order mark. UTF-16 is recognized by its mark, which Notepad and PowerShell
-/// write. Other bytes stay as they are.
+/// Converts text to UTF-8 without a byte order mark. UTF-16 is recognized by its byte order mark, which Notepad and
+/// PowerShell write. Other bytes are returned unchanged.
 #[must_use]
 pub fn decode(bytes: &[u8]) -> Cow<'_, [u8]> {
     let decoded = match bytes {
@@ -23,7 +23,7 @@ fn utf16(bytes: &[u8], unit: impl Fn([u8; 2]) -> u16) -> Option<String> {
     String::from_utf16(&units).ok().filter(|_| rest.is_empty())
 }
 
-/// Text without the white space around it. From bytes that are not text, ASCII white space is removed.
+/// Removes surrounding white space. If the bytes are not UTF-8, only ASCII white space is removed.
 #[must_use]
 pub fn trim(text: &[u8]) -> &[u8] {
     std::str::from_utf8(text).map_or_else(|_| text.trim_ascii(), |text| text.trim().as_bytes())

@@ -1,9 +1,9 @@
-//! The threads that a transport runs on. Its own threads run handshakes, heartbeats and everything else that
-//! keeps a session alive. The service thread runs the service lanes, and the actors that these lead to. The program's
+//! The threads that a transport runs on. Its own threads run handshakes, heartbeats and everything else that keeps a
+//! session alive. The service thread runs the service lanes, and the actors that those lanes deliver to. The program's
 //! threads run the other lanes for messages. So each message reaches its actor without changing threads.
 //!
-//! A node whose actors block every thread of the program still looks alive to its peers, and answers their questions.
-//! A service that is slow delays no heartbeat.
+//! A node whose actors block every thread of the program still looks alive to its peers, and still answers their
+//! service requests. A slow service does not delay heartbeats.
 
 use std::future::Future;
 use std::io;
@@ -25,10 +25,12 @@ pub(crate) struct Threads {
 }
 
 impl Threads {
-    /// Starts this many threads, and the service thread. With 0, or in a simulator, the transport and the
-    /// services share the threads of the program. Under [a paused clock](Platform::has_paused_clock), the services do.
+    /// Starts `count` network threads and the service thread. If `count` is 0, or in a simulator, the transport and the
+    /// services share the program's threads instead. Under [a paused clock](Platform::has_paused_clock), only the
+    /// services do.
     pub(crate) fn start(count: usize, program: Platform) -> io::Result<Self> {
-        let (own, services) = (program.clone(), program.clone());
+        let own = program.clone();
+        let services = program.clone();
         let mut threads = Self { program, own, services, runtimes: Vec::new() };
         if count > 0 && threads.program.simulator().is_none() {
             threads.own = threads.add("starlings-net", count)?;
@@ -65,8 +67,8 @@ impl Threads {
         &self.program
     }
 
-    pub(crate) fn aside(&self) -> Aside {
-        Aside { own: self.own.clone(), program: self.program.clone() }
+    pub(crate) fn blocking_pool(&self) -> BlockingPool {
+        BlockingPool { own: self.own.clone(), program: self.program.clone() }
     }
 
     /// Runs a future on the transport's own threads, from the first poll until the result is dropped.
@@ -75,7 +77,7 @@ impl Threads {
         future: impl Future<Output = T> + Send + 'static,
     ) -> BoxFuture<'static, Option<T>> {
         let own = self.own.clone();
-        Box::pin(async move { begin(&own, future).await })
+        Box::pin(async move { spawn_abortable(&own, future).await })
     }
 
     /// Like [`Threads::run`], but starts the future at once, before the first poll.
@@ -83,19 +85,19 @@ impl Threads {
         &self,
         future: impl Future<Output = T> + Send + 'static,
     ) -> BoxFuture<'static, Option<T>> {
-        begin(&self.own, future)
+        spawn_abortable(&self.own, future)
     }
 }
 
-/// Runs the blocking work of a transport. It does not use the program's threads for blocking work: all of
-/// them may be waiting for the outcome.
+/// Runs the blocking work of a transport. It does not use the program's blocking pool, because all threads of that pool
+/// may be waiting for the outcome.
 #[derive(Debug, Clone)]
-pub(crate) struct Aside {
+pub(crate) struct BlockingPool {
     own: Platform,
     program: Platform,
 }
 
-impl Aside {
+impl BlockingPool {
     /// Runs `work` in the context of the program's runtime.
     pub(crate) fn run<T: Send + 'static>(
         &self,
@@ -103,17 +105,17 @@ impl Aside {
     ) -> JoinHandle<T> {
         let program = self.program.clone();
         self.own.spawn_blocking(move || {
-            let _there = program.runtime().enter();
+            let _guard = program.runtime().enter();
             work()
         })
     }
 }
 
-fn begin<T: Send + 'static>(
+fn spawn_abortable<T: Send + 'static>(
     own: &Platform,
     future: impl Future<Output = T> + Send + 'static,
 ) -> BoxFuture<'static, Option<T>> {
-    let mut task = Task(own.spawn(Box::pin(future)));
+    let mut task = AbortOnDrop(own.spawn(Box::pin(future)));
     // The task fails only if it panics, which tokio has reported.
     Box::pin(async move { (&mut task.0).await.ok() })
 }
@@ -121,14 +123,16 @@ fn begin<T: Send + 'static>(
 impl Drop for Threads {
     fn drop(&mut self) {
         // The last owner may be a task, and a task must not wait for threads to end.
-        self.runtimes.drain(..).for_each(Runtime::shutdown_background);
+        for runtime in self.runtimes.drain(..) {
+            runtime.shutdown_background();
+        }
     }
 }
 
 /// Aborts its task when it is dropped.
-struct Task<T>(JoinHandle<T>);
+struct AbortOnDrop<T>(JoinHandle<T>);
 
-impl<T> Drop for Task<T> {
+impl<T> Drop for AbortOnDrop<T> {
     fn drop(&mut self) {
         self.0.abort();
     }

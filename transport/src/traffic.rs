@@ -1,4 +1,4 @@
-//! What sessions have carried, and what waits in them. It is counted once for each read and write of a socket.
+//! Traffic counters of sessions. They are updated once for each read and write of a socket.
 
 use std::ops::AddAssign;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -9,7 +9,7 @@ use starlings_runtime::NodeId;
 /// The kinds of lanes, in the order in which their [`Traffic`] is given.
 pub const LANE_KINDS: [&str; 3] = ["control", "user", "bulk"];
 
-/// What some lanes have carried.
+/// The traffic of one or more lanes.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Traffic {
@@ -23,21 +23,21 @@ pub struct Traffic {
     pub queued_bytes: u64,
 }
 
-/// One session at one moment.
+/// A snapshot of one session's traffic.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct SessionTraffic {
     /// The other node.
     pub peer: NodeId,
-    /// Where this node would dial it.
+    /// The address at which this node would dial the peer.
     pub address: Option<String>,
     /// How long the session has been up.
     pub age: Duration,
-    /// By the kind of lane: see [`LANE_KINDS`].
+    /// The traffic by kind of lane: see [`LANE_KINDS`].
     pub lanes: [Traffic; 3],
 }
 
-/// The counts of one lane. Its reader adds to one of them, and its writer to the others.
+/// The counters of one lane. The lane's reader updates `received_bytes`, and its sending side the others.
 #[derive(Debug, Default)]
 pub(crate) struct Meter {
     sent_bytes: AtomicU64,
@@ -78,5 +78,7 @@ impl Meter {
 }
 
 pub(crate) fn add(sum: &mut [Traffic; 3], more: [Traffic; 3]) {
-    sum.iter_mut().zip(more).for_each(|(sum, more)| *sum += more);
+    for (sum, more) in sum.iter_mut().zip(more) {
+        *sum += more;
+    }
 }

@@ -1,4 +1,4 @@
-//! The transport of one node: what the facade starts, and what the runtime sees as its carrier.
+//! The transport of one node. The facade starts it, and the runtime uses it as its `Carrier`.
 
 use std::fmt;
 use std::io;
@@ -72,15 +72,15 @@ pub enum StartError {
     Membership(#[from] MembershipError),
 }
 
-/// How long a node is looked for that has a known address.
-const LOCATED_SOON: Duration = Duration::from_millis(100);
+/// How long a connect waits for the locator when an address of the node is already known.
+const LOCATE_WAIT_IF_KNOWN: Duration = Duration::from_millis(100);
 
 /// Finds the address of a node that the program names without one.
 pub trait Locate: Send + Sync + fmt::Debug {
-    /// The address, if there is one; or `None` at once, if such nodes are not looked for.
+    /// Returns a future that looks up the node's address, or `None` if this locator does not handle such nodes.
     fn locate(&self, node: &NodeId) -> Option<BoxFuture<'static, Option<String>>>;
 
-    /// Why a node has no address that is looked for, if that is known.
+    /// Explains why the lookup found no address for the node, if the reason is known.
     fn explain(&self, node: &NodeId) -> BoxFuture<'static, Option<String>>;
 }
 
@@ -93,7 +93,8 @@ pub struct Transport {
 }
 
 impl Transport {
-    /// Listens, if the config says so. After that, the node can connect and be connected to.
+    /// Starts the transport, and listens if the config has an address. After that, the node can make and accept
+    /// connections.
     ///
     /// # Errors
     /// Any [`StartError`].
@@ -108,7 +109,8 @@ impl Transport {
         Self::start_boxed(config, ingress, pipe).await
     }
 
-    /// Boxed, so that listener and sessions are compiled with this crate alone.
+    /// The future is boxed so that the listener and the sessions are compiled in this crate, and not again in each
+    /// caller.
     fn start_boxed(
         config: TransportConfig,
         ingress: Ingress,
@@ -122,7 +124,8 @@ impl Transport {
         ingress: Ingress,
         pipe: Arc<dyn Pipe>,
     ) -> Result<Arc<Self>, StartError> {
-        let (gossip, cookie) = (config.membership.clone(), config.cookie.clone());
+        let gossip = config.membership.clone();
+        let cookie = config.cookie.clone();
         let hub = open(config, ingress, pipe).await?;
         let local_address = hub.listener().map(|listener| listener.local_address());
         let membership = match gossip {
@@ -158,76 +161,78 @@ impl Transport {
         self.local_address.as_deref()
     }
 
-    /// The address that this node gives to other nodes: as [`Transport::local_address`], but with the
-    /// configured name if certificates are checked by that. `None` also if the node listens on all addresses
-    /// of its host.
+    /// The address that this node advertises to other nodes. It equals [`Transport::local_address`], except that it
+    /// uses the configured host name if certificates are checked against that name. Returns `None` if the node does not
+    /// listen, or listens on a wildcard address.
     #[must_use]
     pub fn told_address(&self) -> Option<String> {
-        let told = self.hub.listener()?.told_address();
-        (!is_unspecified(&told)).then_some(told)
+        let advertised = self.hub.listener()?.told_address();
+        (!is_unspecified(&advertised)).then_some(advertised)
     }
 
-    /// Where the node listens, if that is on all addresses of its host.
+    /// The listening address, if it is a wildcard address.
     #[must_use]
     pub fn address_of_all(&self) -> Option<SocketAddr> {
-        let told = self.hub.listener()?.told_address().parse::<SocketAddr>().ok()?;
-        told.ip().is_unspecified().then_some(told)
+        let advertised = self.hub.listener()?.told_address().parse::<SocketAddr>().ok()?;
+        advertised.ip().is_unspecified().then_some(advertised)
     }
 
-    /// What all sessions since the start have carried, by the [kind of lane](crate::LANE_KINDS), and what each session
-    /// has that is up.
+    /// Returns the total traffic of all sessions since the start, by [kind of lane](crate::LANE_KINDS), and the traffic
+    /// of each live session.
     #[must_use]
     pub fn traffic(&self) -> ([Traffic; 3], Vec<SessionTraffic>) {
         self.hub.traffic()
     }
 
-    /// The host to which the session with a node leads.
+    /// The IP address of the other end of the session with a node.
     #[must_use]
     pub fn host_of(&self, node: &NodeId) -> Option<IpAddr> {
-        Some(self.hub.remote_of(node)?.parse::<SocketAddr>().ok()?.ip().to_canonical())
+        Some(self.hub.remote_address(node)?.parse::<SocketAddr>().ok()?.ip().to_canonical())
     }
 
-    /// Has this find the nodes that the program connects with and gives no address of. Set once.
+    /// Sets the locator, which finds a node when the program connects to it without an address. Only the first call has
+    /// an effect.
     pub fn set_locator(&self, locator: Arc<dyn Locate>) {
         let _ = self.locator.set(locator);
     }
 
-    /// Tells clusters on one machine apart: see [`Cookie::cluster`](crate::Cookie::cluster).
+    /// An identifier that distinguishes clusters on one machine: see [`Cookie::cluster`](crate::Cookie::cluster).
     #[must_use]
     pub fn cluster(&self) -> [u8; 16] {
         self.hub.settings.cookie.cluster()
     }
 
-    /// The key for datagrams of the cluster, of one purpose.
+    /// Derives the key that authenticates the cluster's datagrams for one purpose.
     #[must_use]
     pub fn seal(&self, purpose: &str) -> Seal {
         Seal::new(&self.hub.settings.cookie, purpose)
     }
 
-    /// Counts the connections that were not let in, for as long as the transport lives.
+    /// The counter of rejected incoming connections. It is updated for as long as the transport exists.
     #[must_use]
     pub fn refused_connections(&self) -> Arc<AtomicU64> {
         self.hub.refusals.count()
     }
 
-    /// Whether a text is an address.
+    /// Checks that `address` is a valid address for this transport.
     ///
     /// # Errors
-    /// Why it is none.
+    /// Returns the reason why the address is invalid.
     pub fn check(&self, address: &str) -> Result<(), String> {
         self.hub.settings.pipe.check(address)
     }
 
-    /// Asks which node listens at an address. A session with that node proves it; the answer alone does not.
+    /// Asks which node listens at an address. The answer is not authenticated: only a session with that node proves it.
     ///
     /// # Errors
-    /// Why there is no answer.
+    /// Returns the reason why no answer was received.
     pub fn identify(&self, address: String) -> BoxFuture<'static, Result<NodeId, String>> {
-        let (hub, limit) = (self.hub.clone(), self.hub.settings.connect_timeout);
-        let asked = timeout(limit, dial::identify(hub, address));
-        let asked = self.hub.settings.threads.run(asked);
+        let hub = self.hub.clone();
+        let limit = self.hub.settings.connect_timeout;
+        let query = timeout(limit, dial::identify(hub, address));
+        let query = self.hub.settings.threads.run(query);
         Box::pin(async move {
-            match asked.await {
+            match query.await {
                 Some(Ok(answer)) => answer,
                 Some(Err(_)) => Err(format!("no answer within {limit:?}")),
                 None => Err("the transport's `Pipe` implementation panicked".to_owned()),
@@ -235,7 +240,7 @@ impl Transport {
         })
     }
 
-    /// With gossip, asks at these addresses for the cluster.
+    /// Adds these addresses as gossip seeds. Does nothing if the node does not use gossip.
     pub fn join(&self, seeds: &[String]) {
         if let Some(membership) = &self.membership {
             membership.join(seeds);
@@ -245,7 +250,7 @@ impl Transport {
     /// Remembers the address of a node, for connects without an address.
     ///
     /// # Errors
-    /// [`ConnectError::BadAddress`]; the known addresses of the node stay.
+    /// [`ConnectError::BadAddress`]; the known addresses of the node are unchanged.
     pub fn learn(&self, node: NodeId, address: String) -> Result<(), ConnectError> {
         if let Err(why) = self.hub.settings.pipe.check(&address) {
             return Err(ConnectError::BadAddress { address, why });
@@ -254,8 +259,9 @@ impl Transport {
         Ok(())
     }
 
-    /// Changes the heartbeat, and how many may be missed, for the sessions that are up and for later ones. As
-    /// with the config, the longer times of both ends count. The change itself ends no session.
+    /// Changes the heartbeat interval and the number of heartbeats that may be missed, for live and future sessions. As
+    /// with the config, each session uses the longer of the times that its two ends ask for. The change itself never
+    /// ends a session.
     ///
     /// # Errors
     /// [`StartError::BadHeartbeat`]; nothing has changed.
@@ -264,8 +270,8 @@ impl Transport {
         Ok(())
     }
 
-    /// Stays connected with a node: connects now, and again after each loss of the session, with a delay each
-    /// time. [`Carrier::disconnect`] ends this. If the node is kept already, its next dial is made at once.
+    /// Keeps a node connected: connects now, and reconnects after a delay whenever the session is lost, until
+    /// [`Carrier::disconnect`] is called. If the node is already kept connected, its next dial is made at once.
     ///
     /// # Errors
     /// [`ConnectError::BadAddress`] or [`ConnectError::SelfConnect`]; nothing has changed.
@@ -289,10 +295,10 @@ impl Transport {
         Ok(())
     }
 
-    /// Stays connected with a node of the same mesh: as [`Transport::keep`], but only until a session with it
-    /// ends in order, or it cannot be reached for long. `address` is what the node says of itself, if it
-    /// does; addresses that other nodes have told are tried too. Does nothing if the last session with the
-    /// node was ended by hand, at either end.
+    /// Keeps a node of the same mesh connected, like [`Transport::keep`], but only until a session with the node ends
+    /// gracefully or the node has been unreachable for a long time. `address` is the address that the node advertises,
+    /// if any; addresses learned from other nodes are tried too. Does nothing if either end explicitly disconnected the
+    /// last session with the node.
     ///
     /// # Panics
     /// If the delays are out of their bounds.
@@ -306,13 +312,13 @@ impl Transport {
         }
     }
 
-    /// Whether each node that this one stays connected with has been dialled once, with success or without.
+    /// Whether every node that is kept connected has been dialled at least once, successfully or not.
     #[must_use]
     pub fn has_tried_all(&self) -> bool {
         self.hub.book(|book| book.has_tried_all())
     }
 
-    /// Ends what [`Transport::follow`] began. A node that [`Transport::keep`] keeps stays kept.
+    /// Undoes [`Transport::follow`]. A node that was passed to [`Transport::keep`] is still kept connected.
     pub fn unfollow(&self, node: &NodeId) {
         self.hub.book(|book| book.unfollow(node));
     }
@@ -321,7 +327,7 @@ impl Transport {
     /// this method is for a spawner that dropped it.
     ///
     /// # Cancel safety
-    /// The bound socket lives on: connections wait until it is driven again.
+    /// The socket stays bound: incoming connections wait until the listener is driven again.
     pub fn drive_listener(self: &Arc<Self>) -> BoxFuture<'static, ()> {
         self.hub.on_threads(Box::pin(listener::drive_listener(self.hub.clone())))
     }
@@ -332,12 +338,12 @@ impl Transport {
         self.hub.is_stopping()
     }
 
-    /// Takes part in gossip membership until the node shuts down, and leaves then. Ends at once if the config
-    /// has no membership. [`Transport::start`] gives this future to the spawner; this method is for a spawner
+    /// Takes part in gossip membership until the node shuts down, and then leaves the cluster. Completes at once if the
+    /// config has no membership. [`Transport::start`] gives this future to the spawner; this method is for a spawner
     /// that dropped it.
     ///
     /// # Cancel safety
-    /// The known members and the socket live on. Other members suspect this node meanwhile.
+    /// The member list and the socket are preserved. Other members suspect this node until it is driven again.
     pub fn drive_membership(self: &Arc<Self>) -> BoxFuture<'static, ()> {
         match self.membership.clone() {
             Some(membership) => {
@@ -359,7 +365,7 @@ impl Transport {
         self.membership.is_some()
     }
 
-    /// The counters of the membership; `None` without one.
+    /// The gossip counters, or `None` without gossip.
     #[must_use]
     pub fn membership_metrics(&self) -> Option<Metrics> {
         self.membership.as_ref().map(|membership| membership.metrics())
@@ -377,19 +383,19 @@ impl Carrier for Transport {
         address: Option<String>,
     ) -> BoxFuture<'static, Result<(), ConnectError>> {
         let hub = self.hub.clone();
-        let is_to_be_found = address.is_none() && !hub.is_connected(&node);
-        let locator = self.locator.get().filter(|_| is_to_be_found).cloned();
+        let needs_lookup = address.is_none() && !hub.is_connected(&node);
+        let locator = self.locator.get().filter(|_| needs_lookup).cloned();
         let Some((locator, located)) =
             locator.and_then(|it| it.locate(&node).map(|located| (it, located)))
         else {
             return Box::pin(dial::connect(hub, node, address));
         };
-        // What is known already is dialled first, and does not wait for long.
+        // If an address is already known, wait only briefly for the locator before dialling.
         let is_known = hub.book(|book| book.knows(&node));
-        let limit = if is_known { LOCATED_SOON } else { hub.settings.connect_timeout };
+        let limit = if is_known { LOCATE_WAIT_IF_KNOWN } else { hub.settings.connect_timeout };
         Box::pin(async move {
             if let Ok(Some(address)) = timeout(limit, located).await {
-                hub.hear(&node, address);
+                hub.learn_address(&node, address);
             }
             let connected = dial::connect(hub, node.clone(), None).await;
             if !matches!(connected, Err(ConnectError::NoAddress(_))) {
@@ -407,7 +413,7 @@ impl Carrier for Transport {
     }
 
     fn disconnect(&self, node: &NodeId) -> bool {
-        self.hub.part(node)
+        self.hub.disconnect(node)
     }
 
     fn may_connect(&self, node: &NodeId) -> bool {
@@ -423,11 +429,12 @@ impl Carrier for Transport {
     }
 
     fn shutdown(&self) -> BoxFuture<'static, ()> {
-        let (hub, membership) = (self.hub.clone(), self.membership.clone());
+        let hub = self.hub.clone();
+        let membership = self.membership.clone();
         Box::pin(async move {
             let left = async {
                 if let Some(membership) = membership {
-                    // Without it, other members find out too, but later.
+                    // If the announcement times out, the other members still notice the departure, only later.
                     let _ = timeout(GRACE, membership.left()).await;
                 }
             };
@@ -507,7 +514,7 @@ pub(crate) async fn open<R: Receiver>(
 pub(crate) async fn shut_down<R: Receiver>(hub: Arc<Hub<R>>) {
     hub.stop();
     let idle = until(&hub.ended, || hub.is_idle());
-    // Each session takes the grace time at most.
+    // Each session takes at most `GRACE` to close.
     if timeout(2 * GRACE, idle).await.is_err() {
         tracing::warn!(
             "some connections to peers did not close in time; the shutdown continues without waiting for them"

@@ -2,7 +2,7 @@
 
 use tokio::sync::Notify;
 
-/// Waits until `holds` returns `true`. Calls it at once, and after each notification of all waiters.
+/// Waits until `holds` returns `true`. Calls it at once, and after each `notify_waiters` on `changed`.
 ///
 /// # Cancel safety
 /// Nothing is lost.

@@ -1,8 +1,8 @@
 //! The messages between two nodes: those of the handshake, and the kinds of frames.
 //!
-//! Everything here is a promise. The messages of a version keep their bytes for as long as that version is
-//! spoken. New messages come with a new version, and are sent only where both ends have agreed on it.
-//! `wire/tests.rs` pins the bytes, those of earlier versions in files of their own.
+//! Everything here is a compatibility promise. The encoding of a version's messages never changes while that version is
+//! supported. New messages come with a new version, and are sent only if both ends have agreed on it. `wire/tests.rs`
+//! pins the bytes, with one file for each earlier version.
 
 use serde::{Deserialize, Serialize};
 use starlings_runtime::{DownReason, NodeId, NodeInstance};
@@ -14,16 +14,18 @@ pub use idle::Idle;
 /// The lowest version of the protocol that this code speaks.
 pub const VERSION_MIN: u16 = 3;
 
-/// The highest version of the protocol that this code speaks. New in 4: both ends can agree to close an idle
-/// session. New in 5: a proof holds for one encrypted channel only. New in 6: a process is told that a later one
-/// has taken its place. New in 7: the service lane. New in 8: the checks of methods.
+/// The highest version of the protocol that this code speaks.
+///
+/// Version 4 lets both ends agree to close an idle session. Version 5 binds each proof to its encrypted channel.
+/// Version 6 tells a process that a newer one has replaced it. Version 7 adds the service lane, and version 8 the
+/// checks of methods.
 pub const VERSION_MAX: u16 = 8;
 
-/// The version from which on greetings and envelopes carry the checks of methods.
+/// The first version in which greetings and envelopes carry the checks of methods.
 pub const CHECKS_SINCE: u16 = 8;
 
-/// The version from which on a session has a service lane, before its bulk lane. It is a user lane that threads of the
-/// transport read and write. The count of lanes in a handshake leaves it out.
+/// The first version in which a session has a service lane, just before its bulk lane. The service lane is a user lane
+/// that the transport's own threads read and write. The lane count in a handshake does not include it.
 pub const SERVICE_LANE_SINCE: u16 = 7;
 
 /// How many service lanes a session of this version has: none or one.
@@ -32,33 +34,34 @@ pub const fn service_lanes(version: u16) -> u8 {
     (version >= SERVICE_LANE_SINCE) as u8
 }
 
-/// The version from which on proofs cover the [`ChannelBinding`] of their connection, if it has one.
+/// The first version in which proofs cover the [`ChannelBinding`] of their connection, if it has one.
 pub const CHANNEL_SINCE: u16 = 5;
 
 /// The first bytes on every connection. A peer that sends others is not a Starlings node.
 pub const MAGIC: [u8; 4] = *b"STRL";
 
-/// Bytes of a nonce.
+/// The size of a nonce in bytes.
 pub const NONCE_BYTES: usize = 32;
 
-/// Bytes of a proof: those of HMAC-SHA256.
+/// The size in bytes of a proof, which is an HMAC-SHA256.
 pub const PROOF_BYTES: usize = 32;
 
 /// A value that only the two ends of an encrypted channel know, and that no other channel has: for TLS, its
-/// `tls-exporter`. Never sent.
+/// `tls-exporter`. It is never sent.
 ///
 /// Source: RFC 9266.
 pub type ChannelBinding = [u8; 32];
 
-/// The lane for what the two ends say about the session, heartbeats above all. The user lanes and, last, the
-/// bulk lane carry envelopes.
+/// The lane for messages about the session itself, mainly heartbeats. Envelopes travel on the user lanes and on the
+/// bulk lane, which is the last.
 pub const CONTROL_LANE: u8 = 0;
 
-/// Fewest lanes that a handshake names: control, one user lane, bulk. A hello with fewer is refused.
+/// The minimum lane count in a handshake: the control lane, one user lane and the bulk lane. A hello with fewer is
+/// refused.
 pub const LANES_MIN: u8 = 3;
 
-/// Most lanes that a handshake may name. A hello with more is refused; every lane costs a socket, two tasks
-/// and a read buffer.
+/// The maximum lane count in a handshake. A hello with more is refused; every lane costs a socket, two tasks and a read
+/// buffer.
 pub const LANES_MAX: u8 = 16;
 
 /// The first fields of every version: enough to find a common version.
@@ -79,19 +82,19 @@ impl Preamble {
         Self { magic: MAGIC, version_min: versions.min, version_max: versions.max }
     }
 
-    /// The versions that it names.
+    /// The range of versions in this preamble.
     #[must_use]
     pub const fn versions(&self) -> Versions {
         Versions { min: self.version_min, max: self.version_max }
     }
 }
 
-/// Versions of the protocol that a node speaks: all from the lowest to the highest.
+/// The inclusive range of protocol versions that a node speaks.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Versions {
-    /// The lowest.
+    /// The lowest version.
     pub min: u16,
-    /// The highest. Not below the lowest.
+    /// The highest version. It is never below `min`.
     pub max: u16,
 }
 
@@ -112,15 +115,15 @@ impl Versions {
         (version >= self.min.max(other.min)).then_some(version)
     }
 
-    /// Whether this version is one of them.
+    /// Whether `version` is in the range.
     #[must_use]
     pub fn contains(self, version: u16) -> bool {
         (self.min..=self.max).contains(&version)
     }
 }
 
-/// Opens one lane of a session. Its layout is that of the lowest version that the dialler speaks; 3 to 8 have
-/// the same.
+/// Opens one lane of a session. Its layout is that of the lowest version that the dialler speaks; versions 3 to 8 share
+/// one layout.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Hello {
     /// The versions that the dialler speaks.
@@ -131,25 +134,25 @@ pub struct Hello {
     pub wanted: NodeId,
     /// Whether the dialler is a hidden node.
     pub hidden: bool,
-    /// The dialler's random number for the session that the lane joins.
+    /// The random id, chosen by the dialler, of the session that the lane joins.
     pub session: u64,
-    /// Its number for the last session with this incarnation of the listener, if that has ended: the listener
-    /// may not know yet.
+    /// The id of the dialler's last session with this incarnation of the listener, if that session has ended. The
+    /// listener may not have noticed the end yet.
     pub lost: Option<u64>,
     /// The number of this lane.
     pub lane: u8,
-    /// How many lanes the session may have. On all lanes but the first: how many it has.
+    /// On the first lane, the maximum number of lanes that the dialler accepts. On the other lanes, the agreed number.
     pub lanes: u8,
     /// The heartbeat and silent period that the dialler asks for.
     pub pulse: Pulse,
-    /// Whether the dialler can read packed frames.
+    /// Whether the dialler can read compressed frames.
     pub unpacks: bool,
-    /// Random, new for each connection.
+    /// A random value that is new for each connection.
     pub nonce: [u8; NONCE_BYTES],
 }
 
-/// How often an end of a session sends something, and how long it may be silent. Of the times that both ends
-/// ask for, the longer ones count.
+/// The heartbeat settings: how often an end of a session sends something, and how long it may be silent. A session uses
+/// the longer of the times that its two ends ask for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Pulse {
     /// After this long without a frame, a heartbeat is sent.
@@ -159,7 +162,8 @@ pub struct Pulse {
 }
 
 impl Pulse {
-    /// Whether a session can live with it: neither is zero, and the silent period is not the shorter.
+    /// Whether the settings are valid: neither time is zero, and the silent period is not shorter than the heartbeat
+    /// interval.
     #[must_use]
     pub const fn is_possible(&self) -> bool {
         self.heartbeat_ms > 0 && self.silent_ms >= self.heartbeat_ms
@@ -169,13 +173,13 @@ impl Pulse {
 /// The heartbeat and silent period that a node asks for while a session is up.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NewPulse {
-    /// The times.
+    /// The requested settings.
     pub pulse: Pulse,
-    /// Whether it answers a request of the other end. An answer gets no answer.
+    /// Whether this message answers a request from the other end. An answer is not answered in turn.
     pub is_answer: bool,
 }
 
-/// Asks the dialler to prove itself. The listener proves nothing yet.
+/// Asks the dialler to authenticate. The listener has not authenticated itself yet.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Challenge {
     /// The version of the protocol for this connection.
@@ -188,18 +192,18 @@ pub struct Challenge {
     pub lanes: u8,
     /// The heartbeat and silent period that the listener asks for.
     pub pulse: Pulse,
-    /// Whether the listener can read packed frames.
+    /// Whether the listener can read compressed frames.
     pub unpacks: bool,
-    /// Random, new for each connection.
+    /// A random value that is new for each connection.
     pub nonce: [u8; NONCE_BYTES],
 }
 
 /// One message of the handshake.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Handshake {
-    /// From the listener, first.
+    /// The listener's first message.
     Challenge(Challenge),
-    /// From the dialler: it knows the cookie.
+    /// The dialler's proof that it knows the cookie.
     Proof([u8; PROOF_BYTES]),
     /// From the listener: it knows the cookie too, and the lane has joined its session.
     Welcome {
@@ -209,7 +213,7 @@ pub enum Handshake {
         #[serde(with = "serde_bytes")]
         greeting: Vec<u8>,
     },
-    /// From the dialler, last: frames follow.
+    /// The dialler's last handshake message. Frames follow.
     Ready {
         /// The greeting of its runtime. Empty on all lanes but the control lane.
         #[serde(with = "serde_bytes")]
@@ -233,17 +237,17 @@ pub enum Refusal {
     /// The listener is not the node that the dialler wants to reach.
     #[error("the node at that address is named {0}")]
     NotThisNode(NodeId),
-    /// The proof does not hold.
+    /// The dialler's proof is invalid.
     #[error("the cookies differ")]
     WrongCookie,
-    /// The dialler sent a message that the protocol does not have, or not at this point.
+    /// The dialler sent a message that is unknown, or not allowed at this point.
     #[error("the listening node did not understand the handshake")]
     Malformed,
-    /// The listener has a session with this very incarnation. Worth another try: that session may be about to
-    /// end.
+    /// The listener already has a session with this incarnation. A retry may succeed, because that session may be about
+    /// to end.
     #[error("the two nodes already have a session")]
     AlreadyConnected,
-    /// Both nodes dialled at the same moment, and the dial of the listener counts.
+    /// Both nodes dialled at the same moment, and the listener's dial wins.
     #[error(
         "both nodes connected to each other at the same moment, so this duplicate connection is not needed"
     )]
@@ -253,7 +257,7 @@ pub enum Refusal {
         "the listening node knows a newer process with the same name as the connecting node: give each process a unique node name"
     )]
     OlderIncarnation,
-    /// The lane belongs to no session that is being made.
+    /// The lane does not belong to a session that is being established.
     #[error(
         "the connection was meant to join a session that the listening node is not establishing"
     )]
@@ -264,7 +268,7 @@ pub enum Refusal {
     /// The dialler is not in the listener's list of allowed peers.
     #[error("the connecting node is not allowed by the listening node's `allow_peers`")]
     NotAllowed,
-    /// The listener has as many peers as it may have. An earlier release takes this for a broken message.
+    /// The listener has reached its limit of peers. Earlier releases treat this refusal as a malformed message.
     #[error("the listening node has reached its limit of connected nodes")]
     Full,
 }
@@ -299,7 +303,7 @@ pub enum Opening {
 }
 
 impl Opening {
-    /// Decodes the first message. Never fails: what is not a hello is [`Opening::Garbage`].
+    /// Decodes the first message. Never fails: anything unrecognized becomes [`Opening::Garbage`].
     #[must_use]
     pub fn decode(bytes: &[u8]) -> Self {
         let Ok((preamble, _)) = postcard::take_from_bytes::<Preamble>(bytes) else {
@@ -327,22 +331,23 @@ pub fn decode<'a, M: Deserialize<'a>>(bytes: &'a [u8]) -> Option<M> {
     }
 }
 
-/// The kind of a frame: the byte after its sequence number. Bit 7 of that byte says that the body is packed.
+/// The kind of a frame: the byte after its sequence number. Bit 7 of that byte says that the body is compressed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum FrameKind {
-    /// Envelopes of the runtime, each behind its length as a varint. User lanes.
+    /// Envelopes of the runtime, each preceded by its length as a varint. Sent on user lanes.
     Envelopes,
     /// A sign of life without a body. Sent on the control lane, accepted on every one.
     Heartbeat,
     /// The last frame of a lane. The body is a [`Goodbye`].
     Goodbye,
-    /// A [`Fragment`], and behind it a part of an envelope. Bulk lane.
+    /// A [`Fragment`], followed by a part of an envelope. Sent on the bulk lane.
     Fragment,
-    /// Confirms that a message of the bulk lane is delivered. The body is its number, a varint. Control lane.
+    /// Confirms that a message of the bulk lane is delivered. The body is its number, a varint. Sent on the control
+    /// lane.
     Delivered,
-    /// The sender asks for another heartbeat and silent period. The body is a [`NewPulse`]. Control lane.
+    /// The sender asks for another heartbeat and silent period. The body is a [`NewPulse`]. Sent on the control lane.
     Pulse,
-    /// Closes an idle session by agreement. The body is an [`Idle`]. Control lane; from version 4 on.
+    /// Closes an idle session by agreement. The body is an [`Idle`]. Sent on the control lane, since version 4.
     Idle,
 }
 
@@ -400,25 +405,25 @@ pub struct Fragment {
     pub start: Option<FragmentStart>,
 }
 
-/// What the first part says of the whole message.
+/// Describes the whole message in its first fragment.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FragmentStart {
-    /// Its size.
+    /// The size of the message in bytes.
     pub bytes: u32,
-    /// What has to be delivered before it.
+    /// The frames that must be delivered before the message.
     pub after: Option<After>,
 }
 
-/// The first frames of a user lane, up to a number.
+/// A position in a user lane: the frames up to it must be delivered first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct After {
     /// The user lane.
     pub lane: u8,
-    /// How many frames, modulo 2^32.
+    /// The number of frames, modulo 2^32.
     pub frames: u32,
 }
 
-/// Why a node ends a session in order.
+/// Why a node closes a session gracefully.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Goodbye {
     /// The node was asked to disconnect.
@@ -427,12 +432,12 @@ pub enum Goodbye {
     Shutdown,
     /// Neither node needs the session, as both have agreed. From version 4 on.
     Idle,
-    /// A later process has the name of the node that hears this. From version 6 on.
+    /// A newer process has taken the name of the node that receives this goodbye. From version 6 on.
     Replaced,
 }
 
 impl Goodbye {
-    /// The goodbye of a node that ends a session for this reason. `None` if such an end has no goodbye.
+    /// The goodbye that a node sends when it closes a session for this reason, or `None` if it sends none.
     #[must_use]
     pub fn for_reason(reason: &DownReason) -> Option<Self> {
         if *reason == DownReason::Disconnected {

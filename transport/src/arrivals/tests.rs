@@ -32,7 +32,8 @@ async fn who_gives_way_is_dropped_at_once() {
         assert_eq!(arrivals.room(), Room::Now);
         arrivals.spawn(&format!("10.0.0.1:{n}"), |_| stalls);
     }
-    let (room, begun) = (arrivals.room(), Instant::now());
+    let room = arrivals.room();
+    let begun = Instant::now();
     assert_ne!(room, Room::Now);
     arrivals.opens(room).await;
     assert_eq!(begun.elapsed(), SPARED_OF_MANY);

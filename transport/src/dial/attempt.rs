@@ -1,4 +1,4 @@
-//! One try to make a session: all its lanes, at one address.
+//! One attempt to establish a session, with all its lanes, at one address.
 
 use std::io;
 use std::sync::Arc;
@@ -14,48 +14,48 @@ use crate::proto::peers::{self, Input, SessionKey};
 use crate::receiver::Receiver;
 use crate::wire::{self, CONTROL_LANE, Refusal};
 
-/// Why a try failed.
-pub(super) enum TryError {
-    /// The same try may succeed a moment later.
-    Passing(ConnectError),
-    Final(ConnectError),
-    /// Another node answers. The same address may lead to the wanted node too.
+/// Why an attempt failed.
+pub(super) enum AttemptError {
+    /// The same attempt may succeed a moment later.
+    Transient(ConnectError),
+    Permanent(ConnectError),
+    /// A different node answered. The same address may also resolve to the wanted node.
     OtherNode(ConnectError),
-    /// Another session with the node is being made.
+    /// Another session with the node is being established.
     Abandoned,
 }
 
-/// One try. Its drop reports a failure to the hub, unless the try has succeeded.
+/// One dial attempt. Dropping it reports a failure to the hub, unless the attempt has succeeded.
 pub(super) struct Attempt<'a, R: Receiver> {
     hub: &'a Arc<Hub<R>>,
     node: &'a NodeId,
     key: SessionKey,
-    is_made: bool,
+    has_succeeded: bool,
 }
 
 impl<'a, R: Receiver> Attempt<'a, R> {
     pub(super) fn new(hub: &'a Arc<Hub<R>>, node: &'a NodeId, key: SessionKey) -> Self {
-        Self { hub, node, key, is_made: false }
+        Self { hub, node, key, has_succeeded: false }
     }
 
-    /// Dials, until the try is abandoned.
+    /// Dials all lanes, unless the attempt is abandoned first.
     pub(super) async fn drive(
         mut self,
         address: Option<&str>,
         abandoned: oneshot::Receiver<()>,
-    ) -> Result<(), TryError> {
-        let made = tokio::select! {
+    ) -> Result<(), AttemptError> {
+        let result = tokio::select! {
             biased;
-            made = self.dial_lanes(address) => made,
-            _ = abandoned => Err(TryError::Abandoned),
+            result = self.dial_lanes(address) => result,
+            _ = abandoned => Err(AttemptError::Abandoned),
         };
-        self.is_made = made.is_ok();
-        made
+        self.has_succeeded = result.is_ok();
+        result
     }
 
-    async fn dial_lanes(&self, address: Option<&str>) -> Result<(), TryError> {
+    async fn dial_lanes(&self, address: Option<&str>) -> Result<(), AttemptError> {
         let Some(address) = address else {
-            return Err(TryError::Final(ConnectError::NoAddress(self.node.clone())));
+            return Err(AttemptError::Permanent(ConnectError::NoAddress(self.node.clone())));
         };
         let mut claim = Claim {
             peer: self.hub.settings.party.me.clone(),
@@ -64,7 +64,7 @@ impl<'a, R: Receiver> Attempt<'a, R> {
             lane: CONTROL_LANE,
             lanes: self.hub.settings.party.lanes,
         };
-        let (connection, agreement) = self.find(&claim, address).await?;
+        let (connection, agreement) = self.open_control_lane(&claim, address).await?;
         self.hub.reached(self.node, address);
         let remote = connection.remote_address.clone();
         let lanes = agreement.lanes;
@@ -80,26 +80,27 @@ impl<'a, R: Receiver> Attempt<'a, R> {
         Ok(())
     }
 
-    /// Makes the control lane, at the first place of the address where the wanted node answers.
-    async fn find(
+    /// Opens the control lane. If the address resolves to several endpoints, uses the first at which the wanted node
+    /// answers.
+    async fn open_control_lane(
         &self,
         claim: &Claim,
         address: &str,
-    ) -> Result<(Connection, Agreement), TryError> {
+    ) -> Result<(Connection, Agreement), AttemptError> {
         let pipe = &self.hub.settings.pipe;
         let dialled = pipe.dial(address).await;
         let mut connection = dialled.map_err(|error| self.unreachable(address, error))?;
-        let mut others = Vec::new();
+        let mut wrong_endpoints = Vec::new();
         loop {
             let error = match self.greet(claim, &mut connection).await {
                 Ok(agreement) => return Ok((connection, agreement)),
-                Err(TryError::OtherNode(error)) => error,
+                Err(AttemptError::OtherNode(error)) => error,
                 Err(error) => return Err(error),
             };
-            others.push(connection.remote_address.clone());
-            connection = match pipe.dial_elsewhere(address, &others).await {
+            wrong_endpoints.push(connection.remote_address.clone());
+            connection = match pipe.dial_elsewhere(address, &wrong_endpoints).await {
                 Ok(connection) => connection,
-                Err(_) => return Err(TryError::OtherNode(error)),
+                Err(_) => return Err(AttemptError::OtherNode(error)),
             };
         }
     }
@@ -108,14 +109,14 @@ impl<'a, R: Receiver> Attempt<'a, R> {
         &self,
         claim: &Claim,
         connection: &mut Connection,
-    ) -> Result<Agreement, TryError> {
+    ) -> Result<Agreement, AttemptError> {
         if let Some(why) = connection.mismatch(self.node) {
-            return Err(TryError::OtherNode(self.handshake_failed(why)));
+            return Err(AttemptError::OtherNode(self.handshake_failed(why)));
         }
         match self.handshake(claim, connection).await {
             Ok(Ok(agreement)) => Ok(agreement),
             Ok(Err(Failure::Refused(refusal))) if refusal.is_passing() => {
-                Err(TryError::Passing(self.handshake_failed(refusal.to_string())))
+                Err(AttemptError::Transient(self.handshake_failed(refusal.to_string())))
             }
             Ok(Err(failure)) => {
                 let is_other = matches!(
@@ -123,16 +124,21 @@ impl<'a, R: Receiver> Attempt<'a, R> {
                     Failure::Refused(Refusal::NotThisNode(_)) | Failure::OtherNode(_)
                 );
                 if failure == Failure::Refused(Refusal::OlderIncarnation) {
-                    self.hub.note_namesake(self.node, &connection.remote_address);
+                    self.hub.warn_duplicate_name(self.node, &connection.remote_address);
                 }
                 let error = self.handshake_failed(failure.to_string());
-                Err(if is_other { TryError::OtherNode(error) } else { TryError::Final(error) })
+                Err(if is_other {
+                    AttemptError::OtherNode(error)
+                } else {
+                    AttemptError::Permanent(error)
+                })
             }
-            // A listener that admitted the first lane and drops another one has changed its mind.
+            // The listener admitted the first lane but dropped this one, so it has abandoned the attempt. A retry may
+            // succeed.
             Err(error) if claim.lane != CONTROL_LANE => {
-                Err(TryError::Passing(self.handshake_failed(error.to_string())))
+                Err(AttemptError::Transient(self.handshake_failed(error.to_string())))
             }
-            Err(error) => Err(TryError::Final(self.handshake_failed(error.to_string()))),
+            Err(error) => Err(AttemptError::Permanent(self.handshake_failed(error.to_string()))),
         }
     }
 
@@ -176,9 +182,9 @@ impl<'a, R: Receiver> Attempt<'a, R> {
         }
     }
 
-    fn unreachable(&self, address: &str, error: DialError) -> TryError {
+    fn unreachable(&self, address: &str, error: DialError) -> AttemptError {
         let address = address.to_owned();
-        TryError::Final(match error {
+        AttemptError::Permanent(match error {
             DialError::BadAddress(why) => ConnectError::BadAddress { address, why },
             DialError::Unreachable(error) => ConnectError::Unreachable {
                 node: self.node.clone(),
@@ -198,7 +204,7 @@ impl<'a, R: Receiver> Attempt<'a, R> {
 
 impl<R: Receiver> Drop for Attempt<'_, R> {
     fn drop(&mut self) {
-        if !self.is_made {
+        if !self.has_succeeded {
             self.hub.fail(self.node, self.key);
         }
     }

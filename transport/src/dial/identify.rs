@@ -11,7 +11,8 @@ use crate::proto::handshake::{Claim, Dialler, Failure, Output};
 use crate::receiver::Receiver;
 use crate::wire::{self, CONTROL_LANE, Refusal};
 
-/// Asks for a node that there is not: the refusal names the one that listens. Nothing is proven by that.
+/// Asks for a node that does not exist, so that the refusal names the node that listens. The answer is not
+/// authenticated.
 pub(crate) async fn identify<R: Receiver>(
     hub: Arc<Hub<R>>,
     address: String,
@@ -34,7 +35,8 @@ pub(crate) async fn identify<R: Receiver>(
         lane: CONTROL_LANE,
         lanes: party.lanes,
     };
-    let (cookie, nonce) = (settings.cookie.clone(), greet::nonce().map_err(text)?);
+    let cookie = settings.cookie.clone();
+    let nonce = greet::nonce().map_err(text)?;
     let mut dialler = Dialler::new(party, cookie, nobody, &claim, Vec::new(), nonce);
     greet::send(&mut connection, dialler.hello()).await.map_err(text)?;
     let bytes = greet::receive(&mut connection, Expect::Plain).await.map_err(text)?;

@@ -53,15 +53,17 @@ async fn frames_come_out_whole_however_they_arrive() {
 
 /// The frames that are found when each incomplete one is read directly into its own buffer.
 async fn cut_directly(bytes: &[u8], piece: usize) -> Vec<(u32, Vec<u8>)> {
-    let (mut frames, mut found) = (Frames::default(), Vec::new());
+    let mut frames = Frames::default();
+    let mut found = Vec::new();
     let mut pieces = bytes.chunks(piece.min(1000));
     let mut rest: &[u8] = &[];
     loop {
         while let Some(frame) = frames.next().unwrap() {
             found.push((frame.seq, frame.body.to_vec()));
         }
-        if let Some((frame, missing)) = frames.begun().unwrap() {
-            let (seq, mut body) = (frame.seq, frame.body.to_vec());
+        if let Some((frame, missing)) = frames.partial().unwrap() {
+            let seq = frame.seq;
+            let mut body = frame.body.to_vec();
             let length = body.len() + missing;
             while body.len() < length {
                 if rest.is_empty() {

@@ -14,41 +14,41 @@ use crate::transport::AutoConnect;
 use crate::until::until;
 
 impl<R: Receiver> Hub<R> {
-    /// Reads or changes the book. The hub is locked meanwhile, so `with` must not call it.
+    /// Reads or changes the address book. The hub is locked meanwhile, so `with` must not call the hub.
     pub(crate) fn book<T>(&self, with: impl FnOnce(&mut Book) -> T) -> T {
-        with(&mut self.board.lock().book)
+        with(&mut self.state.lock().book)
     }
 
-    /// A dial has found the node at this address. If the program asked for this dial, it counts as the
-    /// program's address.
+    /// Records that a dial has reached the node at this address. If the program asked for that address, it is stored as
+    /// the address given by the program.
     pub(crate) fn reached(&self, node: &NodeId, address: &str) {
-        let board = &mut *self.board.lock();
-        if board.dials.get(node).is_some_and(|dial| dial.borrow().has(address)) {
-            board.book.give(node, address.to_owned());
+        let state = &mut *self.state.lock();
+        if state.dials.get(node).is_some_and(|dial| dial.borrow().has(address)) {
+            state.book.give(node, address.to_owned());
         }
     }
 
-    /// Another node names the address of a node.
-    pub(crate) fn hear(&self, node: &NodeId, address: String) {
-        if !self.board.lock().book.hear(node, address) {
+    /// Stores an address of `node` that was learned from another node.
+    pub(crate) fn learn_address(&self, node: &NodeId, address: String) {
+        if !self.state.lock().book.hear(node, address) {
             tracing::warn!(peer = %node,
                 "cannot store this peer's address, so this node may be unable to connect to the peer: this node is already connected or connecting to {ADDRESSES_MAX} nodes, which is the limit; call `disconnect` for nodes that no longer exist");
         }
     }
 
     /// The address of the other end of a session.
-    pub(crate) fn remote_of(&self, node: &NodeId) -> Option<String> {
-        Some(self.board.lock().live.get(node)?.remote.clone())
+    pub(crate) fn remote_address(&self, node: &NodeId) -> Option<String> {
+        Some(self.state.lock().live.get(node)?.remote.clone())
     }
 
-    /// How long a caller waits for a node that was found silent and is dialled.
+    /// How much longer a caller waits for the dial of a node that was last found silent. `None` for any other node.
     pub(crate) fn patience(&self, node: &NodeId) -> Option<Duration> {
-        self.board.lock().book.patience(self.clock.now(), node)
+        self.state.lock().book.patience(self.clock.now(), node)
     }
 
     /// Whether a message to the node may connect to it.
     pub(crate) fn may_connect(&self, node: &NodeId) -> bool {
-        let book = &self.board.lock().book;
+        let book = &self.state.lock().book;
         book.knows(node)
             && match self.settings.auto_connect {
                 AutoConnect::Never => false,
@@ -61,39 +61,39 @@ impl<R: Receiver> Hub<R> {
         self.settings.allow_peers.as_ref().is_none_or(|allows| allows.allow(node))
     }
 
-    /// The program wants to stay connected with the node. Returns whether `keep` has to be started for it.
+    /// Records that the program wants to keep the node connected. Returns whether a `keep` task must be started for it.
     pub(crate) fn keep(&self, node: &NodeId) -> bool {
-        let begins = self.board.lock().book.keep(node);
-        self.wanted.notify_waiters();
-        begins
+        let needs_task = self.state.lock().book.keep(node);
+        self.keep_requested.notify_waiters();
+        needs_task
     }
 
-    /// Waits until the program asks again.
-    pub(crate) async fn asked_again(&self, node: &NodeId, before: u32) {
-        until(&self.wanted, || self.book(|book| book.asks(node)) != before).await;
+    /// Waits until the program asks again to keep the node connected. `before` is the number of its requests so far.
+    pub(crate) async fn wait_for_keep_request(&self, node: &NodeId, before: u32) {
+        until(&self.keep_requested, || self.book(|book| book.asks(node)) != before).await;
     }
 
-    /// The program disconnects from the node. Returns whether there was a session.
-    pub(crate) fn part(self: &Arc<Self>, node: &NodeId) -> bool {
+    /// Disconnects from the node at the program's request. Returns whether there was a session.
+    pub(crate) fn disconnect(self: &Arc<Self>, node: &NodeId) -> bool {
         let mut is_connected = false;
-        self.change(|board| {
-            is_connected = board.peers.is_connected(node);
-            board.book.part(node);
-            // This ends its dial loop.
-            board.dials.remove(node);
-            board.resolve(node, &Err(ConnectError::Disconnected(node.clone())));
+        self.change(|state| {
+            is_connected = state.peers.is_connected(node);
+            state.book.part(node);
+            // Dropping the sender stops the node's dial loop.
+            state.dials.remove(node);
+            state.resolve(node, &Err(ConnectError::Disconnected(node.clone())));
             Input::Disconnect(node.clone())
         });
         is_connected
     }
 
-    /// Waits for a turn among the dials that no caller waits for.
-    pub(crate) async fn turn(&self) -> Option<SemaphorePermit<'_>> {
-        self.turns.acquire().await.ok()
+    /// Waits for a permit to dial a mesh node in the background.
+    pub(crate) async fn mesh_dial_permit(&self) -> Option<SemaphorePermit<'_>> {
+        self.mesh_dial_permits.acquire().await.ok()
     }
 
     /// Waits until there is no session with the node.
-    pub(crate) async fn lost(&self, node: &NodeId) {
+    pub(crate) async fn wait_until_disconnected(&self, node: &NodeId) {
         until(&self.ended, || !self.is_connected(node)).await;
     }
 }

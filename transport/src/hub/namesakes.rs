@@ -1,4 +1,5 @@
-//! Two processes with one node name: the one that was started later counts, and both log it.
+//! Logs duplicate node names. If two processes use one name, the process that started later wins, and both the replaced
+//! process and its peers log a warning.
 
 use std::sync::atomic::Ordering;
 
@@ -8,16 +9,16 @@ use super::Hub;
 use crate::receiver::Receiver;
 
 impl<R: Receiver> Hub<R> {
-    /// The address of another incarnation of the peer, if that is connected.
-    pub(super) fn other_life(&self, peer: &NodeInstance) -> Option<String> {
-        let board = self.board.lock();
-        let is_other = board.peers.is_connected(&peer.node) && !board.peers.is_connected_with(peer);
-        let live = board.live.get(&peer.node).filter(|_| is_other);
+    /// The address of a different incarnation of the peer, if one is connected.
+    pub(super) fn other_incarnation_address(&self, peer: &NodeInstance) -> Option<String> {
+        let state = self.state.lock();
+        let is_other = state.peers.is_connected(&peer.node) && !state.peers.is_connected_with(peer);
+        let live = state.live.get(&peer.node).filter(|_| is_other);
         live.map(|live| live.remote.clone())
     }
 
-    /// A node was admitted. `before` is the address of an earlier incarnation of it, if that is connected.
-    pub(super) fn note_later_life(&self, peer: &NodeId, before: Option<&str>, remote: &str) {
+    /// Warns if a peer that was just admitted replaces a connected incarnation, whose address is `before`.
+    pub(super) fn warn_peer_replaced(&self, peer: &NodeId, before: Option<&str>, remote: &str) {
         if let Some(before) = before {
             let node = &self.settings.party.me.node;
             tracing::warn!(%node, %peer, before, remote,
@@ -25,16 +26,17 @@ impl<R: Receiver> Hub<R> {
         }
     }
 
-    /// A peer has ended its session with this process, for a later one with this node's name.
-    pub(crate) fn note_replaced(&self, peer: &NodeId) {
-        let address = self.board.lock().live.get(peer).map(|live| live.remote.clone());
-        self.note_namesake(peer, &address.unwrap_or_default());
+    /// Warns that a peer has closed its session with this process in favour of a newer process with the same name.
+    pub(crate) fn warn_replaced(&self, peer: &NodeId) {
+        let address = self.state.lock().live.get(peer).map(|live| live.remote.clone());
+        self.warn_duplicate_name(peer, &address.unwrap_or_default());
     }
 
-    /// A peer at `address` knows a later incarnation of this node.
-    pub(crate) fn note_namesake(&self, peer: &NodeId, address: &str) {
-        if !self.has_namesake.swap(true, Ordering::Relaxed) {
-            let (node, here) = (&self.settings.party.me.node, self.listener());
+    /// Warns, at most once, that the peer at `address` knows a newer incarnation of this node.
+    pub(crate) fn warn_duplicate_name(&self, peer: &NodeId, address: &str) {
+        if !self.has_logged_duplicate_name.swap(true, Ordering::Relaxed) {
+            let node = &self.settings.party.me.node;
+            let here = self.listener();
             let here = here.map(|listener| listener.local_address());
             tracing::warn!(%node, here, %peer, address,
                 "a newer process with the same node name has replaced this node in the cluster: give each process a unique node name");

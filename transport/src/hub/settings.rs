@@ -1,4 +1,4 @@
-//! The settings of a transport, and the times that can be changed while it runs.
+//! The settings of a transport, including the heartbeat settings, which can be changed while it runs.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -12,12 +12,12 @@ use crate::pipe::Pipe;
 use crate::proto::handshake::Party;
 use crate::proto::session;
 use crate::receiver::Receiver;
-use crate::session::Terms;
+use crate::session::SessionOptions;
 use crate::threads::Threads;
 use crate::transport::{AllowPeers, AutoConnect, Spawner};
 use crate::wire::Pulse;
 
-/// The settings of a running node. Only the times can change.
+/// The settings of a running node. Only the heartbeat settings (`pulse`) can change.
 pub(crate) struct Settings {
     pub(crate) pulse: Mutex<Pulse>,
     pub(crate) party: Party,
@@ -33,7 +33,7 @@ pub(crate) struct Settings {
 }
 
 impl Settings {
-    /// What this node currently offers in a handshake.
+    /// The parameters that this node currently offers in a handshake.
     pub(crate) fn party(&self) -> Party {
         Party { pulse: *self.pulse.lock(), ..self.party.clone() }
     }
@@ -44,13 +44,13 @@ impl Settings {
     }
 
     /// The settings of new sessions.
-    pub(crate) fn terms(&self) -> Terms {
-        Terms { compress: self.compress, close_idle: self.close_idle }
+    pub(crate) fn session_options(&self) -> SessionOptions {
+        SessionOptions { compress: self.compress, close_idle: self.close_idle }
     }
 }
 
 impl<R: Receiver> Hub<R> {
-    /// Changes the heartbeat and silent period, for the sessions that are up and for later ones.
+    /// Changes the heartbeat interval and the silent period, for live and future sessions.
     pub(crate) fn set_pulse(&self, pulse: Pulse) {
         *self.settings.pulse.lock() = pulse;
         for session in self.live_sessions() {

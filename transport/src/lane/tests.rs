@@ -31,7 +31,7 @@ fn what_gathers_shares_a_frame_and_is_taken_at_once() {
     let lane = Lane::default();
     append(&lane, Urgency::Refusable, 0).unwrap();
     append(&lane, Urgency::Forced, 1).unwrap();
-    lane.say(FrameKind::Heartbeat, &[]).unwrap();
+    lane.append_frame(FrameKind::Heartbeat, &[]).unwrap();
     append(&lane, Urgency::Refusable, 2).unwrap();
     let first = [8, 0, 0, 0, 0, 0, 0, 0, 1, 0, 1, 7];
     let second = [5, 0, 0, 0, 1, 0, 0, 0, 2];

@@ -123,7 +123,8 @@ async fn crash_of_one_of_eight_is_seen_by_all_others() {
 #[tokio::test(flavor = "multi_thread")]
 async fn member_that_is_heard_by_a_session_answers_by_that() {
     let mut members = Member::cluster(2).await;
-    let (b, a) = (members.pop().unwrap(), members.pop().unwrap());
+    let b = members.pop().unwrap();
+    let a = members.pop().unwrap();
     crate::dial::connect(a.node.hub.clone(), b.node.id(), None).await.unwrap();
     let probes = a.membership.metrics().probes;
     let gone = b.crash().await;
@@ -169,13 +170,15 @@ async fn restart_supersedes_the_life_before() {
 #[tokio::test(flavor = "multi_thread")]
 async fn hearsay_of_a_later_life_ends_no_session() {
     let mut members = Member::cluster(2).await;
-    let (b, a) = (members.pop().unwrap(), members.pop().unwrap());
+    let b = members.pop().unwrap();
+    let a = members.pop().unwrap();
     crate::dial::connect(a.node.hub.clone(), b.node.id(), None).await.unwrap();
     a.node.sees_up(&b.node).await;
     let mut later = b.node.instance();
     later.incarnation.0 += 1;
     let address = Address::new("127.0.0.1:1").unwrap();
-    let (cookie, timings) = (Cookie::new(*b"secret"), fast(&[]).timings);
+    let cookie = Cookie::new(*b"secret");
+    let timings = fast(&[]).timings;
     let mut forged = State::new(Duration::ZERO, later.clone(), address, &cookie, timings, 7);
     let mut outbox = Vec::new();
     forged.handle(

@@ -1,4 +1,4 @@
-//! The certificate and key of a node, and the authorities that it trusts, from files.
+//! Loads a node's certificate and key, and the certificate authorities (CAs) that it trusts, from files.
 //!
 //! ```text
 //!   Credentials ─▶ TlsPipe, QuicPipe, WebSocketPipe
@@ -6,11 +6,10 @@
 //!     Binding      what a certificate has to prove of its node: credentials/binding.rs
 //! ```
 //!
-//! Both ends show a certificate. Only TLS 1.3 is spoken, also with a reverse proxy at the other end of
-//! `wss://`: it has no renegotiation, no CBC and no key exchange without forward secrecy. Connections
-//! are never resumed: sessions live long, and a resumed connection would trust a certificate that is no
-//! longer trusted. The crypto provider is named, so that rustls does not panic in a program whose
-//! dependencies have another one.
+//! Both ends present a certificate. Only TLS 1.3 is used, even if the other end of `wss://` is a reverse proxy, because
+//! it has no renegotiation, no CBC and no key exchange without forward secrecy. TLS connections are never resumed:
+//! sessions are long-lived, and a resumed connection could accept a certificate that is no longer trusted. The crypto
+//! provider is chosen explicitly, so that rustls does not panic in a program whose dependencies enable another one.
 
 use std::fmt::Display;
 use std::fs;
@@ -73,7 +72,7 @@ struct Loaded {
     server: Arc<ServerConfig>,
     /// Checks the certificate against the host that is dialled.
     by_address: Arc<ClientConfig>,
-    /// Does not check the host: the name of the node counts.
+    /// Does not check the dialled host. If the binding requires it, the node's name is checked later instead.
     by_name: Arc<ClientConfig>,
 }
 
@@ -112,7 +111,9 @@ impl Credentials {
         key: impl Into<PathBuf>,
         authorities: impl Into<PathBuf>,
     ) -> Result<Self, CredentialsError> {
-        let (certificate, key, authorities) = (certificate.into(), key.into(), authorities.into());
+        let certificate = certificate.into();
+        let key = key.into();
+        let authorities = authorities.into();
         let loaded = RwLock::new(Loaded::read(&certificate, &key, &authorities)?);
         let shared = Arc::new(Shared { certificate, key, authorities, loaded });
         Ok(Self { shared, binding: Binding::default() })
@@ -143,10 +144,10 @@ impl Credentials {
         self.binding
     }
 
-    /// The address that other nodes are given of a listener, as `host:port`. `wanted` is the configured
-    /// address and `local` the bound one. The host is the configured name, if certificates are checked by
-    /// name and this one has it.
-    pub(super) fn told(&self, wanted: &str, local: &str) -> String {
+    /// The `host:port` that a listener advertises to other nodes. `wanted` is the configured address, and `local` the
+    /// bound one. The configured host name is used if certificates are checked against the address and this node's
+    /// certificate covers that name.
+    pub(super) fn advertised_address(&self, wanted: &str, local: &str) -> String {
         let (host, _) = wanted.rsplit_once(':').unwrap_or((wanted, ""));
         let (_, port) = local.rsplit_once(':').unwrap_or(("", local));
         let by_name = format!("{host}:{port}");
@@ -195,8 +196,8 @@ impl Loaded {
     }
 }
 
-/// A value that only the two ends of a TLS channel know: see RFC 9266, "tls-exporter". `export` gets a buffer
-/// to fill, and the label.
+/// Exports the channel binding, a value that only the two ends of a TLS channel know: see RFC 9266, "tls-exporter".
+/// `export` receives the buffer to fill and the label.
 pub(super) fn channel<E: Display>(
     export: impl FnOnce(&mut ChannelBinding, &'static [u8]) -> Result<(), E>,
 ) -> io::Result<ChannelBinding> {
@@ -206,8 +207,8 @@ pub(super) fn channel<E: Display>(
     Ok(channel)
 }
 
-/// The algorithms of ring. X25519 comes first: rustls begins with P-384, which is slower, and each lane of a
-/// session has a handshake of its own.
+/// The crypto provider, based on ring. X25519 comes first, because rustls would start with the slower P-384, and each
+/// lane of a session has a handshake of its own.
 #[expect(
     deprecated,
     reason = "ring has no post-quantum key exchange: D31 in docs/contributing/decisions.md"
@@ -248,7 +249,7 @@ fn client(
     Ok(client)
 }
 
-/// All certificates of a file, at least one.
+/// Reads all certificates in a file. Fails if there is none.
 fn certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, CredentialsError> {
     let text = read(path)?;
     let found: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(&text).collect();
@@ -282,7 +283,7 @@ fn private_key(path: &Path) -> Result<PrivateKeyDer<'static>, CredentialsError> 
     })
 }
 
-/// Whether every user of this machine can read a file, as far as the system tells.
+/// Whether every user of this machine can read a file, as far as its permissions show.
 fn is_public(path: &Path) -> bool {
     #[cfg(unix)]
     let is_public = |file: fs::Metadata| {

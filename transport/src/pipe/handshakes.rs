@@ -1,4 +1,4 @@
-//! Handshakes of accepted connections: many at once, none for long.
+//! Runs a pipe's own handshakes on accepted connections, concurrently and with a timeout.
 
 use std::io;
 
@@ -9,7 +9,7 @@ use super::Connection;
 use crate::arrivals::Arrivals;
 use crate::greet::HANDSHAKE_TIMEOUT;
 use crate::proto::places::Room;
-use crate::refusals::{Refusals, SILENT, has_left};
+use crate::refusals::{AUTH_TIMED_OUT, Refusals, is_closed_by_peer};
 
 #[cfg(test)]
 mod tests;
@@ -17,7 +17,7 @@ mod tests;
 /// The maximum number of concurrent handshakes on one listener of a transport that uses certificates or HTTP.
 ///
 /// Each may take up to [`HANDSHAKE_TIMEOUT`]. At the limit, a new connection replaces a slow one: see
-/// [`crate::proto::places`]. The limit equals that for session handshakes, and each handshake costs a socket and its
+/// [`crate::proto::endpoints`]. The limit equals that for session handshakes, and each handshake costs a socket and its
 /// buffers.
 pub const PIPE_HANDSHAKES_MAX: usize = 256;
 
@@ -44,7 +44,7 @@ impl Handshakes {
     /// A failed handshake counts as a refusal.
     ///
     /// # Errors
-    /// Those of `accept`; the handshakes go on.
+    /// The errors of `accept`. The handshakes in progress continue.
     ///
     /// # Cancel safety
     /// Nothing is lost, if `accept` is cancel safe.
@@ -67,13 +67,13 @@ impl Handshakes {
                     match ended {
                         Some(Some(connection)) => return Ok(connection),
                         Some(None) => {}
-                        None => self.refusals.add(SILENT, "", &SILENT),
+                        None => self.refusals.add(AUTH_TIMED_OUT, "", &AUTH_TIMED_OUT),
                     }
                 }
                 accepted = accept(), if room == Room::Now => {
                     let (stream, remote) = accepted?;
                     let handshake = handshake(stream, remote.clone());
-                    let handshake = bounded(handshake, remote.clone(), self.refusals());
+                    let handshake = with_timeout(handshake, remote.clone(), self.refusals());
                     running.spawn(&remote, |_| handshake);
                 }
                 () = opens, if room != Room::Now => {}
@@ -82,19 +82,19 @@ impl Handshakes {
     }
 }
 
-async fn bounded(
+async fn with_timeout(
     handshake: impl Future<Output = io::Result<Connection>>,
     remote: String,
     refusals: Refusals,
 ) -> Option<Connection> {
     match timeout(HANDSHAKE_TIMEOUT, handshake).await {
         Ok(Ok(connection)) => return Some(connection),
-        Ok(Err(error)) if has_left(&error) => refusals.add_silently(),
+        Ok(Err(error)) if is_closed_by_peer(&error) => refusals.add_silently(),
         Ok(Err(error)) => {
             let failed = "the transport's handshake failed";
             refusals.add(failed, &remote, &format_args!("{failed}: {error}"));
         }
-        Err(_) => refusals.add(SILENT, &remote, &SILENT),
+        Err(_) => refusals.add(AUTH_TIMED_OUT, &remote, &AUTH_TIMED_OUT),
     }
     None
 }

@@ -15,10 +15,10 @@ use super::{Connection, DialError, Pipe, PipeListener};
 
 const SCHEME: &str = "memory:";
 
-/// Bytes that a connection holds in each direction before its writer waits; like a socket buffer.
+/// The number of bytes that a connection buffers in each direction before its writer waits, like a socket buffer.
 const BUFFER_BYTES: usize = 256 << 10;
 
-/// Connections that wait to be accepted. Count. A dial beyond that is refused.
+/// The maximum number of connections that wait to be accepted. A further dial is refused.
 const BACKLOG_MAX: usize = 128;
 
 /// An in-memory network for tests. Clones share the same network, and each node has its own [`MemoryPipe`].
@@ -30,7 +30,7 @@ struct Network {
     listeners: BTreeMap<String, mpsc::Sender<Connection>>,
     wires: Vec<Weak<Wire>>,
     /// Pairs that cannot dial each other, the lesser name first.
-    parted: BTreeSet<(String, String)>,
+    partitioned: BTreeSet<(String, String)>,
     /// Names at which dials get no answer.
     black_holes: BTreeSet<String>,
 }
@@ -51,7 +51,7 @@ impl MemoryNetwork {
 
     /// Partitions two nodes: closes all connections between them, and refuses new ones until [`MemoryNetwork::heal`].
     pub fn part(&self, one: &str, other: &str) {
-        self.0.lock().parted.insert(pair(one, other));
+        self.0.lock().partitioned.insert(pair(one, other));
         self.cut(one, other);
     }
 
@@ -60,7 +60,7 @@ impl MemoryNetwork {
     pub fn heal(&self, one: &str, other: &str) {
         {
             let mut network = self.0.lock();
-            network.parted.remove(&pair(one, other));
+            network.partitioned.remove(&pair(one, other));
             network.black_holes.retain(|name| name != one && name != other);
         }
         self.set(one, other, Condition::Open);
@@ -148,7 +148,7 @@ impl MemoryPipe {
         let mut network = self.network.0.lock();
         let ends = pair(&self.name, name);
         let listener = network.listeners.get(name);
-        let Some(listener) = listener.filter(|_| !network.parted.contains(&ends)) else {
+        let Some(listener) = listener.filter(|_| !network.partitioned.contains(&ends)) else {
             return Err(io::ErrorKind::ConnectionRefused.into());
         };
         let wire = Arc::new(Wire { ends, state: Mutex::default() });
@@ -159,7 +159,7 @@ impl MemoryPipe {
         }
         if network.wires.len() == network.wires.capacity() {
             network.wires.retain(|wire| wire.strong_count() > 0);
-            // So that this is seldom.
+            // Double the capacity, so that this clean-up is rare.
             let open = network.wires.len();
             network.wires.reserve(open);
         }
@@ -222,7 +222,9 @@ impl Wire {
         state.condition = condition;
         let wakers = std::mem::take(&mut state.wakers);
         drop(state);
-        wakers.into_iter().flatten().for_each(Waker::wake);
+        for waker in wakers.into_iter().flatten() {
+            waker.wake();
+        }
     }
 
     /// Ready if bytes may pass. An error if the connection is cut.
@@ -239,7 +241,7 @@ impl Wire {
     }
 }
 
-/// One half of one end, under the faults of the network.
+/// The read or write half of one end, subject to the network's injected faults.
 struct Half<S> {
     stream: S,
     wire: Arc<Wire>,
@@ -287,6 +289,7 @@ fn connection(stream: DuplexStream, wire: &Arc<Wire>, index: usize, remote: &str
 }
 
 fn pair(one: &str, other: &str) -> (String, String) {
-    let (lesser, greater) = (one.min(other), one.max(other));
+    let lesser = one.min(other);
+    let greater = one.max(other);
     (lesser.to_owned(), greater.to_owned())
 }

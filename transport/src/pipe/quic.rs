@@ -1,4 +1,4 @@
-//! QUIC: TLS and streams over UDP. Addresses have the form `host:port`, of UDP.
+//! QUIC: TLS and streams over UDP. Addresses have the form `host:port`, with a UDP port.
 //!
 //! ```text
 //!   dialler                                   listener
@@ -6,15 +6,15 @@
 //!     │ ◀───────────────── retry, with a token │   validates the source address
 //!     │ ── connect, token ───────────────────▶ │
 //!     │ ◀── certificates and keys, as TLS 1.3 ▶│
-//!     │ ── stream, GREETING ─────────────────▶ │   QUIC shows a stream by its first byte only
+//!     │ ── stream, GREETING ─────────────────▶ │   a stream appears only with its first byte
 //! ```
 //!
 //! Each connection of the transport is one QUIC connection with one stream. More streams in one connection
 //! would gain nothing: each lane has one, and a lost lane ends its session anyway.
 //!
-//! Two things that TCP leaves to the system are done here. A shutdown waits until the other end has received
-//! everything, since the connection ends when its value is dropped (`quic/stream.rs`). And a dial checks with
-//! a datagram of its own whether the port is in use, since QUIC would only time out.
+//! This module does two things that the operating system does for TCP. A shutdown waits until the other end has
+//! received everything, because dropping the connection closes it at once (`quic/stream.rs`). And a dial sends a probe
+//! datagram to find out whether anything listens at the port, because QUIC would only time out.
 
 use std::any::Any;
 use std::io;
@@ -32,7 +32,7 @@ use tokio::time::timeout;
 use self::stream::{Reader, Writer, write_error};
 use super::credentials::{Credentials, channel, identity, server_name};
 use super::handshakes::{Handshakes, PIPE_HANDSHAKES_MAX};
-use super::tcp::{Places, dial_by_open, to_listen_on};
+use super::tcp::{Endpoints, dial_by_open, to_listen_on};
 use super::{Connection, DialError, PeerIdentity, Pipe, PipeListener};
 use crate::refusals::Refusals;
 
@@ -40,7 +40,7 @@ mod stream;
 #[cfg(test)]
 pub(super) mod tests;
 
-/// The protocol within QUIC, which QUIC requires to be named.
+/// The ALPN name of the application protocol, which QUIC requires.
 const ALPN: &[u8] = b"starlings/1";
 
 /// The first byte of a stream. The other end does not see the stream before it arrives.
@@ -56,19 +56,20 @@ pub const QUIC_IDLE_TIMEOUT: Duration = Duration::from_secs(30);
 /// timeout, so that one ping may be lost.
 const QUIC_PING_INTERVAL: Duration = Duration::from_secs(10);
 
-/// Bytes that a connection holds unacknowledged before its writer waits. As many as are in flight at 100
-/// Mbit/s over 160 ms.
+/// The number of unacknowledged bytes at which a connection's writer waits. This many are in flight at 100 Mbit/s with
+/// a round trip of 160 ms.
 const SEND_BYTES_MAX: u64 = 2 << 20;
 
-/// Unread bytes that the other end may send. As many as [`SEND_BYTES_MAX`].
+/// The maximum number of unread bytes that the other end may send, equal to [`SEND_BYTES_MAX`].
 const RECEIVE_BYTES_MAX: u32 = 2 << 20;
 
-/// Bytes that are kept of a dialler whose handshake has not begun, and a sixteenth of those of all such
-/// diallers. Further packets are dropped, and sent again. A first flight is one or two packets of 1.2 KB.
+/// The maximum number of bytes buffered for a dialler whose handshake has not started. All such diallers together may
+/// use 16 times as much. Further packets are dropped, and the dialler retransmits them. A first flight is one or two
+/// packets of 1.2 KB.
 const ARRIVAL_BYTES_MAX: u64 = 64 << 10;
 
-/// How long a dial waits for the system's error that the port is not in use, before it sends another probe.
-/// Far above a round trip in one network; a probe costs one datagram.
+/// How long a dial waits for a "port unreachable" error before it sends another probe. This is far above the round-trip
+/// time within one network, and a probe costs only one datagram.
 const PROBE_INTERVAL: Duration = Duration::from_millis(200);
 
 /// The QUIC transport. Both ends present a certificate.
@@ -97,12 +98,13 @@ impl QuicPipe {
     fn open(
         &self,
         address: &str,
-        places: Places,
+        endpoints: Endpoints,
     ) -> BoxFuture<'static, Result<Connection, DialError>> {
-        let (address, credentials) = (address.to_owned(), self.credentials.clone());
+        let address = address.to_owned();
+        let credentials = self.credentials.clone();
         Box::pin(async move {
             let name = server_name(&address).map_err(DialError::BadAddress)?;
-            let connection = connect(&credentials, (&address, &places), &name).await?;
+            let connection = connect(&credentials, &address, &endpoints, &name).await?;
             let opened = open(&credentials, &connection).await;
             opened.map_err(|error| DialError::Handshake(error.to_string()))
         })
@@ -117,7 +119,8 @@ impl Pipe for QuicPipe {
     dial_by_open!();
 
     fn listen(&self, address: &str) -> BoxFuture<'static, io::Result<Box<dyn PipeListener>>> {
-        let (address, credentials) = (address.to_owned(), self.credentials.clone());
+        let address = address.to_owned();
+        let credentials = self.credentials.clone();
         Box::pin(async move {
             let candidates = tokio::net::lookup_host(to_listen_on(&address)?).await?;
             let mut last = io::Error::from(io::ErrorKind::AddrNotAvailable);
@@ -149,7 +152,7 @@ impl Listener {
         credentials: Credentials,
     ) -> io::Result<Box<dyn PipeListener>> {
         let local_address = endpoint.local_addr()?.to_string();
-        let told_address = credentials.told(address, &local_address);
+        let told_address = credentials.advertised_address(address, &local_address);
         let handshakes = Handshakes::default();
         Ok(Box::new(Self { endpoint, local_address, told_address, credentials, handshakes }))
     }
@@ -200,14 +203,16 @@ impl Drop for Listener {
     }
 }
 
-/// The handshake of the dialler, with the first address where it succeeds.
+/// Performs the dialler's handshake with the first resolved address at which it succeeds.
 async fn connect(
     credentials: &Credentials,
-    (address, places): (&str, &Places),
+    address: &str,
+    endpoints: &Endpoints,
     name: &ServerName<'_>,
 ) -> Result<quinn::Connection, DialError> {
-    let (config, name) = (client_config(credentials)?, name.to_str().into_owned());
-    places.race(address, |place| connect_to(place, config.clone(), name.clone())).await
+    let config = client_config(credentials)?;
+    let name = name.to_str().into_owned();
+    endpoints.race(address, |endpoint| connect_to(endpoint, config.clone(), name.clone())).await
 }
 
 async fn connect_to(
@@ -229,12 +234,12 @@ async fn connect_to(
     }
 }
 
-/// Ends when the system reports that nothing listens at the port. The probe is too short for a QUIC packet,
-/// so a listener drops it.
-async fn unreachable(from: SocketAddr, there: SocketAddr) -> io::Error {
+/// Completes when the system reports that nothing listens at the port. The probe is too short to be a QUIC packet, so a
+/// listener drops it.
+async fn unreachable(from: SocketAddr, target: SocketAddr) -> io::Error {
     let probe = async {
         let socket = UdpSocket::bind(from).await?;
-        socket.connect(there).await?;
+        socket.connect(target).await?;
         loop {
             socket.send(&[0]).await?;
             if let Ok(Err(error)) = timeout(PROBE_INTERVAL, socket.recv(&mut [0])).await {
@@ -257,7 +262,7 @@ fn dial_error(error: ConnectionError) -> DialError {
 async fn open(credentials: &Credentials, connection: &quinn::Connection) -> io::Result<Connection> {
     let (mut write, read) = connection.open_bi().await?;
     write.write_all(&[GREETING]).await.map_err(write_error)?;
-    made(credentials, connection, write, read)
+    into_connection(credentials, connection, write, read)
 }
 
 /// The handshake of the listener, with the stream that the dialler opens.
@@ -266,24 +271,25 @@ async fn admit(credentials: &Credentials, incoming: Incoming) -> io::Result<Conn
     let connection = incoming.accept_with(config)?.await?;
     let (write, mut read) = connection.accept_bi().await?;
     let mut greeting = [0];
-    let read_it = read.read_exact(&mut greeting).await;
-    read_it.map_err(|error| invalid(error.to_string()))?;
+    let result = read.read_exact(&mut greeting).await;
+    result.map_err(|error| invalid(error.to_string()))?;
     if greeting != [GREETING] {
         return Err(invalid(
             "the other end does not speak the Starlings protocol over QUIC".to_owned(),
         ));
     }
-    made(credentials, &connection, write, read)
+    into_connection(credentials, &connection, write, read)
 }
 
-fn made(
+fn into_connection(
     credentials: &Credentials,
     connection: &quinn::Connection,
     write: SendStream,
     read: RecvStream,
 ) -> io::Result<Connection> {
     let identity = peer(credentials, connection.peer_identity())?;
-    let (read, write) = (Reader(read), Writer::new(write));
+    let read = Reader(read);
+    let write = Writer::new(write);
     let remote = connection.remote_address().to_string();
     let channel = channel(|channel, label| {
         let exported = connection.export_keying_material(channel, label, &[]);
@@ -326,7 +332,7 @@ fn server_config(credentials: &Credentials) -> io::Result<quinn::ServerConfig> {
     Ok(config)
 }
 
-/// The settings of an end at which the other one may open this many streams.
+/// The transport settings of an end that lets its peer open `streams_max` streams.
 fn transport_config(streams_max: u32) -> io::Result<quinn::TransportConfig> {
     let mut config = quinn::TransportConfig::default();
     config

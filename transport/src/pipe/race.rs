@@ -1,4 +1,4 @@
-//! Connects to a host with several addresses. The first one that answers counts.
+//! Connects to a host with several addresses, and uses the first that answers ("Happy Eyeballs").
 
 use std::collections::VecDeque;
 use std::future::Future;
@@ -10,12 +10,12 @@ use tokio::task::JoinSet;
 
 use super::DialError;
 
-/// How long one address is tried before the next one is tried too. 250 ms, as RFC 8305 (8) recommends: an
-/// address that never answers must not use up the time for those that do.
+/// How long one address is tried before the next one is tried in parallel, so that an address that never answers does
+/// not use up the time of the others. RFC 8305, section 8, recommends 250 ms.
 const HEAD_START: Duration = Duration::from_millis(250);
 
-/// Connects to the first candidate that answers. They are tried in order, but `beside`, to which another
-/// connection leads, comes first. The next one is tried when one has failed, or after the head start.
+/// Connects to the first candidate that answers. Candidates are tried in order, starting with `preferred`. The next
+/// attempt starts when one has failed, or after `HEAD_START`.
 ///
 /// # Errors
 /// The error of the last candidate that failed.
@@ -24,23 +24,24 @@ const HEAD_START: Duration = Duration::from_millis(250);
 /// Attempts in progress are dropped.
 pub(super) async fn race<T, F>(
     mut candidates: Vec<SocketAddr>,
-    beside: Option<SocketAddr>,
+    preferred: Option<SocketAddr>,
     connect: impl Fn(SocketAddr) -> F,
 ) -> Result<T, DialError>
 where
     T: Send + 'static,
     F: Future<Output = Result<T, DialError>> + Send + 'static,
 {
-    candidates.sort_by_key(|candidate| Some(*candidate) != beside);
-    let (mut waiting, mut under_way) = (VecDeque::from(candidates), JoinSet::new());
+    candidates.sort_by_key(|candidate| Some(*candidate) != preferred);
+    let mut waiting = VecDeque::from(candidates);
+    let mut attempts = JoinSet::new();
     let mut last =
         DialError::BadAddress("the host name resolved to no usable IP address".to_owned());
     loop {
         if let Some(next) = waiting.pop_front() {
-            under_way.spawn(connect(next));
+            attempts.spawn(connect(next));
         }
         let ended = tokio::select! {
-            ended = under_way.join_next() => ended,
+            ended = attempts.join_next() => ended,
             () = tokio::time::sleep(HEAD_START), if !waiting.is_empty() => continue,
         };
         match ended {
@@ -66,7 +67,7 @@ mod tests {
         ([127, 0, 0, 1], port).into()
     }
 
-    async fn dial(ports: &[u16], beside: Option<u16>) -> Result<u16, DialError> {
+    async fn dial(ports: &[u16], preferred: Option<u16>) -> Result<u16, DialError> {
         let candidates = ports.iter().copied().map(at).collect();
         let connect = |candidate: SocketAddr| async move {
             match candidate.port() {
@@ -75,7 +76,7 @@ mod tests {
                 port => Ok(port),
             }
         };
-        race(candidates, beside.map(at), connect).await
+        race(candidates, preferred.map(at), connect).await
     }
 
     /// Goal: if the first address of a host never answers, the next one is reached long before the dial times

@@ -13,15 +13,15 @@ use tokio::net::{TcpListener, TcpStream, lookup_host};
 use super::race::race;
 use super::{Connection, DialError, Pipe, PipeListener, ReadHalf, WriteHalf};
 
-/// How long a connection is idle before the system probes the other end. Heartbeats find a dead peer long
-/// before; this finds one dead connection among the several of a session.
+/// How long a connection is idle before the system probes the other end. Heartbeats detect a dead peer much sooner;
+/// these probes detect a single dead connection within a session.
 const PROBE_AFTER: Duration = Duration::from_secs(15);
 
 /// How long the system waits for an answer before it probes again.
 const PROBE_INTERVAL: Duration = Duration::from_secs(5);
 
-/// How long written data may stay unacknowledged, or meet a full buffer at the other end, before the system
-/// ends the connection. A program that reads nothing for a minute is not busy, but stuck.
+/// How long written data may stay unacknowledged, or be blocked by a full buffer at the other end, before the system
+/// closes the connection. A program that reads nothing for a minute is not busy, but stuck.
 const UNACKNOWLEDGED_MAX: Duration = Duration::from_secs(60);
 
 /// The TCP transport, which is the default.
@@ -36,11 +36,11 @@ impl TcpPipe {
     fn open(
         &self,
         address: &str,
-        places: Places,
+        endpoints: Endpoints,
     ) -> BoxFuture<'static, Result<Connection, DialError>> {
         let address = address.to_owned();
         Box::pin(async move {
-            let (stream, remote) = connect(&address, &places).await?;
+            let (stream, remote) = connect(&address, &endpoints).await?;
             Ok(connection(stream, remote))
         })
     }
@@ -85,7 +85,7 @@ impl PipeListener for Listener {
 
 /// Moves the halves of a TCP connection to the tokio runtime that this is called in. Other connections stay
 /// as they are.
-pub(super) fn rehome(
+pub(super) fn move_to_current_runtime(
     read: Box<dyn ReadHalf>,
     write: Box<dyn WriteHalf>,
 ) -> io::Result<(Box<dyn ReadHalf>, Box<dyn WriteHalf>)> {
@@ -109,17 +109,17 @@ fn connection(stream: TcpStream, remote_address: String) -> Connection {
     Connection::new(read, write, remote_address)
 }
 
-/// An address to listen on, `host:port`. Without a host, it stands for all addresses of IPv4.
+/// Normalizes a `host:port` to listen on. A missing host means all IPv4 addresses.
 pub(super) fn to_listen_on(address: &str) -> io::Result<String> {
-    match range(address) {
+    match range_error(address) {
         Some(why) => Err(io::Error::new(io::ErrorKind::InvalidInput, why)),
         None if address.starts_with(':') => Ok(format!("0.0.0.0{address}")),
         None => Ok(address.to_owned()),
     }
 }
 
-/// Why an address is none, if it stands for several.
-fn range(address: &str) -> Option<&'static str> {
+/// Returns an error message if the address names a range of ports or hosts.
+fn range_error(address: &str) -> Option<&'static str> {
     let (host, port) = address.rsplit_once(':')?;
     let is_number = |text: &str| text.parse::<u16>().is_ok();
     let is_range = |(first, last)| is_number(first) && is_number(last);
@@ -134,7 +134,7 @@ pub(crate) fn check(address: &str) -> Result<(), String> {
     let Some((host, port)) = address.rsplit_once(':') else {
         return Err("the address must have the form host:port".to_owned());
     };
-    if let Some(why) = range(address) {
+    if let Some(why) = range_error(address) {
         return Err(why.to_owned());
     }
     if host.is_empty() {
@@ -149,7 +149,8 @@ pub(crate) fn check(address: &str) -> Result<(), String> {
     }
 }
 
-/// Both dials of a [`Pipe`] whose addresses name hosts, by its method `open(address, places)`.
+/// Implements `dial_beside` and `dial_elsewhere` for a [`Pipe`] whose addresses name hosts, using its method
+/// `open(address, endpoints)`.
 macro_rules! dial_by_open {
     () => {
         fn dial_beside(
@@ -157,7 +158,7 @@ macro_rules! dial_by_open {
             address: &str,
             remote: Option<&str>,
         ) -> BoxFuture<'static, Result<Connection, DialError>> {
-            self.open(address, Places::beside(remote))
+            self.open(address, Endpoints::preferring(remote))
         }
 
         fn dial_elsewhere(
@@ -165,30 +166,30 @@ macro_rules! dial_by_open {
             address: &str,
             others: &[String],
         ) -> BoxFuture<'static, Result<Connection, DialError>> {
-            self.open(address, Places::but(others))
+            self.open(address, Endpoints::excluding(others))
         }
     };
 }
 pub(super) use dial_by_open;
 
-/// Which addresses of a host are tried.
+/// Selects which of a host's resolved addresses are tried, and in which order.
 #[derive(Debug, Clone, Default)]
-pub(super) struct Places {
-    /// The address of another connection, which is tried first.
-    beside: Option<SocketAddr>,
+pub(super) struct Endpoints {
+    /// The remote address of an existing connection, which is tried first.
+    preferred: Option<SocketAddr>,
     /// Addresses that are not tried.
-    others: Vec<SocketAddr>,
+    excluded: Vec<SocketAddr>,
 }
 
-impl Places {
-    pub(super) fn beside(remote: Option<&str>) -> Self {
-        let beside = remote.and_then(|remote| remote.parse().ok());
-        Self { beside, others: Vec::new() }
+impl Endpoints {
+    pub(super) fn preferring(remote: Option<&str>) -> Self {
+        let preferred = remote.and_then(|remote| remote.parse().ok());
+        Self { preferred, excluded: Vec::new() }
     }
 
-    pub(super) fn but(others: &[String]) -> Self {
-        let others = others.iter().filter_map(|other| other.parse().ok()).collect();
-        Self { beside: None, others }
+    pub(super) fn excluding(others: &[String]) -> Self {
+        let excluded = others.iter().filter_map(|other| other.parse().ok()).collect();
+        Self { preferred: None, excluded }
     }
 
     /// Connects to the first address that answers.
@@ -203,21 +204,21 @@ impl Places {
     {
         let found = lookup_host(address).await;
         let found = found.map_err(|error| DialError::BadAddress(error.to_string()))?;
-        let found = found.filter(|place| !self.others.contains(place)).collect();
-        race(found, self.beside, connect).await
+        let found = found.filter(|endpoint| !self.excluded.contains(endpoint)).collect();
+        race(found, self.preferred, connect).await
     }
 }
 
 /// Opens a stream to the first address that answers. Returns the address too.
 pub(super) async fn connect(
     address: &str,
-    places: &Places,
+    endpoints: &Endpoints,
 ) -> Result<(TcpStream, String), DialError> {
     let connect = |candidate: SocketAddr| async move {
         let stream = TcpStream::connect(candidate).await.map_err(DialError::Unreachable)?;
-        Ok((prepared(stream)?, candidate.to_string()))
+        Ok((configure(stream)?, candidate.to_string()))
     };
-    places.race(address, connect).await
+    endpoints.race(address, connect).await
 }
 
 /// The next stream, and its remote address.
@@ -226,12 +227,12 @@ pub(super) async fn connect(
 /// No stream is lost when the future is dropped.
 pub(super) async fn accept(listener: &TcpListener) -> io::Result<(TcpStream, String)> {
     let (stream, remote) = listener.accept().await?;
-    Ok((prepared(stream)?, remote.to_string()))
+    Ok((configure(stream)?, remote.to_string()))
 }
 
 /// Sets the options of a stream.
-fn prepared(stream: TcpStream) -> io::Result<TcpStream> {
-    // Writers gather data themselves; waiting for more would only add delay.
+fn configure(stream: TcpStream) -> io::Result<TcpStream> {
+    // Writers batch data themselves; waiting for more would only add delay.
     stream.set_nodelay(true)?;
     let socket = SockRef::from(&stream);
     let probes = TcpKeepalive::new().with_time(PROBE_AFTER).with_interval(PROBE_INTERVAL);
@@ -270,7 +271,7 @@ mod tests {
     async fn connection_whose_other_end_takes_nothing_ends() {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap().to_string();
-        let (mut stream, _) = connect(&address, &Places::default()).await.unwrap();
+        let (mut stream, _) = connect(&address, &Endpoints::default()).await.unwrap();
         let _silent = listener.accept().await.unwrap();
         let socket = SockRef::from(&stream);
         assert_eq!(socket.tcp_user_timeout().unwrap(), Some(UNACKNOWLEDGED_MAX));

@@ -69,7 +69,8 @@ async fn both_ways_at_once_everything_arrives() {
         let sent = Arc::new(bytes(8 << 20));
         let mut tasks = tokio::task::JoinSet::new();
         for end in [one, other] {
-            let (mut read, mut write) = (end.read, end.write);
+            let mut read = end.read;
+            let mut write = end.write;
             let (sent, expected) = (sent.clone(), sent.clone());
             tasks.spawn(async move {
                 write.write_all(&sent).await.unwrap();
@@ -124,7 +125,8 @@ async fn shutdown_ends_what_the_other_end_reads_and_no_more() {
         within(&case, other.read.read_to_end(&mut received)).await.unwrap();
         assert_eq!(received, b"last");
         assert_eq!(within(&case, other.read.read(&mut [0])).await.unwrap(), 0, "{case:?}");
-        let (sent, mut still) = (bytes(1_000_000), Vec::new());
+        let sent = bytes(1_000_000);
+        let mut still = Vec::new();
         let write = async {
             other.write.write_all(&sent).await.unwrap();
             other.write.shutdown().await.unwrap();
@@ -282,10 +284,12 @@ async fn what_is_not_an_address_is_refused() {
 #[tokio::test]
 async fn memory_network_parts_heals_and_silences() {
     let network = MemoryNetwork::default();
-    let (a, b) = (network.pipe("a"), network.pipe("b"));
+    let a = network.pipe("a");
+    let b = network.pipe("b");
     let listener = a.listen("memory:a").await.unwrap();
     let (dialled, accepted) = tokio::join!(b.dial("memory:a"), listener.accept());
-    let (mut dialled, mut accepted) = (dialled.unwrap(), accepted.unwrap());
+    let mut dialled = dialled.unwrap();
+    let mut accepted = accepted.unwrap();
     network.silence("a", "b");
     let soon = Duration::from_millis(1);
     let write = dialled.write.write_all(b"x");

@@ -1,7 +1,7 @@
 //! TLS over TCP. Addresses have the form `host:port`.
 //!
-//! A listener checks the dialler's certificate after the dialler has finished its handshake. So a dialler
-//! that is refused learns of it when it reads: it gets the TLS alert with the reason.
+//! A listener checks the dialler's certificate after the dialler has finished its handshake. So a refused dialler finds
+//! out only on its first read, which returns the TLS alert with the reason.
 
 use std::io;
 
@@ -14,7 +14,7 @@ use tokio_rustls::{TlsAcceptor, TlsConnector, client, server};
 
 use super::credentials::{Credentials, channel, identity, server_name};
 use super::handshakes::Handshakes;
-use super::tcp::{self, Places, dial_by_open};
+use super::tcp::{self, Endpoints, dial_by_open};
 use super::{Connection, DialError, PeerIdentity, Pipe, PipeListener};
 use crate::refusals::Refusals;
 use crate::wire::ChannelBinding;
@@ -22,8 +22,8 @@ use crate::wire::ChannelBinding;
 #[cfg(test)]
 mod tests;
 
-/// Bytes that a listener still reads from a dialler that it refuses: more than a dialler sends before it
-/// learns of the refusal.
+/// The maximum number of bytes that a listener reads and discards from a refused dialler. This is more than a dialler
+/// sends before it learns of the refusal.
 const LINGER_BYTES_MAX: u64 = 64 << 10;
 
 /// The TLS 1.3 transport. Both ends present a certificate (mutual TLS).
@@ -55,12 +55,13 @@ impl TlsPipe {
     fn open(
         &self,
         address: &str,
-        places: Places,
+        endpoints: Endpoints,
     ) -> BoxFuture<'static, Result<Connection, DialError>> {
-        let (address, credentials) = (address.to_owned(), self.credentials.clone());
+        let address = address.to_owned();
+        let credentials = self.credentials.clone();
         Box::pin(async move {
             let name = server_name(&address).map_err(DialError::BadAddress)?;
-            let (stream, remote) = tcp::connect(&address, &places).await?;
+            let (stream, remote) = tcp::connect(&address, &endpoints).await?;
             let (stream, identity) = connect(&credentials, name, stream).await?;
             let channel = Some(channel_of(stream.get_ref().1)?);
             let (read, write) = tokio::io::split(stream);
@@ -77,11 +78,12 @@ impl Pipe for TlsPipe {
     dial_by_open!();
 
     fn listen(&self, address: &str) -> BoxFuture<'static, io::Result<Box<dyn PipeListener>>> {
-        let (address, credentials) = (address.to_owned(), self.credentials.clone());
+        let address = address.to_owned();
+        let credentials = self.credentials.clone();
         Box::pin(async move {
             let listener = TcpListener::bind(tcp::to_listen_on(&address)?).await?;
             let local_address = listener.local_addr()?.to_string();
-            let told_address = credentials.told(&address, &local_address);
+            let told_address = credentials.advertised_address(&address, &local_address);
             let handshakes = Handshakes::default();
             let listener =
                 Listener { listener, local_address, told_address, credentials, handshakes };
@@ -127,7 +129,7 @@ impl PipeListener for Listener {
 }
 
 fn channel_of<Side>(connection: &ConnectionCommon<Side>) -> io::Result<ChannelBinding> {
-    // Without a context. TLS 1.3 treats that as an empty one, which RFC 9266 asks for.
+    // Pass no context. TLS 1.3 treats that as the empty context that RFC 9266 requires.
     channel(|channel, label| connection.export_keying_material(channel, label, None).map(drop))
 }
 

@@ -1,9 +1,9 @@
 //! Unix sockets, for nodes on one machine. Addresses have the form `unix:PATH`.
 //!
-//! The socket file of a process that was killed stays, and nothing answers at it. A listener removes such a
-//! file, but must not remove one that is in use. So it holds a lock on `PATH.lock`, which the system releases
-//! when the process ends, and the socket file is replaced only under that lock. The lock file stays: if it
-//! were removed, two processes could lock two files of that name.
+//! A process that is killed leaves its socket file behind. A listener removes such a stale file, but must not remove
+//! one that is in use. So it holds a lock on `PATH.lock`, which the system releases when the process exits, and
+//! replaces the socket file only under that lock. The lock file is never removed, because two processes could then lock
+//! two different files of that name.
 
 use std::fs::{self, File, TryLockError};
 use std::io;
@@ -20,7 +20,7 @@ mod tests;
 
 const SCHEME: &str = "unix:";
 
-/// Longest path of a socket. Bytes. Every Unix accepts it (Linux accepts 107, macOS 103).
+/// The maximum length of a socket's path in bytes. Every Unix accepts this length (Linux accepts 107, macOS 103).
 const PATH_BYTES_MAX: usize = 103;
 
 /// The transport over Unix domain sockets.
@@ -48,7 +48,8 @@ impl Pipe for UnixPipe {
         address: &str,
         _remote: Option<&str>,
     ) -> BoxFuture<'static, Result<Connection, DialError>> {
-        let (path, remote) = (path(address), address.to_owned());
+        let path = path(address);
+        let remote = address.to_owned();
         Box::pin(async move {
             let path = path.map_err(DialError::BadAddress)?;
             Ok(connection(UnixStream::connect(path).await?, remote))
@@ -80,9 +81,9 @@ fn path(address: &str) -> Result<PathBuf, String> {
 
 /// Makes this process the only one that may listen at a path.
 fn lock(path: &Path) -> io::Result<Locked> {
-    let mut beside = path.as_os_str().to_owned();
-    beside.push(".lock");
-    let file = File::options().create(true).truncate(false).write(true).open(beside)?;
+    let mut lock_path = path.as_os_str().to_owned();
+    lock_path.push(".lock");
+    let file = File::options().create(true).truncate(false).write(true).open(lock_path)?;
     match file.try_lock() {
         Ok(()) => Ok(Locked(file)),
         Err(TryLockError::WouldBlock) => Err(io::ErrorKind::AddrInUse.into()),
@@ -101,10 +102,11 @@ impl Drop for Locked {
     }
 }
 
-/// Removes a socket at which nothing answers. One that answers belongs to a program without the lock.
+/// Removes a stale socket file. If the socket still answers, it belongs to a program that does not use the lock, and is
+/// left alone.
 async fn remove_stale(path: &Path) -> io::Result<()> {
     match fs::symlink_metadata(path) {
-        Ok(there) if !there.file_type().is_socket() => Err(io::Error::new(
+        Ok(metadata) if !metadata.file_type().is_socket() => Err(io::Error::new(
             io::ErrorKind::AlreadyExists,
             "the path is taken by a file that is not a socket",
         )),

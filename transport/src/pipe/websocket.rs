@@ -1,5 +1,5 @@
-//! WebSocket: through an HTTP proxy to the outside, and behind a reverse proxy. Addresses are URLs,
-//! `ws://host:port/path` and `wss://host:port/path`.
+//! The WebSocket transport, for nodes that dial out through an HTTP proxy or listen behind a reverse proxy. Addresses
+//! are URLs: `ws://host:port/path` and `wss://host:port/path`.
 //!
 //! ```text
 //!   WebSocketPipe ─▶ Url           websocket/url.rs
@@ -29,7 +29,7 @@ use self::url::Url;
 #[cfg(feature = "tls")]
 use super::credentials::{Binding, Credentials, server_name};
 use super::handshakes::Handshakes;
-use super::tcp::{self, Places, dial_by_open};
+use super::tcp::{self, Endpoints, dial_by_open};
 use super::{Connection, DialError, PeerIdentity, Pipe, PipeListener};
 use crate::refusals::Refusals;
 
@@ -43,7 +43,7 @@ mod url;
 
 pub use bytes::{MESSAGE_BYTES_MAX, MESSAGE_BYTES_READ_MAX};
 
-/// The protocol within WebSocket. A listener for another protocol refuses it at once.
+/// The WebSocket subprotocol. A listener for a different protocol refuses it at once.
 const SUBPROTOCOL: &str = "starlings";
 
 /// The WebSocket transport.
@@ -102,15 +102,15 @@ impl WebSocketPipe {
     }
 
     /// Parses an address, and checks that it can be dialled.
-    fn target(&self, address: &str) -> Result<Url, String> {
+    fn dial_url(&self, address: &str) -> Result<Url, String> {
         let url = Url::parse(address)?;
-        tcp::check(&url.place)?;
+        tcp::check(&url.host_port)?;
         if let Some(proxy) = &self.proxy {
             proxy.check()?;
         }
         #[cfg(feature = "tls")]
         match (&self.credentials, url.is_secure) {
-            (Some(_), true) => return server_name(&url.place).map(|_| url),
+            (Some(_), true) => return server_name(&url.host_port).map(|_| url),
             (Some(_), false) => {
                 return Err(
                     "a WebSocket transport with TLS credentials can dial only wss:// addresses"
@@ -126,7 +126,7 @@ impl WebSocketPipe {
     }
 
     /// Parses an address, and checks that it can be listened on.
-    fn entrance(&self, address: &str) -> Result<Url, String> {
+    fn listen_url(&self, address: &str) -> Result<Url, String> {
         let url = Url::parse(address)?;
         #[cfg(feature = "tls")]
         match self.credentials.as_ref().map(Credentials::binding) {
@@ -145,29 +145,32 @@ impl WebSocketPipe {
     fn open(
         &self,
         address: &str,
-        places: Places,
+        endpoints: Endpoints,
     ) -> BoxFuture<'static, Result<Connection, DialError>> {
-        let (pipe, url) = (self.clone(), self.target(address));
-        Box::pin(async move { pipe.open_at(&url.map_err(DialError::BadAddress)?, &places).await })
+        let pipe = self.clone();
+        let url = self.dial_url(address);
+        Box::pin(
+            async move { pipe.open_at(&url.map_err(DialError::BadAddress)?, &endpoints).await },
+        )
     }
 
-    /// The address that other nodes are given of a listener at `place`.
-    fn told(&self, url: &Url, place: String) -> String {
+    /// The `host:port` that a listener bound to `host_port` advertises to other nodes.
+    fn advertised_address(&self, url: &Url, host_port: String) -> String {
         #[cfg(feature = "tls")]
         if let Some(credentials) = self.credentials.as_ref().filter(|_| url.is_secure) {
-            return credentials.told(&url.place, &place);
+            return credentials.advertised_address(&url.host_port, &host_port);
         }
         debug_assert!(!url.is_secure, "refused before");
-        place
+        host_port
     }
 
-    async fn open_at(&self, url: &Url, places: &Places) -> Result<Connection, DialError> {
-        let place = self.proxy.as_ref().map_or(&*url.place, Proxy::address);
-        let (mut stream, remote) = tcp::connect(place, places).await?;
+    async fn open_at(&self, url: &Url, endpoints: &Endpoints) -> Result<Connection, DialError> {
+        let host_port = self.proxy.as_ref().map_or(&*url.host_port, Proxy::address);
+        let (mut stream, remote) = tcp::connect(host_port, endpoints).await?;
         if let Some(proxy) = &self.proxy {
-            proxy.connect(&mut stream, &url.place).await?;
+            proxy.connect(&mut stream, &url.host_port).await?;
         }
-        let (stream, identity) = self.secured(url, stream).await?;
+        let (stream, identity) = self.wrap_in_tls(url, stream).await?;
         let uri = url.uri.clone();
         let request = ClientRequestBuilder::new(uri).with_sub_protocol(SUBPROTOCOL);
         let upgraded = client_async_with_config(request, stream, Some(bytes::config())).await;
@@ -176,14 +179,14 @@ impl WebSocketPipe {
     }
 
     #[cfg_attr(not(feature = "tls"), expect(clippy::unused_async, reason = "TLS waits"))]
-    async fn secured(
+    async fn wrap_in_tls(
         &self,
         url: &Url,
         stream: TcpStream,
     ) -> Result<(Box<dyn Stream>, Option<PeerIdentity>), DialError> {
         #[cfg(feature = "tls")]
         if let Some(credentials) = &self.credentials {
-            let name = server_name(&url.place).map_err(DialError::BadAddress)?;
+            let name = server_name(&url.host_port).map_err(DialError::BadAddress)?;
             let (stream, identity) = super::tls::connect(credentials, name, stream).await?;
             return Ok((Box::new(stream), identity));
         }
@@ -194,19 +197,20 @@ impl WebSocketPipe {
 
 impl Pipe for WebSocketPipe {
     fn check(&self, address: &str) -> Result<(), String> {
-        self.target(address).map(drop)
+        self.dial_url(address).map(drop)
     }
 
     dial_by_open!();
 
     fn listen(&self, address: &str) -> BoxFuture<'static, io::Result<Box<dyn PipeListener>>> {
-        let (pipe, url) = (self.clone(), self.entrance(address));
+        let pipe = self.clone();
+        let url = self.listen_url(address);
         Box::pin(async move {
             let url = url.map_err(|why| io::Error::new(io::ErrorKind::InvalidInput, why))?;
-            let listener = TcpListener::bind(&url.place).await?;
-            let place = listener.local_addr()?.to_string();
-            let local_address = url.at(&place);
-            let told_address = url.at(&pipe.told(&url, place));
+            let listener = TcpListener::bind(&url.host_port).await?;
+            let host_port = listener.local_addr()?.to_string();
+            let local_address = url.at(&host_port);
+            let told_address = url.at(&pipe.advertised_address(&url, host_port));
             let handshakes = Handshakes::default();
             let listener =
                 Listener { listener, local_address, told_address, url, pipe, handshakes };
@@ -228,7 +232,8 @@ struct Listener {
 impl PipeListener for Listener {
     fn accept(&self) -> BoxFuture<'_, io::Result<Connection>> {
         let handshake = |stream, remote| {
-            let (pipe, url) = (self.pipe.clone(), self.url.clone());
+            let pipe = self.pipe.clone();
+            let url = self.url.clone();
             async move { admit(&pipe, url, stream, remote).await }
         };
         Box::pin(self.handshakes.next(|| tcp::accept(&self.listener), handshake))
@@ -258,23 +263,23 @@ async fn admit(
     stream: TcpStream,
     remote: String,
 ) -> io::Result<Connection> {
-    let entrance = Entrance(url);
+    let request_check = RequestCheck(url);
     #[cfg(feature = "tls")]
-    if let Some(credentials) = pipe.credentials.as_ref().filter(|_| entrance.0.is_secure) {
+    if let Some(credentials) = pipe.credentials.as_ref().filter(|_| request_check.0.is_secure) {
         let (stream, identity) = super::tls::accept(credentials, stream).await?;
-        return upgrade(entrance, Box::new(stream), remote, identity).await;
+        return upgrade(request_check, Box::new(stream), remote, identity).await;
     }
-    debug_assert!(!entrance.0.is_secure, "{pipe:?}");
-    upgrade(entrance, Box::new(stream), remote, None).await
+    debug_assert!(!request_check.0.is_secure, "{pipe:?}");
+    upgrade(request_check, Box::new(stream), remote, None).await
 }
 
 async fn upgrade(
-    entrance: Entrance,
+    request_check: RequestCheck,
     stream: Box<dyn Stream>,
     remote: String,
     identity: Option<PeerIdentity>,
 ) -> io::Result<Connection> {
-    let upgraded = accept_hdr_async_with_config(stream, entrance, Some(bytes::config())).await;
+    let upgraded = accept_hdr_async_with_config(stream, request_check, Some(bytes::config())).await;
     Ok(connection(Bytes::new(upgraded.map_err(bytes::io_error)?), remote, identity))
 }
 
@@ -289,9 +294,9 @@ trait Stream: AsyncRead + AsyncWrite + Send + Unpin {}
 impl<S: AsyncRead + AsyncWrite + Send + Unpin> Stream for S {}
 
 /// Checks the request of a dialler.
-struct Entrance(Url);
+struct RequestCheck(Url);
 
-impl Callback for Entrance {
+impl Callback for RequestCheck {
     fn on_request(
         self,
         request: &Request,

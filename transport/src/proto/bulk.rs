@@ -1,25 +1,25 @@
-//! Long messages: how they are cut, take turns and are put together, and how they keep their order among the
-//! messages on user lanes.
+//! Long messages: how they are fragmented, interleaved and reassembled, and how they stay in order with the messages on
+//! user lanes.
 //!
 //! ```text
 //!   sender                                              receiver
-//!   long message of K ── cut ─▶ fragments, in turns ──▶ put together
+//!   long message of K ─ split ▶ fragments, interleaved ▶ reassemble
 //!                                with those of others    wait until the user lane of K has
 //!   later messages of K ──────▶ behind it, whatever      delivered what was sent before
 //!                               their size               deliver
-//!   K goes by its user lane  ◀───── Delivered ────────── confirm
+//!   K back on its user lane  ◀───── Delivered ────────── confirm
 //! ```
 //!
-//! A key belongs to one sender, or to several. Invariant: messages with the same key are delivered in the
-//! order in which they were pushed here or sent on the user lane. Before a stream, the receiver waits for the
-//! user lane. Within it, the stream is a queue. After it, the sender returns to the user lane only when the
-//! whole stream is delivered.
-//! What this does not do: interrupt one long message for a later one of the same key.
+//! A key belongs to one or more senders, and its queued messages form a stream.
 //!
-//! Fragments on the user lane would need no confirmation. But a short message would then wait behind
-//! everything of the long one that the kernel holds, which takes seconds on a slow network. With a place
-//! holder on the user lane, the receiver would have to hold back what follows, so the sender could fill the
-//! receiver's memory.
+//! Invariant: messages with the same key are delivered in the order in which they were pushed here or sent on the user
+//! lane. Before it delivers a stream, the receiver waits for the earlier frames of the user lane. The stream itself is
+//! a queue. The sender returns to the user lane only when the whole stream has been delivered.
+//! A later message never interrupts a long message with the same key.
+//!
+//! Sending fragments on the user lane would need no confirmation. But a short message would then wait behind all the
+//! bytes of a long one that the kernel has buffered, which takes seconds on a slow network. With a placeholder on the
+//! user lane, the receiver would have to hold back all later messages, so the sender could fill the receiver's memory.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::fmt;
@@ -33,8 +33,8 @@ use crate::wire::{After, Fragment, FragmentStart};
 #[cfg(test)]
 mod tests;
 
-/// Largest message. Bytes. A larger one is refused with `TooLarge` at its sender; a peer that announces one
-/// loses its session. Larger data should be a file, or a stream of messages.
+/// The maximum size of a message in bytes. A larger one is refused with `TooLarge` at its sender; a peer that announces
+/// one loses its session. Larger data should be a file, or a stream of messages.
 pub const MESSAGE_BYTES_MAX: usize = 128 << 20;
 
 const _: () = assert!(MESSAGE_BYTES_MAX >= starlings_runtime::KEPT_ENVELOPE_BYTES_MAX);
@@ -42,36 +42,36 @@ const _: () = assert!(MESSAGE_BYTES_MAX >= starlings_runtime::KEPT_ENVELOPE_BYTE
 /// Refusable messages are refused once this many bytes wait behind another message of their key. The first
 /// message of a key does not count, however long it is, so that another one may always follow.
 ///
-/// It is what the program may send at once without waiting.
+/// This is the amount that the program can send in a burst without waiting.
 pub const BEHIND_BYTES_SOFT: usize = 4 << 20;
 
-/// The same for the messages of one key. With 4 MiB, a stream of messages of 1 MiB is a fifth slower, since
-/// messages that wait have left the processor's cache when they are written.
+/// Like [`BEHIND_BYTES_SOFT`], for the messages of one key. With 4 MiB, a stream of 1 MiB messages is a fifth slower,
+/// because queued messages have left the processor's cache by the time they are written.
 pub const STREAM_BYTES_SOFT: usize = 1 << 20;
 
-/// Refusable messages are also refused once this many messages are sent, but not confirmed by the receiver.
-/// Count. Several times as many as the buffers of a connection hold.
+/// Refusable messages are also refused once this many messages are sent, but not confirmed by the receiver. This is
+/// several times as many as the buffers of a connection hold.
 pub const UNCONFIRMED_SOFT: usize = 1 << 19;
 
-/// Refusable messages are also refused once this many bytes wait in all. With the last message that is
-/// accepted below it, that leaves as much again for replies, which cannot be refused, up to the hard limit.
+/// Refusable messages are also refused once this many bytes are queued in total. Even after the last message that is
+/// accepted below this limit, as much again remains below the hard limit for replies, which cannot be refused.
 pub const BULK_BYTES_SOFT: usize = MESSAGE_BYTES_MAX / 2;
 
-/// Bytes of a message in one frame, after which another message has its turn. Half a millisecond on a network
-/// of 1 Gbit/s.
+/// The maximum number of message bytes in one frame, after which another message has its turn. Sending them takes half
+/// a millisecond at 1 Gbit/s.
 pub const FRAGMENT_BYTES: usize = 64 << 10;
 
-/// Spare capacity behind a message, for what a reader reads along with its end: most of a frame's header and
-/// the head of the next fragment. Bytes.
+/// The spare capacity in bytes after a message, for data that a reader reads together with the end of a fragment: most
+/// of a frame's header and the head of the next fragment.
 pub const READ_AHEAD_BYTES: usize = 32;
 
-/// Messages of one session that may be partly sent at once. Count. Others wait at their sender.
+/// The maximum number of partly sent messages in one session. Further messages wait at their sender.
 pub const OPEN_MAX: usize = 16;
 
-/// Bytes that these messages may have in all. One message is always accepted.
+/// The maximum total size in bytes of the partly sent messages. One message is always accepted.
 pub const OPEN_BYTES_MAX: usize = 2 * MESSAGE_BYTES_MAX;
 
-/// Keys of refused messages that are remembered. Count. Beyond that, all keys count as refused: their senders
+/// The maximum number of keys that are remembered as refused. Beyond that, all keys count as refused: their senders
 /// wait for room here, even if it was their user lane that refused them.
 pub const REFUSED_MAX: usize = 1024;
 
@@ -79,8 +79,8 @@ pub const REFUSED_MAX: usize = 1024;
 #[derive(Debug, Default)]
 pub struct Outgoing {
     streams: BTreeMap<u64, Stream>,
-    /// Keys of the streams that have something to send; the next one first.
-    turns: VecDeque<u64>,
+    /// Keys of the streams that have something to send, in round-robin order.
+    round_robin: VecDeque<u64>,
     /// The keys of messages that are sent, but not confirmed.
     unconfirmed: BTreeMap<u32, u64>,
     next_message: u32,
@@ -115,7 +115,7 @@ struct Message {
 /// The next piece to send: a head, and a part of a message behind it.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Piece {
-    /// Names the message.
+    /// Identifies the message.
     pub head: Fragment,
     /// The whole message.
     pub message: Arc<Envelope>,
@@ -158,7 +158,7 @@ impl Outgoing {
     /// Whether any message is still to be sent, as a whole or in part.
     #[must_use]
     pub fn has_work(&self) -> bool {
-        !self.turns.is_empty()
+        !self.round_robin.is_empty()
     }
 
     /// Bytes that are not sent yet.
@@ -167,7 +167,7 @@ impl Outgoing {
         self.bytes
     }
 
-    /// Whether so much waits that all refusable messages are refused.
+    /// Whether so much is queued that all refusable messages are refused.
     #[must_use]
     pub fn is_full(&self) -> bool {
         self.behind >= BEHIND_BYTES_SOFT
@@ -184,7 +184,7 @@ impl Outgoing {
         is_full
     }
 
-    /// Whether so much waits that refusable messages with this key are refused.
+    /// Whether so much is queued that refusable messages with this key are refused.
     #[must_use]
     pub fn is_full_for(&self, key: u64) -> bool {
         self.is_full() || self.streams.get(&key).is_some_and(Stream::is_full)
@@ -208,8 +208,8 @@ impl Outgoing {
         self.unconfirmed.len()
     }
 
-    /// Appends a message to the stream of its key, which begins with it if there is none. `after` says what
-    /// the receiver has to deliver first.
+    /// Appends a message to the stream of its key, and creates the stream if necessary. `after` says what the receiver
+    /// has to deliver first.
     pub fn push(&mut self, key: u64, after: Option<After>, message: impl Into<Envelope>) {
         let bytes = message.into();
         let number = self.next_message;
@@ -217,7 +217,7 @@ impl Outgoing {
         self.bytes += bytes.len();
         let stream = self.streams.entry(key).or_default();
         if stream.messages.is_empty() {
-            self.turns.push_back(key);
+            self.round_robin.push_back(key);
         } else {
             self.behind += bytes.len();
             stream.behind += bytes.len();
@@ -225,32 +225,34 @@ impl Outgoing {
         stream.messages.push_back(Message { number, after, bytes: Arc::new(bytes) });
     }
 
-    /// The next piece. The streams take turns.
+    /// Returns the next piece to send, taking from the streams in round-robin order.
     pub fn next_piece(&mut self) -> Option<Piece> {
-        for _ in 0..self.turns.len() {
-            let key = self.turns.pop_front()?;
-            if self.may_go_on(key) {
-                let piece = self.cut(key);
+        for _ in 0..self.round_robin.len() {
+            let key = self.round_robin.pop_front()?;
+            if self.may_send(key) {
+                let piece = self.take_piece(key);
                 if !self.is_full() {
                     let Self { refused, streams, .. } = self;
                     refused.retain(|key| streams.get(key).is_some_and(Stream::is_full));
                 }
                 if self.streams.get(&key).is_some_and(|stream| !stream.messages.is_empty()) {
-                    self.turns.push_back(key);
+                    self.round_robin.push_back(key);
                 }
                 return piece;
             }
-            self.turns.push_back(key);
+            self.round_robin.push_back(key);
         }
         None
     }
 
-    /// Removes and returns the messages that are not sent to their end.
+    /// Removes and returns the messages that have not been sent completely.
     pub fn take_unsent(&mut self) -> Vec<Arc<Envelope>> {
-        self.turns.clear();
-        (self.bytes, self.behind) = (0, 0);
+        self.round_robin.clear();
+        self.bytes = 0;
+        self.behind = 0;
         let messages = self.streams.values_mut().flat_map(|stream| {
-            (stream.sent, stream.behind) = (0, 0);
+            stream.sent = 0;
+            stream.behind = 0;
             stream.messages.drain(..)
         });
         messages.map(|message| message.bytes).collect()
@@ -272,7 +274,7 @@ impl Outgoing {
     }
 
     /// Whether the first message of a stream is partly sent, or may begin.
-    fn may_go_on(&self, key: u64) -> bool {
+    fn may_send(&self, key: u64) -> bool {
         if self.open.contains(&key) || self.open.is_empty() {
             return true;
         }
@@ -281,10 +283,11 @@ impl Outgoing {
         self.open.len() < OPEN_MAX && self.open_bytes + bytes <= OPEN_BYTES_MAX
     }
 
-    fn cut(&mut self, key: u64) -> Option<Piece> {
+    fn take_piece(&mut self, key: u64) -> Option<Piece> {
         let stream = self.streams.get_mut(&key)?;
         let first = stream.messages.front()?;
-        let (start, total) = (stream.sent, first.bytes.len());
+        let start = stream.sent;
+        let total = first.bytes.len();
         let range = start..total.min(start + FRAGMENT_BYTES);
         let begins = start == 0;
         let head = Fragment {
@@ -328,13 +331,13 @@ impl Stream {
 /// The receiving side.
 #[derive(Debug, Default)]
 pub struct Incoming {
-    open: BTreeMap<u32, Begun>,
+    open: BTreeMap<u32, PartialMessage>,
     open_bytes: usize,
 }
 
 /// A message that has arrived in part.
 #[derive(Debug)]
-struct Begun {
+struct PartialMessage {
     total: usize,
     after: Option<After>,
     bytes: Vec<u8>,
@@ -345,9 +348,9 @@ struct Begun {
 /// A complete message.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Whole {
-    /// Its number, which [`Delivered`](crate::wire::FrameKind::Delivered) confirms.
+    /// The number of the message, which [`Delivered`](crate::wire::FrameKind::Delivered) confirms.
     pub message: u32,
-    /// What has to be delivered before it.
+    /// The frames that must be delivered before this message.
     pub after: Option<After>,
     /// The envelope.
     pub bytes: Vec<u8>,
@@ -359,13 +362,13 @@ pub enum FragmentError {
     /// The message exceeds the size limit.
     #[error("a message of {0} bytes exceeds the size limit")]
     TooLarge(usize),
-    /// More or larger messages are begun at once than the limits allow.
+    /// The partly received messages exceed the limit on their number or total size.
     #[error("the peer is sending too many large messages at once")]
     TooMany,
-    /// A fragment of a message that has not begun, or begins again.
+    /// The fragment continues a message that has not started, or starts a message twice.
     #[error("a fragment of message {0} is out of order")]
     OutOfOrder(u32),
-    /// It is empty, or longer than the rest of its message.
+    /// The fragment is empty, or longer than the rest of its message.
     #[error("a fragment of message {0} is empty, or longer than the rest of the message")]
     Misfit(u32),
 }
@@ -391,43 +394,44 @@ impl Incoming {
             if self.open.contains_key(&message) {
                 return Err(FragmentError::OutOfOrder(message));
             }
-            let begun = self.begin(start)?;
-            self.open.insert(message, begun);
+            let partial = self.begin(start)?;
+            self.open.insert(message, partial);
         }
-        let begun = self.open.get_mut(&message).ok_or(FragmentError::OutOfOrder(message))?;
-        let missing = begun.total - begun.bytes.len();
-        if part_bytes > missing || (part_bytes == 0 && begun.total > 0) {
+        let partial = self.open.get_mut(&message).ok_or(FragmentError::OutOfOrder(message))?;
+        let missing = partial.total - partial.bytes.len();
+        if part_bytes > missing || (part_bytes == 0 && partial.total > 0) {
             return Err(FragmentError::Misfit(message));
         }
-        begun.part_end = begun.bytes.len() + part_bytes;
+        partial.part_end = partial.bytes.len() + part_bytes;
         Ok(())
     }
 
-    /// Appends bytes of the begun part, at most as many as it has. Returns the message if it is complete.
+    /// Appends bytes of the current fragment, which must not exceed its announced size. Returns the message if it is
+    /// complete.
     pub fn take_bytes(&mut self, message: u32, bytes: &[u8]) -> Option<Whole> {
         append_bytes(bytes, &mut self.open.get_mut(&message)?.bytes);
         self.finish(message)
     }
 
-    /// The buffer of a message, and how many bytes the begun part of it still lacks.
+    /// The buffer of a message, and how many bytes its current fragment still lacks.
     pub fn room(&mut self, message: u32) -> Option<(&mut Vec<u8>, usize)> {
-        let begun = self.open.get_mut(&message)?;
-        let missing = begun.part_end.saturating_sub(begun.bytes.len());
-        Some((&mut begun.bytes, missing))
+        let partial = self.open.get_mut(&message)?;
+        let missing = partial.part_end.saturating_sub(partial.bytes.len());
+        Some((&mut partial.bytes, missing))
     }
 
     /// Removes and returns the message, if it is complete.
     pub fn finish(&mut self, message: u32) -> Option<Whole> {
-        let is_whole = |begun: &Begun| begun.bytes.len() >= begun.total;
+        let is_whole = |partial: &PartialMessage| partial.bytes.len() >= partial.total;
         if !self.open.get(&message).is_some_and(is_whole) {
             return None;
         }
-        let begun = self.open.remove(&message)?;
-        self.open_bytes -= begun.total;
-        Some(Whole { message, after: begun.after, bytes: begun.bytes })
+        let partial = self.open.remove(&message)?;
+        self.open_bytes -= partial.total;
+        Some(Whole { message, after: partial.after, bytes: partial.bytes })
     }
 
-    fn begin(&mut self, start: FragmentStart) -> Result<Begun, FragmentError> {
+    fn begin(&mut self, start: FragmentStart) -> Result<PartialMessage, FragmentError> {
         let total = usize::try_from(start.bytes).unwrap_or(usize::MAX);
         if total > MESSAGE_BYTES_MAX {
             return Err(FragmentError::TooLarge(total));
@@ -437,8 +441,8 @@ impl Incoming {
             return Err(FragmentError::TooMany);
         }
         self.open_bytes += total;
-        // The whole capacity at once: memory is used up only as the bytes come in.
+        // Reserve the whole capacity at once. The memory is only committed as the bytes arrive.
         let bytes = Vec::with_capacity(total + READ_AHEAD_BYTES);
-        Ok(Begun { total, after: start.after, bytes, part_end: 0 })
+        Ok(PartialMessage { total, after: start.after, bytes, part_end: 0 })
     }
 }

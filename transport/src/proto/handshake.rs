@@ -10,12 +10,12 @@
 //!   frames                                  ◀──▶  frames
 //! ```
 //!
-//! Invariant: the listener says nothing that depends on the cookie before the dialler's proof holds. Either
-//! end accepts the other as a node of the cluster only after the other's proof over the nonces of both.
-//! What this does not do: encrypt or authenticate what follows. An attacker in between can relay a handshake,
-//! and read or change the frames after it; that takes an encrypted pipe. The proofs also cover the channel of
-//! such a pipe: an attacker who decrypts in between has another channel to each end, and the proof for the
-//! one does not hold on the other.
+//! Invariant: the listener sends nothing that depends on the cookie until it has verified the dialler's proof. Each end
+//! accepts the other as a node of the cluster only after verifying a proof that covers both nonces.
+//! The handshake does not encrypt or authenticate the frames that follow it. A man in the middle can relay a handshake
+//! and then read or change the frames; preventing that takes an encrypted pipe. The proofs also cover the channel
+//! binding of such a pipe: an attacker who decrypts the traffic has a different channel to each end, and a proof for
+//! one channel is invalid on the other.
 
 use starlings_runtime::{NodeId, NodeInstance};
 
@@ -29,7 +29,7 @@ mod tests;
 pub use dialler::Dialler;
 pub use listener::{Listener, ListenerInput};
 
-/// What one end brings to every handshake.
+/// The parameters that one end offers in every handshake.
 #[derive(Debug, Clone)]
 pub struct Party {
     /// Its node and incarnation.
@@ -40,14 +40,14 @@ pub struct Party {
     pub hidden: bool,
     /// The heartbeat and silent period that it asks for.
     pub pulse: Pulse,
-    /// How many lanes its sessions may have, beside the service lane.
+    /// How many lanes its sessions may have, not counting the service lane.
     pub lanes: u8,
-    /// Whether it can read packed frames.
+    /// Whether it can read compressed frames.
     pub unpacks: bool,
 }
 
 impl Agreement {
-    /// The count of lanes that the hellos of further lanes name.
+    /// The lane count to put in the hellos of the remaining lanes. It excludes the service lane.
     #[must_use]
     pub const fn named_lanes(&self) -> u8 {
         self.lanes - service_lanes(self.version)
@@ -61,8 +61,8 @@ pub enum Output {
     Send(Handshake),
     /// At a dialler: the listener has answered, so the dial now competes with the listener's own.
     Challenged,
-    /// At a listener: the dialler has proved itself. Ask `peers`, and answer with
-    /// [`ListenerInput::Admitted`] or [`ListenerInput::Refused`].
+    /// At a listener: the dialler has authenticated. Ask `peers`, and answer with [`ListenerInput::Admitted`] or
+    /// [`ListenerInput::Refused`].
     Proven(Claim),
     /// The lane may carry frames once everything before this output is sent.
     Done(Agreement),
@@ -70,14 +70,14 @@ pub enum Output {
     Failed(Failure),
 }
 
-/// A lane that a proven dialler asks for.
+/// A lane that an authenticated dialler asks for.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Claim {
     /// The dialling node.
     pub peer: NodeInstance,
-    /// The dialler's number for the session.
+    /// The id that the dialler chose for the session.
     pub session: u64,
-    /// Its number for the last session with this incarnation of the listener, if that has ended.
+    /// The id of the dialler's last session with this incarnation of the listener, if that session has ended.
     pub lost: Option<u64>,
     /// Which lane of the session this is.
     pub lane: u8,
@@ -98,7 +98,7 @@ pub struct Agreement {
     pub pulses: [Pulse; 2],
     /// How many lanes the session has.
     pub lanes: u8,
-    /// Whether both ends can read packed frames.
+    /// Whether both ends can read compressed frames.
     pub unpacks: bool,
     /// The greeting of the other end's runtime.
     pub greeting: Vec<u8>,
@@ -113,7 +113,7 @@ pub enum Failure {
     /// This end refused the dialler, and told it the reason.
     #[error("this node refused the connection: {0}")]
     Refusing(Refusal),
-    /// Another node than the one wanted answered.
+    /// A different node than the wanted one answered.
     #[error("the node at that address is named {0}")]
     OtherNode(NodeId),
     /// The listener chose a version that was not offered.
@@ -122,12 +122,12 @@ pub enum Failure {
     /// The listener does not know the cookie.
     #[error("the cookies differ")]
     WrongCookie,
-    /// The other end sent a message that the protocol does not have, or not at this point.
+    /// The other end sent a message that is unknown, or not allowed at this point.
     #[error("the other end does not follow the protocol")]
     Malformed,
 }
 
-/// Combines what both ends say of themselves, for the chosen version.
+/// Combines the parameters of both ends, for the chosen version.
 fn agreement(version: u16, [me, peer]: [&Party; 2], greeting: Vec<u8>) -> Agreement {
     Agreement {
         version,

@@ -1,23 +1,25 @@
 //! Membership by gossip: which nodes are in the cluster, and which of them are up.
 //!
-//! SWIM with Lifeguard's refinements. Each member probes one other member per period, in a round. If that one
-//! does not answer, three other members ping it too. If none of them reaches it, it is accused, and the
-//! accusation spreads with whatever is sent anyway. The accused member refutes it with a higher refutation
-//! number of its own. If it does not, each member comes to its own verdict. A verdict takes at least two
-//! accusers, unless the member that judges hears no other at all.
+//! The protocol is SWIM with Lifeguard's refinements. In each period, a member probes one other member, in round-robin
+//! order. If the target does not answer, three other members ping it too. If none of them reaches it, the prober
+//! accuses it, and the accusation is piggybacked on other datagrams. The accused member refutes the accusation by
+//! raising its refutation number. If it does not, each member reaches its own verdict that the accused is down. A
+//! verdict needs at least two accusers, unless the deciding member hears from no other member at all.
 //!
 //! ```text
 //!              accused                    two accusers, and no refutation in time
 //!      up ───────────────────▶ suspected ────────────────────────────────────────▶ down
 //!      ▲ ◀───────────────────      │  one accuser only: back up                     │
 //!      │        refuted                                                             │
-//!      └──────────── refuted (it was cut off), or a later life of the node ─────────┘
+//!      └──────────── refuted (it was cut off), or a later incarnation ──────────────┘
 //! ```
 //!
-//! Invariant: statements about a node are ordered by (incarnation, refutation, up < suspected < down < left),
-//! a member only ever moves up in that order, and only the node itself raises the first two. So old news
-//! changes nothing, in whatever order and however often it arrives.
-//! `docs/contributing/protocol/membership.md` has the protocol. What this does not do: send, or end sessions.
+//! Invariant: statements about a node are ordered by (incarnation, refutation, up < suspected < down < left). A member
+//! only ever moves up in that order, and only the node itself raises the first two components. So stale updates change
+//! nothing, in whatever order and however often they arrive.
+//!
+//! `docs/contributing/protocol/membership.md` describes the protocol. This module does no I/O, and does not end
+//! sessions.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
@@ -55,7 +57,7 @@ pub use wire::{
     Update,
 };
 
-use gossip::News;
+use gossip::UpdateQueue;
 use health::Health;
 use members::Members;
 use probe::{Probe, Relay};
@@ -63,22 +65,22 @@ use random::Random;
 use suspicion::Suspicion;
 use sync::Transfer;
 
-/// What datagrams between members are sealed for.
+/// The purpose from which the MAC key for gossip datagrams is derived.
 const PURPOSE: &str = "starlings membership 1 ";
 
-/// A datagram of this body, with the tag that fuzz targets cannot guess.
+/// Appends a valid tag to `body`, which a fuzz target could not guess.
 #[cfg(starlings_fuzz)]
 pub(crate) fn sealed(cookie: &Cookie, mut body: Vec<u8>) -> Vec<u8> {
     Seal::new(cookie, PURPOSE).seal(&mut body);
     body
 }
 
-/// Members that news is sent to at once. Count. 3, as in memberlist.
+/// The number of members that updates are sent to in each round of gossip, as in memberlist.
 const GOSSIP_FANOUT: usize = 3;
 
-/// Rounds in which a leave is sent to three members, and the pause after each. One datagram that arrives is
-/// enough, since its receiver spreads the news. 5 rounds make up for loss, and take a quarter of a second of
-/// a shutdown.
+/// The number of rounds in which a leaving node tells three members, and the pause after each round. One datagram that
+/// arrives is enough, because its receiver spreads the update. Five rounds compensate for loss, and add a quarter of a
+/// second to a shutdown.
 const LEAVE_ROUNDS: u32 = 5;
 const LEAVE_PAUSE: Duration = Duration::from_millis(50);
 
@@ -92,9 +94,9 @@ pub struct State {
     phase: Phase,
     health: Health,
     members: Members,
-    /// Of members that are up only.
+    /// The current suspicions. Only members that are up can be suspected.
     suspicions: BTreeMap<NodeId, Suspicion>,
-    news: News,
+    updates: UpdateQueue,
     gossip_at: Duration,
     probe: Option<Probe>,
     period_at: Duration,
@@ -102,11 +104,12 @@ pub struct State {
     seeds: BTreeSet<Address>,
     rejoin_at: Duration,
     sync_at: Duration,
-    /// Until then, this node learns what all others know, and does not spread it again.
+    /// Until this instant, the node is catching up, so it does not gossip the `Up` updates that it learns from table
+    /// transfers: the other members know them already.
     settles_at: Duration,
     transfers: VecDeque<Transfer>,
     transfer_at: Duration,
-    /// The last deadline, which shows how late this node is.
+    /// The most recent deadline, used to measure how late this node is.
     due: Option<Duration>,
     metrics: Metrics,
 }
@@ -116,14 +119,14 @@ enum Phase {
     Member,
     /// Still a member, though a later incarnation of this node is known.
     Superseded,
-    /// With the rounds of gossip that are left.
+    /// Holds the number of remaining rounds of gossip.
     Leaving(u32),
     Left,
 }
 
 impl State {
-    /// A member that knows no other, as of `now`. `seed` is its randomness; it should differ from node to
-    /// node and from incarnation to incarnation.
+    /// Creates a member that knows no other member yet. `seed` seeds its random numbers, and should differ between
+    /// nodes and between incarnations.
     #[must_use]
     pub fn new(
         now: Duration,
@@ -141,7 +144,7 @@ impl State {
             health: Health::new(config.parts.local_health),
             members: Members::default(),
             suspicions: BTreeMap::new(),
-            news: News::default(),
+            updates: UpdateQueue::default(),
             gossip_at: now,
             probe: None,
             period_at: now + random.around(config.probe_interval),
@@ -169,12 +172,13 @@ impl State {
         }
         let suspicions = self.suspicions.values().map(|suspicion| suspicion.deadline(&self.config));
         let relays = self.relays.values().map(Relay::deadline);
-        let gossip = (!self.news.is_empty() && self.members.up_len() > 0).then_some(self.gossip_at);
+        let gossip =
+            (!self.updates.is_empty() && self.members.up_len() > 0).then_some(self.gossip_at);
         let transfer = (!self.transfers.is_empty()).then_some(self.transfer_at);
-        let asks = self.probe.as_ref().and_then(Probe::asks_at);
-        let often = [self.period_at, self.rejoin_at, self.sync_at].into_iter();
-        let seldom = [gossip, transfer, asks].into_iter().flatten();
-        often.chain(seldom).chain(suspicions).chain(relays).min()
+        let indirect_probe = self.probe.as_ref().and_then(Probe::indirect_at);
+        let periodic = [self.period_at, self.rejoin_at, self.sync_at].into_iter();
+        let occasional = [gossip, transfer, indirect_probe].into_iter().flatten();
+        periodic.chain(occasional).chain(suspicions).chain(relays).min()
     }
 
     /// Handles an input, and appends what the driver has to do to `outbox`.
@@ -182,7 +186,7 @@ impl State {
         if matches!(self.phase, Phase::Left) {
             return;
         }
-        self.notice_lateness(now);
+        self.detect_own_pause(now);
         match input {
             Input::Received(bytes) => self.on_received(now, &bytes, outbox),
             Input::Join(seeds) => self.on_join(now, seeds),
@@ -200,8 +204,8 @@ impl State {
         self.members.up().map(move |(node, at)| (member(node, at.incarnation), &at.address))
     }
 
-    /// The member that is probed in this period and has not answered yet. A driver that hears it by other
-    /// means than datagrams says so with [`Input::Heard`].
+    /// The member that is probed in this period and has not answered yet. If the driver has heard from that member
+    /// other than by datagram, it reports that with [`Input::Heard`].
     #[must_use]
     pub fn probed(&self) -> Option<&NodeInstance> {
         self.probe.as_ref().map(Probe::target)
@@ -221,7 +225,7 @@ impl State {
         self.members.up_len() + 1
     }
 
-    /// What this member has counted so far.
+    /// The counters of this member.
     #[must_use]
     pub const fn metrics(&self) -> Metrics {
         let mut metrics = self.metrics;
@@ -230,26 +234,26 @@ impl State {
     }
 
     fn on_received(&mut self, now: Duration, bytes: &[u8], outbox: &mut Vec<Output>) {
-        let is_small = bytes.len() <= DATAGRAM_BYTES_MAX;
-        let body = is_small.then(|| self.seal.open(bytes)).flatten();
+        let fits = bytes.len() <= DATAGRAM_BYTES_MAX;
+        let body = fits.then(|| self.seal.open(bytes)).flatten();
         let Some((from, message, updates)) = body.and_then(wire::decode) else {
             self.metrics.bad += 1;
             return;
         };
         self.metrics.received += 1;
         if from.member.node == self.me.member.node {
-            return self.on_namesake(&from, outbox);
+            return self.on_other_incarnation(&from, outbox);
         }
-        if !self.hears(now, &from, outbox) {
+        if !self.on_sender(now, &from, outbox) {
             return;
         }
-        let is_told = message == Message::Transfer && now < self.settles_at;
+        let is_initial_transfer = message == Message::Transfer && now < self.settles_at;
         for update in updates {
             let ended = update.ended().filter(|_| message == Message::Transfer);
-            let history = ended.filter(|node| self.members.get(node).is_none()).cloned();
-            self.on_update(now, update, !is_told, outbox);
-            if let Some(node) = history {
-                self.members.note_history(&node);
+            let already_down = ended.filter(|node| self.members.get(node).is_none()).cloned();
+            self.on_update(now, update, !is_initial_transfer, outbox);
+            if let Some(node) = already_down {
+                self.members.mark_inherited_down(&node);
             }
         }
         match message {
@@ -260,7 +264,7 @@ impl State {
             }
             Message::Ack { number } => self.on_ack(&from, number, outbox),
             Message::PingRequest { number, target, address } => {
-                self.on_ping_request(now, from, number, (target, address), outbox);
+                self.on_ping_request(now, from, number, target, address, outbox);
             }
             Message::Relayed { number } => self.on_relayed(&from, number),
             Message::Nack { number } => self.on_nack(&from, number),
@@ -280,10 +284,10 @@ impl State {
 
     fn on_elapsed(&mut self, now: Duration, outbox: &mut Vec<Output>) {
         if let Phase::Leaving(rounds) = self.phase {
-            return self.say_farewell(now, rounds, outbox);
+            return self.announce_leave(now, rounds, outbox);
         }
-        self.judge(now, outbox);
-        self.ask_others(now, outbox);
+        self.expire_suspicions(now, outbox);
+        self.probe_indirectly(now, outbox);
         self.send_nacks(now, outbox);
         self.start_period(now, outbox);
         self.rejoin(now, outbox);
@@ -292,7 +296,7 @@ impl State {
         self.gossip(now, outbox);
     }
 
-    fn say_farewell(&mut self, now: Duration, rounds: u32, outbox: &mut Vec<Output>) {
+    fn announce_leave(&mut self, now: Duration, rounds: u32, outbox: &mut Vec<Output>) {
         if now < self.gossip_at {
             return;
         }
@@ -305,14 +309,14 @@ impl State {
         for to in self.members.pick(GOSSIP_FANOUT, None, &mut self.random) {
             let mut datagram = wire::begin(&self.me, &Message::Gossip);
             datagram.extend_from_slice(&left);
-            self.post(to.address, datagram, outbox);
+            self.seal_and_send(to.address, datagram, outbox);
         }
         self.phase = Phase::Leaving(rounds - 1);
         self.gossip_at = now + LEAVE_PAUSE;
     }
 
     fn gossip(&mut self, now: Duration, outbox: &mut Vec<Output>) {
-        if now < self.gossip_at || self.news.is_empty() {
+        if now < self.gossip_at || self.updates.is_empty() {
             return;
         }
         self.gossip_at = now + self.config.gossip_interval;
@@ -321,9 +325,10 @@ impl State {
         }
     }
 
-    /// A node that did not run for a while would judge others by datagrams that it could not read. So
-    /// everything that is due is postponed by the time that it was away, and it first reads what has arrived.
-    fn notice_lateness(&mut self, now: Duration) {
+    /// Detects that this node has not run for a while. It would otherwise suspect others just because it has not read
+    /// their datagrams. So all deadlines are postponed by the length of the pause, which lets the node read what has
+    /// arrived first.
+    fn detect_own_pause(&mut self, now: Duration) {
         let late = self.due.map_or(Duration::ZERO, |due| now.saturating_sub(due));
         if late < self.config.probe_timeout || !self.health.is_on() {
             return;
@@ -343,21 +348,21 @@ impl State {
         self.transfer_at = self.transfer_at.max(now);
     }
 
-    /// Sends a message, with the accusation or verdict against its receiver, and with as much news as fits.
+    /// Sends a message, with the accusation or verdict against its receiver, and with as many pending updates as fit.
     fn send(&mut self, to: &Fact, message: &Message, outbox: &mut Vec<Output>) {
         let mut datagram = wire::begin(&self.me, message);
         let bytes_max = DATAGRAM_BYTES_MAX - TAG_BYTES;
-        if let Some(against) = self.charge(&to.member.node) {
+        if let Some(against) = self.update_against(&to.member.node) {
             let bytes = wire::encode(&against);
             if datagram.len() + bytes.len() <= bytes_max {
                 datagram.extend_from_slice(&bytes);
             }
         }
-        self.news.fill(&mut datagram, bytes_max, self.members.up_len() + 1);
-        self.post(to.address.clone(), datagram, outbox);
+        self.updates.fill(&mut datagram, bytes_max, self.members.up_len() + 1);
+        self.seal_and_send(to.address.clone(), datagram, outbox);
     }
 
-    fn post(&mut self, to: Address, mut datagram: Vec<u8>, outbox: &mut Vec<Output>) {
+    fn seal_and_send(&mut self, to: Address, mut datagram: Vec<u8>, outbox: &mut Vec<Output>) {
         self.seal.seal(&mut datagram);
         self.metrics.sent += 1;
         self.metrics.sent_bytes += u64::try_from(datagram.len()).unwrap_or(0);

@@ -1,4 +1,4 @@
-//! Which dial or session of each peer counts. One value per node.
+//! Decides which dial or session is the current one for each peer. Each node has one such state machine.
 //!
 //! ```text
 //!              Connect / claim of the control lane
@@ -9,16 +9,15 @@
 //!        └──────────────────────────────────────────────────────────────────── live: Up
 //! ```
 //!
-//! A peer has at most one live session and one attempt. An attempt becomes live only once there is no live
-//! session. A live session is removed only by [`Input::Ended`], which the driver sends after it has reported
-//! the down.
-//! Invariant: for each peer, ups and downs alternate, and the down of a session comes before the up of the
-//! next one, whatever the incarnations.
+//! A peer has at most one live session and one attempt. An attempt becomes live only once there is no live session. A
+//! live session is removed only by [`Input::Ended`], which the driver sends after it has reported the session down.
+//! Invariant: for each peer, up and down reports alternate. A session is reported down before the next one is reported
+//! up, even if they belong to different incarnations.
 //!
-//! When two nodes dial each other at once, one of the dials has to win. A dial takes part once the other end
-//! has challenged it. Of two such dials, the one of the node with the greater name wins: the greater node
-//! refuses the other dial, and the lesser one abandons its own. A dial that was not challenged yet gives way
-//! to one that has proved itself. So a node that cannot reach the other does not keep it from dialling.
+//! When two nodes dial each other at once, one of the dials has to win. A dial competes only after the other end has
+//! challenged it. Of two competing dials, the dial of the node with the greater name wins: that node refuses the other
+//! dial, and the lesser node abandons its own. A dial that has not been challenged yet yields to an authenticated
+//! incoming dial. So a node that cannot reach its peer does not prevent the peer from dialling it.
 //! Source: the Erlang distribution handshake (`ok_simultaneous`, `nok`).
 
 use std::cmp::Ordering;
@@ -45,19 +44,19 @@ pub struct State {
     me: NodeId,
     /// How long an accepted dial may take until all its lanes have joined.
     join_timeout: Duration,
-    /// No entry is empty. At most [`PEERS_MAX`] are entered by others.
+    /// No entry is empty. Incoming dials add entries only up to [`PEERS_MAX`].
     peers: BTreeMap<NodeId, Peer>,
-    /// The number of the last session with each node that has none now.
+    /// The id of the last session with each node that currently has none.
     ended: BTreeMap<NodeId, u64>,
     is_stopping: bool,
 }
 
-/// Nodes that may connect. Count. Further ones are refused: a node with the cookie could come under ever new names. As
-/// many as have a known address.
+/// The maximum number of peers; further incoming peers are refused. Without a limit, a node that knows the cookie could
+/// connect under any number of names. The limit equals the size of the address book.
 pub const PEERS_MAX: usize = ADDRESSES_MAX;
 
-/// Nodes whose last session is remembered. Count. If one is forgotten, this node may have to wait for the
-/// other end's silent period before it is admitted again.
+/// The maximum number of nodes whose last session is remembered. If an entry is forgotten, this node may have to wait
+/// for that peer's silent period before the peer admits it again.
 pub const ENDED_MAX: usize = 4096;
 
 #[derive(Debug, Default)]
@@ -78,7 +77,8 @@ impl State {
     /// `join_timeout` is abandoned.
     #[must_use]
     pub fn new(me: NodeId, join_timeout: Duration) -> Self {
-        let (peers, ended) = (BTreeMap::new(), BTreeMap::new());
+        let peers = BTreeMap::new();
+        let ended = BTreeMap::new();
         Self { me, join_timeout, peers, ended, is_stopping: false }
     }
 
@@ -102,14 +102,14 @@ impl State {
         live.is_some_and(|live| !live.is_closing)
     }
 
-    /// The same for one incarnation of the node.
+    /// Like [`State::is_connected`], for one incarnation of the node.
     #[must_use]
     pub fn is_connected_with(&self, peer: &NodeInstance) -> bool {
         let live = self.peers.get(&peer.node).and_then(|peer| peer.live.as_ref());
         live.is_some_and(|live| !live.is_closing && live.incarnation == peer.incarnation)
     }
 
-    /// The number of the last session with the node, if that has ended or is about to.
+    /// The id of the last session with the node, if that session has ended or is about to.
     #[must_use]
     pub fn last_ended(&self, node: &NodeId) -> Option<u64> {
         match self.peers.get(node).and_then(|peer| peer.live.as_ref()) {
@@ -132,12 +132,12 @@ impl State {
                     attempt.stage = Stage::Challenged;
                 }
                 Some(_) => {}
-                // This dial was given up for the peer's. If it went on, the peer might give up its own for
-                // it, and both ends would wait for lanes that nobody dials.
+                // This dial was abandoned in favour of the peer's. If it continued, the peer might abandon its own dial
+                // too, and both ends would wait for lanes that nobody dials.
                 None => outbox.push(Output::Refused(Refusal::SimultaneousDial)),
             },
             Input::Joined { peer, key, lane, lanes } => {
-                self.on_joined(peer, key, (lane, lanes), outbox);
+                self.on_joined(peer, key, lane, lanes, outbox);
             }
             Input::Failed { node, key } => {
                 if self.attempt(&node, key).is_some() {
@@ -175,7 +175,7 @@ impl State {
 
     fn on_disconnect(&mut self, node: &NodeId, outbox: &mut Vec<Output>) {
         let attempt = self.peers.get(node).and_then(|peer| peer.attempt.as_ref());
-        // An attempt of the other end goes on, since the other end would only try again.
+        // An incoming attempt is left alone, because the peer would only try again.
         if attempt.is_some_and(|attempt| attempt.key.side == Side::Dialled) {
             self.abandon(node, outbox);
         }
@@ -205,17 +205,18 @@ impl State {
             return (!joins).then_some(Refusal::UnknownSession);
         }
         let live = peer.and_then(|peer| peer.live.as_ref());
-        let known = |incarnation: Incarnation| match claim.peer.incarnation.cmp(&incarnation) {
-            Ordering::Less => Some(Refusal::OlderIncarnation),
-            Ordering::Equal => Some(Refusal::AlreadyConnected),
-            Ordering::Greater => None,
-        };
+        let conflict_with =
+            |incarnation: Incarnation| match claim.peer.incarnation.cmp(&incarnation) {
+                Ordering::Less => Some(Refusal::OlderIncarnation),
+                Ordering::Equal => Some(Refusal::AlreadyConnected),
+                Ordering::Greater => None,
+            };
         // The peer knows that the session has ended, and this node does not know yet.
         let has_lost = |live: &&Live| {
             live.incarnation == claim.peer.incarnation && claim.lost == Some(live.key.id)
         };
         let live = live.filter(|live| !has_lost(live));
-        if let Some(refusal) = live.and_then(|live| known(live.incarnation)) {
+        if let Some(refusal) = live.and_then(|live| conflict_with(live.incarnation)) {
             return Some(refusal);
         }
         match attempt.map(|attempt| (attempt.stage, attempt.key.side)) {
@@ -223,10 +224,10 @@ impl State {
             Some((Stage::Challenged, _)) => {
                 (self.me > claim.peer.node).then_some(Refusal::SimultaneousDial)
             }
-            Some((Stage::Agreed(incarnation), Side::Dialled)) => known(incarnation),
+            Some((Stage::Agreed(incarnation), Side::Dialled)) => conflict_with(incarnation),
             // The peer dials again only after it has given up its earlier dial.
             Some((Stage::Agreed(incarnation), Side::Accepted)) => {
-                known(incarnation).filter(|refusal| *refusal == Refusal::OlderIncarnation)
+                conflict_with(incarnation).filter(|refusal| *refusal == Refusal::OlderIncarnation)
             }
         }
     }
@@ -244,16 +245,17 @@ impl State {
         if let Some(before) = self.peer(&node).attempt.replace(attempt) {
             outbox.push(Output::Abandon { node: node.clone(), key: before.key });
         }
-        // A live session belongs to an earlier incarnation, or is over for the peer. Otherwise the claim
+        // Any live session belongs to an earlier incarnation, or the peer has already lost it. Otherwise the claim
         // would have been refused.
-        self.make_way(&NodeInstance { node, incarnation }, outbox);
+        self.close_superseded(&NodeInstance { node, incarnation }, outbox);
     }
 
     fn on_joined(
         &mut self,
         peer: NodeInstance,
         key: SessionKey,
-        (lane, lanes): (u8, u8),
+        lane: u8,
+        lanes: u8,
         outbox: &mut Vec<Output>,
     ) {
         let entry = self.peer(&peer.node);
@@ -276,7 +278,7 @@ impl State {
         }
         attempt.joined |= 1 << lane;
         if live.is_some_and(|live| live < peer.incarnation) {
-            self.make_way(&peer, outbox);
+            self.close_superseded(&peer, outbox);
         }
         self.promote(&peer.node, outbox);
     }
@@ -335,9 +337,9 @@ impl State {
         outbox.push(Output::Up { peer, key });
     }
 
-    /// Closes the live session with a peer for the next one. If it belongs to an earlier incarnation, that is told
-    /// why: it may still run.
-    fn make_way(&mut self, peer: &NodeInstance, outbox: &mut Vec<Output>) {
+    /// Closes the live session with a peer to make room for the next one. An earlier incarnation is told that it was
+    /// replaced, because it may still be running.
+    fn close_superseded(&mut self, peer: &NodeInstance, outbox: &mut Vec<Output>) {
         let live = self.peer(&peer.node).live.as_ref();
         let is_replaced = live.is_some_and(|live| live.incarnation < peer.incarnation);
         let reason = if is_replaced { DownReason::replaced() } else { DownReason::Closed };

@@ -1,19 +1,18 @@
-//! Which handshake gives way when more nodes connect than there are places.
+//! Limits the number of concurrent handshakes, and decides which one is evicted when all slots (places) are taken.
 //!
-//! A connection takes a place before its dialler has proven anything, so strangers that send little or
-//! nothing can take all places. Then a new connection gets the place of another one: of the source with the
-//! most places, the one that has held its place for longest. A node that dials has one place at a time, so a
-//! single source keeps nobody out. Many sources keep others out only if they connect faster than all places
-//! can be had for [`SPARED`].
+//! A connection takes a place before it has authenticated, so unauthenticated clients that send little or nothing can
+//! take all places. A new connection then evicts the oldest handshake of the source that holds the most places. A
+//! dialling node holds one place at a time, so a single source cannot keep it out. Many sources keep others out only if
+//! they connect fast enough to fill all places within [`SPARED`].
 //!
-//! No handshake gives way at once. A cluster that comes back as a whole exceeds the places too, and each of
-//! its nodes is done in a few milliseconds if it may stay. A dialler that has proven itself keeps its place.
+//! No handshake is evicted immediately. A whole cluster that restarts also exceeds the limit, and each of its nodes
+//! finishes within a few milliseconds if it is left alone. An authenticated dialler is never evicted.
 //!
-//! A bound for each source would cut off nodes that share an address; with random eviction no peer would have a
-//! time that it surely gets.
+//! A limit per source would cut off nodes that share an address, and random eviction would not guarantee any peer a
+//! minimum time.
 //!
-//! Invariant: no more places are held than there are. What this does not do: close connections, or end
-//! handshakes that take too long.
+//! Invariant: the number of held places never exceeds the limit. This module does not close connections or time out
+//! handshakes.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -21,11 +20,13 @@ use std::time::Duration;
 #[cfg(test)]
 mod tests;
 
-/// How long a source with a single place keeps it at least. Two round trips to the other side of the world.
+/// How long a source with a single place is protected from eviction. This allows two round trips to the other side of
+/// the world.
 pub const SPARED: Duration = Duration::from_millis(500);
 
-/// How long a source with several places keeps each of them at least. A handshake within a data centre takes
-/// a tenth of it; 256 places then go to 12,800 strangers a second.
+/// How long each place of a source with several places is protected from eviction. A handshake within a data centre
+/// takes a tenth of this time. With 256 places, the listener can cycle through 12,800 unauthenticated connections per
+/// second.
 pub const SPARED_OF_MANY: Duration = Duration::from_millis(20);
 
 /// The places of one listener.
@@ -34,7 +35,7 @@ pub struct Places {
     places_max: usize,
     /// Held places, in the order in which they were taken.
     held: BTreeMap<u64, Held>,
-    /// The places of each source whose dialler has not proven itself.
+    /// The places of unauthenticated diallers, by source.
     sources: BTreeMap<String, BTreeSet<u64>>,
     entered: u64,
 }
@@ -50,9 +51,9 @@ struct Held {
 pub enum Room {
     /// A connection may enter.
     Now,
-    /// There is room from then on, even if no place becomes free.
+    /// There is room from this instant on, even if no place becomes free.
     At(Duration),
-    /// There is room only once a place becomes free: all diallers have proven themselves.
+    /// There is room only once a place becomes free: all diallers have authenticated.
     None,
 }
 
@@ -61,12 +62,12 @@ pub enum Room {
 pub struct Entered {
     /// The number of the place.
     pub number: u64,
-    /// The place that gave way. It is free; its connection has to be closed.
+    /// The place that was evicted. It has been freed, and the driver must close its connection.
     pub gives_way: Option<u64>,
 }
 
 impl Places {
-    /// Has this many places, all of them free.
+    /// Creates this many places, all of them free.
     #[must_use]
     pub const fn new(places_max: usize) -> Self {
         Self { places_max, held: BTreeMap::new(), sources: BTreeMap::new(), entered: 0 }
@@ -96,7 +97,7 @@ impl Places {
         if self.held.len() < self.places_max {
             return Room::Now;
         }
-        match self.next_to_go() {
+        match self.next_eviction() {
             Some((at, _)) if at <= now => Room::Now,
             Some((at, _)) => Room::At(at),
             None => Room::None,
@@ -107,7 +108,7 @@ impl Places {
     pub fn enter(&mut self, now: Duration, source: &str) -> Option<Entered> {
         let mut gives_way = None;
         if self.held.len() >= self.places_max {
-            let (_, number) = self.next_to_go().filter(|(at, _)| *at <= now)?;
+            let (_, number) = self.next_eviction().filter(|(at, _)| *at <= now)?;
             self.leave(number);
             gives_way = Some(number);
         }
@@ -118,8 +119,8 @@ impl Places {
         Some(Entered { number, gives_way })
     }
 
-    /// The dialler with this place has proven itself, and gives way to no other. Without effect if the place
-    /// is free.
+    /// Records that the dialler in this place has authenticated, which protects it from eviction. Has no effect if the
+    /// place is free.
     pub fn prove(&mut self, number: u64) {
         if let Some(held) = self.held.get(&number)
             && let Some(unproven) = self.sources.get_mut(&held.source)
@@ -131,14 +132,14 @@ impl Places {
         }
     }
 
-    /// Frees this place. Without effect if it is free.
+    /// Frees this place. Has no effect if it is already free.
     pub fn leave(&mut self, number: u64) {
         self.prove(number);
         self.held.remove(&number);
     }
 
-    /// The place that gives way first, and from when on.
-    fn next_to_go(&self) -> Option<(Duration, u64)> {
+    /// Returns the earliest time at which a place may be evicted, and the number of that place.
+    fn next_eviction(&self) -> Option<(Duration, u64)> {
         let oldest = |of: &BTreeSet<u64>| Some((of.len(), std::cmp::Reverse(*of.first()?)));
         let (len, oldest) = self.sources.values().filter_map(oldest).max()?;
         let spared = if len > 1 { SPARED_OF_MANY } else { SPARED };

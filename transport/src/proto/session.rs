@@ -12,13 +12,13 @@
 //!         used ─ asked by the other, and quiet ─▶ agreed ─ Goodbye(Idle) ─▶ leaving; or used again
 //! ```
 //!
-//! The control lane proves the peer alive: each end writes to it at least once per heartbeat, and its silence
-//! for the silent period ends the session. No other lane counts, since only the control lane is written and
-//! read by threads that the program cannot block. A user lane of a busy node may be silent for a while, and
-//! the node is not dead. If one of several connections dies silently, its pipe finds out (TCP: the kernel's
+//! The control lane proves that the peer is alive: each end writes to it at least once per heartbeat interval, and the
+//! session ends if the lane is silent for the silent period. Other lanes do not count, because only the control lane is
+//! served by threads that the program cannot block. A user lane of a busy node may be silent for a while even though
+//! the node is alive. If one of several connections dies silently, its pipe detects that (for TCP, through the kernel's
 //! keepalive and user timeout).
-//! Invariant: [`Output::Closed`] comes once, is the last output, and carries the first reason.
-//! What this does not do: tell a slow peer from a dead one.
+//! Invariant: [`Output::Closed`] is produced once, is the last output, and carries the first reason for closing.
+//! This module cannot tell a slow peer from a dead one.
 
 use std::time::Duration;
 
@@ -32,33 +32,32 @@ mod pulse;
 mod tests;
 
 pub use idle::{Facts, IdleRules};
-use idle::{Idling, Next};
-use pulse::Pulses;
+use idle::{IdleClose, Next};
+use pulse::Heartbeats;
 
-/// How long an orderly end may take at either end before it is cut short. Long enough to flush a lane at its
-/// soft limit over a slow network, short enough not to delay a shutdown.
+/// How long a graceful close may take at either end before it is cut short. Long enough to flush a lane at its soft
+/// limit over a slow network, short enough not to delay a shutdown.
 pub const GRACE: Duration = Duration::from_secs(1);
 
-/// Times in an interval at which heartbeats are sent. Count. More of them spread the work of a large cluster, fewer save
-/// wakeups.
+/// The number of instants in each interval at which heartbeats may be sent. More instants spread the work of a large
+/// cluster, and fewer save wake-ups.
 const HEARTBEAT_STEPS: u32 = 4;
 
-/// What happens.
+/// An event in a session.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Input {
     /// Bytes came in on the control lane.
     Heard,
     /// Bytes were written to the control lane.
     Sent,
-    /// This node wants another heartbeat or silent period.
+    /// This node wants a different heartbeat interval or silent period.
     NewPulse(Pulse),
-    /// The peer wants another heartbeat or silent period, or answers.
+    /// The peer wants a different heartbeat interval or silent period, or answers such a request.
     PulseHeard(NewPulse),
     /// The answer to [`Output::Look`].
     Looked(Facts),
-    /// The peer said something about closing the idle session. At an [`Idle::Ask`] and an [`Idle::Agree`],
-    /// the driver freezes this end before it collects the facts: no envelope is accepted until
-    /// [`Output::Thaw`].
+    /// The peer sent a message about closing the idle session. For an [`Idle::Ask`] or an [`Idle::Agree`], the driver
+    /// freezes this end before it collects the facts: no envelope is accepted until [`Output::Thaw`].
     IdleHeard(Idle, Facts),
     /// A goodbye came in. No frame follows it on that lane.
     GoodbyeHeard {
@@ -85,7 +84,7 @@ pub enum Input {
     Close(DownReason),
     /// The driver of the session is gone.
     Abandoned,
-    /// The deadline has come.
+    /// The deadline has been reached.
     Elapsed,
 }
 
@@ -94,13 +93,13 @@ pub enum Input {
 pub enum Output {
     /// Append a heartbeat to the control lane.
     Heartbeat,
-    /// Send the times of this node to the peer, on the control lane.
+    /// Send this node's heartbeat settings to the peer, on the control lane.
     Pulse(NewPulse),
     /// Find out whether the session is needed, and answer with [`Input::Looked`].
     Look,
-    /// Send this about closing the idle session, on the control lane.
+    /// Send this message about closing the idle session, on the control lane.
     Idle(Idle),
-    /// Accept envelopes again, first those that were held back.
+    /// Accept envelopes again, starting with those that were held back.
     Thaw,
     /// Append a goodbye to every lane, and nothing after it.
     Goodbye(Goodbye),
@@ -113,17 +112,18 @@ pub enum Output {
 pub struct State {
     /// The protocol version that both ends agreed on.
     version: u16,
-    pulses: Pulses,
+    heartbeats: Heartbeats,
     /// `None` if the session's version cannot close idle sessions.
-    idling: Option<Idling>,
+    idle_close: Option<IdleClose>,
     /// When bytes were last received, and when bytes were last sent.
-    heard: Duration,
-    sent: Duration,
-    /// When this end found that it had been silent for too long, until the peer shows that it still has the session.
-    woke: Option<Duration>,
+    last_heard: Duration,
+    last_sent: Duration,
+    /// When this end noticed that it had itself been silent for too long. Cleared once the peer shows that it still has
+    /// the session.
+    resumed_at: Option<Duration>,
     lanes: Vec<Lane>,
     phase: Phase,
-    /// Whether an end said goodbye because it was asked to disconnect.
+    /// Whether either end sent a goodbye because it was asked to disconnect.
     is_by_hand: bool,
 }
 
@@ -136,12 +136,12 @@ struct Lane {
 #[derive(Debug)]
 enum Phase {
     Open,
-    /// This end says goodbye.
+    /// This end has sent its goodbye.
     Closing {
         reason: DownReason,
         until: Duration,
     },
-    /// The peer says goodbye.
+    /// The peer has sent its goodbye.
     Leaving {
         reason: DownReason,
         until: Duration,
@@ -150,37 +150,39 @@ enum Phase {
 }
 
 impl State {
-    /// A session that is up since `now`, with the times that this end and the peer ask for.
+    /// Creates the state of a session that came up at `now`, with the heartbeat settings of this end and of the peer.
     #[must_use]
     pub fn new(now: Duration, lanes: u8, [mine, theirs]: [Pulse; 2]) -> Self {
         let lanes = (0..lanes).map(|_| Lane::default()).collect();
-        let pulses = Pulses::new(mine, theirs);
-        let (idling, phase, is_by_hand) = (None, Phase::Open, false);
+        let heartbeats = Heartbeats::new(mine, theirs);
+        let idle_close = None;
+        let phase = Phase::Open;
+        let is_by_hand = false;
         let version = VERSION_MAX;
         Self {
             version,
-            pulses,
-            idling,
-            heard: now,
-            sent: now,
-            woke: None,
+            heartbeats,
+            idle_close,
+            last_heard: now,
+            last_sent: now,
+            resumed_at: None,
             lanes,
             phase,
             is_by_hand,
         }
     }
 
-    /// The same in this version of the protocol.
+    /// Sets the protocol version of the session.
     #[must_use]
     pub fn in_version(mut self, version: u16) -> Self {
         self.version = version;
         self
     }
 
-    /// The same, with a peer that can close idle sessions.
+    /// Enables closing the session when it is idle. The peer must support that.
     #[must_use]
     pub fn with_idle(mut self, rules: IdleRules) -> Self {
-        self.idling = Some(Idling::new(self.heard, rules));
+        self.idle_close = Some(IdleClose::new(self.last_heard, rules));
         self
     }
 
@@ -190,23 +192,24 @@ impl State {
         self.is_by_hand
     }
 
-    /// Whether envelopes may be delivered. Not after this end has stood still for the silent period, until the peer is
-    /// heard anew: if the peer has ended the session meanwhile, its callers were told so long ago.
+    /// Whether envelopes may be delivered. After this end has been paused for the silent period, delivery is suspended
+    /// until the peer is heard again. The peer may have ended the session meanwhile, and reported the failure to its
+    /// callers long ago.
     #[must_use]
     pub fn allows_delivery(&self, now: Duration) -> bool {
-        self.woke.is_none() && !self.has_been_silent(now)
+        self.resumed_at.is_none() && !self.has_been_silent(now)
     }
 
-    /// When [`Input::Elapsed`] is due. Any input may move it later. Only an input with an output moves it
-    /// earlier, or an [`Input::GoodbyeHeard`], [`Input::PulseHeard`], [`Input::Looked`], [`Input::IdleHeard`]
-    /// or [`Input::Close`].
+    /// When [`Input::Elapsed`] is due. Any input may move the deadline later. It moves earlier only after an input that
+    /// produces an output, or after [`Input::GoodbyeHeard`], [`Input::PulseHeard`], [`Input::Looked`],
+    /// [`Input::IdleHeard`] or [`Input::Close`].
     #[must_use]
     pub fn deadline(&self) -> Option<Duration> {
         match &self.phase {
             Phase::Open => {
-                let silent = self.heard.saturating_add(self.pulses.silent());
+                let silent = self.last_heard.saturating_add(self.heartbeats.silent());
                 let alive = silent.min(self.heartbeat_at());
-                let idle = self.idling.as_ref().and_then(Idling::deadline);
+                let idle = self.idle_close.as_ref().and_then(IdleClose::deadline);
                 Some(idle.map_or(alive, |idle| alive.min(idle)))
             }
             Phase::Closing { until, .. } | Phase::Leaving { until, .. } => Some(*until),
@@ -220,27 +223,29 @@ impl State {
             return;
         }
         if self.has_been_silent(now) {
-            self.woke = Some(now);
+            self.resumed_at = Some(now);
         }
         match input {
             Input::Heard => self.on_heard(now),
-            Input::Sent => self.sent = now,
-            Input::NewPulse(pulse) => outbox.push(Output::Pulse(self.pulses.ask(pulse))),
-            Input::PulseHeard(new) => outbox.extend(self.pulses.hear(new).map(Output::Pulse)),
-            Input::Looked(facts) => self.on_looked(now, facts, outbox),
-            Input::IdleHeard(said, facts) => self.on_idle(now, said, facts, outbox),
+            Input::Sent => self.last_sent = now,
+            Input::NewPulse(pulse) => outbox.push(Output::Pulse(self.heartbeats.request(pulse))),
+            Input::PulseHeard(new) => {
+                outbox.extend(self.heartbeats.on_peer_settings(new).map(Output::Pulse));
+            }
+            Input::Looked(facts) => self.on_usage_checked(now, facts, outbox),
+            Input::IdleHeard(message, facts) => self.on_idle(now, message, facts, outbox),
             Input::GoodbyeHeard { lane, goodbye } => {
                 self.on_goodbye(now, lane, goodbye, outbox);
             }
             Input::Flushed { lane } => {
                 self.on_lane(lane, |lane| lane.is_flushed = true);
-                self.finish_if_quiet(outbox);
+                self.finish_if_drained(outbox);
             }
             Input::LaneEnded { lane } => {
                 self.on_lane(lane, |lane| lane.has_ended = true);
                 match &self.phase {
                     Phase::Open => self.finish(DownReason::Closed, outbox),
-                    Phase::Closing { .. } | Phase::Leaving { .. } => self.finish_if_quiet(outbox),
+                    Phase::Closing { .. } | Phase::Leaving { .. } => self.finish_if_drained(outbox),
                     Phase::Closed => {}
                 }
             }
@@ -253,28 +258,30 @@ impl State {
     }
 
     fn has_been_silent(&self, now: Duration) -> bool {
-        // With a silent period of one heartbeat, an end that runs is that late too.
-        let silent = self.pulses.silent().max(2 * self.pulses.heartbeat());
-        matches!(self.phase, Phase::Open) && self.sent.saturating_add(silent) <= now
+        // Allow at least two heartbeats: even an end that is running normally can be silent for one.
+        let silent = self.heartbeats.silent().max(2 * self.heartbeats.heartbeat());
+        matches!(self.phase, Phase::Open) && self.last_sent.saturating_add(silent) <= now
     }
 
     fn on_heard(&mut self, now: Duration) {
-        self.heard = now;
-        // What is read at once has waited in the socket.
-        let fresh = self.pulses.heartbeat() / 2;
-        self.woke = self.woke.filter(|woke| now < woke.saturating_add(fresh));
+        self.last_heard = now;
+        // Bytes that are read right after a pause have been waiting in the socket, so they prove nothing about the
+        // present.
+        let fresh = self.heartbeats.heartbeat() / 2;
+        self.resumed_at =
+            self.resumed_at.filter(|resumed_at| now < resumed_at.saturating_add(fresh));
     }
 
-    fn on_looked(&mut self, now: Duration, facts: Facts, outbox: &mut Vec<Output>) {
-        if let (Phase::Open, Some(idling)) = (&self.phase, &mut self.idling) {
-            outbox.extend(idling.looked(now, facts).map(Output::Idle));
+    fn on_usage_checked(&mut self, now: Duration, facts: Facts, outbox: &mut Vec<Output>) {
+        if let (Phase::Open, Some(idle_close)) = (&self.phase, &mut self.idle_close) {
+            outbox.extend(idle_close.on_checked(now, facts).map(Output::Idle));
         }
     }
 
-    fn on_idle(&mut self, now: Duration, said: Idle, facts: Facts, outbox: &mut Vec<Output>) {
-        let silent = self.pulses.silent();
-        let next = match (&self.phase, &mut self.idling) {
-            (Phase::Open, Some(idling)) => idling.heard(now, said, facts, silent),
+    fn on_idle(&mut self, now: Duration, message: Idle, facts: Facts, outbox: &mut Vec<Output>) {
+        let silent = self.heartbeats.silent();
+        let next = match (&self.phase, &mut self.idle_close) {
+            (Phase::Open, Some(idle_close)) => idle_close.on_message(now, message, facts, silent),
             (Phase::Closing { reason, .. } | Phase::Leaving { reason, .. }, _)
                 if *reason != DownReason::Idle =>
             {
@@ -285,14 +292,13 @@ impl State {
         };
         match next {
             Next::Nothing => {}
-            Next::Say(said) => outbox.push(Output::Idle(said)),
-            Next::Thaw(said) => {
+            Next::Send(message) => outbox.push(Output::Idle(message)),
+            Next::Thaw(message) => {
                 outbox.push(Output::Thaw);
-                outbox.extend(said.map(Output::Idle));
+                outbox.extend(message.map(Output::Idle));
             }
             Next::Close => {
-                // The peer has agreed and waits for this goodbye, so it gets as long as a living peer may be
-                // silent.
+                // The peer has agreed and waits for this goodbye, so it gets the whole silent period.
                 let until = now.saturating_add(silent.max(GRACE));
                 self.phase = Phase::Closing { reason: DownReason::Idle, until };
                 outbox.push(Output::Goodbye(Goodbye::Idle));
@@ -312,7 +318,7 @@ impl State {
         }
         self.on_lane(lane, |lane| lane.has_ended = true);
         if matches!(self.phase, Phase::Open) {
-            let has_agreed = self.idling.as_ref().is_some_and(Idling::has_agreed);
+            let has_agreed = self.idle_close.as_ref().is_some_and(IdleClose::has_agreed);
             if goodbye == Goodbye::Idle && !has_agreed {
                 return self
                     .violated("the peer closed a session as idle while it was in use", outbox);
@@ -321,7 +327,7 @@ impl State {
             self.is_by_hand = goodbye == Goodbye::Disconnect;
             self.phase = Phase::Leaving { reason: goodbye.heard(), until };
         }
-        self.finish_if_quiet(outbox);
+        self.finish_if_drained(outbox);
     }
 
     fn violated(&mut self, why: &str, outbox: &mut Vec<Output>) {
@@ -330,33 +336,36 @@ impl State {
 
     fn on_close(&mut self, now: Duration, reason: DownReason, outbox: &mut Vec<Output>) {
         let goodbye = Goodbye::for_reason(&reason).filter(|it| it.since() <= self.version);
-        // It is the other end that was replaced.
+        // The peer was replaced, not this node, so this node reports an ordinary close.
         let reason = if reason.is_replaced() { DownReason::Closed } else { reason };
         let Some(goodbye) = goodbye else {
-            let says_goodbye = match &self.phase {
+            let is_closing = match &self.phase {
                 Phase::Closing { reason, .. } | Phase::Leaving { reason, .. } => {
                     *reason != DownReason::Idle
                 }
                 Phase::Open | Phase::Closed => false,
             };
-            // The peer no longer has the session, but what it sent before is still to be read.
-            if !(says_goodbye && reason == DownReason::Closed) {
+            // If a goodbye is under way, keep reading: the peer no longer has the session, but its earlier frames must
+            // still be delivered.
+            if !(is_closing && reason == DownReason::Closed) {
                 self.finish_for(reason, outbox);
             }
             return;
         };
         let is_by_hand = goodbye == Goodbye::Disconnect;
-        let soon = now.saturating_add(GRACE);
+        let grace_end = now.saturating_add(GRACE);
         match &mut self.phase {
             Phase::Open => {
-                self.phase = Phase::Closing { reason, until: soon };
+                self.phase = Phase::Closing { reason, until: grace_end };
                 outbox.push(Output::Goodbye(goodbye));
             }
-            // With `Idle` as the reason, another session would be opened for envelopes held back meanwhile.
+            // Replace the reason. With `Idle`, a new session would be opened for the envelopes that were held back
+            // meanwhile.
             Phase::Closing { reason: idle, until } | Phase::Leaving { reason: idle, until }
                 if *idle == DownReason::Idle =>
             {
-                (*idle, *until) = (reason, soon.min(*until));
+                *idle = reason;
+                *until = grace_end.min(*until);
             }
             Phase::Closing { .. } | Phase::Leaving { .. } | Phase::Closed => return,
         }
@@ -366,20 +375,20 @@ impl State {
     fn on_elapsed(&mut self, now: Duration, outbox: &mut Vec<Output>) {
         match &self.phase {
             Phase::Open => {
-                self.excuse_own_standstill(now);
-                if self.heard.saturating_add(self.pulses.silent()) <= now {
+                self.allow_for_own_pause(now);
+                if self.last_heard.saturating_add(self.heartbeats.silent()) <= now {
                     return self.finish(DownReason::HeartbeatTimeout, outbox);
                 }
-                if self.idling.as_ref().is_some_and(|idling| idling.is_overdue(now)) {
+                if self.idle_close.as_ref().is_some_and(|idle_close| idle_close.is_overdue(now)) {
                     return self.finish(DownReason::HeartbeatTimeout, outbox);
                 }
-                if self.idling.as_mut().is_some_and(|idling| idling.is_look_due(now)) {
+                if self.idle_close.as_mut().is_some_and(|idle_close| idle_close.is_check_due(now)) {
                     outbox.push(Output::Look);
                 }
                 if self.heartbeat_at() <= now {
-                    // Counts as sent at once, so that a lane that cannot write gathers at most one heartbeat
-                    // per interval.
-                    self.sent = now;
+                    // The heartbeat counts as sent at once, so that a lane that cannot write accumulates at most one
+                    // heartbeat per interval.
+                    self.last_sent = now;
                     outbox.push(Output::Heartbeat);
                 }
             }
@@ -392,27 +401,29 @@ impl State {
         }
     }
 
-    /// When the next heartbeat is due. Sessions share these times, so that a node wakes once for many of them.
+    /// When the next heartbeat is due. All sessions round to the same instants, so that a node wakes once for many of
+    /// them.
     fn heartbeat_at(&self) -> Duration {
-        let heartbeat = self.pulses.heartbeat();
-        let (due, step) = (self.sent.saturating_add(heartbeat), heartbeat / HEARTBEAT_STEPS);
+        let heartbeat = self.heartbeats.heartbeat();
+        let due = self.last_sent.saturating_add(heartbeat);
+        let step = heartbeat / HEARTBEAT_STEPS;
         let over = due.as_nanos().checked_rem(step.as_nanos()).unwrap_or_default();
         due.saturating_sub(Duration::from_nanos(u64::try_from(over).unwrap_or_default()))
     }
 
-    /// Gives the peer one more heartbeat if this end stood still, as a suspended process does: what the peer
-    /// sent meanwhile may not be read yet.
-    fn excuse_own_standstill(&mut self, now: Duration) {
-        let heartbeat = self.pulses.heartbeat();
+    /// Gives the peer one more heartbeat interval if this end was paused, for example because the process was
+    /// suspended. The bytes that the peer sent meanwhile may not have been read yet.
+    fn allow_for_own_pause(&mut self, now: Duration) {
+        let heartbeat = self.heartbeats.heartbeat();
         let due = self.deadline().unwrap_or(now);
         if now.saturating_sub(due) >= heartbeat {
-            let least = now.saturating_add(heartbeat).saturating_sub(self.pulses.silent());
-            self.heard = self.heard.max(least);
+            let least = now.saturating_add(heartbeat).saturating_sub(self.heartbeats.silent());
+            self.last_heard = self.last_heard.max(least);
         }
     }
 
-    /// Ends an orderly close once nothing is left to write or to read.
-    fn finish_if_quiet(&mut self, outbox: &mut Vec<Output>) {
+    /// Completes a graceful close once nothing is left to write or to read.
+    fn finish_if_drained(&mut self, outbox: &mut Vec<Output>) {
         let all_ended = self.lanes.iter().all(|lane| lane.has_ended);
         let all_flushed = self.lanes.iter().all(|lane| lane.is_flushed);
         match &self.phase {
@@ -424,7 +435,7 @@ impl State {
         }
     }
 
-    /// Ends the session for a fault. If a goodbye was sent or received before, its reason stays.
+    /// Ends the session because of a fault. If a goodbye was already sent or received, its reason is reported instead.
     fn finish_for(&mut self, fault: DownReason, outbox: &mut Vec<Output>) {
         let reason = match &self.phase {
             Phase::Closing { reason, .. } | Phase::Leaving { reason, .. } => reason.clone(),

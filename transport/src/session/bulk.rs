@@ -1,5 +1,5 @@
-//! The bulk lane of one session, shared by its senders and its writer; and the progress of the user lanes,
-//! for which messages of the bulk lane wait.
+//! The bulk lane of one session, shared by its senders and its writer. Also tracks the delivery progress of the user
+//! lanes, which incoming bulk messages wait for.
 
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 
@@ -13,20 +13,21 @@ use crate::proto::bulk::{MESSAGE_BYTES_MAX, Outgoing, Piece, UNCONFIRMED_SOFT};
 use crate::until::until;
 use crate::wire::After;
 
-/// Unsent bytes above which no long message is accepted, not even a reply. Short messages behind a long one
-/// of their sender may add the hard limit of a lane; above that, the session ends with `Overflow`.
+/// The number of unsent bytes above which no long message is accepted, not even a reply. Short messages that are queued
+/// behind a long message of their sender may exceed this by the hard limit of a lane; beyond that, the session ends
+/// with `Overflow`.
 pub const BULK_BYTES_HARD: usize = 2 * MESSAGE_BYTES_MAX;
 
-/// Messages that are sent but not confirmed by the peer. Count. Above it, the session ends with `Overflow`:
-/// only messages that cannot be refused get that far.
+/// The maximum number of messages that are sent but not confirmed by the peer. Beyond that, the session ends with
+/// `Overflow`. Only messages that cannot be refused can reach this limit.
 const UNCONFIRMED_HARD: usize = 2 * UNCONFIRMED_SOFT;
 
 /// The sending side.
 #[derive(Debug, Default)]
 pub(super) struct Bulk {
     outgoing: Mutex<Outgoing>,
-    /// Whether there is any stream. Spares the senders of short messages the lock.
-    any: AtomicBool,
+    /// Whether there is any stream. Lets senders of short messages skip the lock.
+    has_streams: AtomicBool,
     /// Notified when the lane is no longer full, and when it is closed.
     room: Notify,
     closed: AtomicBool,
@@ -38,7 +39,7 @@ pub(super) struct Bulk {
 impl Bulk {
     /// Whether messages with this key have to take the bulk lane, so as not to overtake earlier ones.
     pub(super) fn has(&self, key: u64) -> bool {
-        self.any.load(Ordering::Acquire) && self.outgoing.lock().has(key)
+        self.has_streams.load(Ordering::Acquire) && self.outgoing.lock().has(key)
     }
 
     /// The keys that have unconfirmed messages on the bulk lane.
@@ -49,19 +50,20 @@ impl Bulk {
     /// Whether a refusable message with this key would be refused, whatever its size.
     pub(super) fn refuses(&self, key: u64) -> bool {
         // A closed lane will never have room, so there is nothing to wait for: `push` reports the close.
-        if !self.any.load(Ordering::Acquire) || self.closed.load(Ordering::Acquire) {
+        if !self.has_streams.load(Ordering::Acquire) || self.closed.load(Ordering::Acquire) {
             return false;
         }
         let mut outgoing = self.outgoing.lock();
         outgoing.has(key) && outgoing.refuses(key)
     }
 
-    /// Appends a message. It is delivered after everything that `lane`, its user lane, has carried until now.
+    /// Appends a message. The peer delivers it after everything sent so far on `lane`, the sender's user lane.
     pub(super) fn push(
         &self,
         key: u64,
         urgency: Urgency,
-        (at, lane): (u8, &Lane),
+        lane_index: u8,
+        lane: &Lane,
         message: Envelope,
     ) -> Result<(), AppendError> {
         let bytes = message.len();
@@ -78,25 +80,25 @@ impl Bulk {
         if urgency == Urgency::Refusable && outgoing.refuses(key) {
             return Err(AppendError::Overloaded);
         }
-        let waits = outgoing.bytes() + bytes;
-        if bytes > ENVELOPE_BYTES_MAX && waits > BULK_BYTES_HARD {
+        let queued = outgoing.bytes() + bytes;
+        if bytes > ENVELOPE_BYTES_MAX && queued > BULK_BYTES_HARD {
             return Err(AppendError::Overloaded);
         }
-        let is_unheard = outgoing.unconfirmed() >= UNCONFIRMED_HARD;
-        if is_unheard || waits > BULK_BYTES_HARD + LANE_BYTES_HARD {
+        let too_many_unconfirmed = outgoing.unconfirmed() >= UNCONFIRMED_HARD;
+        if too_many_unconfirmed || queued > BULK_BYTES_HARD + LANE_BYTES_HARD {
             return Err(AppendError::Overflowed);
         }
-        // Messages behind the first one of a stream need this too: another task with this key may have begun
-        // the stream while this task was appending to the user lane.
-        let after = After { lane: at, frames: lane.frames_so_far() };
+        // Every message needs `after`, not only the first of a stream: another task with this key may have started the
+        // stream while this task was appending to the user lane.
+        let after = After { lane: lane_index, frames: lane.frames_so_far() };
         outgoing.push(key, Some(after), message);
-        self.any.store(true, Ordering::Release);
+        self.has_streams.store(true, Ordering::Release);
         Ok(())
     }
 
     /// The next piece to write.
     pub(super) fn next_piece(&self) -> Option<Piece> {
-        if !self.any.load(Ordering::Acquire) {
+        if !self.has_streams.load(Ordering::Acquire) {
             return None;
         }
         let mut outgoing = self.outgoing.lock();
@@ -121,7 +123,7 @@ impl Bulk {
         self.outgoing.lock().is_empty()
     }
 
-    /// The bytes that are not given to the writer yet.
+    /// The number of bytes that the writer has not taken yet.
     pub(super) fn queued(&self) -> usize {
         self.outgoing.lock().bytes()
     }
@@ -136,7 +138,7 @@ impl Bulk {
         let mut outgoing = self.outgoing.lock();
         let was_full = outgoing.is_full();
         let is_known = outgoing.on_delivered(message);
-        self.any.store(!outgoing.is_empty(), Ordering::Release);
+        self.has_streams.store(!outgoing.is_empty(), Ordering::Release);
         if was_full && !outgoing.is_full() {
             self.room.notify_waiters();
         }
@@ -150,18 +152,19 @@ impl Bulk {
         self.room.notify_waiters();
     }
 
-    /// Drops the unsent messages of a closed lane. Outside of the lock: their memory may be the program's.
+    /// Drops the unsent messages of a closed lane. They are dropped outside the lock, because their memory may be owned
+    /// by the program.
     pub(super) fn clear(&self) {
         let unsent = self.outgoing.lock().take_unsent();
         drop(unsent);
     }
 
-    /// Waits until the lane has room for this key or is closed, if it has refused a message with this key.
+    /// If the lane has refused a message with this key, waits until it has room for the key or is closed.
     pub(super) async fn ready(&self, key: u64) {
         if !self.outgoing.lock().has_refused(key) {
             return;
         }
-        // `refuses` notes the refusal again if the lane is full again; else nobody would notify this waiter.
+        // If the lane is full again, `refuses` records the refusal again; otherwise nobody would notify this waiter.
         let is_refused = || self.outgoing.lock().refuses(key);
         until(&self.room, || self.closed.load(Ordering::Acquire) || !is_refused()).await;
     }
@@ -171,19 +174,19 @@ impl Bulk {
 #[derive(Debug, Default)]
 pub(super) struct Progress {
     pub(super) frames: AtomicU32,
-    moved: Notify,
+    advanced: Notify,
 }
 
 impl Progress {
     /// Counts one more frame.
     pub(super) fn step(&self) {
         self.frames.fetch_add(1, Ordering::AcqRel);
-        self.moved.notify_waiters();
+        self.advanced.notify_waiters();
     }
 
     /// Waits until this many frames are delivered, modulo 2^32.
     pub(super) async fn reaches(&self, frames: u32) {
         let ahead = || self.frames.load(Ordering::Acquire).wrapping_sub(frames);
-        until(&self.moved, || ahead() < u32::MAX / 2).await;
+        until(&self.advanced, || ahead() < u32::MAX / 2).await;
     }
 }

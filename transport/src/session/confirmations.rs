@@ -1,9 +1,9 @@
-//! Delivered messages of the bulk lane that are not confirmed to the peer yet.
+//! Batches the confirmations of messages that were delivered from the bulk lane.
 //!
-//! A confirmation wakes a thread at each end. One for each message of a stream would be a tenth of its cost,
-//! so messages that are delivered within a few milliseconds are confirmed together. A short message is
-//! confirmed at once, with all others: it takes the bulk lane only while long ones of its sender are
-//! unconfirmed.
+//! A confirmation wakes a thread at each end. Confirming each message of a stream separately would account for a tenth
+//! of the stream's cost, so messages that are delivered within a few milliseconds are confirmed together. A short
+//! message triggers all pending confirmations at once, because its sender must use the bulk lane for as long as any of
+//! its messages there is unconfirmed.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -17,16 +17,17 @@ use crate::lane::AppendError;
 use crate::proto::session::Input;
 use crate::wire::FrameKind;
 
-/// Time between two rounds of confirmations, if only long messages are delivered meanwhile.
+/// The time between two batches of confirmations, if only long messages are delivered meanwhile.
 const INTERVAL: Duration = Duration::from_millis(5);
 
-/// Numbers of delivered messages. At most as many as may be unconfirmed at their sender.
+/// The numbers of messages that are delivered but not yet confirmed. The sender's limit on unconfirmed messages bounds
+/// the list.
 #[derive(Debug, Default)]
 pub(super) struct Confirmations {
     delivered: Mutex<Vec<u32>>,
     added: Notify,
     /// Notified when a short message is added.
-    wanted: Notify,
+    urgent: Notify,
 }
 
 impl Confirmations {
@@ -35,29 +36,32 @@ impl Confirmations {
         self.delivered.lock().push(message);
         self.added.notify_one();
         if bytes <= ENVELOPE_BYTES_MAX {
-            self.wanted.notify_one();
+            self.urgent.notify_one();
         }
     }
 
-    /// Calls `say` with each added message, for ever.
-    async fn drive(&self, mut say: impl FnMut(u32)) {
+    /// Calls `confirm` with each added message. Never returns.
+    async fn drive(&self, mut confirm: impl FnMut(u32)) {
         loop {
             self.added.notified().await;
-            std::mem::take(&mut *self.delivered.lock()).into_iter().for_each(&mut say);
-            let _ = tokio::time::timeout(INTERVAL, self.wanted.notified()).await;
+            // The lock stays held until the whole batch is confirmed.
+            for message in std::mem::take(&mut *self.delivered.lock()) {
+                confirm(message);
+            }
+            let _ = tokio::time::timeout(INTERVAL, self.urgent.notified()).await;
         }
     }
 }
 
 /// Confirms delivered messages to the peer, for as long as the session lives.
 pub(super) async fn drive_confirmations(session: Arc<Session>) {
-    let say = |message: u32| {
+    let confirm = |message: u32| {
         let body = postcard::to_allocvec(&message).unwrap_or_default();
-        if session.say(FrameKind::Delivered, &body) == Err(AppendError::Overflowed) {
+        if session.append_frame(FrameKind::Delivered, &body) == Err(AppendError::Overflowed) {
             session.handle(Input::Overflowed);
         }
     };
-    session.confirmations.drive(say).await;
+    session.confirmations.drive(confirm).await;
 }
 
 #[cfg(test)]
@@ -72,8 +76,10 @@ mod tests {
     /// Goal: a lone message and a short one are confirmed at once, and a long one within the interval.
     #[tokio::test(start_paused = true)]
     async fn long_messages_that_follow_each_other_are_confirmed_together() {
-        let (confirmations, start) = (Confirmations::default(), Instant::now());
-        let (long, said) = (ENVELOPE_BYTES_MAX + 1, Mutex::new(Vec::new()));
+        let confirmations = Confirmations::default();
+        let start = Instant::now();
+        let long = ENVELOPE_BYTES_MAX + 1;
+        let said = Mutex::new(Vec::new());
         let deliver = async {
             for (message, bytes) in [long, long, long, 1].into_iter().enumerate() {
                 confirmations.add(u32::try_from(message).unwrap(), bytes);
@@ -86,7 +92,8 @@ mod tests {
             () = confirmations.drive(|message| said.lock().push((message, start.elapsed()))) => {}
             () = deliver => {}
         }
-        let (short, later) = (3 * SOON, 3 * SOON + INTERVAL);
+        let short = 3 * SOON;
+        let later = 3 * SOON + INTERVAL;
         let expected = [(0, Duration::ZERO), (1, short), (2, short), (3, short), (4, later)];
         assert_eq!(*said.lock(), expected);
     }

@@ -1,5 +1,5 @@
-//! How a session that may be closed as idle learns whether it is needed, and how it holds envelopes back
-//! meanwhile. `proto::session` decides what the two ends say.
+//! The driver's side of closing idle sessions: it finds out whether the session is needed, and holds envelopes back
+//! while the close is negotiated. `proto::session` decides which messages the two ends exchange.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -9,21 +9,21 @@ use crate::proto::session::{Facts, Input};
 use crate::receiver::{Receiver, SessionReceiver};
 use crate::wire::{CONTROL_LANE, Idle};
 
-/// The user of a session. Called without a lock of the session.
+/// The user of a session. Its methods are called without any of the session's locks held.
 pub(super) trait User: Send + Sync {
     /// Whether the user needs the session, or has used it since the last call.
     fn needs(&self) -> bool;
 
-    /// Envelopes are accepted again.
+    /// Called when the session accepts envelopes again.
     fn resumed(&self);
 }
 
 impl<R: Receiver> User for Delivery<R> {
     fn needs(&self) -> bool {
-        // Called in any case: the call resets the receiver's note of having used the session.
+        // Always call `is_needed`, because the call resets the receiver's record of recent use.
         let receiver_needs = self.receiver.get().is_none_or(SessionReceiver::is_needed);
         let node = &self.peer.node;
-        // An end that cannot open the session again keeps it.
+        // An end that could not reopen the session keeps it open.
         receiver_needs || self.hub.book(|book| book.is_kept(node)) || !self.hub.may_connect(node)
     }
 
@@ -41,28 +41,30 @@ impl Session {
         let _ = self.user.set(user);
     }
 
-    /// Handles what the peer says about closing an idle session.
-    pub(super) fn hear_idle(&self, said: Idle) {
-        if matches!(said, Idle::Ask(_) | Idle::Agree(_)) {
-            // Before the facts are collected: they cover every envelope accepted until now, and none follows.
-            self.lanes
-                .iter()
-                .skip(1 + usize::from(CONTROL_LANE))
-                .for_each(|lane| lane.freeze(true));
+    /// Handles a message from the peer about closing the idle session.
+    pub(super) fn on_idle_message(&self, message: Idle) {
+        if matches!(message, Idle::Ask(_) | Idle::Agree(_)) {
+            // Freeze before collecting the facts, so that they cover every accepted envelope and no further one
+            // follows.
+            for lane in self.lanes.iter().skip(1 + usize::from(CONTROL_LANE)) {
+                lane.freeze(true);
+            }
             self.bulk.freeze(true);
         }
         let facts = self.facts();
-        self.handle(Input::IdleHeard(said, facts));
+        self.handle(Input::IdleHeard(message, facts));
     }
 
-    pub(super) fn look(&self) {
+    pub(super) fn check_usage(&self) {
         let facts = self.facts();
         self.handle(Input::Looked(facts));
     }
 
     pub(super) fn thaw(&self) {
         self.bulk.freeze(false);
-        self.lanes.iter().for_each(|lane| lane.freeze(false));
+        for lane in &self.lanes {
+            lane.freeze(false);
+        }
         if let Some(user) = self.user() {
             user.resumed();
         }
@@ -74,11 +76,21 @@ impl Session {
 
     fn facts(&self) -> Facts {
         let needs = self.user().is_none_or(|user| user.needs());
-        let others = 1 + usize::from(CONTROL_LANE);
+        let first_data_lane = 1 + usize::from(CONTROL_LANE);
         Facts {
             needed: needs || !self.bulk.is_empty(),
-            sent: self.lanes.iter().skip(others).map(|lane| lane.frames_so_far()).collect(),
-            delivered: self.progress.iter().skip(others).map(|lane| lane.frames()).collect(),
+            sent: self
+                .lanes
+                .iter()
+                .skip(first_data_lane)
+                .map(|lane| lane.frames_so_far())
+                .collect(),
+            delivered: self
+                .progress
+                .iter()
+                .skip(first_data_lane)
+                .map(|lane| lane.frames())
+                .collect(),
         }
     }
 }

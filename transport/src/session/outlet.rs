@@ -1,4 +1,4 @@
-//! Puts what the runtime sends into the lanes of a session.
+//! Appends the runtime's outgoing envelopes to the lanes of a session.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -12,25 +12,26 @@ use crate::proto::bulk::MESSAGE_BYTES_MAX;
 use crate::proto::session::Input;
 use crate::scratch::with_buffer;
 
-/// 2^64 divided by the golden ratio: it spreads consecutive numbers evenly, and serials are consecutive.
-/// Knuth, The Art of Computer Programming, 6.4.
+/// 2^64 divided by the golden ratio, for Fibonacci hashing. It spreads consecutive numbers, such as actor serials,
+/// evenly. Source: Knuth, The Art of Computer Programming, 6.4.
 const SPREAD: u64 = 0x9e37_79b9_7f4a_7c15;
 
-/// Consecutive keys are spread evenly, so this many reach each of 255 lanes.
+/// The number of keys that `lane_keys` tries. Consecutive keys are spread evenly, so this many reach each of 255 lanes.
 const KEYS_TRIED_MAX: u64 = 1024;
 
 impl Session {
-    /// The user lane of a sender: neither the first lane nor the last.
+    /// The user lane of a sender, with its index. It is never the first (control) or the last (bulk) lane.
     fn user_lane(&self, key: LaneKey) -> Option<(u8, &Lane)> {
-        let at = match self.service_lane() {
+        let index = match self.service_lane() {
             Some(lane) if key.is_for_services() => lane,
             Some(_) | None => {
-                // The upper bits of a product, because a division by a variable costs noticeable time in each cast.
+                // Use the upper bits of a product instead of a remainder: dividing by a variable costs noticeable time
+                // in each cast.
                 let spread = u128::from(key.0.wrapping_mul(SPREAD));
-                u8::try_from(1 + ((spread * u128::from(self.spread_over)) >> 64)).ok()?
+                u8::try_from(1 + ((spread * u128::from(self.user_lanes_len)) >> 64)).ok()?
             }
         };
-        self.lanes.get(usize::from(at)).map(|lane| (at, lane))
+        self.lanes.get(usize::from(index)).map(|lane| (index, lane))
     }
 
     fn append(
@@ -39,21 +40,22 @@ impl Session {
         urgency: Urgency,
         envelope: &mut Envelope,
     ) -> Result<(), AppendError> {
-        let Some((at, lane)) = self.user_lane(key) else {
+        let Some((index, lane)) = self.user_lane(key) else {
             return Err(AppendError::Closed);
         };
         if envelope.len() <= ENVELOPE_BYTES_MAX && !self.bulk.has(key.0) {
             return lane.append(key, urgency, envelope);
         }
-        self.bulk.push(key.0, urgency, (at, lane), envelope.take())?;
+        self.bulk.push(key.0, urgency, index, lane, envelope.take())?;
         if let Some(bulk) = self.lanes.last() {
             bulk.meter.note_messages(1);
-            bulk.nudge();
+            bulk.wake_writer();
         }
         Ok(())
     }
 
-    /// The runtime's error for an envelope of this many bytes.
+    /// Converts the error for an envelope of this many bytes into the runtime's type. An overflow also ends the
+    /// session.
     #[cold]
     fn refused(&self, error: AppendError, bytes: usize) -> OutletError {
         match error {
@@ -77,7 +79,7 @@ impl Outlet for Session {
         urgency: Urgency,
         encode: &mut dyn FnMut(&mut Envelope) -> Result<(), postcard::Error>,
     ) -> Result<(), OutletError> {
-        // Before the message is encoded, which is most of the work for a long one.
+        // Refuse early, because encoding is most of the work for a long message.
         if urgency == Urgency::Refusable && self.bulk.refuses(lane.0) {
             return Err(OutletError::Overloaded);
         }
@@ -106,7 +108,8 @@ impl Outlet for Session {
     fn lane_keys(&self) -> Vec<LaneKey> {
         let mut by_lane = BTreeMap::new();
         let user_keys = (0..KEYS_TRIED_MAX).map(LaneKey);
-        let lanes_len = usize::from(self.spread_over) + usize::from(self.service_lane().is_some());
+        let lanes_len =
+            usize::from(self.user_lanes_len) + usize::from(self.service_lane().is_some());
         for key in std::iter::once(LaneKey::SERVICES).chain(user_keys) {
             by_lane.extend(self.user_lane(key).map(|(lane, _)| (lane, key)));
             if by_lane.len() >= lanes_len {

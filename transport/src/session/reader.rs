@@ -12,71 +12,72 @@ use crate::frame::{Envelopes, Frame, Frames, HEADER_BYTES};
 use crate::proto::bulk::{Incoming, READ_AHEAD_BYTES, Whole};
 use crate::proto::session::{Input, Sequence};
 use crate::receiver::{Receiver, SessionReceiver};
-use crate::threads::Aside;
+use crate::threads::BlockingPool;
 use crate::wire::{self, Fragment, FrameKind, NewPulse};
 
-/// Bytes that a reader handles before it yields to the other tasks of its thread.
-const BURST_BYTES: usize = 1 << 20;
+/// The number of bytes that a reader handles before it yields to the other tasks of its thread.
+const TASK_YIELD_BYTES: usize = 1 << 20;
 
-/// Bytes of long messages that a reader reads before it yields to other threads: see `remote/wire/copy.rs` of
-/// the runtime.
-const TURN_BYTES: usize = 256 << 10;
+/// The number of bytes of long messages that a reader reads before it yields to other threads: see
+/// `remote/wire/copy.rs` of the runtime.
+const THREAD_YIELD_BYTES: usize = 256 << 10;
 
-/// Messages of at least this many bytes are decoded on a thread for blocking work. Decoding one takes a
-/// millisecond or so, for which the other tasks of the reader's thread would wait, and its sockets.
-const ASIDE_BYTES: usize = 4 << 20;
+/// Messages of at least this many bytes are decoded on a blocking thread. Decoding one takes about a millisecond, which
+/// would stall the other tasks and the sockets of the reader's thread.
+const BLOCKING_DECODE_BYTES: usize = 4 << 20;
 
-/// What follows the buffered frames.
+/// The reader's next step after it has handled buffered frames.
 enum Next {
-    /// More frames, once they are read.
+    /// Read more frames.
     Frames,
-    /// More frames, after other tasks had their turn.
-    Pause,
-    /// A complete message of the bulk lane, which may have to wait for others; then more frames.
+    /// Yield to other tasks, then continue with the buffered frames.
+    Yield,
+    /// Deliver this complete message of the bulk lane, which may have to wait for earlier frames; then continue.
     Whole(Whole),
-    /// The rest of a part of a long message, which is read directly into the message.
+    /// Read the rest of a fragment directly into the buffer of its message.
     Part { message: u32 },
-    /// Nothing: the lane has ended.
+    /// Stop, because the lane has ended.
     End,
 }
 
-/// The input of one lane.
+/// The receiving state of one lane.
 #[derive(Default)]
-struct Inflow {
+struct ReadState {
     frames: Frames,
     sequence: Sequence,
     incoming: Incoming,
     unpacked: Vec<u8>,
     /// Bytes handled since the last yield to other tasks.
-    burst: usize,
+    bytes_since_task_yield: usize,
     /// Bytes of long messages read since the last yield to other threads.
-    turn: usize,
+    bytes_since_thread_yield: usize,
 }
 
 /// Reads one lane.
 pub(super) struct Reader<R: Receiver> {
     session: Arc<Session>,
-    /// Upgraded only while something is delivered. The program may block this reader's thread for as long as
-    /// it likes, and the session must be able to end meanwhile; else the peer could not connect again.
+    /// Upgraded only during a delivery. The program may block this reader's thread indefinitely, and the session must
+    /// be able to end meanwhile; otherwise the peer could not reconnect.
     delivery: Weak<Delivery<R>>,
     peer: NodeId,
     lane: u8,
-    aside: Aside,
+    blocking_pool: BlockingPool,
 }
 
 impl<R: Receiver> Reader<R> {
     pub(super) fn new(delivery: &Arc<Delivery<R>>, lane: u8) -> Self {
-        let (session, peer) = (delivery.session.clone(), delivery.peer.node.clone());
-        let aside = delivery.hub.settings.threads.aside();
-        Self { session, delivery: Arc::downgrade(delivery), peer, lane, aside }
+        let session = delivery.session.clone();
+        let peer = delivery.peer.node.clone();
+        let blocking_pool = delivery.hub.settings.threads.blocking_pool();
+        Self { session, delivery: Arc::downgrade(delivery), peer, lane, blocking_pool }
     }
 
     /// Reads until the lane or the session has ended.
     pub(super) async fn drive(self, mut from: impl AsyncRead + Unpin) {
         let lane = self.lane;
-        let mut inflow = Inflow::default();
+        let mut state = ReadState::default();
         loop {
-            match inflow.frames.fill(&mut from).await {
+            match state.frames.fill(&mut from).await {
                 Ok(0) => return self.session.handle(Input::LaneEnded { lane }),
                 Ok(bytes) => self.note_received(bytes),
                 Err(error) => return self.on_failed(&error),
@@ -84,7 +85,7 @@ impl<R: Receiver> Reader<R> {
             if self.session.lane_kind(lane) == LaneKind::Control {
                 self.session.handle(Input::Heard);
             }
-            match self.deliver_all(&mut inflow, &mut from).await {
+            match self.deliver_all(&mut state, &mut from).await {
                 Ok(ControlFlow::Break(())) => return,
                 Ok(ControlFlow::Continue(())) => {}
                 Err(why) => {
@@ -96,8 +97,9 @@ impl<R: Receiver> Reader<R> {
     }
 
     fn note_received(&self, bytes: usize) {
-        let lane = self.session.lanes.get(usize::from(self.lane));
-        lane.inspect(|lane| lane.meter.note_received(bytes));
+        if let Some(lane) = self.session.lanes.get(usize::from(self.lane)) {
+            lane.meter.note_received(bytes);
+        }
     }
 
     fn on_failed(&self, error: &io::Error) {
@@ -109,7 +111,7 @@ impl<R: Receiver> Reader<R> {
     /// Handles all buffered frames. Returns `Break` if the lane has ended.
     async fn deliver_all(
         &self,
-        inflow: &mut Inflow,
+        state: &mut ReadState,
         from: &mut (impl AsyncRead + Unpin),
     ) -> Result<ControlFlow<()>, String> {
         loop {
@@ -117,13 +119,13 @@ impl<R: Receiver> Reader<R> {
                 self.session.allowed_to_deliver().await;
             }
             let next = match self.delivery.upgrade() {
-                Some(delivery) => deliver_some(&delivery, self.lane, inflow)?,
+                Some(delivery) => deliver_some(&delivery, self.lane, state)?,
                 None => Next::End,
             };
             match next {
                 Next::Whole(whole) => self.deliver_whole(whole).await?,
                 Next::Part { message } => {
-                    match inflow.read_part(from, message).await {
+                    match state.read_part(from, message).await {
                         Ok(bytes) => self.note_received(bytes),
                         Err(error) => {
                             self.on_failed(&error);
@@ -131,19 +133,19 @@ impl<R: Receiver> Reader<R> {
                         }
                     }
                     self.session.note_delivered(self.lane);
-                    if let Some(whole) = inflow.incoming.finish(message) {
+                    if let Some(whole) = state.incoming.finish(message) {
                         self.deliver_whole(whole).await?;
                     }
                 }
-                Next::Pause => {}
+                Next::Yield => {}
                 Next::Frames => return Ok(ControlFlow::Continue(())),
                 Next::End => return Ok(ControlFlow::Break(())),
             }
-            if inflow.burst >= BURST_BYTES {
-                inflow.burst = 0;
+            if state.bytes_since_task_yield >= TASK_YIELD_BYTES {
+                state.bytes_since_task_yield = 0;
                 tokio::task::yield_now().await;
-            } else if inflow.turn >= TURN_BYTES {
-                inflow.turn = 0;
+            } else if state.bytes_since_thread_yield >= THREAD_YIELD_BYTES {
+                state.bytes_since_thread_yield = 0;
                 std::thread::yield_now();
             }
         }
@@ -164,11 +166,12 @@ impl<R: Receiver> Reader<R> {
         self.session.allowed_to_deliver().await;
         let message = whole.message;
         let delivery = Weak::clone(&self.delivery);
-        let deliver = move || delivery.upgrade().map_or(Ok(()), |there| there.deliver(whole.bytes));
-        if bytes < ASIDE_BYTES {
+        let deliver =
+            move || delivery.upgrade().map_or(Ok(()), |delivery| delivery.deliver(whole.bytes));
+        if bytes < BLOCKING_DECODE_BYTES {
             deliver()?;
         } else {
-            self.aside.run(deliver).await.map_err(|error| error.to_string())??;
+            self.blocking_pool.run(deliver).await.map_err(|error| error.to_string())??;
         }
         self.session.confirmations.add(message, bytes);
         Ok(())
@@ -179,7 +182,7 @@ impl<R: Receiver> Reader<R> {
 fn deliver_some<R: Receiver>(
     delivery: &Delivery<R>,
     lane: u8,
-    inflow: &mut Inflow,
+    state: &mut ReadState,
 ) -> Result<Next, String> {
     let session = &*delivery.session;
     let lane_kind = session.lane_kind(lane);
@@ -188,15 +191,15 @@ fn deliver_some<R: Receiver>(
         .get()
         .ok_or("internal error: a connection was read before its session had started")?;
     let mut receive = (lane_kind == LaneKind::User).then(|| receiver.batch());
-    while let Some(frame) = inflow.frames.next().map_err(|error| error.to_string())? {
-        check(session, &mut inflow.sequence, &frame)?;
+    while let Some(frame) = state.frames.next().map_err(|error| error.to_string())? {
+        check(session, &mut state.sequence, &frame)?;
         let body = if frame.is_packed {
-            session.unpack(frame.body, &mut inflow.unpacked).map_err(|error| error.to_string())?;
-            &inflow.unpacked[..]
+            session.unpack(frame.body, &mut state.unpacked).map_err(|error| error.to_string())?;
+            &state.unpacked[..]
         } else {
             frame.body
         };
-        inflow.burst += HEADER_BYTES + body.len();
+        state.bytes_since_task_yield += HEADER_BYTES + body.len();
         match (frame.kind, &mut receive) {
             (FrameKind::Envelopes, Some(receive)) => {
                 let mut envelopes = Envelopes::new(body);
@@ -210,7 +213,7 @@ fn deliver_some<R: Receiver>(
             (FrameKind::Fragment, None) if lane_kind == LaneKind::Bulk => {
                 let (head, part) = postcard::take_from_bytes::<Fragment>(body)
                     .map_err(|error| error.to_string())?;
-                let whole = inflow.incoming.take(head, part).map_err(|error| error.to_string())?;
+                let whole = state.incoming.take(head, part).map_err(|error| error.to_string())?;
                 if let Some(whole) = whole {
                     session.note_delivered(lane);
                     return Ok(Next::Whole(whole));
@@ -219,11 +222,11 @@ fn deliver_some<R: Receiver>(
             (FrameKind::Delivered | FrameKind::Pulse | FrameKind::Idle, None)
                 if lane_kind == LaneKind::Control =>
             {
-                hear(session, frame.kind, body)?;
+                on_control_frame(session, frame.kind, body)?;
                 if frame.kind == FrameKind::Idle {
-                    // Handling one has looked at everything that uses the session, and a peer may send
-                    // thousands.
-                    inflow.burst += BURST_BYTES;
+                    // Handling an idle frame checks everything that uses the session, and a peer may send thousands of
+                    // them. So yield after each one.
+                    state.bytes_since_task_yield += TASK_YIELD_BYTES;
                 }
             }
             (FrameKind::Heartbeat, _) if body.is_empty() => {}
@@ -246,14 +249,14 @@ fn deliver_some<R: Receiver>(
             }
         }
         session.note_delivered(lane);
-        if inflow.burst >= BURST_BYTES {
-            return Ok(Next::Pause);
+        if state.bytes_since_task_yield >= TASK_YIELD_BYTES {
+            return Ok(Next::Yield);
         }
     }
-    if lane_kind == LaneKind::Bulk { begin_part(session, inflow) } else { Ok(Next::Frames) }
+    if lane_kind == LaneKind::Bulk { begin_part(session, state) } else { Ok(Next::Frames) }
 }
 
-/// Checks the sequence number of a frame, and that the session's version has its kind.
+/// Checks the sequence number of a frame, and that the session's version allows its kind.
 fn check(session: &Session, sequence: &mut Sequence, frame: &Frame<'_>) -> Result<(), String> {
     sequence.take(frame.seq).map_err(|gap| gap.to_string())?;
     if frame.kind.since() > session.version {
@@ -265,11 +268,11 @@ fn check(session: &Session, sequence: &mut Sequence, frame: &Frame<'_>) -> Resul
     Ok(())
 }
 
-/// If the frame that is being received is a part of a long message and its head has arrived, takes the
-/// received bytes. The rest is read directly into the message, which saves a copy or two of each byte.
-fn begin_part(session: &Session, inflow: &mut Inflow) -> Result<Next, String> {
-    let begun = inflow.frames.begun().map_err(|error| error.to_string())?;
-    let Some((frame, missing)) = begun else {
+/// If the partly received frame is a fragment whose head has arrived, moves the received bytes into the fragment's
+/// message. The rest is then read directly into the message, which saves one or two copies of each byte.
+fn begin_part(session: &Session, state: &mut ReadState) -> Result<Next, String> {
+    let partial = state.frames.partial().map_err(|error| error.to_string())?;
+    let Some((frame, missing)) = partial else {
         return Ok(Next::Frames);
     };
     if frame.kind != FrameKind::Fragment || frame.is_packed {
@@ -279,18 +282,18 @@ fn begin_part(session: &Session, inflow: &mut Inflow) -> Result<Next, String> {
     let Ok((head, part)) = postcard::take_from_bytes::<Fragment>(frame.body) else {
         return Ok(Next::Frames);
     };
-    check(session, &mut inflow.sequence, &frame)?;
+    check(session, &mut state.sequence, &frame)?;
     let part_bytes = part.len() + missing;
-    inflow.incoming.begin_part(head, part_bytes).map_err(|error| error.to_string())?;
-    let whole = inflow.incoming.take_bytes(head.message, part);
+    state.incoming.begin_part(head, part_bytes).map_err(|error| error.to_string())?;
+    let whole = state.incoming.take_bytes(head.message, part);
     debug_assert!(whole.is_none(), "a part of it is missing");
-    inflow.burst += part_bytes;
-    inflow.turn += part_bytes;
+    state.bytes_since_task_yield += part_bytes;
+    state.bytes_since_thread_yield += part_bytes;
     Ok(Next::Part { message: head.message })
 }
 
-impl Inflow {
-    /// Reads the rest of the begun part. Gives the bytes that were read.
+impl ReadState {
+    /// Reads the rest of the current fragment. Returns the number of bytes read.
     async fn read_part(
         &mut self,
         from: &mut (impl AsyncRead + Unpin),
@@ -318,8 +321,8 @@ impl<R: Receiver> Delivery<R> {
     }
 }
 
-/// Handles what the peer says about the session on the control lane.
-fn hear(session: &Session, kind: FrameKind, body: &[u8]) -> Result<(), String> {
+/// Handles a frame about the session itself, received on the control lane.
+fn on_control_frame(session: &Session, kind: FrameKind, body: &[u8]) -> Result<(), String> {
     match kind {
         FrameKind::Delivered => {
             let message = wire::decode(body)
@@ -339,9 +342,9 @@ fn hear(session: &Session, kind: FrameKind, body: &[u8]) -> Result<(), String> {
             session.handle(Input::PulseHeard(new));
         }
         FrameKind::Idle => {
-            let said = wire::decode(body)
+            let message = wire::decode(body)
                 .ok_or("cannot decode the peer's request to close the idle session")?;
-            session.hear_idle(said);
+            session.on_idle_message(message);
         }
         FrameKind::Envelopes | FrameKind::Heartbeat | FrameKind::Goodbye | FrameKind::Fragment => {}
     }

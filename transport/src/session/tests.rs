@@ -19,8 +19,8 @@ fn session() -> Arc<Session> {
         unpacks: false,
         greeting: Vec::new(),
     };
-    let terms = Terms { compress: Compress::default(), close_idle: None };
-    Session::new(Clock::start(), (Side::Dialled, LANES_MIN), &agreement, terms)
+    let options = SessionOptions { compress: Compress::default(), close_idle: None };
+    Session::new(Clock::start(), Side::Dialled, LANES_MIN, &agreement, options)
 }
 
 fn pulse(ms: u32) -> Pulse {
@@ -57,7 +57,9 @@ fn what_is_decided_later_is_said_later() {
     });
     let mut said = Vec::new();
     session.lanes[usize::from(CONTROL_LANE)].take(&mut said);
-    let (mut frames, mut said, mut last) = (Frames::default(), &said[..], 0);
+    let mut frames = Frames::default();
+    let mut said = &said[..];
+    let mut last = 0;
     while !said.is_empty() {
         let filled = pin!(frames.fill(&mut said)).poll(&mut Context::from_waker(Waker::noop()));
         assert!(matches!(filled, Poll::Ready(Ok(1..))));

@@ -1,5 +1,5 @@
-//! The task that writes one lane. It writes everything that has gathered at once; on the bulk lane, it writes
-//! pieces of long messages in between.
+//! The task that writes one lane. Each write carries everything that has accumulated in the lane's buffer. On the bulk
+//! lane, the task writes fragments of long messages in between.
 
 use std::io::{self, IoSlice};
 use std::sync::Arc;
@@ -29,7 +29,7 @@ pub(super) async fn drive_writer(
         tracing::debug!(lane, %error, "writing failed");
         session.handle(Input::LaneEnded { lane });
     }
-    // Nothing is left to write, even if that is because the peer no longer reads.
+    // Report the lane as flushed even after an error: nothing more will be written to it.
     session.handle(Input::Flushed { lane });
 }
 
@@ -42,26 +42,27 @@ async fn write_all(
     platform: &Platform,
 ) -> io::Result<()> {
     let lane_kind = session.lane_kind(lane);
-    let above = session.packs_above(lane_kind);
+    let threshold = session.compression_threshold(lane_kind);
     let mut batch = Vec::new();
     let mut waiting = None;
-    let (mut gathering, mut pace) = (Gathering::default(), Pace::default());
+    let mut batching = Batching::default();
+    let mut pace = Pace::default();
     loop {
         match out.take(&mut batch) {
             Some(Work::Write { is_busy }) => {
-                if let Some(above) = above {
-                    pack(&mut batch, above);
+                if let Some(threshold) = threshold {
+                    pack(&mut batch, threshold);
                 }
-                gathering.wrote(is_busy, batch.len());
+                batching.wrote(is_busy, batch.len());
                 to.write_all(&batch).await?;
                 out.meter.note_sent(batch.len());
             }
             Some(Work::Finish | Work::Stop) => return to.shutdown().await,
             None if lane_kind == LaneKind::Bulk => {
-                let frames = gather(session, out, pace.next(session), &mut waiting)?;
+                let frames = take_frames(session, out, pace.next(session), &mut waiting)?;
                 if frames.is_empty() {
-                    // A piece that waits for its number has frames of the buffer before it, or the lane is
-                    // ending.
+                    // If a piece waits for its sequence number, then the buffer has frames to write first, or the lane
+                    // is ending.
                     if waiting.is_none() {
                         session.finish_bulk(out);
                         // Without `Last`, every fourth message of one sender wakes a thread that finds
@@ -70,15 +71,15 @@ async fn write_all(
                     }
                     continue;
                 }
-                out.meter.note_sent(match above {
-                    Some(above) => write_packed(&frames, above, to).await?,
+                out.meter.note_sent(match threshold {
+                    Some(threshold) => write_packed(&frames, threshold, to).await?,
                     None => write_pieces(&frames, to).await?,
                 });
                 pace.wrote(&frames).await;
             }
             None => {
                 out.has_work().await;
-                gathering.wait(platform).await;
+                batching.wait(platform).await;
                 continue;
             }
         }
@@ -92,86 +93,93 @@ async fn write_all(
     }
 }
 
-/// Writes after a busy one for which a lane still counts as busy. Count.
-const BUSY_FOR: u32 = 16;
+/// For how many writes after a busy write the lane still counts as busy.
+const BUSY_WRITES: u32 = 16;
 
-/// Bytes in a write from which on a lane is worth a second thread beside its sender's. Streams of short casts
-/// are 5 to 10 % faster with it.
-const WORTH_A_THREAD: usize = 16 << 10;
+/// The size of a write, in bytes, from which it pays to run the writer on a different thread than the sender. That
+/// makes streams of short casts 5 to 10 % faster.
+const OWN_THREAD_BYTES: usize = 16 << 10;
 
-/// Decides by a lane's recent traffic how long its writer waits for more short messages.
+/// Decides from a lane's recent traffic whether its writer waits for more short messages before it writes.
 #[derive(Default)]
-struct Gathering {
-    busy_for: u32,
-    /// Bytes of the last write.
+struct Batching {
+    busy_writes_left: u32,
+    /// The size of the last write, in bytes.
     written: usize,
     requeue: Option<Requeue>,
 }
 
-impl Gathering {
+impl Batching {
     fn wrote(&mut self, is_busy: bool, bytes: usize) {
-        self.busy_for = if is_busy { BUSY_FOR } else { self.busy_for.saturating_sub(1) };
+        self.busy_writes_left =
+            if is_busy { BUSY_WRITES } else { self.busy_writes_left.saturating_sub(1) };
         self.written = bytes;
     }
 
-    /// Waits for envelopes that are about to be sent. Returns at once if there was a lone sender.
+    /// Lets senders that are about to send run first. Returns at once if the lane has not been busy recently.
     ///
-    /// Otherwise each wake-up would write only the envelope that caused it: with 64 callers, 1.8 calls a
-    /// write, and three times the processor time. A timer would delay a lone call.
+    /// Without this wait, each wake-up would write only the envelope that caused it: with 64 callers, that gives 1.8
+    /// calls per write and three times the processor time. A timer would delay a single call.
     async fn wait(&mut self, platform: &Platform) {
-        if self.busy_for == 0 {
+        if self.busy_writes_left == 0 {
             return;
         }
-        if self.written < WORTH_A_THREAD {
+        if self.written < OWN_THREAD_BYTES {
             self.requeue.get_or_insert_with(|| Requeue::spawn_on(platform)).wait().await;
         } else {
-            // `yield_now` has tokio wake another thread.
+            // `yield_now` makes tokio wake another thread.
             tokio::task::yield_now().await;
         }
     }
 }
 
-/// Bytes of the bulk lane that are written at once, so that the peer is not woken for each piece.
+/// The number of bytes in one write on the bulk lane, so that the peer is not woken for each fragment.
 const WRITE_BYTES: usize = 1 << 20;
 
-/// The same while the session carries short messages too. The kernel copies a write in one go, and short
-/// messages wait for that where processors are few. It costs a tenth of the rate of messages of 1 MiB.
-const WRITE_BYTES_BESIDE_OTHERS: usize = 256 << 10;
+/// Replaces `WRITE_BYTES` while the session also carries short messages. The kernel copies a write without
+/// interruption, which delays short messages on machines with few processors. The smaller writes cost a tenth of the
+/// throughput for messages of 1 MiB.
+const WRITE_BYTES_MIXED: usize = 256 << 10;
 
-/// Pieces in one write. Count. Short messages that wait behind a long one are pieces too.
+/// The maximum number of pieces in one write. A short message that is queued behind a long one is a piece too.
 const PIECES_AT_ONCE: usize = 256;
 
-/// Writes after a short message for which more of them are expected. Count.
-const OTHERS_FOR: u32 = 64;
+/// For how many writes after a short message the writer expects more short messages.
+const MIXED_WRITES: u32 = 64;
 
-/// Bytes of the bulk lane that are written before the writer yields to the other tasks of its thread, and
-/// tokio polls the sockets: see `remote/wire/copy.rs` of the runtime. On a busy thread, such a yield takes
+/// The number of bytes written to the bulk lane before the writer yields to the other tasks of its thread, which also
+/// lets tokio poll the sockets: see `remote/wire/copy.rs` of the runtime. On a busy thread, such a yield takes
 /// milliseconds.
-const BURST_BYTES: usize = 4 << 20;
+const TASK_YIELD_BYTES: usize = 4 << 20;
 
 /// Decides how much of the bulk lane is written at once, and yields between writes.
 #[derive(Default)]
 struct Pace {
     frames_before: u32,
-    others_for: u32,
-    burst: usize,
+    mixed_writes_left: u32,
+    bytes_since_task_yield: usize,
 }
 
 impl Pace {
     /// The size of the next write, in bytes.
     fn next(&mut self, session: &Session) -> usize {
         let frames = session.user_frames_delivered();
-        let came = frames != std::mem::replace(&mut self.frames_before, frames);
-        self.others_for = if came { OTHERS_FOR } else { self.others_for.saturating_sub(1) };
-        if self.others_for > 0 { WRITE_BYTES_BESIDE_OTHERS } else { WRITE_BYTES }
+        let has_short_messages = frames != std::mem::replace(&mut self.frames_before, frames);
+        self.mixed_writes_left = if has_short_messages {
+            MIXED_WRITES
+        } else {
+            self.mixed_writes_left.saturating_sub(1)
+        };
+        if self.mixed_writes_left > 0 { WRITE_BYTES_MIXED } else { WRITE_BYTES }
     }
 
-    /// Yields after a write: always to other threads, at times to other tasks.
+    /// Yields after a write: always to other threads, and occasionally to other tasks.
     async fn wrote(&mut self, frames: &[Frame]) {
         std::thread::yield_now();
-        self.burst += frames.iter().map(|frame| frame.piece.range.len()).sum::<usize>();
-        if self.burst >= BURST_BYTES {
-            self.burst = 0;
+        self.bytes_since_task_yield +=
+            frames.iter().map(|frame| frame.piece.range.len()).sum::<usize>();
+        if self.bytes_since_task_yield >= TASK_YIELD_BYTES {
+            self.bytes_since_task_yield = 0;
             tokio::task::yield_now().await;
         }
     }
@@ -179,7 +187,7 @@ impl Pace {
 
 /// A piece of a long message, as a frame.
 struct Frame {
-    /// The bytes before the part of the message.
+    /// The frame header and the fragment head, which precede the message's bytes.
     head: Vec<u8>,
     piece: Piece,
 }
@@ -192,9 +200,9 @@ impl Frame {
     }
 }
 
-/// Takes the next pieces, of the streams in turn, until they have this many bytes. `waiting` is a piece that
-/// was taken, but could not get a sequence number yet.
-fn gather(
+/// Takes pieces from the streams in round-robin order, until they add up to `bytes`. `waiting` holds a piece that was
+/// taken but could not get a sequence number yet.
+fn take_frames(
     session: &Session,
     out: &Lane,
     mut bytes: usize,
@@ -217,7 +225,7 @@ fn gather(
     Ok(frames)
 }
 
-/// Gives the bytes that were written.
+/// Writes the frames uncompressed. Returns the number of bytes written.
 async fn write_pieces(frames: &[Frame], to: &mut (impl AsyncWrite + Unpin)) -> io::Result<usize> {
     let parts = frames.iter().flat_map(Frame::parts).filter(|part| !part.is_empty());
     let mut slices: Vec<IoSlice<'_>> = parts.map(IoSlice::new).collect();
@@ -234,13 +242,13 @@ async fn write_pieces(frames: &[Frame], to: &mut (impl AsyncWrite + Unpin)) -> i
 
 async fn write_packed(
     frames: &[Frame],
-    above: usize,
+    threshold: usize,
     to: &mut (impl AsyncWrite + Unpin),
 ) -> io::Result<usize> {
     let mut bytes = 0;
     for frame in frames {
         let mut frame = frame.parts().concat();
-        pack(&mut frame, above);
+        pack(&mut frame, threshold);
         to.write_all(&frame).await?;
         bytes += frame.len();
     }
@@ -266,7 +274,7 @@ mod tests {
         let piece = Piece { head, message: Arc::default(), range: 0..WRITE_BYTES };
         let written = [Frame { head: Vec::new(), piece }];
         let mut pace = Pace::default();
-        for _ in 0..BURST_BYTES / WRITE_BYTES {
+        for _ in 0..TASK_YIELD_BYTES / WRITE_BYTES {
             assert!(
                 !has_run.load(Ordering::Relaxed),
                 "each turn costs, where others are always busy"

@@ -1,4 +1,4 @@
-//! How a node reaches others, and can be reached.
+//! Configures how a node connects to other nodes and accepts their connections.
 
 use std::fmt;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -13,8 +13,8 @@ use crate::membership::MembershipConfig;
 use crate::pack::Compress;
 use crate::wire::{LANES_MAX, LANES_MIN, Pulse, VERSION_MAX};
 
-/// Runs the futures of a transport. The name says what the future is: `listener`, `membership`, `dial`,
-/// `keep` or `session`. The future of a session only waits for it: the session itself runs on the transport's
+/// Runs the futures of a transport. The name says what the future is: `listener`, `membership`, `dial`, `keep` or
+/// `session`. The `session` future only waits for the session to end: the session itself runs on the transport's
 /// threads.
 ///
 /// Dropping such a future is safe at any point: that dial fails, that session goes down. A dropped
@@ -25,8 +25,8 @@ pub type Spawner = Arc<dyn Fn(&'static str, BoxFuture<'static, ()>) + Send + Syn
 
 /// Which peers a node talks to, by name.
 ///
-/// It is called before each dial, and for each dialler that has proved to know the cookie. It must not block.
-/// If it panics, the peer is refused.
+/// The function is called before each dial, and for each connecting peer that has proved that it knows the cookie. It
+/// must not block. If it panics, the peer is refused.
 #[derive(Clone)]
 pub struct AllowPeers(Arc<dyn Fn(&NodeId) -> bool + Send + Sync>);
 
@@ -61,73 +61,74 @@ pub enum AutoConnect {
     Always,
 }
 
-/// How a node reaches others, and can be reached.
+/// Configures how a node connects to other nodes and accepts their connections.
 #[derive(Clone)]
 #[non_exhaustive]
 pub struct TransportConfig {
-    /// The address to listen on, in the notation of the pipe. `None`: no node can dial this one.
+    /// The address to listen on, in the notation of the pipe. With `None`, no node can dial this one.
     pub listen: Option<String>,
-    /// The secret that the nodes of the cluster share. Not empty.
+    /// The secret that the nodes of the cluster share. It must not be empty.
     pub cookie: Cookie,
     /// Whether sessions of this node are hidden.
     pub hidden: bool,
-    /// The highest version of the protocol that this node speaks, from [`VERSION_MIN`] on. With each peer, it
-    /// speaks the highest version that both have. Set a lower one during an upgrade that may have to be
-    /// rolled back: no session then uses what the earlier release does not have. [`VERSION_MAX`].
+    /// The highest protocol version that this node uses, at least [`VERSION_MIN`]. Each session uses the highest
+    /// version that both ends support. Set a lower version during an upgrade that may have to be rolled back, so that
+    /// no session uses features that the earlier release lacks. Defaults to [`VERSION_MAX`].
     ///
     /// [`VERSION_MIN`]: crate::wire::VERSION_MIN
     pub version_max: u16,
-    /// How long a session may send nothing before it sends a heartbeat. 1 ms to 49 days. A larger value finds
-    /// silent peers later, a smaller one costs more. The longer of both ends counts. 1 s.
+    /// How long a session may send nothing before it sends a heartbeat, from 1 ms to 49 days. A longer interval detects
+    /// silent peers later, and a shorter one costs more. A session uses the longer interval of its two ends. Defaults
+    /// to 1 s.
     pub heartbeat: Duration,
-    /// How many heartbeats may be missed before a peer counts as dead. At least 1, which counts as 2, since a
-    /// heartbeat may be late. 5.
+    /// How many heartbeats may be missed before a peer is considered dead. Must be at least 1, and 1 is treated as 2
+    /// because a heartbeat may be late. Defaults to 5.
     pub missed_max: u32,
-    /// Lanes for messages that a session with another node may have; the smaller number of both ends counts.
-    /// 1 to 14; a value outside counts as the nearest. The sender of a message decides its lane. More lanes
-    /// use more cores for one peer, and each is a connection of its own. 1.
+    /// The number of lanes for messages in each session, clamped to between 1 and 14. A session uses the smaller number
+    /// of its two ends, and the sender of a message determines its lane. Each lane is a separate connection, so more
+    /// lanes can use more cores for one peer. Defaults to 1.
     pub user_lanes: u8,
-    /// Which outgoing data is compressed, if the peer can read that. Without the feature `lz4`, this is
-    /// ignored. Nothing.
+    /// Which outgoing data is compressed, if the peer supports compression. Ignored without the feature `lz4`. By
+    /// default, nothing is compressed.
     pub compress: Compress,
-    /// Threads for handshakes and heartbeats alone, so that a node does not look dead when actors block their
-    /// threads; the service thread comes with them. 0: all share the threads of the runtime that the transport is
-    /// started in, and such a node does look dead. 1.
+    /// The number of threads reserved for handshakes and heartbeats, so that a node does not look dead when actors
+    /// block their threads. The service thread is started in addition. With 0, everything shares the threads of the
+    /// runtime that the transport is started in, and a blocked node does look dead. Defaults to 1.
     pub threads: usize,
-    /// Whether a message to a node connects to it. Always.
+    /// Whether sending a message to a disconnected node connects to it. Defaults to [`AutoConnect::Always`].
     pub auto_connect: AutoConnect,
-    /// Which peers the node talks to. `None`: all that know the cookie.
+    /// Which peers the node talks to. With `None`, every peer that knows the cookie is allowed.
     pub allow_peers: Option<AllowPeers>,
-    /// Sessions that were not needed for this long are closed, if the other end does not need them either and
-    /// closes such sessions too. At least 10 ms; a shorter time counts as that. It may take a quarter longer.
-    /// `None`: no session is closed. `None`.
+    /// The idle timeout. A session that was not needed for this long is closed, provided that the other end does not
+    /// need it either and also closes idle sessions. Values below 10 ms are raised to 10 ms. The close may come up to a
+    /// quarter of the timeout late. With `None`, the default, idle sessions stay open.
     ///
-    /// A session is needed while there are links or monitors across it, while calls or other answers are
-    /// waited for, while anything is on its way, or while there is a [`Hold`](starlings_runtime::Hold). It is
-    /// also needed while its peer is kept connected, and by an end that could not open it again: one that
-    /// does not know the other's address, or that connects only when the program asks for it.
+    /// A session is needed while there are links or monitors across it, while replies to calls or other requests are
+    /// pending, while any message is in flight, or while there is a [`Hold`](starlings_runtime::Hold). It is also
+    /// needed while its peer is kept connected. Finally, an end needs the session if it could not reopen it, because it
+    /// does not know the peer's address or connects only when the program asks.
     pub close_idle: Option<Duration>,
-    /// How long a connect may take, with resolution, dial, handshake and all tries together. At most a day; a
-    /// longer time counts as that. 5 s.
+    /// How long a connect may take in total, including name resolution, the dial, the handshake and all retries. Capped
+    /// at one day. Defaults to 5 s.
     pub connect_timeout: Duration,
-    /// Finds other nodes, and notices their ends, by gossip. Needs `listen`, and uses the same port for
-    /// datagrams. `None`: the node knows others by sessions and addresses only.
+    /// Enables gossip, which discovers other nodes and detects their failure. Gossip needs `listen`, and uses the same
+    /// port for datagrams. With `None`, the node knows other nodes only through sessions and addresses.
     pub membership: Option<MembershipConfig>,
-    /// Runs the futures of the transport. `None`: the tokio runtime that the transport is started in.
+    /// Runs the futures of the transport. With `None`, they run on the tokio runtime that the transport is started in.
     pub spawner: Option<Spawner>,
 }
 
-/// Shortest idle timeout of sessions. A shorter one would be the time of a few messages.
+/// The shortest idle timeout of a session. A shorter timeout would expire in the time that a few messages take.
 pub(super) const CLOSE_IDLE_MIN: Duration = Duration::from_millis(10);
 
 /// See [`TransportConfig::connect_timeout`].
 pub(super) const CONNECT_TIMEOUT_MAX: Duration = Duration::from_secs(24 * 60 * 60);
 
-/// Most user lanes of a session.
+/// The maximum number of user lanes in a session.
 pub(super) const USER_LANES_MAX: u8 = LANES_MAX - (LANES_MIN - 1);
 
 impl TransportConfig {
-    /// A node that does not listen, with defaults for the rest.
+    /// Creates the default configuration, for a node that does not listen.
     #[must_use]
     pub fn new(cookie: Cookie) -> Self {
         Self {

@@ -35,7 +35,8 @@ use crate::testing::{BAD_ENVELOPE, BAD_GREETING, Event, Net, Node};
 use crate::wire::Pulse;
 
 async fn pair(net: &Net) -> (Node, Node) {
-    let (a, b) = (Node::start(net, "a").await, Node::start(net, "b").await);
+    let a = Node::start(net, "a").await;
+    let b = Node::start(net, "b").await;
     a.connect(&b).await.unwrap();
     b.sees_up(&a).await;
     (a, b)
@@ -140,7 +141,8 @@ async fn shutdown_is_seen_as_such_by_all_peers() {
 async fn crossing_dials_make_one_session() {
     for round in 0..20 {
         for net in Net::all() {
-            let (a, b) = (Node::start(&net, "a").await, Node::start(&net, "b").await);
+            let a = Node::start(&net, "a").await;
+            let b = Node::start(&net, "b").await;
             let (at_a, at_b) = tokio::join!(a.connect(&b), b.connect(&a));
             assert_eq!((at_a, at_b), (Ok(()), Ok(())), "round {round} of {net:?}");
             a.talks_to(&b, "hello").await;
@@ -152,7 +154,8 @@ async fn crossing_dials_make_one_session() {
 #[tokio::test]
 async fn concurrent_connects_share_a_dial() {
     for net in Net::all() {
-        let (a, b) = (Node::start(&net, "a").await, Node::start(&net, "b").await);
+        let a = Node::start(&net, "a").await;
+        let b = Node::start(&net, "b").await;
         let all = tokio::join!(a.connect(&b), a.connect(&b), a.connect(&b));
         assert_eq!(all, (Ok(()), Ok(()), Ok(())));
         b.sees_up(&a).await;
@@ -169,7 +172,8 @@ async fn later_incarnation_replaces_the_earlier_after_its_down() {
         again.connect(&b).await.unwrap();
         b.sees_up(&again).await;
         let down = Event::Down(a.id(), DownReason::Closed);
-        let (first, second) = (Event::Up(a.instance()), Event::Up(again.instance()));
+        let first = Event::Up(a.instance());
+        let second = Event::Up(again.instance());
         assert_eq!(b.events(), [first, down, second]);
         a.sees_down(&b, DownReason::replaced()).await;
         let refused = a.connect(&b).await;
@@ -213,7 +217,8 @@ async fn session_of_a_hidden_node_is_hidden_at_both_ends() {
 #[tokio::test]
 async fn connects_that_cannot_succeed_say_why() {
     for net in Net::all() {
-        let (a, b) = (Node::start(&net, "a").await, Node::start(&net, "b").await);
+        let a = Node::start(&net, "a").await;
+        let b = Node::start(&net, "b").await;
         let node = || "c@h".parse::<NodeId>().unwrap();
         assert_eq!(a.connect(&a).await, Err(ConnectError::SelfConnect(a.id())));
         let unknown = dial::connect(a.hub.clone(), node(), None).await;
@@ -297,7 +302,8 @@ async fn idle_session_lives_on_the_slower_heartbeat() {
                 config.heartbeat = Duration::from_millis(heartbeat_ms);
             })
         };
-        let (a, b) = (start("a", 2000).await, start("b", 10).await);
+        let a = start("a", 2000).await;
+        let b = start("b", 10).await;
         a.connect(&b).await.unwrap();
         sleep(Duration::from_secs(3600)).await;
         a.talks_to(&b, "still here").await;
@@ -339,7 +345,8 @@ async fn black_hole_is_bounded_by_the_connect_timeout() {
 async fn dial_that_is_swallowed_does_not_keep_the_other_from_dialling() {
     let network = MemoryNetwork::default();
     let net = Net::Memory(network.clone());
-    let (a, b) = (Node::start(&net, "a").await, Node::start(&net, "b").await);
+    let a = Node::start(&net, "a").await;
+    let b = Node::start(&net, "b").await;
     network.swallow("a");
     let (at_b, at_a) = tokio::join!(b.connect(&a), a.connect(&b));
     assert_eq!((at_a, at_b), (Ok(()), Ok(())));
@@ -354,7 +361,8 @@ async fn full_lane_refuses_and_overflow_ends_the_session() {
     a.connect(&c).await.unwrap();
     c.sees_up(&a).await;
     network.silence("a", "b");
-    let (short, long) = (vec![0; ENVELOPE_BYTES_MAX], vec![0; LANE_BYTES_SOFT]);
+    let short = vec![0; ENVELOPE_BYTES_MAX];
+    let long = vec![0; LANE_BYTES_SOFT];
     let outlet = a.outlet(&b);
     let send = |key, urgency, envelope: &[u8]| {
         outlet.send(LaneKey(key), urgency, &mut |out| {
@@ -441,9 +449,11 @@ async fn future_dropped_unpolled_fails_the_connect() {
             });
             let name = format!("a-{dropped}");
             let a = Node::start_as(&net, &name, 1, |config, _| {
-                (config.spawner, config.threads) = (Some(spawner), 0);
+                config.spawner = Some(spawner);
+                config.threads = 0;
             });
-            let (a, b) = (a.await, Node::start(&net, &format!("b-{dropped}")).await);
+            let a = a.await;
+            let b = Node::start(&net, &format!("b-{dropped}")).await;
             assert!(a.connect(&b).await.is_err(), "{dropped}");
             assert_eq!(a.events(), []);
         }

@@ -1,7 +1,7 @@
-//! What a certificate has to prove of the node that shows it.
+//! What a certificate must prove about the node that presents it.
 //!
-//! Both ends always check the chain of the certificate, up to a trusted authority. The name of the node is
-//! known only after the handshake of the session has proven it, so [`PeerIdentity`] checks it there.
+//! Both ends always verify the certificate chain up to a trusted certificate authority. The peer's node name is known
+//! only during the session handshake, so [`PeerIdentity`] checks the name at that point.
 
 use std::sync::Arc;
 
@@ -15,8 +15,8 @@ use starlings_runtime::NodeId;
 
 use crate::pipe::{PeerIdentity, tcp};
 
-/// The part of a URI before the name of the node to which it binds a certificate.
-const URI: &str = "starlings://";
+/// The prefix of the URI that binds a certificate to a node name.
+const URI_PREFIX: &str = "starlings://";
 
 /// What a peer's certificate must prove, in addition to being currently valid and issued by a trusted certificate
 /// authority.
@@ -63,22 +63,22 @@ pub(in crate::pipe) fn identity(
             let names: Vec<String> = parsed.valid_uri_names().map(ToOwned::to_owned).collect();
             let uris = names.clone();
             Some(PeerIdentity::new(names, move |node| {
-                uris.iter().any(|uri| uri.strip_prefix(URI) == Some(node.as_str()))
+                uris.iter().any(|uri| uri.strip_prefix(URI_PREFIX) == Some(node.as_str()))
             }))
         }
     })
 }
 
 fn is_for_host(certificate: &CertificateDer<'_>, node: &NodeId) -> bool {
-    host(node.host()).is_ok_and(|name| has(certificate, &name))
+    host(node.host()).is_ok_and(|name| is_valid_for(certificate, &name))
 }
 
 /// Whether a certificate is valid for the host of an address `host:port`.
 pub(super) fn has_host(certificate: &CertificateDer<'_>, address: &str) -> bool {
-    server_name(address).is_ok_and(|name| has(certificate, &name))
+    server_name(address).is_ok_and(|name| is_valid_for(certificate, &name))
 }
 
-fn has(certificate: &CertificateDer<'_>, name: &ServerName<'_>) -> bool {
+fn is_valid_for(certificate: &CertificateDer<'_>, name: &ServerName<'_>) -> bool {
     let parsed = ParsedCertificate::try_from(certificate);
     parsed.is_ok_and(|parsed| verify_server_name(&parsed, name).is_ok())
 }

@@ -12,7 +12,8 @@ use crate::text::tests::saved;
 #[test]
 fn files_that_cannot_be_used_are_named() {
     let authority = Authority::new();
-    let (a, b) = (authority.node("a", &["h"]), authority.node("b", &["h"]));
+    let a = authority.node("a", &["h"]);
+    let b = authority.node("b", &["h"]);
     let missing = authority.folder().join("missing.pem");
     let garbage = authority.folder().join("garbage.pem");
     fs::write(&garbage, "-----BEGIN CERTIFICATE-----\nAAAA\n-----END CERTIFICATE-----\n").unwrap();
@@ -65,7 +66,8 @@ fn files_are_read_however_they_were_saved() {
 #[test]
 fn others_are_told_the_name_of_a_listener_where_certificates_are_checked_by_it() {
     let credentials = Authority::new().node("a", &["h1.example.org", "10.0.0.1"]).load();
-    let told = |credentials: &Credentials, wanted| credentials.told(wanted, "10.0.0.1:4040");
+    let told =
+        |credentials: &Credentials, wanted| credentials.advertised_address(wanted, "10.0.0.1:4040");
     for (wanted, is_told) in [
         ("h1.example.org:0", "h1.example.org:4040"),
         // The certificate does not have the name, or has the IP address.

@@ -23,8 +23,10 @@ async fn no_more_run_at_once_and_none_for_longer_than_they_may() {
         sender.send(format!("stalls {n}")).await.unwrap();
     }
     sender.send("comes last".to_owned()).await.unwrap();
-    let (arriving, accepted) = (Mutex::new(arriving), AtomicUsize::new(0));
-    let (running, most) = (Arc::new(AtomicUsize::new(0)), Arc::new(AtomicUsize::new(0)));
+    let arriving = Mutex::new(arriving);
+    let accepted = AtomicUsize::new(0);
+    let running = Arc::new(AtomicUsize::new(0));
+    let most = Arc::new(AtomicUsize::new(0));
     let start = tokio::time::Instant::now();
     let accept = || async {
         let word = arriving.lock().await.recv().await.unwrap();
@@ -117,7 +119,7 @@ async fn a_thousand_failed_handshakes_are_counted_and_told_once() {
         let refusals = Handshakes::default().refusals();
         for port in 0..1000 {
             let fails = async { Err(error.into()) };
-            assert!(bounded(fails, format!("h:{port}"), refusals.clone()).await.is_none());
+            assert!(with_timeout(fails, format!("h:{port}"), refusals.clone()).await.is_none());
         }
         assert_eq!((refusals.count().load(Ordering::Relaxed), refusals.kinds()), (1000, kinds));
     }

@@ -20,7 +20,7 @@ async fn within<T>(future: impl Future<Output = T>) -> T {
 
 /// A connection that never opens its stream.
 pub(in crate::pipe) async fn stall(credentials: &Credentials, address: &str) -> quinn::Connection {
-    connect(credentials, (address, &Places::default()), &server_name(address).unwrap())
+    connect(credentials, address, &Endpoints::default(), &server_name(address).unwrap())
         .await
         .unwrap()
 }
@@ -47,7 +47,8 @@ async fn try_dial(pipe: &QuicPipe, listener: &dyn PipeListener) -> Result<(), St
 
 #[tokio::test]
 async fn certificates_that_are_not_good_are_refused_and_it_is_said_why() {
-    let (ours, foreign) = (Authority::new(), Authority::new());
+    let ours = Authority::new();
+    let foreign = Authority::new();
     let here = &["127.0.0.1"];
     let good = ours.node("good", here);
     let mut stranger = foreign.node("stranger", here);
@@ -92,7 +93,8 @@ async fn certificates_are_bound_to_nodes() {
 
 #[tokio::test]
 async fn reload_counts_from_the_next_connection_on() {
-    let (old, new) = (Authority::new(), Authority::new());
+    let old = Authority::new();
+    let new = Authority::new();
     let files = old.node("a", &["127.0.0.1"]);
     let credentials = files.load();
     let listener = QuicPipe::new(credentials.clone()).listen(ANY).await.unwrap();
@@ -160,7 +162,8 @@ async fn relay(listener: &dyn PipeListener) -> (String, watch::Sender<bool>) {
     let address = front.local_addr().unwrap().to_string();
     let (switch, is_on) = watch::channel(true);
     tokio::spawn(async move {
-        let (mut there, mut here) = ([0; 2048], [0; 2048]);
+        let mut there = [0; 2048];
+        let mut here = [0; 2048];
         let mut dialler = None;
         loop {
             tokio::select! {
@@ -173,7 +176,8 @@ async fn relay(listener: &dyn PipeListener) -> (String, watch::Sender<bool>) {
                     }
                 }
                 received = back.recv(&mut here) => {
-                    let (bytes, on) = (received.unwrap(), *is_on.borrow());
+                    let bytes = received.unwrap();
+                    let on = *is_on.borrow();
                     if let Some(to) = dialler.filter(|_| on) {
                         front.send_to(&here[..bytes], to).await.unwrap();
                     }
@@ -193,7 +197,8 @@ async fn silent_connections_live_and_lost_ones_end() {
     let (address, switch) = relay(&*listener).await;
     let (dialled, accepted) =
         within(async { tokio::join!(pipe.dial(&address), listener.accept()) }).await;
-    let (mut dialled, mut accepted) = (dialled.unwrap(), accepted.unwrap());
+    let mut dialled = dialled.unwrap();
+    let mut accepted = accepted.unwrap();
     tokio::time::pause();
     tokio::time::sleep(10 * QUIC_IDLE_TIMEOUT).await;
     tokio::time::resume();

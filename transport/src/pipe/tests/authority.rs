@@ -37,7 +37,8 @@ impl Authority {
     pub(in crate::pipe) fn new() -> Self {
         let mut params = CertificateParams::default();
         params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
-        let (key, folder) = (KeyPair::generate().unwrap(), tempfile::tempdir().unwrap());
+        let key = KeyPair::generate().unwrap();
+        let folder = tempfile::tempdir().unwrap();
         params.distinguished_name = common_name(folder.path().to_str().unwrap());
         fs::write(folder.path().join("ca.pem"), params.self_signed(&key).unwrap().pem()).unwrap();
         Self { folder, issuer: Issuer::new(params, key) }

@@ -41,7 +41,8 @@ impl Case {
             }
             #[cfg(feature = "quic")]
             Handshake::Quic(credentials) => {
-                let (credentials, address) = (credentials.clone(), address.to_owned());
+                let credentials = credentials.clone();
+                let address = address.to_owned();
                 // It gets as far as it can: the listener has to take part.
                 let stalled = async move {
                     let _connection = crate::pipe::quic::tests::stall(&credentials, &address).await;

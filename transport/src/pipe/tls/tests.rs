@@ -56,7 +56,8 @@ async fn try_dial(pipe: &TlsPipe, listener: &dyn PipeListener) -> Result<(), Str
 // promise: node.certificates
 #[tokio::test]
 async fn certificates_that_are_not_good_are_refused_and_it_is_said_why() {
-    let (ours, foreign) = (Authority::new(), Authority::new());
+    let ours = Authority::new();
+    let foreign = Authority::new();
     let expired = |params: &mut CertificateParams| params.not_after = date_time_ymd(2020, 1, 1);
     let early = |params: &mut CertificateParams| params.not_before = date_time_ymd(2999, 1, 1);
     let only = |usage: ExtendedKeyUsagePurpose| {
@@ -131,7 +132,8 @@ fn assert_told(
 #[tokio::test]
 async fn certificate_without_its_key_is_refused() {
     let authority = Authority::new();
-    let (stolen, own) = (authority.node("stolen", &["127.0.0.1"]), authority.node("own", &[]));
+    let stolen = authority.node("stolen", &["127.0.0.1"]);
+    let own = authority.node("own", &[]);
     let chain = vec![CertificateDer::from_pem_file(stolen.certificate).unwrap()];
     let key = PrivateKeyDer::from_pem_file(own.key).unwrap();
     let key = rustls::crypto::ring::sign::any_supported_type(&key).unwrap();
@@ -142,8 +144,8 @@ async fn certificate_without_its_key_is_refused() {
         .unwrap()
         .with_no_client_auth()
         .with_cert_resolver(Arc::new(thief));
-    let (acceptor, listener) =
-        (TlsAcceptor::from(Arc::new(config)), TcpListener::bind(ANY).await.unwrap());
+    let acceptor = TlsAcceptor::from(Arc::new(config));
+    let listener = TcpListener::bind(ANY).await.unwrap();
     let address = listener.local_addr().unwrap().to_string();
     for binding in [Binding::Address, Binding::Authority, Binding::Node] {
         let pipe = TlsPipe::new(localhost(&authority, "good").bind(binding));
@@ -238,7 +240,8 @@ async fn silent_dialler_is_closed_after_the_handshake_timeout() {
 /// Method: the listener and the dialler are the same from start to end.
 #[tokio::test]
 async fn reload_counts_from_the_next_connection_on() {
-    let (old, new) = (Authority::new(), Authority::new());
+    let old = Authority::new();
+    let new = Authority::new();
     let files = old.node("a", &["127.0.0.1"]);
     let credentials = files.load();
     let listener = TlsPipe::new(credentials.clone()).listen(ANY).await.unwrap();
@@ -246,7 +249,8 @@ async fn reload_counts_from_the_next_connection_on() {
     let of_new = TlsPipe::new(localhost(&new, "new"));
     let local = listener.local_address();
     let (open, accepted) = tokio::join!(of_old.dial(&local), listener.accept());
-    let (mut open, mut accepted) = (open.unwrap(), accepted.unwrap());
+    let mut open = open.unwrap();
+    let mut accepted = accepted.unwrap();
     assert!(try_dial(&of_new, &*listener).await.is_err());
 
     std::fs::write(&files.key, "no key").unwrap();
@@ -270,7 +274,8 @@ async fn reload_counts_from_the_next_connection_on() {
 /// Goal: by the steps of `docs/security.md`, two nodes reach each other after each reload of either.
 #[tokio::test]
 async fn an_authority_is_replaced_in_three_steps() {
-    let (old, new) = (Authority::new(), Authority::new());
+    let old = Authority::new();
+    let new = Authority::new();
     let [was, next] = [&old, &new].map(|it| std::fs::read_to_string(it.pem()).unwrap());
     let nodes = ["a", "b"].map(|name| {
         let files =

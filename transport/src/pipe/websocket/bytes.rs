@@ -1,8 +1,7 @@
 //! A stream of bytes over binary messages.
 //!
-//! How the bytes are cut into messages has no meaning, with one exception: an empty message ends its
-//! direction. WebSocket's own close ends both directions at once, so it is never sent, and one that arrives
-//! breaks the stream.
+//! Message boundaries have no meaning, with one exception: an empty message ends the stream in its direction.
+//! WebSocket's own close frame ends both directions at once, so it is never sent, and receiving one is an error.
 
 use std::io;
 use std::pin::Pin;
@@ -26,14 +25,14 @@ pub const MESSAGE_BYTES_MAX: usize = 64 << 10;
 /// is buffered. The limit leaves room for peers that send larger messages than this version does.
 pub const MESSAGE_BYTES_READ_MAX: usize = 1 << 20;
 
-/// Bytes that gather before they are written without a flush.
+/// The number of bytes that are buffered before they are written without a flush.
 const WRITE_BYTES: usize = 64 << 10;
 
 pub(super) fn config() -> WebSocketConfig {
     WebSocketConfig::default()
         .read_buffer_size(MESSAGE_BYTES_MAX)
         .write_buffer_size(WRITE_BYTES)
-        // The gathered bytes, a message, its header, and answers to pings.
+        // Room for the buffered bytes, one message with its header, and answers to pings.
         .max_write_buffer_size(WRITE_BYTES + 2 * MESSAGE_BYTES_MAX)
         .max_message_size(Some(MESSAGE_BYTES_READ_MAX))
         .max_frame_size(Some(MESSAGE_BYTES_READ_MAX))
@@ -72,8 +71,8 @@ impl Bytes {
         Pin::new(&mut self.socket)
     }
 
-    /// Sends a ping if one is due. If it cannot be flushed, the rest goes with the next write. Ready only
-    /// with an error.
+    /// Sends a ping if one is due. Anything that cannot be flushed goes out with the next write. Returns `Ready` only
+    /// on an error.
     fn poll_pings(&mut self, context: &mut Context<'_>) -> Poll<io::Result<()>> {
         let begin = || interval_at(Instant::now() + PING_INTERVAL, PING_INTERVAL);
         while self.pings.get_or_insert_with(begin).poll_tick(context).is_ready() {

@@ -1,4 +1,4 @@
-//! What fuzz targets need of WebSocket and of proxies. Exists only with `--cfg starlings_fuzz`.
+//! The WebSocket and proxy internals that the fuzz targets need. Exists only with `--cfg starlings_fuzz`.
 
 use std::future::Future;
 use std::io;
@@ -11,9 +11,9 @@ use tokio_tungstenite::tungstenite::protocol::Role;
 
 use super::bytes::{self, Bytes};
 use super::url::Url;
-use super::{Entrance, Stream, proxy, upgrade};
+use super::{RequestCheck, Stream, proxy, upgrade};
 
-/// The bytes behind the answer of a proxy, if the proxy accepts the connection.
+/// The bytes that follow a proxy's response, if the proxy accepts the connection.
 #[must_use]
 pub fn proxy_answer(bytes: &[u8], step: usize) -> Option<Vec<u8>> {
     let mut script = Script::new(bytes, step);
@@ -21,26 +21,27 @@ pub fn proxy_answer(bytes: &[u8], step: usize) -> Option<Vec<u8>> {
     proxy::check(&answer).ok().map(|()| script.bytes)
 }
 
-/// The stream in the messages of a WebSocket listener, and whether it ends in order.
+/// Decodes the byte stream from the messages of a WebSocket listener. Also returns whether the stream ends cleanly.
 #[must_use]
 pub fn unwrapped(bytes: &[u8], step: usize) -> (Vec<u8>, bool) {
     let script: Box<dyn Stream> = Box::new(Script::new(bytes, step));
     let config = Some(bytes::config());
     let socket = now(WebSocketStream::from_raw_socket(script, Role::Client, config));
-    let (mut stream, mut read) = (Bytes::new(socket), Vec::new());
+    let mut stream = Bytes::new(socket);
+    let mut read = Vec::new();
     let ended = now(stream.read_to_end(&mut read));
     (read, ended.is_ok())
 }
 
-/// The stream in the bytes of a WebSocket dialler, from its request on, and whether it ends in order. `None`
-/// if the dialler is refused.
+/// Decodes the byte stream from everything that a WebSocket dialler sends, starting with its HTTP request. Also returns
+/// whether the stream ends cleanly. Returns `None` if the dialler is refused.
 #[must_use]
 pub fn admitted(bytes: &[u8], step: usize) -> Option<(Vec<u8>, bool)> {
     // A dialler has to wait for the answer before it sends more.
     let request = bytes.windows(4).position(|end| end == b"\r\n\r\n").map_or(0, |at| at + 4);
     let script = Box::new(Script { request, ..Script::new(bytes, step) });
-    let entrance = Entrance(Url::parse("ws://h/nodes").ok()?);
-    let mut dialler = now(upgrade(entrance, script, "there".to_owned(), None)).ok()?;
+    let request_check = RequestCheck(Url::parse("ws://h/nodes").ok()?);
+    let mut dialler = now(upgrade(request_check, script, "there".to_owned(), None)).ok()?;
     let mut read = Vec::new();
     let ended = now(dialler.read.read_to_end(&mut read));
     Some((read, ended.is_ok()))

@@ -9,8 +9,8 @@ use tokio::net::TcpStream;
 
 use crate::pipe::{DialError, tcp};
 
-/// Longest answer of a proxy, up to the end of its headers. Bytes. Real ones have some hundred; a longer one
-/// fails the dial.
+/// The maximum size in bytes of a proxy's response, up to the end of its headers. Real responses take a few hundred
+/// bytes; a longer one fails the dial.
 pub(super) const PROXY_ANSWER_BYTES_MAX: usize = 8 << 10;
 
 #[derive(Clone)]
@@ -38,7 +38,7 @@ impl Proxy {
             .map_err(|why| format!("the proxy address {:?} is invalid: {why}", self.address))
     }
 
-    /// Asks the proxy to connect to `place`, a `host:port`. After that, the stream leads there.
+    /// Asks the proxy to connect to `place`, a `host:port`. After that, the stream is a tunnel to that address.
     pub(super) async fn connect(
         &self,
         stream: &mut TcpStream,

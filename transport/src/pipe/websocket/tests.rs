@@ -125,7 +125,8 @@ async fn requests_that_are_for_something_else_are_refused() {
 #[tokio::test(start_paused = true)]
 async fn quiet_connections_are_kept_with_pings() {
     let (ours, mut theirs) = tokio::io::duplex(1 << 10);
-    let (role, ours) = (Role::Server, Box::new(ours) as Box<dyn Stream>);
+    let role = Role::Server;
+    let ours = Box::new(ours) as Box<dyn Stream>;
     let socket = WebSocketStream::from_raw_socket(ours, role, Some(bytes::config())).await;
     let mut ours = connection(Bytes::new(socket), String::new(), None);
     let reading = tokio::spawn(async move { ours.read.read_u8().await });
@@ -144,7 +145,8 @@ async fn quiet_connections_are_kept_with_pings() {
 #[tokio::test]
 async fn a_close_is_answered() {
     let (ours, mut theirs) = tokio::io::duplex(1 << 10);
-    let (role, ours) = (Role::Server, Box::new(ours) as Box<dyn Stream>);
+    let role = Role::Server;
+    let ours = Box::new(ours) as Box<dyn Stream>;
     let socket = WebSocketStream::from_raw_socket(ours, role, Some(bytes::config())).await;
     let mut ours = connection(Bytes::new(socket), String::new(), None);
     // 1000, masked.
@@ -209,7 +211,7 @@ fn addresses_are_urls() {
     ];
     for (address, place, path) in good {
         let url = Url::parse(address).unwrap();
-        assert_eq!((&*url.place, url.uri.path_and_query().unwrap().as_str()), (place, path));
+        assert_eq!((&*url.host_port, url.uri.path_and_query().unwrap().as_str()), (place, path));
         assert_eq!(url.is_secure, address.starts_with("wss"));
     }
     let pipe = WebSocketPipe::new();

@@ -7,8 +7,8 @@ use tokio_tungstenite::tungstenite::http::Uri;
 pub(super) struct Url {
     pub(super) is_secure: bool,
     /// `host:port`, with the default port of the scheme if none is given. The port is not checked.
-    pub(super) place: String,
-    /// The URL as it stands in requests, with a path.
+    pub(super) host_port: String,
+    /// The URL as it appears in requests, with a path.
     pub(super) uri: Uri,
     /// Path and query; empty if there is none.
     path: String,
@@ -29,23 +29,23 @@ impl Url {
             return Err("the address must not contain a user name, password or fragment".to_owned());
         }
         let has_port = authority.contains(':') && !authority.ends_with(']');
-        let place = match has_port {
+        let host_port = match has_port {
             true => authority.to_owned(),
             false => format!("{authority}:{port}"),
         };
-        if place.starts_with(':') {
+        if host_port.starts_with(':') {
             return Err("the host is missing".to_owned());
         }
         let slash = if path.starts_with('/') { "" } else { "/" };
         let uri = format!("{scheme}://{authority}{slash}{path}");
         let uri = Uri::try_from(uri).map_err(|error| error.to_string())?;
-        Ok(Self { is_secure, place, uri, path: path.to_owned() })
+        Ok(Self { is_secure, host_port, uri, path: path.to_owned() })
     }
 
-    /// The address with the same path at another place.
-    pub(super) fn at(&self, place: &str) -> String {
+    /// The same URL with a different host and port.
+    pub(super) fn at(&self, host_port: &str) -> String {
         let scheme = if self.is_secure { "wss" } else { "ws" };
-        format!("{scheme}://{place}{}", self.path)
+        format!("{scheme}://{host_port}{}", self.path)
     }
 
     /// Whether a listener at this address accepts a request for `uri`. Without a path, it accepts all.

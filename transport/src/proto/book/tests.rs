@@ -6,7 +6,8 @@ fn node(index: usize) -> NodeId {
 
 #[test]
 fn what_others_say_comes_after_what_the_program_says() {
-    let (mut book, a) = (Book::default(), node(1));
+    let mut book = Book::default();
+    let a = node(1);
     assert!(book.hear(&a, "told:1".to_owned()));
     assert_eq!(book.addresses(&a), ["told:1"]);
     book.give(&a, "given:1".to_owned());
@@ -22,7 +23,9 @@ fn what_others_say_comes_after_what_the_program_says() {
 /// Goal: of all callers that want to reach a node that hangs, only one waits for long.
 #[test]
 fn a_node_that_was_found_silent_has_to_answer_soon_until_it_does() {
-    let (mut book, a, now) = (Book::default(), node(1), Duration::from_secs(7));
+    let mut book = Book::default();
+    let a = node(1);
+    let now = Duration::from_secs(7);
     book.give(&a, "given:1".to_owned());
     let silences: [fn(&mut Book, &NodeId); 2] = [
         |book, a| {
@@ -66,7 +69,8 @@ fn a_node_that_was_found_silent_has_to_answer_soon_until_it_does() {
 // promise: node.heal
 #[test]
 fn where_a_node_is_that_is_kept_is_not_forgotten() {
-    let (mut book, a) = (Book::default(), node(1));
+    let mut book = Book::default();
+    let a = node(1);
     assert!(book.follow(&a, Some("told:1".to_owned())));
     book.forget_heard(&a);
     assert_eq!(book.addresses(&a), ["told:1"]);
@@ -114,7 +118,9 @@ fn a_peer_of_the_mesh_is_kept_until_its_session_ends_in_order() {
         (DownReason::Disconnected, true, false),
         (DownReason::Closed, true, false),
     ] {
-        let (mut book, a, b) = (Book::default(), node(1), node(2));
+        let mut book = Book::default();
+        let a = node(1);
+        let b = node(2);
         assert!(book.follow(&a, Some("told".to_owned())) && book.keep(&b));
         for node in [&a, &b] {
             book.on_up(node);
@@ -136,7 +142,8 @@ fn a_peer_of_the_mesh_is_kept_until_its_session_ends_in_order() {
 
 #[test]
 fn who_is_kept_is_seen_to_by_one() {
-    let (mut book, a) = (Book::default(), node(1));
+    let mut book = Book::default();
+    let a = node(1);
     assert!(book.follow(&a, None));
     assert!(!book.keep(&a) && !book.follow(&a, None));
     assert_eq!(book.next_keep(&a), Some(Keep::Asked), "the program counts for more");
@@ -150,7 +157,8 @@ fn who_is_kept_is_seen_to_by_one() {
 
 #[test]
 fn nothing_is_left_of_who_is_not_known_nor_kept() {
-    let (mut book, a) = (Book::default(), node(1));
+    let mut book = Book::default();
+    let a = node(1);
     book.part(&a);
     book.release(&a);
     assert!(book.is_empty());

@@ -10,7 +10,8 @@ fn drain(outgoing: &mut Outgoing, incoming: &mut Incoming) -> Vec<Whole> {
 
 #[test]
 fn messages_take_turns_and_come_out_whole_and_in_the_order_of_their_key() {
-    let (mut outgoing, mut incoming) = (Outgoing::default(), Incoming::default());
+    let mut outgoing = Outgoing::default();
+    let mut incoming = Incoming::default();
     let long = |byte: u8, fragments: usize| vec![byte; fragments * FRAGMENT_BYTES - 1];
     let after = Some(After { lane: 1, frames: 7 });
     outgoing.push(1, after, long(1, 3));
@@ -83,12 +84,14 @@ fn who_was_refused_is_known_until_there_is_room() {
 
 #[test]
 fn only_so_many_and_so_much_are_begun_at_once() {
-    let (mut outgoing, mut incoming) = (Outgoing::default(), Incoming::default());
+    let mut outgoing = Outgoing::default();
+    let mut incoming = Incoming::default();
     let count = OPEN_MAX as u64 + 5;
     (0..count).for_each(|key| outgoing.push(key, None, vec![1; 2 * FRAGMENT_BYTES]));
     assert_eq!(drain(&mut outgoing, &mut incoming).len(), OPEN_MAX + 5);
 
-    let (mut outgoing, mut incoming) = (Outgoing::default(), Incoming::default());
+    let mut outgoing = Outgoing::default();
+    let mut incoming = Incoming::default();
     (0..3).for_each(|key| outgoing.push(key, None, vec![1; MESSAGE_BYTES_MAX]));
     let whole = drain(&mut outgoing, &mut incoming);
     assert_eq!(whole.iter().map(|whole| whole.message).collect::<Vec<_>>(), [0, 1, 2]);
@@ -121,7 +124,8 @@ fn fragments_that_no_sender_makes_are_refused() {
     }
     assert_eq!(incoming.take(fragment(99, Some(2)), &[1]), Err(FragmentError::TooMany));
 
-    let (mut incoming, most) = (fresh(), too_large - 1);
+    let mut incoming = fresh();
+    let most = too_large - 1;
     assert_eq!(incoming.take(fragment(0, Some(most)), &[1]), Ok(None));
     assert_eq!(incoming.take(fragment(1, Some(most)), &[1]), Ok(None));
     assert_eq!(incoming.take(fragment(2, Some(2)), &[1]), Err(FragmentError::TooMany));

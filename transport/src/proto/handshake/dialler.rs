@@ -1,4 +1,4 @@
-//! The end that dials. It proves itself first.
+//! The dialler's side of the handshake. The dialler authenticates first.
 
 use crate::cookie::{Cookie, Prover, Said};
 use crate::wire::{
@@ -22,8 +22,8 @@ pub struct Dialler {
 
 #[derive(Debug)]
 enum Step {
-    Greeted,
-    Proved(Challenge),
+    HelloSent,
+    ProofSent(Challenge),
     Over,
 }
 
@@ -52,10 +52,10 @@ impl Dialler {
             unpacks: me.unpacks,
             nonce,
         };
-        Self { me, cookie, greeting, channel: None, hello, step: Step::Greeted }
+        Self { me, cookie, greeting, channel: None, hello, step: Step::HelloSent }
     }
 
-    /// Sets the channel of the connection, if that is encrypted.
+    /// Sets the channel binding of the connection, if the connection is encrypted.
     #[must_use]
     pub fn by(mut self, channel: Option<ChannelBinding>) -> Self {
         self.channel = channel;
@@ -71,7 +71,7 @@ impl Dialler {
     /// The version that the listener has chosen, between its challenge and its welcome.
     #[must_use]
     pub fn version(&self) -> Option<u16> {
-        if let Step::Proved(challenge) = &self.step { Some(challenge.version) } else { None }
+        if let Step::ProofSent(challenge) = &self.step { Some(challenge.version) } else { None }
     }
 
     /// Replaces the greeting, which is sent after the listener's welcome.
@@ -82,22 +82,22 @@ impl Dialler {
     /// Handles a message of the listener; `None` if it does not decode.
     pub fn handle(&mut self, message: Option<Handshake>, outbox: &mut Vec<Output>) {
         match (std::mem::replace(&mut self.step, Step::Over), message) {
-            (Step::Greeted, Some(Handshake::Challenge(challenge))) => {
+            (Step::HelloSent, Some(Handshake::Challenge(challenge))) => {
                 self.on_challenge(challenge, outbox);
             }
-            (Step::Proved(challenge), Some(Handshake::Welcome { proof, greeting })) => {
-                if self.cookie.verifies(Prover::Listener, self.said(&challenge), &proof) {
-                    let greeted = std::mem::take(&mut self.greeting);
-                    outbox.push(Output::Send(Handshake::Ready { greeting: greeted }));
+            (Step::ProofSent(challenge), Some(Handshake::Welcome { proof, greeting })) => {
+                if self.cookie.verifies(Prover::Listener, self.transcript(&challenge), &proof) {
+                    let own_greeting = std::mem::take(&mut self.greeting);
+                    outbox.push(Output::Send(Handshake::Ready { greeting: own_greeting }));
                     outbox.push(Output::Done(self.agreement(challenge, greeting)));
                 } else {
                     outbox.push(Output::Failed(Failure::WrongCookie));
                 }
             }
-            (Step::Greeted | Step::Proved(_), Some(Handshake::Refuse(refusal))) => {
+            (Step::HelloSent | Step::ProofSent(_), Some(Handshake::Refuse(refusal))) => {
                 outbox.push(Output::Failed(Failure::Refused(refusal)));
             }
-            (Step::Greeted | Step::Proved(_), _) => {
+            (Step::HelloSent | Step::ProofSent(_), _) => {
                 outbox.push(Output::Failed(Failure::Malformed));
             }
             (Step::Over, _) => {}
@@ -113,18 +113,18 @@ impl Dialler {
             let failure = Failure::OtherNode(challenge.listener.node);
             return outbox.push(Output::Failed(failure));
         }
-        // The first lane decides how many there are.
+        // The handshake of the first lane fixes the number of lanes.
         let lanes_min = if self.hello.lane == CONTROL_LANE { LANES_MIN } else { self.hello.lanes };
         if !(lanes_min..=self.hello.lanes).contains(&challenge.lanes) {
             return outbox.push(Output::Failed(Failure::Malformed));
         }
-        let proof = self.cookie.prove(Prover::Dialler, self.said(&challenge));
+        let proof = self.cookie.prove(Prover::Dialler, self.transcript(&challenge));
         outbox.push(Output::Challenged);
         outbox.push(Output::Send(Handshake::Proof(proof)));
-        self.step = Step::Proved(challenge);
+        self.step = Step::ProofSent(challenge);
     }
 
-    fn said<'a>(&'a self, challenge: &'a Challenge) -> Said<'a> {
+    fn transcript<'a>(&'a self, challenge: &'a Challenge) -> Said<'a> {
         Said { hello: &self.hello, challenge, channel: self.channel.as_ref() }
     }
 

@@ -1,4 +1,4 @@
-//! The end that is dialled. It proves nothing before the dialler has proved itself.
+//! The listener's side of the handshake. It sends no proof until the dialler has authenticated.
 
 use crate::cookie::{Cookie, Prover, Said};
 use crate::wire::{
@@ -23,12 +23,12 @@ enum Step {
     Waiting,
     Challenged(Box<Hello>, Challenge),
     Deciding(Box<Hello>, Challenge),
-    /// With the chosen version.
+    /// Holds the negotiated version.
     Welcomed(Box<Hello>, u16),
     Over,
 }
 
-/// What happens in the handshake of a listener.
+/// An event in the listener's handshake.
 #[derive(Debug)]
 pub enum ListenerInput {
     /// The first message.
@@ -51,14 +51,14 @@ impl Listener {
         Self { me, cookie, nonce, channel: None, step: Step::Waiting }
     }
 
-    /// Sets the channel of the connection, if that is encrypted.
+    /// Sets the channel binding of the connection, if the connection is encrypted.
     #[must_use]
     pub fn by(mut self, channel: Option<ChannelBinding>) -> Self {
         self.channel = channel;
         self
     }
 
-    /// The chosen version, while a proven dialler waits to be admitted.
+    /// The chosen version, while an authenticated dialler waits to be admitted.
     #[must_use]
     pub fn version(&self) -> Option<u16> {
         if let Step::Deciding(_, challenge) = &self.step { Some(challenge.version) } else { None }
@@ -73,7 +73,8 @@ impl Listener {
                 ListenerInput::Received(Some(Handshake::Proof(proof))),
             ) => self.on_proof(hello, challenge, &proof, outbox),
             (Step::Deciding(hello, challenge), ListenerInput::Admitted { greeting }) => {
-                let proof = self.cookie.prove(Prover::Listener, self.said(&hello, &challenge));
+                let proof =
+                    self.cookie.prove(Prover::Listener, self.transcript(&hello, &challenge));
                 outbox.push(Output::Send(Handshake::Welcome { proof, greeting }));
                 self.step = Step::Welcomed(hello, challenge.version);
             }
@@ -124,7 +125,7 @@ impl Listener {
         self.step = Step::Challenged(hello, challenge);
     }
 
-    fn said<'a>(&'a self, hello: &'a Hello, challenge: &'a Challenge) -> Said<'a> {
+    fn transcript<'a>(&'a self, hello: &'a Hello, challenge: &'a Challenge) -> Said<'a> {
         Said { hello, challenge, channel: self.channel.as_ref() }
     }
 
@@ -140,7 +141,8 @@ impl Listener {
         proof: &[u8; PROOF_BYTES],
         outbox: &mut Vec<Output>,
     ) {
-        let proven = self.cookie.proven(Prover::Dialler, self.said(&hello, &challenge), proof);
+        let proven =
+            self.cookie.proven(Prover::Dialler, self.transcript(&hello, &challenge), proof);
         let Some(cookie) = proven else {
             return refuse(Refusal::WrongCookie, outbox);
         };

@@ -69,7 +69,8 @@ fn refusing(refusal: Refusal) -> Vec<Output> {
 
 #[test]
 fn both_ends_agree_on_peer_pulse_and_greetings() {
-    let (mut a, mut b) = (dialler(b"c", "b@h"), listener(b"c"));
+    let mut a = dialler(b"c", "b@h");
+    let mut b = listener(b"c");
     let challenged = listen(&mut b, opened(&a));
     let proved = dial(&mut a, sent(&challenged));
     assert_eq!(proved[0], Output::Challenged);
@@ -95,7 +96,8 @@ fn both_ends_agree_on_peer_pulse_and_greetings() {
 // promise: node.cookie
 #[test]
 fn wrong_cookie_is_refused_before_the_listener_proves_anything() {
-    let (mut a, mut b) = (dialler(b"guess", "b@h"), listener(b"c"));
+    let mut a = dialler(b"guess", "b@h");
+    let mut b = listener(b"c");
     let challenged = listen(&mut b, opened(&a));
     let proved = dial(&mut a, sent(&challenged));
     assert_eq!(listen(&mut b, received(&proved)), refusing(Refusal::WrongCookie));
@@ -103,7 +105,8 @@ fn wrong_cookie_is_refused_before_the_listener_proves_anything() {
 
 #[test]
 fn listener_that_does_not_know_the_cookie_is_left() {
-    let (mut a, mut b) = (dialler(b"c", "b@h"), listener(b"c"));
+    let mut a = dialler(b"c", "b@h");
+    let mut b = listener(b"c");
     let challenged = listen(&mut b, opened(&a));
     dial(&mut a, sent(&challenged));
     let faked = Handshake::Welcome { proof: [0; 32], greeting: vec![] };
@@ -113,7 +116,8 @@ fn listener_that_does_not_know_the_cookie_is_left() {
 /// Begins a handshake whose ends have these channels. Returns what the listener makes of the proof.
 fn channels_meet(channels: [Option<[u8; 32]>; 2], versions: Versions) -> Vec<Output> {
     let with = |name| Party { versions, ..party(name, 100) };
-    let (wanted, cookie) = ("b@h".parse().unwrap(), || Cookie::new(*b"c"));
+    let wanted = "b@h".parse().unwrap();
+    let cookie = || Cookie::new(*b"c");
     let a = Dialler::new(with("a@h"), cookie(), wanted, &claim(0), vec![], [1; 32]);
     let mut a = a.by(channels[0]);
     let mut b = Listener::new(with("b@h"), cookie(), [2; 32]).by(channels[1]);
@@ -124,8 +128,10 @@ fn channels_meet(channels: [Option<[u8; 32]>; 2], versions: Versions) -> Vec<Out
 
 #[test]
 fn proof_of_one_channel_does_not_hold_on_another() {
-    let (one, other) = (Some([7; 32]), Some([8; 32]));
-    let (all, before) = (Versions::ALL, Versions::up_to(CHANNEL_SINCE - 1).unwrap());
+    let one = Some([7; 32]);
+    let other = Some([8; 32]);
+    let all = Versions::ALL;
+    let before = Versions::up_to(CHANNEL_SINCE - 1).unwrap();
     let proven = [Output::Proven(claim(0))];
     assert_eq!(channels_meet([one, one], all), [Output::Proven(Claim { lanes: 4, ..claim(0) })]);
     for channels in [[one, other], [one, None], [None, one]] {
@@ -138,7 +144,8 @@ fn proof_of_one_channel_does_not_hold_on_another() {
 #[test]
 fn version_that_is_lowered_on_the_way_is_refused() {
     let channel = |byte| Some([byte; 32]);
-    let (mut a, mut b) = (dialler(b"c", "b@h").by(channel(7)), listener(b"c").by(channel(8)));
+    let mut a = dialler(b"c", "b@h").by(channel(7));
+    let mut b = listener(b"c").by(channel(8));
     let Handshake::Challenge(mut challenge) = sent(&listen(&mut b, opened(&a))) else {
         panic!("a challenge is sent");
     };
@@ -146,7 +153,8 @@ fn version_that_is_lowered_on_the_way_is_refused() {
     let proved = dial(&mut a, Handshake::Challenge(challenge));
     assert_eq!(listen(&mut b, received(&proved)), refusing(Refusal::WrongCookie));
 
-    let (mut a, mut b) = (dialler(b"c", "b@h").by(channel(7)), listener(b"c").by(channel(8)));
+    let mut a = dialler(b"c", "b@h").by(channel(7));
+    let mut b = listener(b"c").by(channel(8));
     let mut lowered = a.hello().clone();
     lowered.preamble.version_max = CHANNEL_SINCE - 1;
     let opening = ListenerInput::Opened(Opening::Hello(Box::new(lowered)));
@@ -157,7 +165,8 @@ fn version_that_is_lowered_on_the_way_is_refused() {
 
 #[test]
 fn own_proof_played_back_is_not_a_welcome() {
-    let (mut a, mut b) = (dialler(b"c", "b@h"), listener(b"c"));
+    let mut a = dialler(b"c", "b@h");
+    let mut b = listener(b"c");
     let challenged = listen(&mut b, opened(&a));
     let Handshake::Proof(proof) = sent(&dial(&mut a, sent(&challenged))) else {
         panic!("a proof is sent");
@@ -174,7 +183,8 @@ fn node_that_was_not_wanted_refuses_and_is_refused() {
     let outputs = listen(&mut listener(b"c"), opened(&c));
     assert_eq!(outputs, refusing(Refusal::NotThisNode(node())));
 
-    let (mut a, mut b) = (dialler(b"c", "b@h"), listener(b"c"));
+    let mut a = dialler(b"c", "b@h");
+    let mut b = listener(b"c");
     let challenged = sent(&listen(&mut b, opened(&a)));
     a.hello.wanted = "c@h".parse().unwrap();
     assert_eq!(dial(&mut a, challenged), [Output::Failed(Failure::OtherNode(node()))]);
@@ -190,7 +200,8 @@ fn another_version_is_refused_with_ours() {
 /// The outcome of a handshake between these versions, at the dialler and at the listener.
 fn versions_meet(dials: Versions, listens: Versions) -> [Output; 2] {
     let with = |name, versions| Party { versions, ..party(name, 100) };
-    let (wanted, claim) = ("b@h".parse().unwrap(), claim(0));
+    let wanted = "b@h".parse().unwrap();
+    let claim = claim(0);
     let cookie = || Cookie::new(*b"c");
     let mut a = Dialler::new(with("a@h", dials), cookie(), wanted, &claim, vec![], [1; 32]);
     let mut b = Listener::new(with("b@h", listens), cookie(), [2; 32]);
@@ -232,7 +243,8 @@ fn highest_version_that_both_speak_is_agreed_on() {
 
 #[test]
 fn version_that_was_not_offered_is_not_taken() {
-    let (mut a, mut b) = (dialler(b"c", "b@h"), listener(b"c"));
+    let mut a = dialler(b"c", "b@h");
+    let mut b = listener(b"c");
     let Handshake::Challenge(mut challenge) = sent(&listen(&mut b, opened(&a))) else {
         panic!("a challenge is sent");
     };
@@ -251,7 +263,8 @@ fn garbage_gets_no_answer() {
 fn impossible_lanes_are_refused() {
     for (lane, lanes) in [(2, 2), (0, 0), (0, 1), (0, 200)] {
         let mut a = dialler(b"c", "b@h");
-        (a.hello.lane, a.hello.lanes) = (lane, lanes);
+        a.hello.lane = lane;
+        a.hello.lanes = lanes;
         let outputs = listen(&mut listener(b"c"), opened(&a));
         assert_eq!(outputs, refusing(Refusal::Malformed), "{lane} of {lanes}");
     }
@@ -260,7 +273,8 @@ fn impossible_lanes_are_refused() {
 #[test]
 fn message_at_the_wrong_place_ends_the_handshake() {
     let ready = || Handshake::Ready { greeting: vec![] };
-    let (mut a, mut b) = (dialler(b"c", "b@h"), listener(b"c"));
+    let mut a = dialler(b"c", "b@h");
+    let mut b = listener(b"c");
     listen(&mut b, opened(&a));
     let outputs = listen(&mut b, ListenerInput::Received(Some(ready())));
     assert_eq!(outputs, refusing(Refusal::Malformed));
@@ -272,8 +286,10 @@ fn message_at_the_wrong_place_ends_the_handshake() {
 #[test]
 fn lanes_are_as_many_as_the_first_one_said() {
     for (lane, is_taken) in [(0, true), (1, false)] {
-        let (mine, cookie) = (party("a@h", 100), Cookie::new(b"secret"));
-        let (wanted, claim) = ("b@h".parse().unwrap(), Claim { lanes: 4, ..claim(lane) });
+        let mine = party("a@h", 100);
+        let cookie = Cookie::new(b"secret");
+        let wanted = "b@h".parse().unwrap();
+        let claim = Claim { lanes: 4, ..claim(lane) };
         let mut dialler = Dialler::new(mine, cookie, wanted, &claim, Vec::new(), [1; 32]);
         let mut listener = listener(b"secret");
         let challenge = sent(&listen(&mut listener, opened(&dialler)));

@@ -103,15 +103,14 @@ impl Config {
         intervals.iter().all(|interval| interval.as_millis() > 0) && !factors.contains(&0)
     }
 
-    /// The shortest and the longest time of a suspicion in a cluster of `members`.
+    /// The minimum and maximum suspicion timeouts in a cluster of `members`.
     pub(super) fn suspicion(&self, members: usize) -> (Duration, Duration) {
-        let least = self.probe_interval * self.suspicion_factor;
-        let least = least.mul_f64(decades(members).max(1.0));
-        (least, least * self.suspicion_max_factor)
+        let shortest = self.probe_interval * self.suspicion_factor;
+        let shortest = shortest.mul_f64(log10(members).max(1.0));
+        (shortest, shortest * self.suspicion_max_factor)
     }
 
-    /// How many accusers a verdict takes in a cluster of `members`. With two members, there is no second
-    /// accuser.
+    /// How many accusers a verdict needs in a cluster of `members`. With two members, there is no second accuser.
     pub(super) fn accusers_min(&self, members: usize) -> usize {
         if members >= 3 && self.parts.two_accusers { 2 } else { 1 }
     }
@@ -124,16 +123,16 @@ impl Config {
     }
 }
 
-/// Members above which tables are compared half as often. Each doubling adds one more interval, as in
+/// The cluster size above which tables are compared half as often. Each further doubling adds one more interval, as in
 /// memberlist.
 const SYNC_SCALE_FROM: usize = 32;
 
-/// How often each member sends on a piece of news: this, times the decimal logarithm of the number of
-/// members, rounded up. 4, as in memberlist: with 999 members it is sent 12 times to random others, so that a
-/// member is missed with a chance of e^-12. The next sync repairs that.
+/// Each member retransmits an update this many times the base-10 logarithm of the number of members, rounded up. The
+/// value is the same as in memberlist. With 999 members, each sends an update 12 times to random members, so a member
+/// is missed with a probability of e^-12. The next sync repairs such a miss.
 const RETRANSMIT_FACTOR: u32 = 4;
 
-/// How often a piece of news is sent on in a cluster of `members`.
+/// How many times a member retransmits an update in a cluster of `members`.
 pub(super) fn retransmits(members: usize) -> u32 {
     let mut rounded_up = 1;
     let mut reach = 10;
@@ -144,7 +143,7 @@ pub(super) fn retransmits(members: usize) -> u32 {
     RETRANSMIT_FACTOR * rounded_up
 }
 
-fn decades(members: usize) -> f64 {
+fn log10(members: usize) -> f64 {
     f64::from(u32::try_from(members).unwrap_or(u32::MAX)).log10()
 }
 

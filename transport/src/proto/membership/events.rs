@@ -4,21 +4,21 @@ use starlings_runtime::{Incarnation, NodeId, NodeInstance};
 
 use super::wire::Address;
 
-/// What happens to a member.
+/// An event at a member.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Input {
     /// A datagram came in, from any sender. It may hold any bytes: invalid datagrams are counted.
     Received(Vec<u8>),
-    /// Find the cluster through these seeds. They are remembered, and asked now and then while no member has
-    /// such an address.
+    /// Find the cluster through these seeds. They are remembered, and each is contacted periodically while no member
+    /// has its address.
     Join(Vec<Address>),
     /// Tell the other members that this node leaves.
     Leave,
-    /// A member was heard by other means than datagrams: see [`State::probed`](super::State::probed).
+    /// The driver has heard from a member other than by datagram: see [`State::probed`](super::State::probed).
     Heard(NodeInstance),
-    /// Datagrams wait before the driver handles them: this node is slow.
+    /// Datagrams are queuing up faster than the driver handles them, so this node is slow.
     Behind,
-    /// The deadline has come.
+    /// The deadline has been reached.
     Elapsed,
 }
 
@@ -53,9 +53,9 @@ pub enum Output {
         /// The reason.
         reason: Reason,
     },
-    /// The leave is announced. Nothing more is sent or handled.
+    /// This node's departure has been announced. Nothing more is sent or handled.
     Left,
-    /// A later incarnation of this node is known: other members listen to that one.
+    /// A later incarnation of this node is known: other members ignore this incarnation in its favour.
     Superseded {
         /// The later incarnation.
         by: Incarnation,
@@ -67,7 +67,8 @@ pub enum Output {
 pub enum Reason {
     /// The accusers could not reach it, and it has not refuted that in time.
     Verdict {
-        /// At least two in a cluster of three members and more, unless this member hears no other at all.
+        /// The accusers. A cluster of three or more members needs at least two, unless this member hears from no other
+        /// member at all.
         accusers: Vec<NodeId>,
     },
     /// The member left the cluster.
@@ -79,32 +80,33 @@ pub enum Reason {
     },
 }
 
-/// What one member has counted since it started.
+/// The counters of one member since it started.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Metrics {
     /// Datagrams sent.
     pub sent: u64,
-    /// Their bytes, without the headers of UDP and IP.
+    /// Bytes sent, without the UDP and IP headers.
     pub sent_bytes: u64,
     /// Datagrams handled.
     pub received: u64,
     /// Datagrams ignored: without a valid tag, of another version, or malformed.
     pub bad: u64,
-    /// Probes begun.
+    /// Probes started.
     pub probes: u64,
-    /// Probes without an answer, neither direct nor through other members.
+    /// Probes that got no answer, either directly or through other members.
     pub probes_failed: u64,
     /// Suspicions of itself that this member has refuted.
     pub refuted: u64,
-    /// Verdicts that this member has come to.
+    /// Verdicts that this member has reached.
     pub verdicts: u64,
     /// Suspicions that ended without a second accuser.
     pub lapsed: u64,
-    /// News, tables and requests that were dropped because a limit was reached.
+    /// Updates, table transfers and requests that were dropped because a limit was reached.
     pub dropped: u64,
-    /// Times that this member found itself late, and postponed what was due.
+    /// How often this member noticed that it was running late, and postponed its deadlines.
     pub late: u64,
-    /// The local health of this member: 0 is healthy, and each more adds the normal length to its probes.
+    /// The local health score of this member. 0 is healthy, and each further point extends its probes by their normal
+    /// length.
     pub health: u32,
 }

@@ -1,4 +1,4 @@
-//! What this member believes of others: news, suspicions, refutations and verdicts.
+//! Maintains this member's view of the others: updates, suspicions, refutations and verdicts.
 
 use std::time::Duration;
 
@@ -7,26 +7,37 @@ use starlings_runtime::{NodeId, NodeInstance};
 use super::events::{Output, Reason};
 use super::members::Status;
 use super::suspicion::Suspicion;
-use super::wire::{self, ACCUSERS_TOLD, Fact, Message, Update};
+use super::wire::{self, ACCUSERS_SENT, Fact, Message, Update};
 use super::{Phase, State};
 
-/// Members that ping a suspected one at once, on average. Count. 10: in a small cluster all of them, so that
-/// one that reaches it is enough; in a large one no more than the suspected member can answer.
+/// The average number of members that ping a newly suspected member at once. In a small cluster all members do, so one
+/// that can reach it is enough. In a large cluster, the limit keeps the pings to what the suspected member can answer.
 const VOUCHERS: usize = 10;
 
-/// An accusation: the accused member, its refutation number, and the accuser.
-type Charge<'a> = (&'a NodeInstance, u32, NodeId);
+/// A member's claim that it could not reach another member.
+pub(super) struct Accusation<'a> {
+    /// The accused member.
+    pub(super) member: &'a NodeInstance,
+    /// The refutation number under which the member is accused.
+    pub(super) refutation: u32,
+    pub(super) accuser: NodeId,
+}
 
 impl State {
     /// Handles what the sender of a datagram says of itself. Returns `false` if its datagrams are ignored.
-    pub(super) fn hears(&mut self, now: Duration, from: &Fact, outbox: &mut Vec<Output>) -> bool {
+    pub(super) fn on_sender(
+        &mut self,
+        now: Duration,
+        from: &Fact,
+        outbox: &mut Vec<Output>,
+    ) -> bool {
         let known = self.members.get(&from.member.node);
         if let Some(later) = known.filter(|known| known.incarnation > from.member.incarnation) {
             // The sender should know that a later incarnation has its name.
             let update = wire::encode(&later.update(&from.member.node));
             let mut datagram = wire::begin(&self.me, &Message::Gossip);
             datagram.extend_from_slice(&update);
-            self.post(from.address.clone(), datagram, outbox);
+            self.seal_and_send(from.address.clone(), datagram, outbox);
             return false;
         }
         let is_same = |incarnation| incarnation == from.member.incarnation;
@@ -44,21 +55,21 @@ impl State {
         &mut self,
         now: Duration,
         update: Update,
-        is_news: bool,
+        should_spread: bool,
         outbox: &mut Vec<Output>,
     ) {
         match update {
-            Update::Up(fact) => self.on_up(now, fact, is_news, outbox),
+            Update::Up(fact) => self.on_up(now, fact, should_spread, outbox),
             Update::Suspect { member, refutation, accuser } => {
-                self.on_suspect(now, (&member, refutation, accuser), outbox);
+                self.on_suspect(now, Accusation { member: &member, refutation, accuser }, outbox);
             }
             Update::Down { fact, accusers } => self.on_down(now, fact, accusers, outbox),
             Update::Left(fact) => self.on_left(now, fact, outbox),
         }
     }
 
-    /// Handles a datagram or news of another incarnation of this node.
-    pub(super) fn on_namesake(&mut self, fact: &Fact, outbox: &mut Vec<Output>) {
+    /// Handles a datagram from, or an update about, another incarnation of this node.
+    pub(super) fn on_other_incarnation(&mut self, fact: &Fact, outbox: &mut Vec<Output>) {
         let by = fact.member.incarnation;
         if by > self.me.member.incarnation && matches!(self.phase, Phase::Member) {
             self.phase = Phase::Superseded;
@@ -66,46 +77,47 @@ impl State {
         }
     }
 
-    fn on_up(&mut self, now: Duration, fact: Fact, is_news: bool, outbox: &mut Vec<Output>) {
+    fn on_up(&mut self, now: Duration, fact: Fact, should_spread: bool, outbox: &mut Vec<Output>) {
         let node = fact.member.node.clone();
         if node == self.me.member.node {
-            return self.on_namesake(&fact, outbox);
+            return self.on_other_incarnation(&fact, outbox);
         }
-        let before = self.members.get(&node).map(|known| {
-            ((known.incarnation, known.refutation), known.is_up(), known.status.clone())
-        });
-        let stated = (fact.member.incarnation, fact.refutation);
-        let was_up = match before {
-            None => false,
-            Some((known, ..)) if stated <= known => return,
-            Some((known, _, Status::Left { .. })) if stated.0 == known.0 => return,
-            Some((known, is_up, _)) => {
-                if is_up && stated.0 > known.0 {
-                    self.supersede(now, &node, &fact, outbox);
-                }
-                is_up && stated.0 == known.0
+        let mut was_up = false;
+        if let Some(known) = self.members.get(&node) {
+            let incarnation = fact.member.incarnation;
+            let is_stale = (incarnation, fact.refutation) <= (known.incarnation, known.refutation);
+            let is_same_incarnation = incarnation == known.incarnation;
+            let has_left = is_same_incarnation && matches!(known.status, Status::Left { .. });
+            if is_stale || has_left {
+                return;
             }
-        };
+            was_up = known.is_up() && is_same_incarnation;
+            if known.is_up() && !is_same_incarnation {
+                self.supersede(now, &node, &fact, outbox);
+            }
+        }
         self.suspicions.remove(&node);
         if !self.members.put(fact.clone(), Status::Up, &mut self.random) {
             self.metrics.dropped += 1;
             return;
         }
         if !was_up {
-            let (member, address) = (fact.member.clone(), fact.address.clone());
+            let member = fact.member.clone();
+            let address = fact.address.clone();
             outbox.push(Output::Up { member, address });
         }
-        if is_news {
+        if should_spread {
             self.spread(&Update::Up(fact));
         }
     }
 
-    fn on_suspect(&mut self, now: Duration, charge: Charge<'_>, outbox: &mut Vec<Output>) {
-        let (member, refutation, accuser) = (charge.0, charge.1, &charge.2);
+    fn on_suspect(&mut self, now: Duration, accusation: Accusation<'_>, outbox: &mut Vec<Output>) {
+        let Accusation { member, refutation, ref accuser } = accusation;
         if *member == self.me.member {
             return self.refute(refutation);
         }
-        // An accusation by this node that comes back, or one by a node that is not known to be up.
+        // Ignore self-accusations, this node's own accusations that come back, and those by nodes that are not known to
+        // be up.
         let is_known = self.members.get(accuser).is_some_and(|accuser| accuser.is_up());
         if *accuser == member.node || !is_known {
             return;
@@ -115,8 +127,8 @@ impl State {
             return;
         }
         if !known.is_up() {
-            // The accuser has missed the news that the member is down.
-            if !self.news.tells_of(&member.node) {
+            // The accuser has missed the update that the member is down.
+            if !self.updates.has_status_of(&member.node) {
                 let update = known.update(&member.node);
                 self.spread(&update);
             }
@@ -127,12 +139,17 @@ impl State {
             self.members.raise(&member.node, refutation);
             self.suspicions.remove(&member.node);
         }
-        self.accuse(now, charge, outbox);
+        self.accuse(now, accusation, outbox);
     }
 
     /// Adds an accusation of a member that is up.
-    pub(super) fn accuse(&mut self, now: Duration, charge: Charge<'_>, outbox: &mut Vec<Output>) {
-        let (member, refutation, accuser) = charge;
+    pub(super) fn accuse(
+        &mut self,
+        now: Duration,
+        accusation: Accusation<'_>,
+        outbox: &mut Vec<Output>,
+    ) {
+        let Accusation { member, refutation, accuser } = accusation;
         let members = self.members_len();
         if let Some(suspicion) = self.suspicions.get_mut(&member.node) {
             if !suspicion.accuse(now, accuser.clone(), members, &self.config) {
@@ -149,20 +166,21 @@ impl State {
         self.spread(&Update::Suspect { member: member.clone(), refutation, accuser });
     }
 
-    /// Pings a member that another one suspects, and tells it of the suspicion. If the ping arrives, the
-    /// answer refutes the suspicion. About ten of all members do so.
+    /// Pings a member that another one suspects, and tells it of the suspicion. If the ping arrives, the answer refutes
+    /// the suspicion. About `VOUCHERS` members of the cluster do this.
     fn vouch(&mut self, node: &NodeId, outbox: &mut Vec<Output>) {
         let is_chosen = self.random.index(self.members_len()) < VOUCHERS;
         let Some(known) = self.members.get(node) else { return };
         if is_chosen && self.config.parts.vouching {
-            let (to, number) = (known.fact(node), self.draw());
+            let to = known.fact(node);
+            let number = self.new_ping_number();
             self.send(&to, &Message::Ping { number, to: node.clone() }, outbox);
         }
     }
 
-    /// Handles the verdict of another member. It counts as accusations by the accusers that it names, so the
-    /// member has the time to refute that every suspicion gives. A verdict from the other half of a healed
-    /// partition so has no effect.
+    /// Handles the verdict of another member. The verdict is treated as accusations by the accusers that it names, so
+    /// the accused gets the usual time to refute. That is why a verdict from the other side of a healed partition has
+    /// no effect.
     fn on_down(
         &mut self,
         now: Duration,
@@ -174,15 +192,16 @@ impl State {
             return self.refute(fact.refutation);
         }
         if fact.member.node == self.me.member.node {
-            return self.on_namesake(&fact, outbox);
+            return self.on_other_incarnation(&fact, outbox);
         }
         let node = fact.member.node.clone();
         let known = self.members.get(&node).map(|known| (known.incarnation, known.is_up()));
         match known {
             Some((incarnation, true)) if incarnation == fact.member.incarnation => {
                 for accuser in accusers {
-                    let charge = (&fact.member, fact.refutation, accuser);
-                    self.on_suspect(now, charge, outbox);
+                    let accusation =
+                        Accusation { member: &fact.member, refutation: fact.refutation, accuser };
+                    self.on_suspect(now, accusation, outbox);
                 }
             }
             Some((incarnation, false)) if incarnation == fact.member.incarnation => {
@@ -203,7 +222,7 @@ impl State {
     fn on_left(&mut self, now: Duration, fact: Fact, outbox: &mut Vec<Output>) {
         let node = fact.member.node.clone();
         if node == self.me.member.node {
-            return self.on_namesake(&fact, outbox);
+            return self.on_other_incarnation(&fact, outbox);
         }
         let left = Status::Left { since: now };
         let Some(known) = self.members.get(&node) else {
@@ -239,7 +258,7 @@ impl State {
         self.remember(fact, Status::Down { since: now, accusers: Vec::new() });
     }
 
-    /// Announces that this node is up, under a number above `refutation`.
+    /// Announces that this node is up, with a refutation number above `refutation`.
     fn refute(&mut self, refutation: u32) {
         if refutation < self.me.refutation {
             return;
@@ -251,8 +270,8 @@ impl State {
         self.spread(&up);
     }
 
-    /// Ends the suspicions whose time is over, with a verdict or without one.
-    pub(super) fn judge(&mut self, now: Duration, outbox: &mut Vec<Output>) {
+    /// Handles the suspicions that are due: sends a final ping, reaches a verdict, or lets the suspicion lapse.
+    pub(super) fn expire_suspicions(&mut self, now: Duration, outbox: &mut Vec<Output>) {
         let is_over = |suspicion: &Suspicion| suspicion.deadline(&self.config) <= now;
         let over = self.suspicions.iter().filter(|(_, suspicion)| is_over(suspicion));
         let over: Vec<_> = over.map(|(node, _)| node.clone()).collect();
@@ -260,9 +279,10 @@ impl State {
             let Some(fact) = self.members.get(&node).map(|known| known.fact(&node)) else {
                 continue;
             };
-            let called = self.suspicions.get_mut(&node).map(|it| it.call(now, &self.config));
-            if called == Some(true) {
-                let number = self.draw();
+            let needs_ping =
+                self.suspicions.get_mut(&node).map(|it| it.take_final_ping(now, &self.config));
+            if needs_ping == Some(true) {
+                let number = self.new_ping_number();
                 self.send(&fact, &Message::Ping { number, to: node }, outbox);
                 continue;
             }
@@ -275,19 +295,18 @@ impl State {
             self.metrics.verdicts += 1;
             let status = Status::Down { since: now, accusers: accusers.clone() };
             self.remember(fact.clone(), status);
-            let (member, reason) =
-                (fact.member.clone(), Reason::Verdict { accusers: accusers.clone() });
+            let member = fact.member.clone();
+            let reason = Reason::Verdict { accusers: accusers.clone() };
             outbox.push(Output::Down { member, reason });
-            accusers.truncate(ACCUSERS_TOLD);
+            accusers.truncate(ACCUSERS_SENT);
             self.spread(&Update::Down { fact: fact.clone(), accusers });
             // If the member is alive, it learns of the verdict at once, and can refute it.
             self.send(&fact, &Message::Gossip, outbox);
         }
     }
 
-    /// How many accusers a verdict takes now. A member that hears no other does not wait for a second
-    /// accuser: either no other member is left, or this one is cut off, and is one side of a partition like
-    /// any other.
+    /// How many accusers a verdict currently needs. A member that hears from no other member does not wait for a second
+    /// accuser: either no other member is left, or this one is cut off and acts like any other side of a partition.
     fn accusers_min(&self) -> usize {
         match self.members.hears_anybody() {
             true => self.config.accusers_min(self.members_len()),
@@ -296,7 +315,7 @@ impl State {
     }
 
     /// The accusation or verdict against a node, which is sent to it with every datagram.
-    pub(super) fn charge(&self, node: &NodeId) -> Option<Update> {
+    pub(super) fn update_against(&self, node: &NodeId) -> Option<Update> {
         let known = self.members.get(node)?;
         if !known.is_up() {
             return Some(known.update(node));
@@ -311,7 +330,7 @@ impl State {
     }
 
     pub(super) fn spread(&mut self, update: &Update) {
-        if !self.news.add(update) {
+        if !self.updates.add(update) {
             self.metrics.dropped += 1;
         }
     }

@@ -1,4 +1,4 @@
-//! News that is still to be sent, the least often sent first.
+//! The queue of updates to gossip. Updates that have been sent least often go first.
 
 use std::collections::BTreeMap;
 
@@ -7,57 +7,57 @@ use starlings_runtime::NodeId;
 use super::config::retransmits;
 use super::wire::{self, Update};
 
-/// Pieces of news that wait to be sent. Count. Beyond that, new ones are only sent by the member that they
-/// come from, and found by syncs. 8192: as many as half of the largest cluster makes when it comes back at
-/// once.
+/// The maximum number of queued updates: as many as half of the largest cluster produces when it comes back at once.
+/// Beyond that, this member does not forward new updates, so they spread only from their origin and through syncs.
 pub const NEWS_MAX: usize = 8192;
 
-/// The subject of a piece of news. Later news on the same subject replaces it.
-type About = (NodeId, Option<NodeId>);
+/// The subject of an update: the member and, for a suspicion, the accuser. A later update on the same subject replaces
+/// the earlier one.
+type Subject = (NodeId, Option<NodeId>);
 
-/// How often a piece of news was sent, and a number that is lower for later news.
+/// The priority of an update: how often it has been sent, then a number that is lower for newer updates.
 type Rank = (u32, u64);
 
 #[derive(Debug, Default)]
-pub(super) struct News {
-    by_rank: BTreeMap<Rank, (About, Vec<u8>)>,
-    ranks: BTreeMap<About, Rank>,
+pub(super) struct UpdateQueue {
+    by_rank: BTreeMap<Rank, (Subject, Vec<u8>)>,
+    ranks: BTreeMap<Subject, Rank>,
     added: u64,
 }
 
-impl News {
+impl UpdateQueue {
     pub(super) fn is_empty(&self) -> bool {
         self.by_rank.is_empty()
     }
 
-    /// Sends this from now on. Returns `false` if there is too much news.
+    /// Queues an update. Returns `false` if the queue is full.
     pub(super) fn add(&mut self, update: &Update) -> bool {
-        let about = match update {
+        let subject = match update {
             Update::Suspect { member, accuser, .. } => (member.node.clone(), Some(accuser.clone())),
             Update::Up(fact) | Update::Down { fact, .. } | Update::Left(fact) => {
                 self.drop_all(&fact.member.node);
                 (fact.member.node.clone(), None)
             }
         };
-        self.remove(&about);
+        self.remove(&subject);
         if self.ranks.len() >= NEWS_MAX {
             return false;
         }
         self.added += 1;
         let rank = (0, u64::MAX - self.added);
-        self.by_rank.insert(rank, (about.clone(), wire::encode(update)));
-        self.ranks.insert(about, rank);
+        self.by_rank.insert(rank, (subject.clone(), wire::encode(update)));
+        self.ranks.insert(subject, rank);
         true
     }
 
-    pub(super) fn tells_of(&self, node: &NodeId) -> bool {
+    pub(super) fn has_status_of(&self, node: &NodeId) -> bool {
         self.ranks.contains_key(&(node.clone(), None))
     }
 
-    /// Appends as much news as fits to a datagram, and counts it as sent.
+    /// Appends as many updates as fit to a datagram, and counts them as sent.
     pub(super) fn fill(&mut self, datagram: &mut Vec<u8>, bytes_max: usize, members: usize) {
         let limit = retransmits(members);
-        let mut told = Vec::new();
+        let mut sent = Vec::new();
         for (rank, (_, bytes)) in &self.by_rank {
             // Even the shortest update is longer than this.
             if datagram.len() + 8 > bytes_max {
@@ -65,33 +65,34 @@ impl News {
             }
             if datagram.len() + bytes.len() <= bytes_max {
                 datagram.extend_from_slice(bytes);
-                told.push(*rank);
+                sent.push(*rank);
             }
         }
-        for rank in told {
-            let Some((about, bytes)) = self.by_rank.remove(&rank) else { continue };
-            let (told, number) = (rank.0 + 1, rank.1);
-            if told < limit {
-                self.ranks.insert(about.clone(), (told, number));
-                self.by_rank.insert((told, number), (about, bytes));
+        for rank in sent {
+            let Some((subject, bytes)) = self.by_rank.remove(&rank) else { continue };
+            let (sends, number) = rank;
+            let sends = sends + 1;
+            if sends < limit {
+                self.ranks.insert(subject.clone(), (sends, number));
+                self.by_rank.insert((sends, number), (subject, bytes));
             } else {
-                self.ranks.remove(&about);
+                self.ranks.remove(&subject);
             }
         }
     }
 
-    /// Drops all news on a node, which is out of date.
+    /// Drops all queued updates about a node, because they are out of date.
     fn drop_all(&mut self, node: &NodeId) {
         let first = (node.clone(), None);
-        let abouts = self.ranks.range(first..).take_while(|((about, _), _)| about == node);
-        let abouts: Vec<_> = abouts.map(|(about, _)| about.clone()).collect();
-        for about in abouts {
-            self.remove(&about);
+        let subjects = self.ranks.range(first..).take_while(|((subject, _), _)| subject == node);
+        let subjects: Vec<_> = subjects.map(|(subject, _)| subject.clone()).collect();
+        for subject in subjects {
+            self.remove(&subject);
         }
     }
 
-    fn remove(&mut self, about: &About) {
-        if let Some(rank) = self.ranks.remove(about) {
+    fn remove(&mut self, subject: &Subject) {
+        if let Some(rank) = self.ranks.remove(subject) {
             self.by_rank.remove(&rank);
         }
     }

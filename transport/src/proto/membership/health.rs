@@ -1,13 +1,13 @@
-//! How well this member itself runs: Lifeguard's local health.
+//! Lifeguard's local health: how well this member itself is running.
 
 use std::time::Duration;
 
-/// The highest factor by which a slow member extends its own timeouts. 8, as in Lifeguard: a probe then takes
-/// 8 s, longer than a node usually goes without processor time.
+/// The highest factor by which a slow member extends its own timeouts, as in Lifeguard. A probe then takes 8 s, which
+/// is longer than a node usually goes without processor time.
 pub const HEALTH_MULTIPLE_MAX: u32 = 8;
 
-/// A score: 0 is healthy. Each sign that this member is slow adds to it, and each successful probe takes one
-/// off.
+/// The health score, where 0 is healthy. Each sign that this member is slow raises it, and each successful probe lowers
+/// it by one.
 #[derive(Debug)]
 pub(super) struct Health {
     score: u32,
@@ -38,7 +38,7 @@ impl Health {
         self.score
     }
 
-    /// Extends a timeout of this member by its health.
+    /// Extends a timeout of this member according to its health score.
     pub(super) fn scale(&self, span: Duration) -> Duration {
         span * (self.score + 1)
     }

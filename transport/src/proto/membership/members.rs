@@ -1,4 +1,4 @@
-//! The table of one member: which other members are up, and which were.
+//! The membership table: the other members that are up, and those that are down or have left.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
@@ -7,14 +7,14 @@ use std::time::Duration;
 use starlings_runtime::{Incarnation, NodeId, NodeInstance};
 
 use super::random::Random;
-use super::wire::{ACCUSERS_TOLD, Address, Fact, Update};
+use super::wire::{ACCUSERS_SENT, Address, Fact, Update};
 
-/// Other members that may be up at once. Count. Further ones are ignored, and counted as dropped. As many as
-/// the address book of the transport holds.
+/// The maximum number of other members that are up, equal to the size of the transport's address book. Further members
+/// are ignored, and counted as dropped.
 pub const MEMBERS_MAX: usize = 16 << 10;
 
-/// Members that are remembered as down. Count. Beyond that, the one that has been down longest is forgotten.
-/// A quarter of [`MEMBERS_MAX`].
+/// The maximum number of members that are remembered as down, a quarter of [`MEMBERS_MAX`]. Beyond that, the member
+/// that has been down longest is forgotten.
 pub const DOWN_MAX: usize = 4096;
 
 #[derive(Debug)]
@@ -23,8 +23,8 @@ pub(super) struct Member {
     pub(super) refutation: u32,
     pub(super) address: Address,
     pub(super) status: Status,
-    /// Whether it was down already when this node first heard of it, from the table of another member.
-    pub(super) is_history: bool,
+    /// Whether the member was already down when this node first learned of it from another member's table.
+    pub(super) is_inherited_down: bool,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -46,7 +46,7 @@ impl Status {
 impl Member {
     pub(super) fn new(fact: Fact, status: Status) -> (NodeId, Self) {
         let Fact { member: NodeInstance { node, incarnation }, refutation, address } = fact;
-        (node, Self { incarnation, refutation, address, status, is_history: false })
+        (node, Self { incarnation, refutation, address, status, is_inherited_down: false })
     }
 
     pub(super) fn is_up(&self) -> bool {
@@ -58,13 +58,13 @@ impl Member {
         Fact { member, refutation: self.refutation, address: self.address.clone() }
     }
 
-    /// What is known of it, as it is sent to others.
+    /// The member's status, as an update to send to others.
     pub(super) fn update(&self, node: &NodeId) -> Update {
         let fact = self.fact(node);
         match &self.status {
             Status::Up => Update::Up(fact),
             Status::Down { accusers, .. } => {
-                let accusers = accusers.iter().take(ACCUSERS_TOLD).cloned().collect();
+                let accusers = accusers.iter().take(ACCUSERS_SENT).cloned().collect();
                 Update::Down { fact, accusers }
             }
             Status::Left { .. } => Update::Left(fact),
@@ -102,15 +102,15 @@ impl Members {
         self.ring.len()
     }
 
-    /// A probe of this member has failed, and it has sent nothing meanwhile.
-    pub(super) fn miss(&mut self, node: &NodeId) {
+    /// Records that a probe of this member has failed, and that the member has sent nothing meanwhile.
+    pub(super) fn mark_silent(&mut self, node: &NodeId) {
         if self.table.get(node).is_some_and(Member::is_up) {
             self.silent.insert(node.clone());
         }
     }
 
-    /// This member has sent something.
-    pub(super) fn hear(&mut self, node: &NodeId) {
+    /// Records that this member has sent something.
+    pub(super) fn mark_heard(&mut self, node: &NodeId) {
         self.silent.remove(node);
     }
 
@@ -120,7 +120,7 @@ impl Members {
         self.silent.len() < self.ring.len()
     }
 
-    /// Enters or changes a member. Returns `false` if there are too many.
+    /// Inserts or updates a member. Returns `false` if too many members are up.
     pub(super) fn put(&mut self, fact: Fact, status: Status, random: &mut Random) -> bool {
         let (node, member) = Member::new(fact, status);
         let (was_up, was_down) = match self.table.get(&node) {
@@ -136,7 +136,7 @@ impl Members {
             self.silent.remove(&node);
         }
         if is_up && !was_up {
-            // At a random place of the round: the order of arrival does not tell the next probe.
+            // Insert at a random position, so that the order of arrival does not determine the next probe.
             let at = random.index(self.ring.len() + 1);
             self.ring.insert(at, node.clone());
             // No member is probed twice in a round.
@@ -163,16 +163,16 @@ impl Members {
         }
     }
 
-    /// Marks a member that was down before this node first heard of it, from the table of another member. It
-    /// is left out of the tables that this node sends: nobody knows since when it is down, and newcomers
+    /// Marks a member that was already down when this node first learned of it from another member's table. Such a
+    /// member is left out of the tables that this node sends: the time at which it went down is unknown, so new members
     /// would pass it on to each other for ever.
-    pub(super) fn note_history(&mut self, node: &NodeId) {
+    pub(super) fn mark_inherited_down(&mut self, node: &NodeId) {
         if let Some(member) = self.table.get_mut(node) {
-            member.is_history = true;
+            member.is_inherited_down = true;
         }
     }
 
-    /// The next member to probe. Each has its turn once in a round, and each round has another order.
+    /// The next member to probe. Each member is probed once per round, and the order is shuffled for each round.
     pub(super) fn next(&mut self, random: &mut Random) -> Option<Fact> {
         if self.next >= self.ring.len() {
             self.next = 0;
@@ -183,7 +183,7 @@ impl Members {
         Some(self.table.get(node)?.fact(node))
     }
 
-    /// Up to `len` random members that are up, without `except`.
+    /// Up to `len` random members that are up, other than `except`.
     pub(super) fn pick(
         &self,
         len: usize,
@@ -211,7 +211,7 @@ impl Members {
         chosen.into_iter().filter_map(fact).collect()
     }
 
-    /// The members that are down by a verdict: they may be back.
+    /// The members that were declared down instead of leaving, and so may come back.
     pub(super) fn lost(&self) -> Vec<Fact> {
         if self.down == 0 {
             return Vec::new();

@@ -1,4 +1,4 @@
-//! Probes: direct ones, those through other members, and those for other members.
+//! Probes: direct pings, indirect pings through other members, and pings on behalf of other members.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -7,14 +7,15 @@ use starlings_runtime::{NodeId, NodeInstance};
 
 use super::State;
 use super::events::Output;
+use super::facts::Accusation;
 use super::wire::{Address, Fact, Message};
 
-/// Members that are asked to ping one that does not answer. Count. 3, as in SWIM: with 10 % loss each way,
-/// about one live member in 500 answers none of the four.
+/// The number of members that are asked to ping a member that does not answer, as in SWIM. With 10 % loss in each
+/// direction, about one live member in 500 answers none of the four pings.
 pub const INDIRECT_PROBES: usize = 3;
 
-/// Pings for other members that may be in progress. Count. Further requests are dropped: a node is asked for
-/// three per period on average if all probes fail.
+/// The maximum number of concurrent pings on behalf of other members. Further requests are dropped. Even if all probes
+/// fail, a node gets only three requests per period on average.
 pub const RELAYS_MAX: usize = 256;
 
 /// The probe of this period.
@@ -23,10 +24,10 @@ pub(super) struct Probe {
     number: u32,
     target: NodeInstance,
     /// When other members are asked to ping; `None` once they are.
-    asks_at: Option<Duration>,
+    indirect_at: Option<Duration>,
     /// The members that were asked.
     asked: BTreeSet<NodeId>,
-    /// Those of them that have not confirmed the request.
+    /// The members that were asked but have not acknowledged the request.
     silent: BTreeSet<NodeId>,
     /// Whether the target has sent anything, even if it was not the answer.
     is_heard: bool,
@@ -37,20 +38,20 @@ impl Probe {
         &self.target
     }
 
-    pub(super) const fn asks_at(&self) -> Option<Duration> {
-        self.asks_at
+    pub(super) const fn indirect_at(&self) -> Option<Duration> {
+        self.indirect_at
     }
 
     pub(super) fn postpone(&mut self, by: Duration) {
-        self.asks_at = self.asks_at.map(|at| at + by);
+        self.indirect_at = self.indirect_at.map(|at| at + by);
     }
 }
 
-/// A ping for another member.
+/// A ping on behalf of another member.
 #[derive(Debug)]
 pub(super) struct Relay {
-    asker: Fact,
-    /// The number of the asker's request.
+    requester: Fact,
+    /// The number of the requester's `PingRequest`.
     number: u32,
     target: NodeId,
     /// `None` once the nack is sent.
@@ -74,12 +75,14 @@ impl State {
             self.fail_probe(now, probe, outbox);
         }
         if let Some(target) = self.members.next(&mut self.random) {
-            let number = self.draw();
-            let asks_at = Some(now + self.health.scale(self.config.probe_timeout));
+            let number = self.new_ping_number();
+            let indirect_at = Some(now + self.health.scale(self.config.probe_timeout));
             let member = target.member.clone();
-            let (asked, silent) = (BTreeSet::new(), BTreeSet::new());
+            let asked = BTreeSet::new();
+            let silent = BTreeSet::new();
             let is_heard = false;
-            self.probe = Some(Probe { number, target: member, asks_at, asked, silent, is_heard });
+            self.probe =
+                Some(Probe { number, target: member, indirect_at, asked, silent, is_heard });
             self.metrics.probes += 1;
             let to = target.member.node.clone();
             self.send(&target, &Message::Ping { number, to }, outbox);
@@ -88,12 +91,12 @@ impl State {
     }
 
     /// Asks other members to ping, once the direct ping has timed out.
-    pub(super) fn ask_others(&mut self, now: Duration, outbox: &mut Vec<Output>) {
+    pub(super) fn probe_indirectly(&mut self, now: Duration, outbox: &mut Vec<Output>) {
         let Some(probe) = &mut self.probe else { return };
-        if probe.asks_at.is_none_or(|at| at > now) {
+        if probe.indirect_at.is_none_or(|at| at > now) {
             return;
         }
-        probe.asks_at = None;
+        probe.indirect_at = None;
         let node = probe.target.node.clone();
         let relays = self.members.pick(INDIRECT_PROBES, Some(&node), &mut self.random);
         probe.asked = relays.iter().map(|relay| relay.member.node.clone()).collect();
@@ -109,35 +112,36 @@ impl State {
     /// Handles a probe in which no member reached the target.
     fn fail_probe(&mut self, now: Duration, probe: Probe, outbox: &mut Vec<Output>) {
         self.metrics.probes_failed += 1;
-        // Members that did not even confirm the request: it may be this node that is not heard.
+        // If the helpers did not even acknowledge the request, the fault may lie with this node.
         self.health.worsen(if probe.asked.is_empty() { 1 } else { probe.silent.len() });
         if !probe.is_heard {
-            self.members.miss(&probe.target.node);
+            self.members.mark_silent(&probe.target.node);
         }
         let known = self.members.get(&probe.target.node);
         let Some(known) = known.filter(|known| known.is_up()) else { return };
         if known.incarnation == probe.target.incarnation {
             let refutation = known.refutation;
             let me = self.me.member.node.clone();
-            self.accuse(now, (&probe.target, refutation, me), outbox);
+            self.accuse(now, Accusation { member: &probe.target, refutation, accuser: me }, outbox);
         }
     }
 
     /// Notes that a node has sent something, whatever it was.
     pub(super) fn note_heard(&mut self, node: &NodeId) {
-        self.members.hear(node);
+        self.members.mark_heard(node);
         if let Some(probe) = self.probe.as_mut().filter(|probe| probe.target.node == *node) {
             probe.is_heard = true;
         }
     }
 
-    /// A member was heard by other means than datagrams. If the direct ping has timed out, the member is not
-    /// accused. But it does not count as heard: its accusations of others may not arrive either.
+    /// Handles a member that the driver has heard from other than by datagram. If the direct ping has timed out, the
+    /// probe ends without an accusation. The member still counts as silent, because its accusations of others may not
+    /// arrive either.
     pub(super) fn on_heard(&mut self, now: Duration, member: &NodeInstance) {
-        let is_late = |probe: &Probe| probe.asks_at.is_none_or(|at| at <= now);
+        let is_late = |probe: &Probe| probe.indirect_at.is_none_or(|at| at <= now);
         let passed = self.probe.take_if(|probe| probe.target == *member && is_late(probe));
         if passed.is_some_and(|probe| !probe.is_heard) {
-            self.members.miss(&member.node);
+            self.members.mark_silent(&member.node);
         }
     }
 
@@ -149,7 +153,7 @@ impl State {
         if self.relays.get(&number).is_some_and(|relay| relay.target == *node)
             && let Some(relay) = self.relays.remove(&number)
         {
-            self.send(&relay.asker, &Message::Relayed { number: relay.number }, outbox);
+            self.send(&relay.requester, &Message::Relayed { number: relay.number }, outbox);
         }
     }
 
@@ -166,21 +170,22 @@ impl State {
         }
     }
 
-    /// Pings a member for another one.
+    /// Pings a member on behalf of another member.
     pub(super) fn on_ping_request(
         &mut self,
         now: Duration,
-        asker: Fact,
+        requester: Fact,
         number: u32,
-        (target, address): (NodeId, Address),
+        target: NodeId,
+        address: Address,
         outbox: &mut Vec<Output>,
     ) {
         if self.relays.len() >= RELAYS_MAX {
             self.metrics.dropped += 1;
             return;
         }
-        let own = self.draw();
-        // In time for the asker, which waits for as long again as for its direct ping.
+        let own = self.new_ping_number();
+        // Send the nack in time for the requester, which waits as long for indirect pings as for its direct ping.
         let nack_at = Some(now + self.config.probe_timeout * 4 / 5);
         let forget_at = now + self.config.probe_interval * super::HEALTH_MULTIPLE_MAX;
         let ping = Message::Ping { number: own, to: target.clone() };
@@ -188,22 +193,22 @@ impl State {
         let incarnation = self.members.get(&target).map(|known| known.incarnation);
         let incarnation = incarnation.unwrap_or(starlings_runtime::Incarnation(0));
         let member = NodeInstance { node: target.clone(), incarnation };
-        self.relays.insert(own, Relay { asker, number, target, nack_at, forget_at });
+        self.relays.insert(own, Relay { requester, number, target, nack_at, forget_at });
         self.send(&Fact { member, refutation: 0, address }, &ping, outbox);
     }
 
-    /// Tells the askers whose target has not answered so far.
+    /// Sends a nack to each requester whose target has not answered in time.
     pub(super) fn send_nacks(&mut self, now: Duration, outbox: &mut Vec<Output>) {
         let mut nacks = Vec::new();
         self.relays.retain(|_, relay| {
             if relay.nack_at.is_some_and(|at| at <= now) {
                 relay.nack_at = None;
-                nacks.push((relay.asker.clone(), relay.number));
+                nacks.push((relay.requester.clone(), relay.number));
             }
             relay.forget_at > now
         });
-        for (asker, number) in nacks {
-            self.send(&asker, &Message::Nack { number }, outbox);
+        for (requester, number) in nacks {
+            self.send(&requester, &Message::Nack { number }, outbox);
         }
     }
 
@@ -212,7 +217,7 @@ impl State {
         self.health.improve();
     }
 
-    pub(super) fn draw(&mut self) -> u32 {
+    pub(super) fn new_ping_number(&mut self) -> u32 {
         u32::try_from(self.random.number() >> 32).unwrap_or(0)
     }
 }

@@ -1,6 +1,6 @@
 //! The randomness of one member: seeded, so that a run can be repeated.
 
-/// A stream of numbers, splitmix64. Not for secrets.
+/// A splitmix64 generator. It is not suitable for secrets.
 #[derive(Debug)]
 pub(super) struct Random(u64);
 
@@ -17,13 +17,13 @@ impl Random {
         z ^ (z >> 31)
     }
 
-    /// An index into something of `len` elements; 0 if there are none.
+    /// A random index below `len`, or 0 if `len` is 0.
     pub(super) fn index(&mut self, len: usize) -> usize {
         let number = usize::try_from(self.number() >> 32).unwrap_or(0);
         number.checked_rem(len).unwrap_or(0)
     }
 
-    /// Something near `span`: between a half and one and a half of it.
+    /// A random duration between 0.5 and 1.5 times `span`.
     pub(super) fn around(&mut self, span: std::time::Duration) -> std::time::Duration {
         let permille = u32::try_from(self.index(1001)).unwrap_or(0);
         span / 2 + span * permille / 1000

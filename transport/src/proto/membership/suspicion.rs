@@ -1,4 +1,4 @@
-//! One suspected member: its accusers, and how long it may refute them.
+//! One suspected member: its accusers, and how much time it has to refute them.
 
 use std::time::Duration;
 
@@ -6,29 +6,29 @@ use starlings_runtime::NodeId;
 
 use super::config::Config;
 
-/// Accusers that are kept and passed on for one suspicion. Count. 4: three make it as short as it gets, and
-/// one may be lost on the way.
+/// The maximum number of accusers that are stored and forwarded for one suspicion. Three reduce the timeout to its
+/// minimum, and one more allows for loss.
 pub const ACCUSERS_MAX: usize = 4;
 
-/// Accusers beyond the first that make a suspicion as short as it gets. Count. 2, as in memberlist.
-const SHORTEST_WITH: usize = 2;
+/// The number of additional accusers that reduce the suspicion timeout to its minimum, as in memberlist.
+const CONFIRMATIONS_MAX: usize = 2;
 
-/// How often a member pings the suspected one at the end of a suspicion, before its verdict: once per probe
-/// timeout. Count. 2: one may be lost.
-const LAST_CALLS: u32 = 2;
+/// How many times a member pings the suspected member before its verdict, once per probe timeout. Two allow for one
+/// lost ping.
+const FINAL_PINGS: u32 = 2;
 
 #[derive(Debug)]
 pub(super) struct Suspicion {
     since: Duration,
     until: Duration,
-    calls: u32,
+    final_pings: u32,
     pub(super) accusers: Vec<NodeId>,
 }
 
 impl Suspicion {
     pub(super) fn new(now: Duration, accuser: NodeId, members: usize, config: &Config) -> Self {
-        let calls = if config.parts.last_call { LAST_CALLS } else { 0 };
-        let mut suspicion = Self { since: now, until: now, calls, accusers: vec![accuser] };
+        let final_pings = if config.parts.last_call { FINAL_PINGS } else { 0 };
+        let mut suspicion = Self { since: now, until: now, final_pings, accusers: vec![accuser] };
         suspicion.until = suspicion.end(members, config);
         suspicion
     }
@@ -47,8 +47,7 @@ impl Suspicion {
         self.accusers.push(accuser);
         let mut until = self.end(members, config);
         if self.accusers.len() == config.accusers_min(members) {
-            // A verdict is possible only from here on. However old the first accusation is, the member still
-            // has time to refute.
+            // A verdict only becomes possible now. However old the first accusation is, give the member time to refute.
             until = until.max(now + config.suspicion(members).0);
         }
         self.until = self.until.min(until);
@@ -57,16 +56,17 @@ impl Suspicion {
 
     /// When the suspicion is over, or the suspected member is to be pinged.
     pub(super) fn deadline(&self, config: &Config) -> Duration {
-        self.until.saturating_sub(config.probe_timeout * self.calls)
+        self.until.saturating_sub(config.probe_timeout * self.final_pings)
     }
 
-    /// Whether to ping the suspected member once more. If so, it gets the time to answer.
-    pub(super) fn call(&mut self, now: Duration, config: &Config) -> bool {
-        if self.calls == 0 {
+    /// Returns whether to ping the suspected member once more. If so, extends the suspicion to leave time for the
+    /// answer.
+    pub(super) fn take_final_ping(&mut self, now: Duration, config: &Config) -> bool {
+        if self.final_pings == 0 {
             return false;
         }
-        self.until = self.until.max(now + config.probe_timeout * self.calls);
-        self.calls -= 1;
+        self.until = self.until.max(now + config.probe_timeout * self.final_pings);
+        self.final_pings -= 1;
         true
     }
 
@@ -76,18 +76,18 @@ impl Suspicion {
         self.until += by;
     }
 
-    /// When the suspicion ends: from the longest time down to the shortest, with the logarithm of the
+    /// When the suspicion ends. The timeout falls from its maximum to its minimum with the logarithm of the number of
     /// accusers.
     fn end(&self, members: usize, config: &Config) -> Duration {
-        let (least, longest) = config.suspicion(members);
+        let (shortest, longest) = config.suspicion(members);
         // All members but the suspected one and the first accuser.
-        let others = members.saturating_sub(2).min(SHORTEST_WITH);
+        let others = members.saturating_sub(2).min(CONFIRMATIONS_MAX);
         if !config.parts.dynamic_suspicion || others == 0 {
-            return self.since + least;
+            return self.since + shortest;
         }
         let confirmed = self.accusers.len().saturating_sub(1).min(others);
         let share = logarithm(confirmed + 1) / logarithm(others + 1);
-        self.since + longest - (longest - least).mul_f64(share)
+        self.since + longest - (longest - shortest).mul_f64(share)
     }
 }
 

@@ -1,4 +1,5 @@
-//! What gossip cannot do: join a cluster, find members that were cut off, and repair what was missed.
+//! Anti-entropy and recovery: joining a cluster, finding members that were cut off, and repairing updates that gossip
+//! missed.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -10,22 +11,23 @@ use super::TAG_BYTES;
 use super::events::Output;
 use super::wire::{self, Address, DATAGRAM_BYTES_MAX, Fact, Message};
 
-/// Seeds that a node keeps. Count. Of more, some are dropped by chance, first those where no member is.
+/// The maximum number of seeds that a node keeps. Excess seeds are dropped at random, starting with those at which no
+/// member is known.
 pub const SEEDS_MAX: usize = 64;
 
-/// Tables that are being sent at once. Count. Further requests are dropped, and the asker repeats them.
+/// The maximum number of concurrent table transfers. Further requests are dropped, and their senders repeat them.
 pub const TRANSFERS_MAX: usize = 32;
 
-/// Datagrams of tables that are sent at once, and the pause after them: 1 MB/s at most, and no more at once
-/// than the buffer of a socket holds.
+/// The number of transfer datagrams in one burst, and the pause after each burst. This limits transfers to about 1
+/// MB/s, and a burst to what a socket's buffer holds.
 const TRANSFER_BURST: usize = 8;
 const TRANSFER_PAUSE: Duration = Duration::from_millis(10);
 
-/// Seeds that a node asks at once while it is alone.
+/// The number of seeds that a node contacts at once while it knows no other member.
 const SEEDS_AT_ONCE: usize = 3;
 
-/// Members that are down and are asked at once whether they are back. Count.
-const LOST_AT_ONCE: usize = 8;
+/// The maximum number of down members that are pinged at once to find out whether they are back.
+const DOWN_PINGS_AT_ONCE: usize = 8;
 
 /// A table that is being sent to another member.
 #[derive(Debug)]
@@ -40,7 +42,8 @@ impl State {
         self.seeds.extend(seeds.into_iter().filter(|seed| *seed != self.me.address));
         let excess = self.seeds.len().saturating_sub(SEEDS_MAX);
         if excess > 0 {
-            // By chance: the nodes of a cluster that starts do not all ask the same seeds, which may be down.
+            // Choose at random, so that the nodes of a starting cluster do not all keep the same seeds, which may be
+            // down.
             let (mut dropped, present): (Vec<_>, Vec<_>) = {
                 let members: BTreeSet<_> = self.members.up().map(|(_, up)| &up.address).collect();
                 self.seeds.iter().cloned().partition(|seed| !members.contains(seed))
@@ -55,7 +58,7 @@ impl State {
         self.rejoin_at = now;
     }
 
-    /// Asks absent seeds, and members that are down.
+    /// Contacts seeds at which no member is known, and members that are down.
     pub(super) fn rejoin(&mut self, now: Duration, outbox: &mut Vec<Output>) {
         if now < self.rejoin_at {
             return;
@@ -69,23 +72,24 @@ impl State {
         let sync = Message::Sync { digest: self.digest(), is_answer: false };
         for seed in absent {
             let datagram = wire::begin(&self.me, &sync);
-            self.post(seed, datagram, outbox);
+            self.seal_and_send(seed, datagram, outbox);
         }
-        self.ask_lost(outbox);
+        self.ping_down_members(outbox);
         let pause = if is_alone { self.config.probe_interval } else { self.config.rejoin_interval };
         self.rejoin_at = now + self.random.around(pause);
     }
 
-    /// Pings members that are down. The datagram tells them so, and they refute it if they are alive. All
-    /// members together ask each of them once per rejoin interval.
-    fn ask_lost(&mut self, outbox: &mut Vec<Output>) {
+    /// Pings members that are down. The datagram tells them so, and they refute it if they are alive. The cluster as a
+    /// whole pings each of them once per rejoin interval.
+    fn ping_down_members(&mut self, outbox: &mut Vec<Output>) {
         let mut lost = self.members.lost();
         let members = self.members_len();
         let chance = self.random.index(members);
         let share = (lost.len() + chance) / members;
         self.random.shuffle(&mut lost);
-        for to in lost.into_iter().take(share.min(LOST_AT_ONCE)) {
-            let (number, node) = (self.draw(), to.member.node.clone());
+        for to in lost.into_iter().take(share.min(DOWN_PINGS_AT_ONCE)) {
+            let number = self.new_ping_number();
+            let node = to.member.node.clone();
             self.send(&to, &Message::Ping { number, to: node }, outbox);
         }
     }
@@ -118,8 +122,8 @@ impl State {
         if !is_answer {
             self.send(from, &Message::Sync { digest: own, is_answer: true }, outbox);
         }
-        let is_served = self.transfers.iter().any(|transfer| transfer.to == from.address);
-        if digest == own || is_served {
+        let has_transfer = self.transfers.iter().any(|transfer| transfer.to == from.address);
+        if digest == own || has_transfer {
             return;
         }
         if self.transfers.len() >= TRANSFERS_MAX {
@@ -129,7 +133,7 @@ impl State {
         self.transfers.push_back(Transfer { to: from.address.clone(), after: None });
     }
 
-    /// Sends parts of this node's table to members that have another one.
+    /// Sends parts of this node's table to members whose table differs.
     pub(super) fn transfer(&mut self, now: Duration, outbox: &mut Vec<Output>) {
         if now < self.transfer_at || self.transfers.is_empty() {
             return;
@@ -139,8 +143,9 @@ impl State {
             let mut datagram = wire::begin(&self.me, &Message::Transfer);
             let mut is_done = true;
             let after = transfer.after.clone();
-            let told = self.members.after(after.as_ref()).filter(|(_, member)| !member.is_history);
-            for (node, member) in told {
+            let to_send =
+                self.members.after(after.as_ref()).filter(|(_, member)| !member.is_inherited_down);
+            for (node, member) in to_send {
                 let update = wire::encode(&member.update(node));
                 if datagram.len() + update.len() > DATAGRAM_BYTES_MAX - TAG_BYTES {
                     is_done = false;
@@ -149,24 +154,24 @@ impl State {
                 datagram.extend_from_slice(&update);
                 transfer.after = Some(node.clone());
             }
-            self.post(transfer.to.clone(), datagram, outbox);
+            self.seal_and_send(transfer.to.clone(), datagram, outbox);
             if !is_done {
-                // In turns: a long table does not hold up the others.
+                // Round-robin, so that a long transfer does not hold up the others.
                 self.transfers.push_back(transfer);
             }
         }
         self.transfer_at = now + TRANSFER_PAUSE;
     }
 
-    /// Covers all members that are up, this node included. Two nodes with the same digest have the same
-    /// table, but for a chance of 2^-64.
+    /// A digest of all members that are up, including this node. Two nodes with the same digest have the same table,
+    /// except with a probability of 2^-64.
     pub(super) fn digest(&self) -> u64 {
         let others = self.members.up().map(|(node, member)| member.fact(node));
         others.fold(hash(&self.me), |digest, fact| digest.wrapping_add(hash(&fact)))
     }
 }
 
-/// FNV-1a over what distinguishes two statements, mixed so that sums of it differ.
+/// FNV-1a over the fields that distinguish two facts, with a final mixing step so that sums of hashes rarely collide.
 fn hash(fact: &Fact) -> u64 {
     let numbers = [fact.member.incarnation.0, u64::from(fact.refutation)];
     let numbers = numbers.into_iter().flat_map(u64::to_le_bytes);

@@ -6,8 +6,8 @@
 //! └─────────┴───────────────┴─────────┴──────────────────────┴────────┘
 //! ```
 //!
-//! All of it is postcard but the tag, which covers everything before it. A datagram is accepted as a whole or
-//! not at all. `tests.rs` pins the bytes.
+//! Everything except the tag is encoded with postcard, and the tag covers everything before it. A datagram is accepted
+//! as a whole or not at all. `tests.rs` pins the bytes.
 
 use std::fmt;
 use std::sync::Arc;
@@ -15,19 +15,20 @@ use std::sync::Arc;
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 use starlings_runtime::{NodeId, NodeInstance, Plain};
 
-/// The version of these datagrams. Those of another version are ignored.
+/// The version of these datagrams. Datagrams of another version are ignored.
 pub const MEMBERSHIP_VERSION: u8 = 1;
 
-/// Largest datagram, tag included. Bytes: every usual network carries it in one piece. News that does not fit
-/// goes into the next one.
+/// The maximum size of a datagram in bytes, including the tag. Common networks carry this size without fragmentation.
+/// Updates that do not fit go into the next datagram.
 pub const DATAGRAM_BYTES_MAX: usize = 1400;
 
-/// Longest address. Bytes. As long as a node name; a longer one is refused when it is made or read.
+/// The maximum length of an address in bytes, the same as for a node name. A longer address is rejected when it is
+/// created or decoded.
 pub const ADDRESS_BYTES_MAX: usize = 255;
 
-/// Accusers that are sent with a verdict. Count. A verdict takes two, and two fit even with the longest
-/// names, but for very long addresses.
-pub(super) const ACCUSERS_TOLD: usize = 2;
+/// The number of accusers that are sent with a verdict. A verdict needs two, and two fit into a datagram even with the
+/// longest names, unless the addresses are also very long.
+pub(super) const ACCUSERS_SENT: usize = 2;
 
 /// Where a member receives its datagrams and its sessions: `host:port`. Cheap to clone.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -39,7 +40,7 @@ pub struct Address(Arc<str>);
 pub struct BadAddress;
 
 impl Address {
-    /// An address from its text. What it means is up to the driver.
+    /// Creates an address from text. The driver interprets the text.
     ///
     /// # Errors
     /// [`BadAddress`].
@@ -86,15 +87,14 @@ impl<'de> Deserialize<'de> for Address {
 pub struct Fact {
     /// The node and its incarnation.
     pub member: NodeInstance,
-    /// How often this incarnation has refuted that it is down. Only the member itself raises it. A statement
-    /// with a higher number beats one with a lower. Of two with the same number, the worse news beats the
-    /// better.
+    /// How often this incarnation has refuted that it is down. Only the member itself raises it. A statement with a
+    /// higher number overrides one with a lower number. If the numbers are equal, the worse status wins.
     pub refutation: u32,
     /// The address of the member.
     pub address: Address,
 }
 
-/// One piece of news.
+/// A change in a member's status, spread by gossip.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Update {
     /// The member says that it is up.
@@ -108,8 +108,8 @@ pub enum Update {
         /// The accuser.
         accuser: NodeId,
     },
-    /// The verdict of one member. For other members it counts only as accusations by the accusers that it
-    /// names.
+    /// One member's verdict that another is down. The other members treat it only as accusations by the accusers that
+    /// it names.
     Down {
         /// The member, with the refutation number that the verdict is under.
         fact: Fact,
@@ -121,7 +121,7 @@ pub enum Update {
 }
 
 impl Update {
-    /// The member whose end this reports, if it does.
+    /// The member that this update reports as down or left, if any.
     pub(super) fn ended(&self) -> Option<&NodeId> {
         match self {
             Self::Up(_) | Self::Suspect { .. } => None,
@@ -154,12 +154,12 @@ pub enum Message {
         /// Its address.
         address: Address,
     },
-    /// The node that the receiver asked to have pinged has answered.
+    /// Reports that the target of the receiver's `PingRequest` has answered.
     Relayed {
         /// The number of the request.
         number: u32,
     },
-    /// That node has not answered so far. Shows that the request arrived.
+    /// Reports that the target of a `PingRequest` has not answered yet. This shows that the request arrived.
     Nack {
         /// The number of the request.
         number: u32,
@@ -168,7 +168,7 @@ pub enum Message {
     Gossip,
     /// A part of a member's table, as updates.
     Transfer,
-    /// Compares tables. A member with another digest sends its table.
+    /// Compares tables. A member with a different digest sends its table.
     Sync {
         /// The digest over all members that are up.
         digest: u64,
@@ -187,7 +187,7 @@ pub(crate) fn begin(from: &Fact, message: &Message) -> Vec<u8> {
     bytes
 }
 
-/// Encodes one update, as it stands in a datagram.
+/// Encodes one update, as it appears in a datagram.
 pub(crate) fn encode(update: &Update) -> Vec<u8> {
     postcard::to_allocvec(update).unwrap_or_default()
 }

@@ -1,4 +1,4 @@
-//! A session that is being made.
+//! A session that is being established.
 
 use std::time::Duration;
 
@@ -11,7 +11,7 @@ pub(super) struct Attempt {
     pub(super) key: SessionKey,
     pub(super) stage: Stage,
     pub(super) lanes: u8,
-    /// Bit n: lane n has joined.
+    /// A bit set in which bit n means that lane n has joined.
     pub(super) joined: u32,
     pub(super) expires: Option<Duration>,
 }

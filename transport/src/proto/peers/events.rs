@@ -5,12 +5,12 @@ use starlings_runtime::{DownReason, NodeId, NodeInstance};
 use crate::proto::handshake::Claim;
 use crate::wire::Refusal;
 
-/// A dial or session, among those with one peer.
+/// Identifies a dial or session among those with one peer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct SessionKey {
     /// Which end this node is.
     pub side: Side,
-    /// The dialler's random number for it.
+    /// The random id that the dialler chose.
     pub id: u64,
 }
 
@@ -23,11 +23,11 @@ pub enum Side {
     Accepted,
 }
 
-/// What happens to the sessions of a node.
+/// An event that affects the sessions of a node.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Input {
-    /// This node wants a session. `id` is its number if a dial is needed. The answer is [`Output::Dial`],
-    /// [`Output::Busy`] or [`Output::Connected`].
+    /// This node wants a session. If a dial is needed, `id` becomes the id of the session. The answer is
+    /// [`Output::Dial`], [`Output::Busy`] or [`Output::Connected`].
     Connect {
         /// The peer.
         node: NodeId,
@@ -36,9 +36,9 @@ pub enum Input {
         /// How many lanes the session may have.
         lanes: u8,
     },
-    /// This node ends the session, and abandons the one that it is making.
+    /// This node closes the session, and abandons its own dial if one is in progress.
     Disconnect(NodeId),
-    /// A dialler has proved itself. The answer is [`Output::Admitted`] or [`Output::Refused`].
+    /// A dialler has authenticated. The answer is [`Output::Admitted`] or [`Output::Refused`].
     Claimed(Claim),
     /// The peer has challenged a dial of this node. The answer is [`Output::Refused`] if the dial has to end.
     Challenged {
@@ -58,22 +58,21 @@ pub enum Input {
         /// How many lanes both ends agreed on.
         lanes: u8,
     },
-    /// An attempt has failed. Without effect if the attempt is over already.
+    /// An attempt has failed. Has no effect if the attempt is already over.
     Failed {
         /// The peer.
         node: NodeId,
         /// The attempt.
         key: SessionKey,
     },
-    /// A live session is over, and its down is about to be reported. A caller that connects from now on gets
-    /// another session.
+    /// A live session is over, and is about to be reported down. A caller that connects from now on gets a new session.
     Ending {
         /// The peer.
         node: NodeId,
         /// The session.
         key: SessionKey,
     },
-    /// A live session has ended, and its down was reported.
+    /// A live session has ended, and has been reported down.
     Ended {
         /// The peer.
         node: NodeId,
@@ -93,16 +92,16 @@ pub enum Output {
     Dial {
         /// The peer.
         node: NodeId,
-        /// The number of the session, and this node's side.
+        /// The id of the session, and this node's side.
         key: SessionKey,
     },
     /// Another attempt is in progress; ask again.
     Busy,
     /// There is a session.
     Connected,
-    /// The lane may be welcomed.
+    /// The incoming lane is accepted.
     Admitted,
-    /// The lane may not be welcomed, or the dial of this node must not prove itself.
+    /// The incoming lane is refused, or this node's dial must stop before it sends its proof.
     Refused(Refusal),
     /// Close all connections of an attempt. It is over, and no input about it is needed.
     Abandon {

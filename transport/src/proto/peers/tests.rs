@@ -147,12 +147,14 @@ fn lesser_node_gives_its_dial_up_for_the_one_that_crosses_it() {
 /// then. If the dials went on, each end would give up the one that the other waits for.
 #[test]
 fn dial_that_was_given_up_does_not_prove_itself() {
-    let (mut a, mut b) = (Node::new("a@h"), Node::new("b@h"));
+    let mut a = Node::new("a@h");
+    let mut b = Node::new("b@h");
     a.connect("b@h", 1);
     b.connect("a@h", 2);
     a.challenged("b@h", 1);
     assert_eq!(b.claim("a@h", 1, 1, 0), [Output::Admitted, abandon("a@h", dialled(2))]);
-    let (node, key) = ("a@h".parse().unwrap(), dialled(2));
+    let node = "a@h".parse().unwrap();
+    let key = dialled(2);
     let late = b.handle(Input::Challenged { node, key });
     assert_eq!(late, refused(Refusal::SimultaneousDial));
 }
@@ -263,7 +265,8 @@ fn session_being_disconnected_is_not_found() {
     let outputs = a.handle(Input::Disconnect(node()));
     assert_eq!(outputs, [close("b@h", accepted(1), DownReason::Disconnected)]);
     assert_eq!(a.handle(Input::Disconnect(node())), [], "once");
-    let (node, key) = (node(), dialled(2));
+    let node = node();
+    let key = dialled(2);
     assert_eq!(a.connect("b@h", 2), [Output::Dial { node, key }]);
 }
 

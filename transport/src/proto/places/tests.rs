@@ -79,8 +79,10 @@ fn what_has_left_is_forgotten() {
 /// handshake may take.
 #[test]
 fn one_source_keeps_nobody_else_out() {
-    let (mut places, mut now) = (Places::new(MAX), ms(0));
-    let (mut others, mut entered) = (Vec::new(), 0);
+    let mut places = Places::new(MAX);
+    let mut now = ms(0);
+    let mut others = Vec::new();
+    let mut entered = 0;
     for n in 0..20_000_u32 {
         now += ms(u64::from(n % 3));
         if let Some(new) = places.enter(now, "stranger") {

@@ -1,25 +1,25 @@
 //! How two ends agree to close a session that neither needs.
 //!
 //! ```text
-//!   asks                                              answers
+//!   initiator                                         responder
 //!   quiet for long enough
 //!   Ask(what it sent)        ────────────────▶        freezes; all of it delivered, and not needed?
-//!   goes on sending          ◀───────── Agree(what it sent), stays frozen; or Decline, thaws
+//!   keeps sending            ◀───────── Agree(what it sent), stays frozen; or Decline, thaws
 //!   freezes; sent nothing
 //!   since, all delivered,
 //!   still not needed?
-//!   Goodbye(Idle), or Withdraw and thaws  ───▶        the end; or thaws, and goes on
+//!   Goodbye(Idle), or Withdraw and thaws  ───▶        closes; or thaws and continues
 //! ```
 //!
-//! A frozen end sends no envelopes. Their senders keep them until the end is thawed or the session is over,
-//! and send them in this session or the next. If the other end falls silent after the agreement, they are lost with
-//! the session.
+//! A frozen end sends no envelopes. Their senders hold them back until the end is thawed or the session is over, and
+//! then send them in this session or the next. If the other end falls silent after the agreement, the envelopes are
+//! lost with the session.
 //!
-//! Invariant: when the goodbye is sent, everything that either end has sent in the session is delivered, and
-//! neither end sends more. So the close loses nothing, and no envelope that was kept overtakes another.
-//! If both ends ask at once, the dialler's ask counts: the listener answers it and drops its own. The control
-//! lane keeps its order, so each end knows which ask an answer belongs to.
-//! What this does not do: find out whether a session is needed; each input says so.
+//! Invariant: when the goodbye is sent, everything that either end has sent in the session has been delivered, and
+//! neither end sends more. So the close loses nothing, and no held-back envelope overtakes another. If both ends ask at
+//! once, the dialler's request wins: the listener answers it and drops its own. The control lane preserves order, so
+//! each end knows which request an answer belongs to.
+//! This module does not find out whether a session is needed; the driver reports that with each input.
 
 use std::time::Duration;
 
@@ -28,14 +28,14 @@ use crate::wire::Idle;
 #[cfg(test)]
 mod tests;
 
-/// How often the use of a session is checked within its idle timeout. Count. The session may be closed late
-/// by one such interval.
-const LOOKS: u32 = 4;
+/// How many times the use of a session is checked within its idle timeout. The session may be closed up to one such
+/// interval late.
+const CHECKS_PER_TIMEOUT: u32 = 4;
 
-/// What one end knows of the use of a session at one moment.
+/// A snapshot of how one end uses a session.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Facts {
-    /// Whether this end needs the session, or has used it since the last facts.
+    /// Whether this end needs the session, or has used it since the previous snapshot.
     pub needed: bool,
     /// Number of frames sent on each lane except the control lane, modulo 2^32.
     pub sent: Vec<u32>,
@@ -52,22 +52,22 @@ pub struct IdleRules {
     pub is_dialler: bool,
 }
 
-/// One end.
+/// One end's state in the negotiation.
 #[derive(Debug)]
-pub(super) struct Idling {
+pub(super) struct IdleClose {
     rules: IdleRules,
     /// When the session was last needed.
-    quiet_since: Duration,
-    look_at: Duration,
+    idle_since: Duration,
+    check_at: Duration,
     stage: Stage,
 }
 
 #[derive(Debug)]
 enum Stage {
     Used,
-    /// This end has asked, after it had sent this many frames.
+    /// This end has asked to close, after sending this many frames on each lane.
     Asked(Vec<u32>),
-    /// The peer has asked, and this end is frozen.
+    /// The peer has asked to close, and this end has agreed and is frozen.
     Agreed {
         until: Duration,
     },
@@ -78,7 +78,7 @@ enum Stage {
 pub(super) enum Next {
     Nothing,
     /// Send this, and stay frozen.
-    Say(Idle),
+    Send(Idle),
     /// Thaw, and send this.
     Thaw(Option<Idle>),
     /// Say goodbye.
@@ -87,29 +87,29 @@ pub(super) enum Next {
     Violated,
 }
 
-impl Idling {
+impl IdleClose {
     pub(super) fn new(now: Duration, rules: IdleRules) -> Self {
         let stage = Stage::Used;
-        let mut idling = Self { rules, quiet_since: now, look_at: now, stage };
-        idling.look_later(now);
-        idling
+        let mut idle_close = Self { rules, idle_since: now, check_at: now, stage };
+        idle_close.schedule_check(now);
+        idle_close
     }
 
-    /// When to call [`Idling::is_look_due`] or [`Idling::is_overdue`].
+    /// When to call [`IdleClose::is_check_due`] or [`IdleClose::is_overdue`].
     pub(super) fn deadline(&self) -> Option<Duration> {
         match &self.stage {
-            Stage::Used => self.rules.after.map(|_| self.look_at),
+            Stage::Used => self.rules.after.map(|_| self.check_at),
             Stage::Asked(_) => None,
             Stage::Agreed { until } => Some(*until),
         }
     }
 
-    /// Whether it is time to look at the use of the session. If so, [`Idling::looked`] has to follow.
-    pub(super) fn is_look_due(&mut self, now: Duration) -> bool {
+    /// Whether it is time to check the use of the session. If so, [`IdleClose::on_checked`] has to follow.
+    pub(super) fn is_check_due(&mut self, now: Duration) -> bool {
         let is_due =
-            matches!(self.stage, Stage::Used) && self.rules.after.is_some() && self.look_at <= now;
+            matches!(self.stage, Stage::Used) && self.rules.after.is_some() && self.check_at <= now;
         if is_due {
-            self.look_later(now);
+            self.schedule_check(now);
         }
         is_due
     }
@@ -124,59 +124,59 @@ impl Idling {
         matches!(self.stage, Stage::Agreed { .. })
     }
 
-    /// Handles the facts of a look. Returns what to send, if anything.
-    pub(super) fn looked(&mut self, now: Duration, facts: Facts) -> Option<Idle> {
-        let is_quiet = self.is_quiet(now, &facts);
+    /// Handles the result of a usage check. Returns the message to send, if any.
+    pub(super) fn on_checked(&mut self, now: Duration, facts: Facts) -> Option<Idle> {
+        let is_idle = self.is_idle(now, &facts);
         if !matches!(self.stage, Stage::Used) {
             return None;
         }
-        if !is_quiet {
-            self.look_later(now);
+        if !is_idle {
+            self.schedule_check(now);
             return None;
         }
         self.stage = Stage::Asked(facts.sent.clone());
         Some(Idle::Ask(facts.sent))
     }
 
-    /// Handles a message of the peer. At an ask and an agreement, this end is frozen before the facts are
-    /// collected. After it has agreed, it waits for the peer's reaction for at most the silent period.
-    pub(super) fn heard(
+    /// Handles a message from the peer. For `Ask` and `Agree`, the driver freezes this end before it collects the
+    /// facts. After agreeing, this end waits at most the silent period for the peer's reaction.
+    pub(super) fn on_message(
         &mut self,
         now: Duration,
-        said: Idle,
+        message: Idle,
         facts: Facts,
         silent: Duration,
     ) -> Next {
-        // For every message, since the facts report a use only once.
-        let is_quiet = self.is_quiet(now, &facts);
+        // Evaluated for every message, because the facts report each use only once.
+        let is_idle = self.is_idle(now, &facts);
         let stage = std::mem::replace(&mut self.stage, Stage::Used);
-        match (said, stage) {
+        match (message, stage) {
             (Idle::Ask(_), stage @ Stage::Asked(_)) if self.rules.is_dialler => {
                 self.stage = stage;
                 Next::Thaw(None)
             }
             (Idle::Ask(theirs), Stage::Used | Stage::Asked(_)) => {
-                if is_quiet && facts.delivered == theirs {
+                if is_idle && facts.delivered == theirs {
                     self.stage = Stage::Agreed { until: now.saturating_add(silent) };
-                    return Next::Say(Idle::Agree(facts.sent));
+                    return Next::Send(Idle::Agree(facts.sent));
                 }
-                self.look_later(now);
+                self.schedule_check(now);
                 Next::Thaw(Some(Idle::Decline))
             }
             (Idle::Agree(theirs), Stage::Asked(asked)) => {
                 let all_delivered = facts.delivered == theirs && facts.sent == asked;
-                if is_quiet && all_delivered {
+                if is_idle && all_delivered {
                     return Next::Close;
                 }
-                self.look_later(now);
+                self.schedule_check(now);
                 Next::Thaw(Some(Idle::Withdraw))
             }
             (Idle::Decline, Stage::Asked(_)) => {
-                self.look_later(now);
+                self.schedule_check(now);
                 Next::Nothing
             }
             (Idle::Withdraw, Stage::Agreed { .. }) => {
-                self.look_later(now);
+                self.schedule_check(now);
                 Next::Thaw(None)
             }
             (Idle::Ask(_) | Idle::Agree(_) | Idle::Decline | Idle::Withdraw, _) => Next::Violated,
@@ -184,19 +184,20 @@ impl Idling {
     }
 
     /// Whether the session has been idle for long enough, by these facts.
-    fn is_quiet(&mut self, now: Duration, facts: &Facts) -> bool {
+    fn is_idle(&mut self, now: Duration, facts: &Facts) -> bool {
         if facts.needed {
-            self.quiet_since = now;
+            self.idle_since = now;
         }
-        let quiet = now.saturating_sub(self.quiet_since);
-        !facts.needed && self.rules.after.is_some_and(|after| quiet >= after)
+        let idle_for = now.saturating_sub(self.idle_since);
+        !facts.needed && self.rules.after.is_some_and(|after| idle_for >= after)
     }
 
-    /// Schedules the next look: one interval later, or when the idle timeout is over if that is sooner.
-    fn look_later(&mut self, now: Duration) {
+    /// Schedules the next usage check: one interval later, or when the idle timeout is over if that is sooner.
+    fn schedule_check(&mut self, now: Duration) {
         let after = self.rules.after.unwrap_or(Duration::MAX);
-        let part = now.saturating_add((after / LOOKS).max(Duration::from_millis(1)));
-        let end = self.quiet_since.saturating_add(after);
-        self.look_at = if end > now { part.min(end) } else { part };
+        let after_interval =
+            now.saturating_add((after / CHECKS_PER_TIMEOUT).max(Duration::from_millis(1)));
+        let end = self.idle_since.saturating_add(after);
+        self.check_at = if end > now { after_interval.min(end) } else { after_interval };
     }
 }

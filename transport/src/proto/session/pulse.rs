@@ -1,26 +1,26 @@
-//! The heartbeat and the silent period of a session, also while they change.
+//! Negotiates the heartbeat interval and the silent period of a session, which can change while the session is up.
 //!
-//! Of the times that both ends ask for, the longer ones count. An end that wants other times tells the peer,
-//! which answers. Until the answer, the end uses the shorter of the old and the new heartbeat, and the longer
-//! of the old and the new silent period. So neither end takes the other for dead because one of them knows of
-//! the change first.
+//! The session uses the longer of the times that its two ends ask for. An end that wants different times tells the
+//! peer, which answers. Until the answer arrives, the end uses the shorter of the old and new heartbeat intervals, and
+//! the longer of the old and new silent periods. So neither end declares the other dead just because one of them
+//! learned of the change first.
 
 use std::time::Duration;
 
 use crate::wire::{NewPulse, Pulse};
 
-/// The times of one session, as one end sees them.
+/// The heartbeat settings of one session, as one end sees them.
 #[derive(Debug)]
-pub(super) struct Pulses {
+pub(super) struct Heartbeats {
     mine: Pulse,
     theirs: Pulse,
     heartbeat: Duration,
     silent: Duration,
-    /// Requests of this end that the peer has not answered. Count.
+    /// The number of this end's requests that the peer has not answered.
     unanswered: u32,
 }
 
-impl Pulses {
+impl Heartbeats {
     pub(super) fn new(mine: Pulse, theirs: Pulse) -> Self {
         let (heartbeat, silent) = longer(mine, theirs);
         Self { mine, theirs, heartbeat, silent, unanswered: 0 }
@@ -37,27 +37,28 @@ impl Pulses {
     }
 
     /// Changes the times that this end asks for. Returns what to send.
-    pub(super) fn ask(&mut self, mine: Pulse) -> NewPulse {
+    pub(super) fn request(&mut self, mine: Pulse) -> NewPulse {
         self.mine = mine;
         self.unanswered += 1;
-        self.adapt();
+        self.recompute();
         NewPulse { pulse: mine, is_answer: false }
     }
 
     /// Handles new times of the peer, or its answer. Returns what to send, if anything.
-    pub(super) fn hear(&mut self, new: NewPulse) -> Option<NewPulse> {
+    pub(super) fn on_peer_settings(&mut self, new: NewPulse) -> Option<NewPulse> {
         self.theirs = new.pulse;
         if new.is_answer {
             self.unanswered = self.unanswered.saturating_sub(1);
         }
-        self.adapt();
+        self.recompute();
         (!new.is_answer).then_some(NewPulse { pulse: self.mine, is_answer: true })
     }
 
-    fn adapt(&mut self) {
+    fn recompute(&mut self) {
         let (heartbeat, silent) = longer(self.mine, self.theirs);
         if self.unanswered == 0 {
-            (self.heartbeat, self.silent) = (heartbeat, silent);
+            self.heartbeat = heartbeat;
+            self.silent = silent;
         } else {
             self.heartbeat = self.heartbeat.min(heartbeat);
             self.silent = self.silent.max(silent);
@@ -65,8 +66,8 @@ impl Pulses {
     }
 }
 
-/// The longer heartbeat and the longer silent period of two. The silent period is at least two heartbeats
-/// long, as a heartbeat may be late.
+/// Returns the longer heartbeat interval and the longer silent period. The silent period is at least two intervals
+/// long, because a heartbeat may be late.
 fn longer(one: Pulse, other: Pulse) -> (Duration, Duration) {
     let longer = |one: u32, other: u32| Duration::from_millis(u64::from(one.max(other)));
     let heartbeat = longer(one.heartbeat_ms, other.heartbeat_ms);

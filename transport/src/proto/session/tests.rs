@@ -123,7 +123,7 @@ fn times_change_while_the_session_lives() {
             }
         }
         let beat = at(u64::from(ask.max(1000)));
-        assert!(ends.iter().all(|end| end.pulses.heartbeat() == beat), "{ends:?}");
+        assert!(ends.iter().all(|end| end.heartbeats.heartbeat() == beat), "{ends:?}");
     }
     let mut state = open();
     let theirs = NewPulse { pulse: pulse(100), is_answer: false };

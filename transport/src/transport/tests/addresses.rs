@@ -18,14 +18,15 @@ use crate::testing::{Net, Node};
 async fn hearsay_comes_after_what_the_program_said() {
     let network = MemoryNetwork::default();
     let net = Net::Memory(network.clone());
-    let (a, b) = (Node::start(&net, "a").await, Node::start(&net, "b").await);
+    let a = Node::start(&net, "a").await;
+    let b = Node::start(&net, "b").await;
     network.swallow("x");
     a.hub.book(|book| book.give(&b.id(), "memory:x".to_owned()));
-    a.hub.hear(&b.id(), b.address.clone());
+    a.hub.learn_address(&b.id(), b.address.clone());
     dial::connect(a.hub.clone(), b.id(), None).await.unwrap();
     assert_eq!(a.hub.book(|book| book.addresses(&b.id())), ["memory:x", "memory:b"]);
     a.disconnect(&b);
-    a.hub.lost(&b.id()).await;
+    a.hub.wait_until_disconnected(&b.id()).await;
     // An address that the program connected to counts from then on.
     a.connect(&b).await.unwrap();
     assert_eq!(a.hub.book(|book| book.addresses(&b.id())), ["memory:b"]);
@@ -36,7 +37,8 @@ async fn hearsay_comes_after_what_the_program_said() {
 async fn address_that_is_asked_for_later_is_tried_at_once() {
     let network = MemoryNetwork::default();
     let net = Net::Memory(network.clone());
-    let (a, b) = (Node::start(&net, "a").await, Node::start(&net, "b").await);
+    let a = Node::start(&net, "a").await;
+    let b = Node::start(&net, "b").await;
     network.swallow("x");
     let from = Instant::now();
     let nowhere = tokio::spawn(dial::connect(a.hub.clone(), b.id(), Some("memory:x".to_owned())));
@@ -83,7 +85,8 @@ impl Pipe for Service {
 #[tokio::test]
 async fn where_another_node_answers_the_next_place_of_the_address_is_tried() {
     let network = MemoryNetwork::default();
-    let (net, pipe) = (Net::Memory(network.clone()), Arc::new(Service(network.pipe("a"))));
+    let net = Net::Memory(network.clone());
+    let pipe = Arc::new(Service(network.pipe("a")));
     let a = Node::start_over(pipe, &net, "a", 1, |_, _| {}).await;
     let mut nodes = Vec::new();
     for name in ["b", "c", "d"] {
@@ -121,7 +124,8 @@ async fn address_that_is_asked_for_later_spoils_no_dial() {
 #[tokio::test]
 async fn full_address_book_keeps_nobody_from_connecting() {
     let net = Net::Memory(MemoryNetwork::default());
-    let (a, b) = (Node::start(&net, "a").await, Node::start(&net, "b").await);
+    let a = Node::start(&net, "a").await;
+    let b = Node::start(&net, "b").await;
     for index in 0..ADDRESSES_MAX {
         a.hub
             .book(|book| book.give(&format!("n{index}@h").parse().unwrap(), "memory:n".to_owned()));
@@ -135,7 +139,8 @@ async fn full_address_book_keeps_nobody_from_connecting() {
 #[tokio::test(start_paused = true)]
 async fn known_address_is_tried_too_when_somebody_asks_for_the_node() {
     let net = Net::Memory(MemoryNetwork::default());
-    let (a, b) = (Node::start(&net, "a").await, Node::start(&net, "b").await);
+    let a = Node::start(&net, "a").await;
+    let b = Node::start(&net, "b").await;
     let _takes_no_connection = net.pipe("hole").listen("memory:hole").await.unwrap();
     a.hub.book(|book| book.give(&b.id(), b.address.clone()));
     let first = dial::connect(a.hub.clone(), b.id(), Some("memory:hole".to_owned()));
@@ -148,7 +153,8 @@ async fn known_address_is_tried_too_when_somebody_asks_for_the_node() {
 #[tokio::test(start_paused = true)]
 async fn dial_goes_on_when_somebody_else_asks_for_the_node() {
     let net = Net::Memory(MemoryNetwork::default());
-    let (a, b) = (Node::start(&net, "a").await, "b@h".parse::<NodeId>().unwrap());
+    let a = Node::start(&net, "a").await;
+    let b = "b@h".parse::<NodeId>().unwrap();
     let listener = net.pipe("hole").listen("memory:hole").await.unwrap();
     a.hub.book(|book| book.give(&b, "memory:hole".to_owned()));
     let _first = dial::connect(a.hub.clone(), b.clone(), Some("memory:hole".to_owned()));

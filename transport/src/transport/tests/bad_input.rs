@@ -25,7 +25,8 @@ mod envelopes;
 
 /// Two nodes with a session that must not be disturbed.
 async fn bystanders(net: &Net) -> (Node, Node) {
-    let (a, b) = (Node::start(net, "a").await, Node::start(net, "b").await);
+    let a = Node::start(net, "a").await;
+    let b = Node::start(net, "b").await;
     a.connect(&b).await.unwrap();
     b.sees_up(&a).await;
     (a, b)
@@ -208,8 +209,8 @@ async fn unknown_version_is_told_ours() {
         let (a, b) = bystanders(&net).await;
         let mut connection = raw(&net, &a).await;
         let mut hello = dialler(b"secret", 1, None, 0, true).hello().clone();
-        (hello.preamble.version_min, hello.preamble.version_max) =
-            (VERSION_MAX + 1, VERSION_MAX + 2);
+        hello.preamble.version_min = VERSION_MAX + 1;
+        hello.preamble.version_max = VERSION_MAX + 2;
         greet::send(&mut connection, &hello).await.unwrap();
         let bytes = greet::receive(&mut connection, Expect::Plain).await.unwrap();
         let refusal = Refusal::Version { version_min: VERSION_MIN, version_max: VERSION_MAX };
@@ -359,7 +360,8 @@ async fn a_thousand_strangers_of_each_kind_are_two_lines() {
     let pipe = net.pipe("stranger");
     let cookie = |config: &mut TransportConfig, _: &mut Vec<u8>| config.cookie = Cookie::new("?");
     let wrong = Node::start_as(&net, "w", 1, cookie).await;
-    let (mut came, mut told) = (0, 0);
+    let mut came = 0;
+    let mut told = 0;
     for (kind, lines) in [("silent", 1), ("leaves", 0), ("garbage", 1), ("wrong cookie", 1)] {
         let mut silent = Vec::new();
         for _ in 0..COUNT {

@@ -25,7 +25,8 @@ pub(super) fn dialler(
 ) -> Dialler {
     let me = instance("raw@h", 1);
     let pulse = Pulse { heartbeat_ms: 1000, silent_ms: 5000 };
-    let (versions, lanes) = (Versions::up_to(SERVICE_LANE_SINCE - 1).unwrap(), LANES_MIN);
+    let versions = Versions::up_to(SERVICE_LANE_SINCE - 1).unwrap();
+    let lanes = LANES_MIN;
     let party = Party { me: me.clone(), versions, hidden: false, pulse, lanes, unpacks };
     let claim = Claim { peer: me, session, lost, lane, lanes };
     let wanted = "a@h".parse().unwrap();

@@ -16,7 +16,8 @@ async fn next(lane: &mut Connection) -> (u8, Vec<u8>) {
     let read = async {
         loop {
             let length = lane.read.read_u32_le().await.unwrap();
-            let (_seq, kind) = (lane.read.read_u32_le().await, lane.read.read_u8().await.unwrap());
+            let _seq = lane.read.read_u32_le().await;
+            let kind = lane.read.read_u8().await.unwrap();
             let mut body = vec![0; usize::try_from(length).unwrap() + 4 - HEADER_BYTES];
             lane.read.read_exact(&mut body).await.unwrap();
             if kind != header(0, 0, FrameKind::Heartbeat)[HEADER_BYTES - 1] {
@@ -31,7 +32,9 @@ async fn next(lane: &mut Connection) -> (u8, Vec<u8>) {
 /// that can read packed frames.
 #[tokio::test]
 async fn each_lane_packs_above_its_own_threshold_for_who_can_read_it() {
-    let (short, fits, long) = (vec![7; 900], vec![7; 2000], vec![7; 200_000]);
+    let short = vec![7; 900];
+    let fits = vec![7; 2000];
+    let long = vec![7; 200_000];
     let cases = [
         (Compress::default(), [false, false, false]),
         (Compress::above(1000), [false, true, true]),

@@ -6,7 +6,7 @@ use starlings_runtime::{Backoff, ConnectError, DownReason, NodeId};
 use tokio::time::{Instant, timeout};
 
 use crate::dial;
-use crate::hub::TURNS;
+use crate::hub::MESH_DIALS_MAX;
 use crate::keep::keep;
 use crate::pipe::MemoryNetwork;
 use crate::proto::book::ANSWER_MAX;
@@ -31,7 +31,8 @@ fn ups(node: &Node) -> usize {
 #[tokio::test]
 async fn kept_peer_is_connected_again_until_it_is_disconnected_from() {
     for net in Net::all() {
-        let (a, b) = (Node::start(&net, "a").await, Node::start(&net, "b").await);
+        let a = Node::start(&net, "a").await;
+        let b = Node::start(&net, "b").await;
         stay(&a, &b);
         assert!(!a.hub.keep(&b.id()), "once");
         for round in 1..=3 {
@@ -76,7 +77,8 @@ async fn peer_that_is_not_there_yet_is_dialled_until_it_is() {
 async fn who_sends_to_a_node_that_was_found_silent_is_told_soon() {
     let network = MemoryNetwork::default();
     let net = Net::Memory(network.clone());
-    let (a, b) = (Node::start(&net, "a").await, Node::start(&net, "b").await);
+    let a = Node::start(&net, "a").await;
+    let b = Node::start(&net, "b").await;
     a.connect(&b).await.unwrap();
     let reach = async || {
         let start = Instant::now();
@@ -118,7 +120,8 @@ fn follow(a: &Node, b: &Node, address: Option<&str>) {
 async fn peer_of_the_mesh_is_connected_again_unless_it_was_left_in_order() {
     let network = MemoryNetwork::default();
     let net = Net::Memory(network.clone());
-    let (a, b) = (Node::start(&net, "a").await, Node::start(&net, "b").await);
+    let a = Node::start(&net, "a").await;
+    let b = Node::start(&net, "b").await;
     let sees_ups = |count| {
         let is_up = move |event: &&Event| matches!(event, Event::Up(_));
         a.sees("the session", move |events| events.iter().filter(is_up).count() == count)
@@ -130,7 +133,7 @@ async fn peer_of_the_mesh_is_connected_again_unless_it_was_left_in_order() {
     for (end, other) in [(&a, &b), (&b, &a)] {
         end.sees("the session", |_| end.hub.is_connected(&other.id())).await;
         assert!(end.disconnect(other));
-        a.hub.lost(&b.id()).await;
+        a.hub.wait_until_disconnected(&b.id()).await;
         assert!(!a.hub.book(|book| book.is_kept(&b.id())));
         follow(&a, &b, Some(&b.address));
         assert!(!a.hub.book(|book| book.is_kept(&b.id())), "it is not followed on hearsay");
@@ -149,15 +152,16 @@ async fn peer_of_the_mesh_is_connected_again_unless_it_was_left_in_order() {
 #[tokio::test(start_paused = true)]
 async fn peer_that_is_disconnected_before_its_turn_is_not_dialled() {
     let net = Net::Memory(MemoryNetwork::default());
-    let (a, b) = (Node::start(&net, "a").await, Node::start(&net, "b").await);
+    let a = Node::start(&net, "a").await;
+    let b = Node::start(&net, "b").await;
     let mut turns = Vec::new();
-    for _ in 0..TURNS {
-        turns.push(a.hub.turn().await);
+    for _ in 0..MESH_DIALS_MAX {
+        turns.push(a.hub.mesh_dial_permit().await);
     }
     assert!(a.hub.book(|book| book.follow(&b.id(), Some(b.address.clone()))));
     let kept = tokio::spawn(keep(a.hub.clone(), b.id(), backoff()));
     tokio::time::sleep(Duration::from_secs(1)).await;
-    a.hub.part(&b.id());
+    a.hub.disconnect(&b.id());
     drop(turns);
     timeout(Duration::from_secs(60), kept).await.expect("it ends").unwrap();
     assert_eq!(a.events(), []);
@@ -168,7 +172,8 @@ async fn peer_that_is_disconnected_before_its_turn_is_not_dialled() {
 async fn peer_that_is_disconnected_while_it_is_dialled_is_not_connected() {
     let network = MemoryNetwork::default();
     let net = Net::Memory(network.clone());
-    let (a, b) = (Node::start(&net, "a").await, Node::start(&net, "b").await);
+    let a = Node::start(&net, "a").await;
+    let b = Node::start(&net, "b").await;
     network.swallow("b");
     assert!(a.hub.book(|book| book.follow(&b.id(), Some(b.address.clone()))));
     let kept = tokio::spawn(keep(a.hub.clone(), b.id(), backoff()));
@@ -188,7 +193,8 @@ async fn peer_that_is_disconnected_while_it_is_dialled_is_not_connected() {
 #[tokio::test]
 async fn peer_that_is_disconnected_before_its_dial_is_polled_is_not_connected() {
     let net = Net::Memory(MemoryNetwork::default());
-    let (a, b) = (Node::start(&net, "a").await, Node::start(&net, "b").await);
+    let a = Node::start(&net, "a").await;
+    let b = Node::start(&net, "b").await;
     let connected = dial::connect(a.hub.clone(), b.id(), Some(b.address.clone()));
     assert!(!a.disconnect(&b));
     assert_eq!(connected.await, Err(ConnectError::Disconnected(b.id())));
@@ -212,7 +218,7 @@ async fn messages_connect_as_the_rules_say() {
         b.sees_up(&a).await;
         b.disconnect(&a);
         a.sees_down(&b, DownReason::Closed).await;
-        a.hub.lost(&b.id()).await;
+        a.hub.wait_until_disconnected(&b.id()).await;
         assert_eq!(a.hub.may_connect(&b.id()), after, "{rule:?}");
         a.connect(&b).await.unwrap();
     }
@@ -250,7 +256,8 @@ async fn peers_that_are_not_allowed_neither_get_in_nor_are_dialled() {
 #[tokio::test]
 async fn hundreds_of_failed_connects_leave_nothing() {
     for net in Net::all() {
-        let (a, b) = (Node::start(&net, "a").await, Node::start(&net, "b").await);
+        let a = Node::start(&net, "a").await;
+        let b = Node::start(&net, "b").await;
         let nobody = match &net {
             Net::Tcp => {
                 let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
@@ -292,7 +299,8 @@ async fn hundreds_of_failed_connects_leave_nothing() {
 async fn peer_that_is_kept_again_is_dialled_at_once() {
     for address in ["memory:nobody", "memory:hole"] {
         let net = Net::Memory(MemoryNetwork::default());
-        let (a, b) = (Node::start(&net, "a").await, Node::start(&net, "b").await);
+        let a = Node::start(&net, "a").await;
+        let b = Node::start(&net, "b").await;
         let _takes_no_connection = net.pipe("hole").listen("memory:hole").await.unwrap();
         let hour = Duration::from_secs(3600);
         a.hub.book(|book| book.give(&b.id(), address.to_owned()));

@@ -38,13 +38,14 @@ fn ups(node: &Node) -> usize {
 #[tokio::test]
 async fn session_that_nobody_needs_is_closed_and_the_next_one_works() {
     for net in Net::all() {
-        let (a, b) = (start(&net, "a").await, start(&net, "b").await);
+        let a = start(&net, "a").await;
+        let b = start(&net, "b").await;
         connected(&a, &b).await;
         for (from, to) in [(&a, &b), (&b, &a)] {
             from.sees_down(to, DownReason::Idle).await;
         }
         for (from, to) in [(&a, &b), (&b, &a)] {
-            from.hub.lost(&to.id()).await;
+            from.hub.wait_until_disconnected(&to.id()).await;
             from.runtime.needs.store(true, Ordering::SeqCst);
         }
         let before = ups(&b);
@@ -68,7 +69,8 @@ async fn stays(a: &Node, b: &Node) {
 async fn session_that_one_end_needs_stays_until_it_does_not() {
     for needed_by_a in [true, false] {
         let net = Net::Memory(MemoryNetwork::default());
-        let (a, b) = (start(&net, "a").await, start(&net, "b").await);
+        let a = start(&net, "a").await;
+        let b = start(&net, "b").await;
         let needs = if needed_by_a { &a } else { &b };
         needs.runtime.needs.store(true, Ordering::SeqCst);
         connected(&a, &b).await;
@@ -106,7 +108,8 @@ async fn session_that_an_end_does_not_close_or_could_not_open_again_stays() {
         }
     }
     let net = Net::Memory(MemoryNetwork::default());
-    let (a, b) = (start(&net, "a").await, start(&net, "b").await);
+    let a = start(&net, "a").await;
+    let b = start(&net, "b").await;
     a.connect(&b).await.unwrap();
     b.sees_up(&a).await;
     // b was dialled, and does not know the address of a.
@@ -116,7 +119,8 @@ async fn session_that_an_end_does_not_close_or_could_not_open_again_stays() {
 #[tokio::test(start_paused = true)]
 async fn session_with_a_peer_that_is_kept_stays() {
     let net = Net::Memory(MemoryNetwork::default());
-    let (a, b) = (start(&net, "a").await, start(&net, "b").await);
+    let a = start(&net, "a").await;
+    let b = start(&net, "b").await;
     assert!(b.hub.keep(&a.id()));
     connected(&a, &b).await;
     stays(&a, &b).await;
@@ -129,9 +133,10 @@ async fn session_with_a_peer_that_is_kept_stays() {
 async fn end_for_want_of_use_is_no_loss_to_auto_connect() {
     let net = Net::Memory(MemoryNetwork::default());
     let once = |config: &mut TransportConfig| config.auto_connect = AutoConnect::Once;
-    let (a, b) = (start_as(&net, "a", once).await, start(&net, "b").await);
+    let a = start_as(&net, "a", once).await;
+    let b = start(&net, "b").await;
     connected(&a, &b).await;
     a.sees_down(&b, DownReason::Idle).await;
-    a.hub.lost(&b.id()).await;
+    a.hub.wait_until_disconnected(&b.id()).await;
     assert!(a.hub.may_connect(&b.id()));
 }

@@ -25,7 +25,8 @@ async fn session_has_the_fewer_user_lanes_of_both() {
                 };
                 Node::start_as(&net, name, 1, change).await
             };
-            let (a, b) = (start("a", of_a).await, start("b", of_b).await);
+            let a = start("a", of_a).await;
+            let b = start("b", of_b).await;
             let (dialler, listener) = if a_dials { (&a, &b) } else { (&b, &a) };
             dialler.connect(listener).await.unwrap();
             listener.sees_up(dialler).await;
@@ -73,11 +74,13 @@ async fn long_message_delays_no_heartbeats() {
     let net = Net::Memory(MemoryNetwork::default());
     let start = async |name| {
         let change = |config: &mut TransportConfig, _: &mut Vec<u8>| {
-            (config.heartbeat, config.missed_max) = (HEARTBEAT, MISSED_MAX);
+            config.heartbeat = HEARTBEAT;
+            config.missed_max = MISSED_MAX;
         };
         Node::start_as(&net, name, 1, change).await
     };
-    let (a, b) = (start("a").await, start("b").await);
+    let a = start("a").await;
+    let b = start("b").await;
     relay(&net, b.address.clone()).await;
     a.connect_at(b.id(), "memory:relay").await.unwrap();
     b.sees_up(&a).await;

@@ -23,7 +23,8 @@ async fn pair(net: &Net, user_lanes: [u8; 2]) -> (Node, Node) {
         };
         Node::start_as(net, name, 1, change).await
     };
-    let (a, b) = (start("a", user_lanes[0]).await, start("b", user_lanes[1]).await);
+    let a = start("a", user_lanes[0]).await;
+    let b = start("b", user_lanes[1]).await;
     a.connect(&b).await.unwrap();
     b.sees_up(&a).await;
     (a, b)
@@ -144,7 +145,8 @@ async fn what_is_larger_than_a_message_may_be_is_refused_by_its_sender() {
     for net in Net::all() {
         let (a, b) = pair(&net, [1, 1]).await;
         let refused = a.send(&b, &vec![0; MESSAGE_BYTES_MAX + 1]);
-        let (bytes, bytes_max) = (MESSAGE_BYTES_MAX + 1, MESSAGE_BYTES_MAX);
+        let bytes = MESSAGE_BYTES_MAX + 1;
+        let bytes_max = MESSAGE_BYTES_MAX;
         assert_eq!(refused, Err(OutletError::TooLarge { bytes, bytes_max }));
         a.talks_to(&b, "still here").await;
     }
@@ -177,7 +179,8 @@ async fn who_waits_for_room_hears_of_the_end() {
     let network = MemoryNetwork::default();
     let (a, b) = pair(&Net::Memory(network.clone()), [1, 1]).await;
     network.silence("a", "b");
-    let (outlet, long) = (a.outlet(&b), message(1, 0, 1 << 20));
+    let outlet = a.outlet(&b);
+    let long = message(1, 0, 1 << 20);
     let send = || {
         outlet.send(LaneKey(1), Urgency::Refusable, &mut |out| {
             out.end().extend_from_slice(&long);
@@ -197,7 +200,8 @@ async fn who_waits_for_room_hears_of_the_end() {
 #[tokio::test]
 async fn who_finds_the_room_taken_waits_for_the_next() {
     let (a, b) = pair(&Net::Memory(MemoryNetwork::default()), [1, 1]).await;
-    let (outlet, long) = (a.outlet(&b), message(1, 0, BEHIND_BYTES_SOFT));
+    let outlet = a.outlet(&b);
+    let long = message(1, 0, BEHIND_BYTES_SOFT);
     let one = async {
         for _ in 0..3 {
             send(&outlet, 1, &long).await;
@@ -216,7 +220,8 @@ async fn who_sends_short_messages_does_not_wait_for_the_long_ones_of_others() {
     let network = MemoryNetwork::default();
     let (a, b) = pair(&Net::Memory(network.clone()), [1, 1]).await;
     network.silence("a", "b");
-    let (outlet, long) = (a.outlet(&b), message(1, 0, 1 << 20));
+    let outlet = a.outlet(&b);
+    let long = message(1, 0, 1 << 20);
     let send = |key, envelope: &[u8]| {
         outlet.send(LaneKey(key), Urgency::Refusable, &mut |out| {
             out.end().extend_from_slice(envelope);

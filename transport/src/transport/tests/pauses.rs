@@ -44,7 +44,8 @@ async fn kept_peer_is_dialled_after_delays_that_grow_and_differ() {
     let listener = net.pipe("b").listen("memory:b").await.unwrap();
     stay(&a);
     drop(listener.accept().await.unwrap());
-    let (mut last, mut parts) = (Instant::now(), Vec::new());
+    let mut last = Instant::now();
+    let mut parts = Vec::new();
     for streak in 0..50 {
         drop(listener.accept().await.unwrap());
         parts.push(part(last.elapsed(), streak));
@@ -59,7 +60,8 @@ async fn kept_peer_is_dialled_after_delays_that_grow_and_differ() {
 async fn only_a_session_that_lasts_makes_the_delays_short_again() {
     let network = MemoryNetwork::default();
     let net = Net::Memory(network.clone());
-    let (a, _b) = (Node::start(&net, "a").await, Node::start(&net, "b").await);
+    let a = Node::start(&net, "a").await;
+    let _b = Node::start(&net, "b").await;
     let sees_ups = async |count| {
         let is_up = |event: &&Event| matches!(event, Event::Up(_));
         a.sees("the session", |events| events.iter().filter(is_up).count() == count).await;

@@ -210,7 +210,8 @@ fn dials(max: u16, at: u8, lane: &Lane, channel: Option<ChannelBinding>) -> Agre
         CONTROL_LANE => b"greeting of a".to_vec(),
         _ => Vec::new(),
     };
-    let (cookie, wanted) = (Cookie::new(*b"secret"), "b@h".parse().unwrap());
+    let cookie = Cookie::new(*b"secret");
+    let wanted = "b@h".parse().unwrap();
     let dialler = Dialler::new(party, cookie, wanted, &claim, greeting, [at + 1; 32]);
     let mut dialler = dialler.by(channel);
     assert_eq!(postcard::to_allocvec(dialler.hello()).unwrap(), bytes(lane.hello), "lane {at}");

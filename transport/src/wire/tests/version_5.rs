@@ -21,7 +21,8 @@ fn hello_and_challenge_have_their_bytes() {
 /// The proofs were computed with another program.
 #[test]
 fn proofs_have_their_bytes_with_a_channel_and_without() {
-    let (hello, challenge) = (hello_of(Versions { min: 3, max: 5 }), challenge_of(5));
+    let hello = hello_of(Versions { min: 3, max: 5 });
+    let challenge = challenge_of(5);
     let table = [
         (Prover::Dialler, None, "5410f275b262050e3ef3de5faf3bbcfc7caa8cebc5c1c8712b76c3b14ceb77e7"),
         (

@@ -74,7 +74,8 @@ async fn s_client_is_refused_where_it_must_be() {
     if openssl().is_none() {
         return;
     }
-    let (authority, foreign) = (Authority::new(), Authority::new());
+    let authority = Authority::new();
+    let foreign = Authority::new();
     let files = authority.node("a", &["127.0.0.1"]);
     let listener = TlsPipe::new(files.load()).listen(ANY).await.unwrap();
     let stranger = foreign.node("stranger", &["127.0.0.1"]);
@@ -121,9 +122,11 @@ async fn our_dialler_talks_to_s_server() {
 
 #[tokio::test]
 async fn s_server_is_refused_where_it_must_be() {
-    let (authority, foreign) = (Authority::new(), Authority::new());
+    let authority = Authority::new();
+    let foreign = Authority::new();
     let pipe = TlsPipe::new(authority.node("a", &[]).load());
-    let (ours, theirs) = (authority.node("b", &["127.0.0.1"]), foreign.node("b", &["127.0.0.1"]));
+    let ours = authority.node("b", &["127.0.0.1"]);
+    let theirs = foreign.node("b", &["127.0.0.1"]);
     let elsewhere = authority.node("c", &["elsewhere.example.org"]);
     let table: [(&Files, &[&str], &str); 3] = [
         (&ours, &["-tls1_2"], "ProtocolVersion"),

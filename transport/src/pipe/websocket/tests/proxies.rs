@@ -42,7 +42,8 @@ async fn proxy(answer: &'static str) -> (String, mpsc::Receiver<String>) {
 async fn talks(pipe: &WebSocketPipe, address: &str, listener: &dyn PipeListener) {
     let (dialled, accepted) =
         within(async { tokio::join!(pipe.dial(address), listener.accept()) }).await;
-    let (mut one, mut other) = (dialled.unwrap(), accepted.unwrap());
+    let mut one = dialled.unwrap();
+    let mut other = accepted.unwrap();
     for _ in 0..2 {
         one.write.write_all(b"x").await.unwrap();
         one.write.flush().await.unwrap();
@@ -111,7 +112,8 @@ async fn proxies_that_say_no_are_quoted() {
 #[tokio::test]
 async fn answer_of_a_proxy_is_bounded() {
     let padded = |bytes: usize| {
-        let (head, tail) = ("HTTP/1.1 403 No\r\nX: ", "\r\n\r\n");
+        let head = "HTTP/1.1 403 No\r\nX: ";
+        let tail = "\r\n\r\n";
         format!("{head}{}{tail}", "x".repeat(bytes - head.len() - tail.len()))
     };
     for (bytes, told) in [(PROXY_ANSWER_BYTES_MAX, "403"), (PROXY_ANSWER_BYTES_MAX + 1, "too long")]

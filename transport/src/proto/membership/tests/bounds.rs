@@ -126,7 +126,8 @@ fn relays_transfers_and_seeds_are_bounded() {
 #[test]
 fn a_node_that_is_alone_asks_all_seeds_in_time() {
     let seeds: Vec<_> = (0..3 * SEEDS_MAX).map(|at| address(&format!("s{at}:1"))).collect();
-    let (mut member, mut asked) = (Member::new(), std::collections::BTreeSet::new());
+    let mut member = Member::new();
+    let mut asked = std::collections::BTreeSet::new();
     for _ in 0..10_000 {
         member.now += Duration::from_secs(1);
         member.handle(Input::Join(seeds.clone()));

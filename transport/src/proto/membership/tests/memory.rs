@@ -34,7 +34,8 @@ fn down_is_remembered_for_a_while_and_beaten_by_a_refutation() {
 #[test]
 fn who_was_down_before_is_told_to_no_newcomer() {
     let mut member = Member::knowing(&["a", "b"]);
-    let (a, left) = (fact("a", 1, 0), Update::Left(fact("y", 1, 0)));
+    let a = fact("a", 1, 0);
+    let left = Update::Left(fact("y", 1, 0));
     member.hear(&a, &Message::Transfer, &[down("x", 1, 3, &["a", "b"]), left]);
     member.hear(&a, &Message::Gossip, &[Update::Left(fact("b", 1, 0))]);
     let newcomer = fact("new", 1, 0);

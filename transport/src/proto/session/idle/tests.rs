@@ -187,13 +187,15 @@ fn goodbye_for_want_of_use_is_waited_for() {
     let mut state = dialler();
     let asked = asks(&mut state);
     heard(&mut state, asked, agree(), quiet());
-    let (until, silent) = (state.deadline().unwrap(), at(5_000_000));
+    let until = state.deadline().unwrap();
+    let silent = at(5_000_000);
     assert_eq!(until, at(asked) + silent.max(GRACE));
 }
 
 #[test]
 fn of_asks_that_cross_that_of_the_dialler_counts() {
-    let (mut a, mut b) = (dialler(), listener());
+    let mut a = dialler();
+    let mut b = listener();
     let now = asks(&mut a).max(asks(&mut b));
     assert_eq!(heard(&mut a, now, Idle::Ask(vec![9, 0]), quiet()), [Output::Thaw]);
     let outputs = heard(&mut b, now, Idle::Ask(vec![9, 0]), quiet());

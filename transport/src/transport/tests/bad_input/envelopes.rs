@@ -76,7 +76,8 @@ fn cast(to: &Pid<Counter>, method: usize, payload: &[u8]) -> Vec<u8> {
 /// Method: a third node calls an actor before and after each of them; all nodes use TCP.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn envelopes_that_make_no_sense_harm_nobody_else() {
-    let (victim, other) = (start("victim@h").await, start("other@h").await);
+    let victim = start("victim@h").await;
+    let other = start("other@h").await;
     let address = victim.1.local_address().map(str::to_owned);
     other.1.connect(victim.0.name().clone(), address).await.unwrap();
     let mut seen = other.0.node_events();

@@ -1,4 +1,4 @@
-//! The data that decisions about peers are about, under the hub's lock.
+//! The hub's mutable state, which is guarded by one lock.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -7,7 +7,7 @@ use std::time::Duration;
 use starlings_runtime::{ConnectError, DownReason, NodeId};
 use tokio::sync::{oneshot, watch};
 
-use super::dials::Asked;
+use super::dials::DialTargets;
 use crate::pipe::{Connection, PipeListener};
 use crate::proto::book::Book;
 use crate::proto::handshake::Agreement;
@@ -18,30 +18,30 @@ use crate::traffic::Traffic;
 
 pub(super) type Waiter = oneshot::Sender<Result<(), ConnectError>>;
 
-pub(super) struct Board {
+pub(super) struct HubState {
     pub(super) peers: peers::State,
-    /// Lanes whose session is not complete, or waits for an older one to end.
-    pub(super) parked: BTreeMap<(NodeId, SessionKey), Parked>,
-    pub(super) live: BTreeMap<NodeId, Live>,
-    /// A sender is dropped to abandon its dial.
-    pub(super) tries: BTreeMap<(NodeId, SessionKey), oneshot::Sender<()>>,
+    /// Lanes whose session is still incomplete, or waits for an older session to end.
+    pub(super) pending: BTreeMap<(NodeId, SessionKey), PendingSession>,
+    pub(super) live: BTreeMap<NodeId, LiveSession>,
+    /// This node's dial attempts in progress. Dropping a sender abandons its attempt.
+    pub(super) attempts: BTreeMap<(NodeId, SessionKey), oneshot::Sender<()>>,
     /// Nodes with a running dial loop, and the addresses that the loop is asked to try.
-    pub(super) dials: BTreeMap<NodeId, watch::Sender<Asked>>,
+    pub(super) dials: BTreeMap<NodeId, watch::Sender<DialTargets>>,
     /// Callers that wait for a session, each for at most the connect timeout.
     pub(super) waiters: BTreeMap<NodeId, Vec<Waiter>>,
     pub(super) book: Book,
-    /// What the sessions that have ended have carried.
-    pub(super) ended: [Traffic; 3],
+    /// The total traffic of all sessions that have ended.
+    pub(super) ended_traffic: [Traffic; 3],
     pub(super) listener: Option<Arc<dyn PipeListener>>,
 }
 
 #[derive(Default)]
-pub(super) struct Parked {
+pub(super) struct PendingSession {
     pub(super) lanes: BTreeMap<u8, Connection>,
     pub(super) agreement: Option<Agreement>,
 }
 
-pub(super) struct Live {
+pub(super) struct LiveSession {
     pub(super) key: SessionKey,
     pub(super) session: Arc<Session>,
     /// The address of the other end.
@@ -50,14 +50,14 @@ pub(super) struct Live {
     pub(super) since: Duration,
 }
 
-/// What has to be done after a change of the board, once it is unlocked.
+/// Work that results from a change of the state, and is performed after the lock is released.
 pub(super) struct Effects<R: Receiver> {
     pub(super) closes: Vec<(Arc<Session>, DownReason)>,
     pub(super) starts: Vec<(Arc<Delivery<R>>, Vec<Connection>, Agreement)>,
-    /// Only to be dropped: that may call into the pipe of a connection.
-    pub(super) dropped: Vec<Parked>,
+    /// Connections to drop. Dropping a connection may call into its pipe, which must not happen under the lock.
+    pub(super) dropped: Vec<PendingSession>,
     pub(super) verdict: Option<Output>,
-    /// For the dial in `verdict`.
+    /// Completes when the dial in `verdict` is abandoned.
     pub(super) abandoned: Option<oneshot::Receiver<()>>,
 }
 
@@ -73,23 +73,27 @@ impl<R: Receiver> Default for Effects<R> {
     }
 }
 
-impl Board {
-    /// Whether this is the current dial loop of the node. It is not if the node was disconnected.
-    pub(super) fn is_dialled_by(&self, node: &NodeId, of_loop: &watch::Receiver<Asked>) -> bool {
+impl HubState {
+    /// Whether `loop_targets` belongs to the node's current dial loop. A disconnect removes the current loop.
+    pub(super) fn is_dialled_by(
+        &self,
+        node: &NodeId,
+        loop_targets: &watch::Receiver<DialTargets>,
+    ) -> bool {
         let dial = self.dials.get(node);
-        dial.is_some_and(|dial| dial.subscribe().same_channel(of_loop))
+        dial.is_some_and(|dial| dial.subscribe().same_channel(loop_targets))
     }
 
     /// Sends the outcome to all callers that wait for a session with the node.
     pub(super) fn resolve(&mut self, node: &NodeId, outcome: &Result<(), ConnectError>) {
         for waiter in self.waiters.remove(node).unwrap_or_default() {
-            // A caller that no longer waits does not need it.
+            // The send fails only if the caller has stopped waiting.
             let _ = waiter.send(outcome.clone());
         }
     }
 }
 
-impl Parked {
+impl PendingSession {
     /// All lanes in order, with the agreement of the control lane.
     pub(super) fn complete(self) -> Option<(Agreement, Vec<Connection>)> {
         Some((self.agreement?, self.lanes.into_values().collect()))

@@ -1,0 +1,33 @@
+//! Traffic statistics of live and past sessions.
+
+use super::Hub;
+use crate::receiver::Receiver;
+use crate::traffic::{SessionTraffic, Traffic, add};
+
+impl<R: Receiver> Hub<R> {
+    /// Returns the total over all sessions since the start, and the traffic of each live session. The counters in the
+    /// total never decrease, because a session is removed and added to `ended_traffic` under the same lock.
+    pub(crate) fn traffic(&self) -> ([Traffic; 3], Vec<SessionTraffic>) {
+        let state = self.state.lock();
+        let mut total = state.ended_traffic;
+        let mut sessions = Vec::new();
+        for (peer, live) in &state.live {
+            let lanes = live.session.carried();
+            let age = self.clock.now().saturating_sub(live.since);
+            add(&mut total, lanes);
+            let address = state.book.addresses(peer).into_iter().next();
+            sessions.push((
+                SessionTraffic { peer: peer.clone(), address, age, lanes },
+                live.session.clone(),
+            ));
+        }
+        // The locks of the lanes must not be taken under the hub's lock.
+        drop(state);
+        for (traffic, session) in &mut sessions {
+            let queued = session.queued();
+            add(&mut traffic.lanes, queued);
+            add(&mut total, queued);
+        }
+        (total, sessions.into_iter().map(|(traffic, _)| traffic).collect())
+    }
+}
