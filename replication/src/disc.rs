@@ -1,35 +1,35 @@
-//! The files of services: `redb` databases that one process has at a time.
+//! The files that services store their data in: `redb` databases, each open in one process at a time.
 //!
-//! A file is made under another name, and gets its own once it is whole. It is first read without a change to it, so
-//! that a damaged one stays as it is.
+//! A new file is created under a temporary name, and gets its final name once it is complete. An existing file is first
+//! read without modifying it, so that a damaged file stays as it was found.
 
+mod copy_on_write;
 mod kept;
 mod simulated;
-mod trial;
 
 use std::fs::{self, File, OpenOptions};
 use std::io::ErrorKind;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::{Path, PathBuf};
 
+use copy_on_write::CopyOnWrite;
 pub use kept::{Kept, place_of, place_on};
 use redb::backends::FileBackend;
 use redb::{Builder, Database, DatabaseError, StorageBackend};
-use trial::Trial;
 
-/// Memory for pages of one file. Bytes. 16 MiB: what it holds is in memory anyway, so this only has to hold the upper
-/// pages of the tree, and what one save changes.
+/// The size of one file's page cache, in bytes. The file's contents are in memory anyway, so 16 MiB only has to hold the
+/// upper pages of the tree and the pages that one save changes.
 const PAGES_BYTES_MAX: usize = 16 << 20;
 
-/// Why a file cannot be used, for people.
+/// A human-readable reason why a file cannot be used.
 pub type Failure = Box<dyn std::error::Error + Send + Sync>;
 
-/// Why a file is not used.
+/// Why a file was rejected.
 #[derive(Debug)]
 pub enum Refusal {
-    /// It is whole, but not for this use or this build, or it cannot be reached.
+    /// The file is intact but has another purpose or comes from an incompatible build, or it cannot be accessed.
     Unfit(Failure),
-    /// It is not as it was written.
+    /// The file is corrupt.
     Damaged(Failure),
 }
 
@@ -51,7 +51,7 @@ impl From<Refusal> for Failure {
     }
 }
 
-/// The database has panicked, which it does at some damages.
+/// The database panicked, which some kinds of corruption cause.
 #[derive(Debug, thiserror::Error)]
 #[error("the storage engine panicked on the file's contents, which are probably corrupt")]
 pub struct Panicked;
@@ -62,10 +62,10 @@ fn builder() -> Builder {
     builder
 }
 
-/// Checks all of a file, and reads it, without a change to it.
+/// Checks the integrity of a whole file and then reads it, without modifying it.
 ///
 /// # Errors
-/// It is damaged, or open elsewhere; or that of `read`.
+/// Fails if the file is damaged or open elsewhere, or if `read` fails.
 pub fn read<T>(
     file: &Kept,
     read: impl FnOnce(&Database) -> Result<T, Refusal>,
@@ -76,17 +76,17 @@ pub fn read<T>(
     })
 }
 
-/// As [`read`], without the check.
+/// Like [`read`], but without the integrity check.
 ///
 /// # Errors
-/// As there.
+/// The same as for [`read`].
 pub fn glance<T>(
     file: &Kept,
     read: impl FnOnce(&mut Database) -> Result<T, Refusal>,
 ) -> Result<T, Refusal> {
-    let mut database = caught(|| try_out(file))?;
+    let mut database = caught(|| open_unmodified(file))?;
     let read = caught(|| read(&mut database));
-    // Closed apart: a panic while another one is handled would end the process.
+    // Closed in a separate step: a second panic during unwinding would abort the process.
     close(database);
     read
 }
@@ -94,12 +94,12 @@ pub fn glance<T>(
 /// Opens a file for writing.
 ///
 /// # Errors
-/// Those of the database.
+/// Any error of the database.
 pub fn open(file: &Kept) -> Result<Database, Failure> {
     caught(|| Ok(builder().create_with_backend(file.clone())?))
 }
 
-/// Closes a database. After a failure, that may panic.
+/// Closes a database, and ignores the panic that closing may cause after a failure.
 pub fn close(database: Database) {
     let _ = caught::<_, Panicked>(|| {
         drop(database);
@@ -107,33 +107,33 @@ pub fn close(database: Database) {
     });
 }
 
-/// Runs something on a database.
+/// Runs an operation on a database, and turns a panic into an error.
 ///
 /// # Errors
-/// Its own, or that the database has panicked.
+/// The operation's own error, or [`Panicked`].
 pub fn caught<T, E: From<Panicked>>(act: impl FnOnce() -> Result<T, E>) -> Result<T, E> {
     catch_unwind(AssertUnwindSafe(act)).unwrap_or_else(|_| Err(Panicked.into()))
 }
 
-/// Makes a file without entries. Nobody sees it before it is whole.
+/// Creates an empty database file. The file appears at `path` only once it is complete.
 ///
 /// # Errors
-/// Those of the system.
+/// Any I/O error.
 pub fn make(path: &Path) -> Result<(), Failure> {
     let mut new = path.as_os_str().to_owned();
     new.push(format!(".{}.new", std::process::id()));
     let new = PathBuf::from(new);
-    // An earlier process with this number may have left it.
+    // An earlier process with the same id may have left this file behind.
     let _ = fs::remove_file(&new);
     let made = build(&new).and_then(|()| match fs::hard_link(&new, path) {
-        // Another node was quicker: then it has the file.
+        // Another node created the file first, so its file is kept.
         Err(error) if error.kind() == ErrorKind::AlreadyExists => Ok(()),
-        // Not every file system has links.
+        // Not every file system has hard links.
         Err(_) => Ok(fs::rename(&new, path)?),
         Ok(()) => Ok(()),
     });
     let _ = fs::remove_file(&new);
-    // The name has to outlive a loss of power too. Not every system can do this for folders.
+    // The directory entry must survive a power failure too. Not every system can sync a directory.
     if let Some(folder) = path.parent() {
         let _ = File::open(folder).and_then(|folder| folder.sync_all());
     }
@@ -154,12 +154,12 @@ fn format(file: impl StorageBackend) -> Result<(), Failure> {
     Ok(database.begin_write()?.commit()?)
 }
 
-/// Opens the database of a file without a change to it.
-fn try_out(file: &Kept) -> Result<Database, Refusal> {
+/// Opens the database in a file without modifying the file.
+fn open_unmodified(file: &Kept) -> Result<Database, Refusal> {
     if file.len()? == 0 {
         return Err(Refusal::Damaged("the file is empty".into()));
     }
-    builder().create_with_backend(Trial::new(file.clone())?).map_err(refusal)
+    builder().create_with_backend(CopyOnWrite::new(file.clone())?).map_err(refusal)
 }
 
 fn refusal(error: DatabaseError) -> Refusal {

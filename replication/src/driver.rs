@@ -1,9 +1,9 @@
-//! Runs the machine of a service: locks it, hands it what happens, and does what it says.
+//! Runs the state machine of a service: locks it, passes it inputs, and performs its outputs.
 //!
-//! The machine stands beside the server actor, not in it. So it outlives a crash of the server, and commands of
-//! the program need no message. Events are performed under the lock, so that readers and subscribers see changes
-//! in their order. Whatever takes time is begun there and finished later, by another command. Only the server sends
-//! changes, so they leave in order and callers do not wait for that.
+//! The machine is stored outside the server actor. It therefore survives a crash of the server, and the program's
+//! commands need no message. Events are performed under the lock, so that readers and subscribers see changes in order.
+//! Slow work is only started under the lock, and a later command completes it. Only the server sends changes, so they are
+//! sent in order and callers do not wait for the sending.
 
 mod phase;
 
@@ -24,43 +24,44 @@ use tokio::time::Instant;
 use crate::proto::batch::{self, Batch, Message, NOT_KNOWN, Need};
 use crate::proto::holding::Holding;
 use crate::proto::{Input, Machine, Output};
-use crate::server::{self, Poked};
+use crate::server::{self, Address, Poked};
 use crate::services::Services;
 use phase::{AtomicPhase, Phase};
 
-/// How long after the server has run it runs again at the earliest: changes that come in quick succession are sent
-/// together. A single change is sent at once.
+/// The minimum time between two runs of the server, so that changes in quick succession are sent together. A single
+/// change is sent at once.
 const BURST: Duration = Duration::from_millis(1);
 
-/// Different refusals that a service remembers, so as to log each once. Count. Beyond it, further ones are not
+/// The maximum number of distinct refusals that a service remembers in order to log each only once. Further ones are not
 /// logged.
 const REPORTED_MAX: usize = 1024;
 
-/// How long a machine that another thread has is waited for, by those who must not wait. 2 ms: longer than many threads
-/// take that use it in turn, and nothing beside the silent period of a session.
-const GLANCE_MAX: Duration = Duration::from_millis(2);
+/// How long callers that must not block wait for the machine's lock. 2 ms is enough for many threads to take the lock one
+/// after another, and negligible compared with the silent period of a session.
+const LOCK_WAIT_MAX: Duration = Duration::from_millis(2);
 
-/// What surrounds the machine of a service.
+/// The side effects of a service: everything that its pure state machine cannot do itself.
 pub trait Effects<M: Machine>: Send + Sync + fmt::Debug + Sized + 'static {
-    /// Whether the server runs on the node's service thread, and talks by the service lane. Such a service goes on while
-    /// the program blocks all its threads. It runs no code of the program, takes no long steps, and keeps its messages
-    /// below 64 KiB: longer ones wait for the program's threads, and so does [`Input::Up`].
+    /// Whether the server runs on the node's service thread and uses the service lane. Such a service keeps working while
+    /// the program blocks all its threads. It must run no user code, take no long steps, and keep its messages below 64
+    /// KiB: larger messages wait for the program's threads, and so does [`Input::Up`].
     const ON_SERVICE_THREAD: bool = false;
 
-    /// Performs an event. The machine is locked: this must not wait.
+    /// Performs an event. The machine is locked, so this must not block.
     fn on_event(&self, node: &Node, machine: &mut M, event: M::Event);
 
-    /// Runs after each input and command, behind its events. The machine is locked: this must not wait.
+    /// Runs after each input or command, once its events were performed. The machine is locked, so this must not block.
     fn on_handled(&self, node: &Node, machine: &mut M) {
         let _ = (node, machine);
     }
 
-    /// Runs when the service has said goodbye, or its time for that is over. The machine is locked: this must not wait.
+    /// Runs when the service has finished leaving, or has run out of time for it. The machine is locked, so this must not
+    /// block.
     fn on_left(&self, node: &Node, machine: &M) {
         let _ = (node, machine);
     }
 
-    /// Answers a question of another node; both are [`batch`]es. No bytes: the question is not known.
+    /// Answers a question from another node; both are [`batch`]es. An empty answer means that the question is unknown.
     fn answer(
         &self,
         driver: &Arc<Driver<M, Self>>,
@@ -71,8 +72,8 @@ pub trait Effects<M: Machine>: Send + Sync + fmt::Debug + Sized + 'static {
         Vec::new()
     }
 
-    /// As [`Effects::answer`], for answers that may come later: the server goes on meanwhile. The service bounds the
-    /// replies that it keeps.
+    /// Like [`Effects::answer`], but the answer may be sent later while the server continues. The service must bound the
+    /// number of pending replies.
     fn on_question(
         &self,
         driver: &Arc<Driver<M, Self>>,
@@ -96,27 +97,27 @@ pub struct Closed;
 pub struct Driver<M: Machine, S: Effects<M>> {
     node: Node,
     effects: S,
-    /// The local name of the server, the same on all nodes.
+    /// The registered name of the server, which is the same on all nodes.
     name: String,
     version: u32,
     machine: Mutex<M>,
-    /// The runtime of the server.
+    /// The runtime that the server runs on.
     threads: Platform,
     started: Instant,
     alarm: Alarm,
-    /// When the server runs next, in a burst of changes.
+    /// Schedules the server's next run during a burst of changes.
     burst: Alarm,
-    /// When it ran last. Microseconds since `started`.
+    /// When the server last ran, in microseconds since `started`.
     ran_at: AtomicU64,
     phase: AtomicPhase,
-    /// What the machine said last: whether it has something to share, and what it holds.
-    shares: AtomicBool,
-    held: Mutex<Holding>,
-    /// Whether the server knows that there is something to do.
+    /// The machine's last answers to `needs` (for this node) and `holding`, for use while its lock is busy.
+    last_needs: AtomicBool,
+    last_holding: Mutex<Holding>,
+    /// Whether the server has been told that there is work to do.
     is_poked: AtomicBool,
     /// See [`Service::sent`].
     sent: AtomicU64,
-    /// Serials of the local actors whose ends the machine gets.
+    /// The serials of the local actors whose exits are passed to the machine.
     followed: Followed,
     reported: Reported,
 }
@@ -134,13 +135,14 @@ impl Followed {
     }
 }
 
-/// The refusals that were logged: the peer, and the number of the message. In order.
+/// The refusals that were logged, as a sorted list of peers and message numbers.
 #[derive(Debug, Default)]
 struct Reported(Mutex<Vec<(NodeId, u32)>>);
 
 impl Reported {
     fn warn_once(&self, service: &str, peer: &NodeId, number: u32, why: &str) {
-        let (mut reported, refusal) = (self.0.lock(), (peer.clone(), number));
+        let mut reported = self.0.lock();
+        let refusal = (peer.clone(), number);
         if reported.len() < REPORTED_MAX
             && let Err(at) = reported.binary_search(&refusal)
         {
@@ -151,42 +153,42 @@ impl Reported {
     }
 }
 
-/// A service, whatever its machine is.
+/// A running service with the type of its machine erased.
 pub trait Service: Send + Sync + fmt::Debug + 'static {
-    /// The local name of its server.
+    /// The registered name of the service's server.
     fn name(&self) -> &str;
 
-    /// The version that other nodes get to know.
+    /// The version that is announced to other nodes.
     fn version(&self) -> u32;
 
-    /// Notes that the service runs, or does not run any more.
+    /// Marks the service as running or stopped.
     fn set_open(&self, is_open: bool);
 
-    /// Begins to say goodbye; returns whether a goodbye is under way, even one that began earlier. Commands of the
-    /// program are refused from then on.
+    /// Starts leaving gracefully, after which the program's commands are refused. Returns whether the service is leaving,
+    /// even if it started to earlier.
     fn leave(&self) -> bool {
         false
     }
 
-    /// Whether nothing is left to be said.
+    /// Whether the service has nothing left to send.
     fn has_left(&self) -> bool {
         true
     }
 
-    /// Whether data would be lost that a connected node can still take, if it ended now.
+    /// Whether stopping now would lose data that a connected node can still take over.
     fn would_lose(&self) -> bool {
         false
     }
 
-    /// The service has said goodbye, or its time for that is over.
+    /// Called when the service has finished leaving, or has run out of time for it.
     fn on_left(&self) {}
 
-    /// Changes while other nodes take what only this one has.
+    /// A progress counter that changes while other nodes take over data that only this node has.
     fn taken(&self) -> u64 {
         0
     }
 
-    /// Changes when the service sends something to another node.
+    /// A counter that changes when the service sends something to another node.
     #[doc(hidden)]
     fn sent(&self) -> u64 {
         0
@@ -195,46 +197,47 @@ pub trait Service: Send + Sync + fmt::Debug + 'static {
     /// Handles an input.
     fn handle(&self, input: Input<'_>);
 
-    /// Takes what the server of another node sent.
+    /// Handles a batch from the server of another node.
     fn receive(&self, from: &NodeInstance, bytes: &[u8]);
 
-    /// Answers a question of another node.
+    /// Answers a question from another node.
     fn answer(self: Arc<Self>, from: &NodeInstance, question: &[u8]) -> Vec<u8>;
 
-    /// Takes a question of another node, to answer it now or later.
+    /// Accepts a question from another node, to answer it now or later.
     fn on_question(self: Arc<Self>, from: &NodeInstance, question: &[u8], reply: Reply<Bytes>) {
         reply.send(self.answer(from, question).into());
     }
 
-    /// Does what is due, in the server.
+    /// Does the work that is due. The server calls this.
     fn run(self: Arc<Self>);
 
-    /// Whether it wants to know of the ends of actors of other nodes.
+    /// Whether the service wants to be told when actors on other nodes exit.
     fn follows_remote(&self) -> bool {
         false
     }
 
-    /// Whether all that connected nodes had to share at first has arrived. Not while the machine is busy for long.
+    /// Whether the initial data of all connected nodes has arrived. Returns `false` if the machine's lock stays busy.
     fn is_ready(&self) -> bool {
         true
     }
 
-    /// What it holds, or held before the machine was busy for long.
+    /// Returns how much data the service holds, or the last known figures if the machine's lock stays busy.
     fn holding(&self) -> Holding {
-        let (service, version) = (self.name().to_owned(), self.version());
+        let service = self.name().to_owned();
+        let version = self.version();
         Holding { service, version, ..Holding::default() }
     }
 
-    /// Whether facts of a connected node are still on their way, or may be, while the machine is busy for long.
+    /// Whether facts from a connected node are still on their way. Returns `true` if the machine's lock stays busy.
     fn lacks(&self, peer: &NodeInstance) -> bool;
 
-    /// Whether the session with a node is needed, or may be, while the machine is busy for long. For this node itself:
-    /// whether there is something to share.
+    /// Whether the service needs the session with a node; `true` if the machine's lock stays busy. If `peer` is this node
+    /// itself, returns whether the service has something to share.
     fn needs(&self, peer: &NodeInstance) -> bool;
 }
 
 impl<M: Machine, S: Effects<M>> Driver<M, S> {
-    /// A service that does not run yet.
+    /// Creates a service that is not running yet.
     #[must_use]
     pub fn new(node: &Node, name: String, version: u32, machine: M, effects: S) -> Arc<Self> {
         Arc::new(Self {
@@ -253,8 +256,8 @@ impl<M: Machine, S: Effects<M>> Driver<M, S> {
             burst: Alarm::default(),
             ran_at: AtomicU64::new(0),
             phase: AtomicPhase::default(),
-            shares: AtomicBool::new(false),
-            held: Mutex::default(),
+            last_needs: AtomicBool::new(false),
+            last_holding: Mutex::default(),
             is_poked: AtomicBool::new(false),
             sent: AtomicU64::new(0),
             followed: Followed::default(),
@@ -262,7 +265,8 @@ impl<M: Machine, S: Effects<M>> Driver<M, S> {
         })
     }
 
-    /// The server of a service, as [`child`](crate::child) makes it, on the threads that the service wants.
+    /// Returns the child spec of a service's server, like [`child`](crate::child), but on the threads that
+    /// [`Effects::ON_SERVICE_THREAD`] selects.
     #[must_use]
     pub fn child(
         id: impl Into<String>,
@@ -271,27 +275,31 @@ impl<M: Machine, S: Effects<M>> Driver<M, S> {
         server::child_on(S::ON_SERVICE_THREAD, id.into(), Arc::new(move |node| open(node)))
     }
 
-    /// Asks this service on another node, or on this one, and gives its answer; both are [`batch`]es.
+    /// Sends a question to this service on any node, and returns the answer; both are [`batch`]es.
     ///
     /// # Errors
     /// `NoProc` if that node does not run the service, `Timeout` after 5 s, and any other [`CallError`].
     pub async fn ask(&self, to: &NodeId, question: Bytes) -> Result<Bytes, CallError> {
-        server::ask_on(&self.node, to, (&self.name, S::ON_SERVICE_THREAD), question).await
+        server::ask_on(&self.node, to, self.address(), question).await
     }
 
-    /// Runs a task on the threads of the server: for what takes time.
+    fn address(&self) -> Address<'_> {
+        Address { name: &self.name, is_on_service_thread: S::ON_SERVICE_THREAD }
+    }
+
+    /// Spawns a task on the server's threads. Use it for slow work.
     #[track_caller]
     pub fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
         self.threads.spawn(Box::pin(task));
     }
 
-    /// Its node.
+    /// The node that the service belongs to.
     #[must_use]
     pub const fn node(&self) -> &Node {
         &self.node
     }
 
-    /// What surrounds the machine.
+    /// The side effects of the service.
     #[must_use]
     pub const fn effects(&self) -> &S {
         &self.effects
@@ -304,13 +312,13 @@ impl<M: Machine, S: Effects<M>> Driver<M, S> {
         &self.effects
     }
 
-    /// The time of its machine.
+    /// The current time on the machine's clock.
     #[must_use]
     pub fn now(&self) -> Duration {
         self.started.elapsed()
     }
 
-    /// Whether the service runs.
+    /// Checks that the service is running.
     ///
     /// # Errors
     /// [`Closed`]
@@ -324,24 +332,24 @@ impl<M: Machine, S: Effects<M>> Driver<M, S> {
         self.read(|_| self.phase.change(Phase::Open, Phase::Suspended));
     }
 
-    /// Takes commands again after [`Driver::suspend`], unless the goodbye has begun meanwhile.
+    /// Accepts commands again after [`Driver::suspend`], unless the service has started to leave in the meantime.
     #[doc(hidden)]
     pub fn resume(&self) {
         // Under the lock, so that `leave` cannot miss both phases.
         self.read(|_| self.phase.change(Phase::Suspended, Phase::Open));
     }
 
-    /// Looks at the machine.
-    pub fn read<T>(&self, look: impl FnOnce(&M) -> T) -> T {
-        look(&self.machine.lock())
+    /// Locks the machine and reads from it.
+    pub fn read<T>(&self, read: impl FnOnce(&M) -> T) -> T {
+        read(&self.machine.lock())
     }
 
-    /// Looks at the machine, unless another thread has it for long: for threads that must not wait.
-    fn glance<T>(&self, look: impl FnOnce(&M) -> T) -> Option<T> {
-        self.machine.try_lock_for(GLANCE_MAX).map(|machine| look(&machine))
+    /// Like `read`, for threads that must not block: returns `None` if the lock is not free within [`LOCK_WAIT_MAX`].
+    fn try_read<T>(&self, read: impl FnOnce(&M) -> T) -> Option<T> {
+        self.machine.try_lock_for(LOCK_WAIT_MAX).map(|machine| read(&machine))
     }
 
-    /// Gives the machine a command of the program, and performs what follows from it.
+    /// Applies a command from the program to the machine, and performs the resulting outputs.
     pub fn apply<T>(
         &self,
         act: impl FnOnce(&mut M, Duration, &mut Vec<Output<M::Event>>) -> T,
@@ -351,7 +359,7 @@ impl<M: Machine, S: Effects<M>> Driver<M, S> {
         result
     }
 
-    /// As [`Driver::apply`], while the service runs: afterwards, what a command changes would reach no other node.
+    /// Like [`Driver::apply`], but only while the service is running: a later change would reach no other node.
     ///
     /// # Errors
     /// [`Closed`]; the machine has not seen the command.
@@ -359,18 +367,18 @@ impl<M: Machine, S: Effects<M>> Driver<M, S> {
         &self,
         act: impl FnOnce(&mut M, Duration, &mut Vec<Output<M::Event>>) -> T,
     ) -> Result<T, Closed> {
-        // Under the lock: `Input::Leaving` comes after a command that was taken.
+        // Checked under the lock, so that `Input::Leaving` comes after every accepted command.
         self.apply(|machine, now, outbox| self.check_open().map(|()| act(machine, now, outbox)))
     }
 
-    /// Waits until the nodes that run this service too have sent what they share, or have been silent for some seconds.
+    /// Waits until the other nodes that run this service have sent their data, or have been silent for a few seconds.
     pub async fn met(&self) {
         let services = Services::of(&self.node);
         services.known().await;
         services.met().await;
     }
 
-    /// The same as [`Driver::apply`] for what leaves nothing to do for the server.
+    /// Like [`Driver::apply`], but does not wake the server.
     fn apply_quietly<T>(
         &self,
         act: impl FnOnce(&mut M, Duration, &mut Vec<Output<M::Event>>) -> T,
@@ -384,12 +392,13 @@ impl<M: Machine, S: Effects<M>> Driver<M, S> {
         result
     }
 
-    /// Hands the end of a local actor to the machine, before the end is reported to any actor.
+    /// Arranges for the exit of a local actor to be passed to the machine, before any actor is told of the exit.
     pub fn follow(self: &Arc<Self>, pid: &AnyPid) {
         if !self.followed.insert(pid.serial()) {
             return;
         }
-        let (driver, ended) = (Arc::downgrade(self), pid.clone());
+        let driver = Arc::downgrade(self);
+        let ended = pid.clone();
         let service = Arc::downgrade(self);
         let is_dropped = move || service.strong_count() == 0;
         self.node.at_end_unless(pid, is_dropped, move || {
@@ -400,7 +409,7 @@ impl<M: Machine, S: Effects<M>> Driver<M, S> {
         });
     }
 
-    /// Performs the outputs that belong under the lock, and gives the others.
+    /// Performs the outputs that need the lock, and returns the batches to send once it is released.
     fn perform(
         &self,
         machine: &mut M,
@@ -428,10 +437,11 @@ impl<M: Machine, S: Effects<M>> Driver<M, S> {
         for (to, batch) in sends {
             self.sent.fetch_add(1, Ordering::Relaxed);
             for peer in to {
-                let server = (self.name.as_str(), S::ON_SERVICE_THREAD);
+                let server = self.address();
                 if let Err(error) = server::send(&self.node, &peer.node, server, batch.clone()) {
                     tracing::debug!(service = self.name, peer = %peer.node, %error, "cannot send a service's messages to a peer");
-                    let (mut machine, mut outbox) = (self.machine.lock(), Vec::new());
+                    let mut machine = self.machine.lock();
+                    let mut outbox = Vec::new();
                     machine.handle(self.started.elapsed(), Input::Refused(&peer), &mut outbox);
                     self.perform(&mut machine, outbox);
                 }
@@ -439,9 +449,9 @@ impl<M: Machine, S: Effects<M>> Driver<M, S> {
         }
     }
 
-    /// Has the server do what is due. Without a server, its successor does.
+    /// Wakes the server to do the work that is due. If no server is running, the next one does that work when it starts.
     fn poke(&self) {
-        // Usually the server knows already: a store for each change would slow all callers down.
+        // Usually the flag is set already, so load it first: a store for each change would slow down all callers.
         if self.is_poked.load(Ordering::Acquire) || self.is_poked.swap(true, Ordering::AcqRel) {
             return;
         }
@@ -449,12 +459,13 @@ impl<M: Machine, S: Effects<M>> Driver<M, S> {
         if next <= self.started.elapsed() {
             return poke(&self.node, &self.name);
         }
-        let (node, name) = (self.node.clone(), self.name.clone());
+        let node = self.node.clone();
+        let name = self.name.clone();
         self.burst
             .set_on_platform(&self.threads, Some(self.started + next), move || poke(&node, &name));
     }
 
-    /// Logs once what a peer sent that this node cannot use, or the other way round.
+    /// Logs, once, that this node or a peer could not process a message from the other.
     fn report(&self, peer: &NodeId, number: u32, why: &str) {
         self.reported.warn_once(&self.name, peer, number, why);
     }
@@ -469,7 +480,7 @@ impl<M: Machine, S: Effects<M>> Driver<M, S> {
     }
 }
 
-/// Has the server of a service do what is due.
+/// Wakes the server of a service to do the work that is due.
 fn poke(node: &Node, name: &str) {
     if let Some(server) = node.whereis(name) {
         node.notify(&server, Poked);
@@ -493,7 +504,8 @@ impl<M: Machine, S: Effects<M>> Service for Driver<M, S> {
     }
 
     fn leave(&self) -> bool {
-        // Under the lock, so that a second caller cannot ask `has_left` before the machine knows that it leaves.
+        // Done under the lock, so that a second caller cannot call `has_left` before the machine knows that it is
+        // leaving.
         self.apply(|machine, now, outbox| {
             if self.phase.change(Phase::Open, Phase::Leaving)
                 || self.phase.change(Phase::Suspended, Phase::Leaving)
@@ -523,7 +535,7 @@ impl<M: Machine, S: Effects<M>> Service for Driver<M, S> {
     }
 
     fn handle(&self, input: Input<'_>) {
-        // Its own node tells the others of the end of a remote actor.
+        // The exit of a remote actor leaves nothing to send: the actor's own node tells the others.
         let is_quiet = matches!(&input, Input::Ended(pid) if !pid.is_local());
         self.apply_quietly(|machine, now, outbox| machine.handle(now, input, outbox));
         if !is_quiet {
@@ -533,7 +545,11 @@ impl<M: Machine, S: Effects<M>> Service for Driver<M, S> {
 
     fn receive(&self, from: &NodeInstance, bytes: &[u8]) {
         match batch::read(bytes) {
-            Ok(messages) => messages.into_iter().for_each(|message| self.on_message(from, message)),
+            Ok(messages) => {
+                for message in messages {
+                    self.on_message(from, message);
+                }
+            }
             Err(error) => self.report(&from.node, u32::MAX, &error.to_string()),
         }
     }
@@ -547,7 +563,8 @@ impl<M: Machine, S: Effects<M>> Service for Driver<M, S> {
     }
 
     fn run(self: Arc<Self>) {
-        let (now, mut outbox) = (self.started.elapsed(), Vec::new());
+        let now = self.started.elapsed();
+        let mut outbox = Vec::new();
         self.ran_at.store(u64::try_from(now.as_micros()).unwrap_or(u64::MAX), Ordering::Release);
         self.is_poked.store(false, Ordering::Release);
         let (sends, spent) = {
@@ -559,7 +576,7 @@ impl<M: Machine, S: Effects<M>> Service for Driver<M, S> {
         drop(spent);
         let deadline = self.read(Machine::deadline);
         if deadline.is_some_and(|deadline| deadline <= self.started.elapsed()) {
-            // There is more to send, or to remove: other messages of the server come in between.
+            // There is more to send or to remove. Continue through the mailbox, so that other messages get a turn.
             self.is_poked.store(true, Ordering::Release);
             return poke(&self.node, &self.name);
         }
@@ -584,31 +601,32 @@ impl<M: Machine, S: Effects<M>> Service for Driver<M, S> {
     }
 
     fn is_ready(&self) -> bool {
-        self.glance(Machine::is_ready).unwrap_or(false)
+        self.try_read(Machine::is_ready).unwrap_or(false)
     }
 
     fn holding(&self) -> Holding {
-        if let Some(holding) = self.glance(Machine::holding) {
-            *self.held.lock() = holding;
+        if let Some(holding) = self.try_read(Machine::holding) {
+            *self.last_holding.lock() = holding;
         }
-        let (service, version) = (self.name.clone(), self.version);
-        Holding { service, version, ..self.held.lock().clone() }
+        let service = self.name.clone();
+        let version = self.version;
+        Holding { service, version, ..self.last_holding.lock().clone() }
     }
 
     fn lacks(&self, peer: &NodeInstance) -> bool {
-        self.glance(|machine| machine.lacks(peer)).unwrap_or(true)
+        self.try_read(|machine| machine.lacks(peer)).unwrap_or(true)
     }
 
     fn needs(&self, peer: &NodeInstance) -> bool {
-        let needs = self.glance(|machine| machine.needs(peer));
+        let needs = self.try_read(|machine| machine.needs(peer));
         if peer != self.node.instance() {
-            // A session that is kept for nothing is closed at the next look.
+            // A session that is kept needlessly is closed at the next check.
             return needs.unwrap_or(true);
         }
         if let Some(shares) = needs {
-            self.shares.store(shares, Ordering::Relaxed);
+            self.last_needs.store(shares, Ordering::Relaxed);
         }
-        self.shares.load(Ordering::Relaxed)
+        self.last_needs.load(Ordering::Relaxed)
     }
 }
 

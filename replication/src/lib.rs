@@ -1,4 +1,4 @@
-//! The kit under the node's own services: how a service talks to its like on other nodes.
+//! The toolkit for a node's built-in services, through which a service talks to its counterparts on other nodes.
 //!
 //! ```text
 //!   callers ──▶ Driver ──▶ a pure Machine, made of the pieces in `proto`
@@ -9,7 +9,7 @@
 //!
 //! | to | see |
 //! |---|---|
-//! | decide what is sent | [`proto::feed`] (numbered changes of one node), [`proto::reading`] (its other end) |
+//! | decide what is sent | [`proto::feed`] (one node's change log), [`proto::reading`] (a reader's cursor in it) |
 //! | serve subscribers | [`proto::subscriptions`] |
 //! | read and write messages | [`proto::batch`] |
 //! | know which node runs what | [`Services`], on [`proto::directory`] |
@@ -17,7 +17,8 @@
 //! | run a machine | [`Driver`], [`start`] |
 //! | show it to people | [`Reports`] |
 //!
-//! What a copy of another node's facts means is left to the service. `docs/contributing/adding-a-service.md` walks through one.
+//! Each service decides what the facts replicated from another node mean. `docs/contributing/adding-a-service.md` walks
+//! through an example.
 
 #[cfg(feature = "durable")]
 pub mod disc;

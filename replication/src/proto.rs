@@ -1,7 +1,7 @@
-//! The pure pieces of the kit, and the shape of the machines that are made of them.
+//! The pure building blocks of services, and the trait of the state machines that are built from them.
 //!
-//! Time is an argument: the time since any fixed moment of this node, never going back. A driver hands in
-//! what happens, performs the outputs, and calls again at the deadline.
+//! Time is passed as an argument: a monotonic duration since some fixed moment on this node. A driver passes in the
+//! inputs, performs the outputs, and calls the machine again at its deadline.
 
 pub mod batch;
 pub mod directory;
@@ -23,22 +23,22 @@ use starlings_runtime::{AnyPid, NodeInstance};
 use batch::Message;
 use holding::Holding;
 
-/// The decisions of one service on one node.
+/// The state machine of one service on one node.
 pub trait Machine: Send + fmt::Debug + 'static {
-    /// What it reports to its own node.
+    /// The events that the machine reports to its own node.
     type Event;
 
-    /// Whether it gets [`Input::Ended`] for actors of other nodes too. Of 20,000 that end at once, each costs a lock of
-    /// each such service.
+    /// Whether the machine also gets [`Input::Ended`] for actors on other nodes. This has a cost: if 20,000 actors exit
+    /// at once, each exit takes the lock of every such service.
     const FOLLOWS_REMOTE: bool = false;
 
-    /// It is opened: for the first time, or again after [`Input::Leaving`].
+    /// Called when the service is opened, for the first time or again after [`Input::Leaving`].
     fn on_open(&mut self) {}
 
-    /// Handles one input, and appends what follows from it.
+    /// Handles one input, and appends the resulting outputs.
     fn handle(&mut self, now: Duration, input: Input<'_>, outbox: &mut Vec<Output<Self::Event>>);
 
-    /// When it wants [`Input::Elapsed`] next. A moment that has passed means: as soon as possible.
+    /// When the machine next needs [`Input::Elapsed`]. A time in the past means as soon as possible.
     fn deadline(&self) -> Option<Duration>;
 
     /// Whether facts of a connected node are still on their way.
@@ -47,39 +47,39 @@ pub trait Machine: Send + fmt::Debug + 'static {
         false
     }
 
-    /// Whether all that connected nodes had to share at first has arrived, also what `connect` does not wait for.
+    /// Whether the initial data of all connected nodes has arrived, including data that `connect` does not wait for.
     fn is_ready(&self) -> bool {
         true
     }
 
-    /// Whether nothing is left to be said after [`Input::Leaving`]. True where nobody is connected.
+    /// Whether nothing is left to send after [`Input::Leaving`]. Returns `true` if no node is connected.
     fn has_left(&self) -> bool {
         true
     }
 
-    /// Whether data would be lost that a connected node can still take, if it ended now, after [`Input::Leaving`]. Silence does
-    /// not end its goodbye then.
+    /// After [`Input::Leaving`], whether stopping now would lose data that a connected node can still take over. If so,
+    /// the service keeps waiting even if its peers are silent.
     fn would_lose(&self) -> bool {
         false
     }
 
-    /// Changes while nodes take what only one of them has, after [`Input::Leaving`].
+    /// After [`Input::Leaving`], a progress counter that changes while nodes take over data that only one of them has.
     fn taken(&self) -> u64 {
         0
     }
 
-    /// Memory that it needs no more, and that may take long to free: it is dropped while the machine is not locked.
+    /// Takes unused memory that may be slow to free, so that the driver can drop it outside the lock.
     fn take_spent(&mut self) -> Option<Box<dyn Send>> {
         None
     }
 
-    /// What it holds, without its name and version.
+    /// Returns how much data the machine holds. The driver fills in the service's name and version.
     fn holding(&self) -> Holding {
         Holding::default()
     }
 
-    /// Whether the session with a node is needed for what the service shares with it. For this node itself: whether it
-    /// has something to share.
+    /// Whether the service needs the session with a node for the data that they share. If `peer` is this node itself,
+    /// returns whether the service has something to share.
     fn needs(&self, peer: &NodeInstance) -> bool {
         let _ = peer;
         false
@@ -101,44 +101,44 @@ impl Machine for () {
     }
 }
 
-/// What happens to a machine from outside, the commands of its own node's program apart.
+/// An input to a machine, other than a command from the local program.
 #[derive(Debug, Clone)]
 pub enum Input<'a> {
-    /// A node that runs the service too is connected, or has begun to run it.
+    /// A node that also runs the service has connected, or a connected node has started the service.
     Up {
-        /// Any pid of that node, by which others of it are made.
+        /// Any pid of that node, from which the pids of its actors are built.
         home: AnyPid,
-        /// The version in which it runs the service.
+        /// The version of the service that the node runs.
         version: u32,
     },
-    /// That node is not connected any more, or does not run the service any more.
+    /// A node has disconnected, or has stopped the service.
     Down(&'a NodeInstance),
     /// A message came in.
     Received {
-        /// The life of the node that sent it.
+        /// The incarnation of the node that sent the message.
         from: &'a NodeInstance,
         /// The message.
         message: Message<'a>,
     },
-    /// What was sent to a node last was refused: it, or the way to it, has no room.
+    /// The last batch sent to a node was refused, because the node or the connection to it is overloaded.
     Refused(&'a NodeInstance),
-    /// An actor has ended: one of this node that [`Driver::follow`](crate::Driver::follow) was called for, or, with
-    /// [`Machine::FOLLOWS_REMOTE`], any of another node.
+    /// An actor has exited: either a local actor for which [`Driver::follow`](crate::Driver::follow) was called, or, with
+    /// [`Machine::FOLLOWS_REMOTE`], any actor on another node.
     Ended(&'a AnyPid),
-    /// This node closes the service, or shuts down in order; its sessions still stand. What is sent until
-    /// [`Machine::has_left`], for a short time at most, reaches the others. If the service is opened again, an
-    /// [`Input::Up`] follows for each of them.
+    /// This node is closing the service or shutting down gracefully, and its sessions are still up. The machine can still
+    /// send to other nodes until [`Machine::has_left`] returns `true`, within a short time limit. If the service is
+    /// opened again, an [`Input::Up`] follows for each of those nodes.
     Leaving,
     /// The deadline has passed.
     Elapsed,
 }
 
-/// What a machine wants done.
+/// An action that a machine asks its driver to perform.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Output<E> {
-    /// Send this to the same service on other nodes. If one refuses, [`Input::Refused`] follows.
+    /// Send a batch to the same service on other nodes. If a send is refused, [`Input::Refused`] follows.
     Send {
-        /// To at least one node.
+        /// The recipients, of which there is at least one.
         to: Vec<NodeInstance>,
         /// A [`batch`].
         bytes: Bytes,
@@ -149,17 +149,17 @@ pub enum Output<E> {
         from: NodeInstance,
         /// Its number.
         number: u32,
-        /// Whether it matters.
+        /// Whether the message was marked as required, in which case the sender is told.
         is_required: bool,
         /// What is wrong with it.
         why: &'static str,
     },
-    /// Report this to the own node: to tables for readers, subscribers, and what takes time to do.
+    /// Report an event on this node, to update read tables, notify subscribers or start slow work.
     Event(E),
 }
 
 impl<E> Output<E> {
-    /// The refusal of a message that a machine does not know. An optional one is skipped.
+    /// Returns the refusal of a message that the machine does not know, or `None` if the message is optional.
     #[must_use]
     pub fn unknown(from: &NodeInstance, message: &Message<'_>) -> Option<Self> {
         let refusal =
@@ -170,14 +170,16 @@ impl<E> Output<E> {
     /// The refusal of a message.
     #[must_use]
     pub fn refusal(from: &NodeInstance, message: &Message<'_>, why: &'static str) -> Self {
-        let (from, number, is_required) = (from.clone(), message.number, message.is_required);
+        let from = from.clone();
+        let number = message.number;
+        let is_required = message.is_required;
         Self::Refuse { from, number, is_required, why }
     }
 
-    /// The event, or the output as one of another machine.
+    /// Returns the event in this output.
     ///
     /// # Errors
-    /// The output, if it is no event.
+    /// If the output is not an event, returns it converted to the output type of another machine.
     pub fn event<F>(self) -> Result<E, Output<F>> {
         match self {
             Self::Event(event) => Ok(event),

@@ -1,7 +1,7 @@
-//! The reports of one node, and the service that gives them to other nodes.
+//! The reports of one node, and the service that serves them to other nodes.
 //!
-//! A part of the node adds its own with [`Reports::add`]. They are made on the service thread, beside the server: one
-//! that takes long holds up no other, and a program that blocks its threads holds up none.
+//! Each part of a node adds its reports with [`Reports::add`]. They are produced on the service thread in tasks of their
+//! own, so a slow report delays no other, and neither does a program that blocks its threads.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -22,10 +22,12 @@ use crate::proto::report::{self, Cell, Query, Report, ReportError, Rows};
 /// The local name of the server, the same on all nodes.
 const REPORTS: &str = "starlings.reports";
 
-/// Reports that a node makes at once; further queries get `Overloaded`. Count. Each may hold all its rows.
+/// The maximum number of reports that a node produces at once; further queries fail with `Overloaded`. Each report may
+/// hold all its rows in memory.
 const REPORTS_AT_ONCE: usize = 16;
 
-/// Threads that make one report at once; further queries wait. Count. A report that hangs holds no more.
+/// The maximum number of threads that produce one report at once; further queries wait. A report that hangs cannot tie up
+/// more threads than this.
 const THREADS_MAX: usize = 2;
 
 /// A handle for adding and querying reports, which are named tables of diagnostic data about a node.
@@ -35,7 +37,7 @@ pub struct Reports(Arc<Driver<(), Sources>>);
 #[derive(Debug)]
 struct Sources {
     by_name: RwLock<BTreeMap<String, Source>>,
-    room: Arc<Semaphore>,
+    permits: Arc<Semaphore>,
 }
 
 #[derive(Clone)]
@@ -57,13 +59,13 @@ impl Reports {
     #[must_use]
     pub fn of(node: &Node) -> Self {
         Self::clone(&node.extension(|| {
-            let room = Arc::new(Semaphore::new(REPORTS_AT_ONCE));
-            let sources = Sources { by_name: RwLock::default(), room };
+            let permits = Arc::new(Semaphore::new(REPORTS_AT_ONCE));
+            let sources = Sources { by_name: RwLock::default(), permits };
             Self(Driver::new(node, REPORTS.to_owned(), 1, (), sources))
         }))
     }
 
-    /// The server, to stand under the supervisor of the node's own services.
+    /// Returns the child spec of the server, for the supervisor of the node's built-in services.
     #[doc(hidden)]
     #[must_use]
     pub fn child() -> ChildSpec {
@@ -109,13 +111,14 @@ impl Reports {
     ) -> bool {
         let threads = Arc::new(Semaphore::new(THREADS_MAX));
         self.add(name, columns, move |node, rows| {
-            let (fill, threads) = (Arc::clone(&fill), Arc::clone(&threads));
+            let fill = Arc::clone(&fill);
+            let threads = Arc::clone(&threads);
             async move {
-                // The thread holds it: a question is given up after 5 s, and its thread is not.
-                let place = threads.acquire_owned().await;
+                // The blocking thread holds the permit, because it keeps running when the query times out after 5 s.
+                let permit = threads.acquire_owned().await;
                 let platform = node.platform().here();
                 let fill = move |rows: &mut Rows| {
-                    let _place = place;
+                    let _permit = permit;
                     fill(&node, rows);
                 };
                 rows.aside_on(&platform, fill).await
@@ -123,7 +126,8 @@ impl Reports {
         })
     }
 
-    /// Makes a report of this node in the caller's task: also for a node without a service thread, whose program blocks.
+    /// Produces a local report in the caller's task. This works even on a node that has no service thread and whose
+    /// program is blocking.
     #[doc(hidden)]
     pub async fn make(&self, query: Query) -> Result<Report, ReportError> {
         let (source, rows) = self.0.effects().begin(query)?;
@@ -146,7 +150,7 @@ impl Reports {
 }
 
 impl Sources {
-    /// The empty report for a query, and what fills it.
+    /// Returns the source of the queried report, and the empty rows for it to fill.
     fn begin(&self, query: Query) -> Result<(Source, Rows), ReportError> {
         let by_name = self.by_name.read();
         let none = || ReportError::NoReport { known: by_name.keys().cloned().collect() };
@@ -172,13 +176,13 @@ impl Effects<()> for Sources {
             Some(Err(error)) => return reply.send(report::encode(&Err(error))),
             None => return reply.send(Bytes::new()),
         };
-        let Ok(place) = Arc::clone(&self.room).try_acquire_owned() else {
+        let Ok(permit) = Arc::clone(&self.permits).try_acquire_owned() else {
             return reply.fail(CallError::Overloaded);
         };
         let node = driver.node().clone();
         driver.spawn(async move {
             let filled = fill(node, &source, rows).await;
-            drop(place);
+            drop(permit);
             match filled {
                 Err(ReportError::Call(error)) => reply.fail(error),
                 answer => reply.send(report::encode(&answer)),
@@ -189,7 +193,7 @@ impl Effects<()> for Sources {
 
 async fn fill(node: Node, source: &Source, rows: Rows) -> Result<Report, ReportError> {
     let fill = Arc::clone(&source.fill);
-    // In a task of its own, so that a panic is seen.
+    // Run in a separate task, so that a panic is caught.
     let platform = node.platform().here();
     let filled = timeout(CALL_TIMEOUT_DEFAULT, async move { fill(node, rows).await });
     match platform.spawn(Box::pin(filled)).await {
@@ -200,7 +204,7 @@ async fn fill(node: Node, source: &Source, rows: Rows) -> Result<Report, ReportE
 }
 
 impl Rows {
-    /// Pushes rows on a thread for blocking work, so that the service thread goes on.
+    /// Pushes rows on a thread for blocking work, so that the service thread continues.
     #[doc(hidden)]
     #[deprecated(since = "0.1.3", note = "use `aside_on`")]
     pub async fn aside(self, fill: impl FnOnce(&mut Self) + Send + 'static) -> Self {
@@ -220,7 +224,8 @@ impl Rows {
             self.note_cost(began.elapsed());
             self
         });
-        // The runtime ends, and this task with it; or the caller learns of a panic.
+        // Either the runtime is shutting down, which ends this task too, or `fill` panicked, which is passed on to the
+        // caller.
         filled.await.unwrap_or_else(|error| std::panic::resume_unwind(Box::new(error)))
     }
 }

@@ -1,7 +1,7 @@
 //! The scopes of a service: independent instances of it on one node, each with a name.
 //!
-//! A scope is made when it is first asked for, and kept with the node. It runs while its server does:
-//! [`Scoped::child`]. Nodes share a scope if both run it.
+//! A scope is created on first use, and lives as long as the node. It runs while its server ([`Scoped::child`]) does. Two
+//! nodes share a scope if both run it.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -12,18 +12,19 @@ use starlings_runtime::{AnyPid, ChildSpec, Node};
 use crate::proto::Machine;
 use crate::{Driver, Effects, home};
 
-/// The effects of a service that has scopes. It brings the constants and `create`; the rest is the kit's.
+/// The effects of a service that has scopes. Implement the constants and `create`; the other methods are provided.
 pub trait Scoped<M: Machine>: Effects<M> {
     /// The name of the service. The server of a scope is `starlings.NAME/SCOPE`, on all nodes.
     const NAME: &'static str;
 
-    /// The version of what the service says to other nodes.
+    /// The version of the service's protocol.
     const VERSION: u32;
 
-    /// The machine and the effects of a new scope. `me` is a pid of this node. The table of scopes is locked.
+    /// Creates the machine and the effects of a new scope, while the table of scopes is locked. `me` is a pid of this
+    /// node.
     fn create(scope: &str, me: AnyPid) -> (M, Self);
 
-    /// A scope of a node, which is made if it is not there.
+    /// Returns a scope of a node, and creates it if it does not exist.
     #[must_use]
     fn scope(node: &Node, scope: &str) -> Arc<Driver<M, Self>> {
         let scopes = Scopes::<M, Self>::of(node);
@@ -38,7 +39,8 @@ pub trait Scoped<M: Machine>: Effects<M> {
         driver
     }
 
-    /// A scope, if the node has it. For names that a peer has sent: they must not fill the table.
+    /// Returns a scope only if it exists. Use this for names received from a peer, which must not be able to fill the
+    /// table.
     #[must_use]
     fn find(node: &Node, scope: &str) -> Option<Arc<Driver<M, Self>>> {
         Scopes::of(node).0.lock().get(scope).cloned()
@@ -50,10 +52,11 @@ pub trait Scoped<M: Machine>: Effects<M> {
         Scopes::of(node).0.lock().values().cloned().collect()
     }
 
-    /// The server of a scope, to stand under a supervisor with the id `NAME/SCOPE`.
+    /// Returns the child spec of a scope's server, with the id `NAME/SCOPE`.
     #[must_use]
     fn child(scope: &str) -> ChildSpec {
-        let (id, scope) = (format!("{}/{scope}", Self::NAME), scope.to_owned());
+        let id = format!("{}/{scope}", Self::NAME);
+        let scope = scope.to_owned();
         Driver::child(id, move |node| Self::scope(node, &scope))
     }
 }

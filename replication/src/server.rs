@@ -1,9 +1,10 @@
-//! The actor of a service: it takes in what the servers of other nodes send, and sends what is due.
+//! The actor of a service. It receives batches from the servers on other nodes, and sends the batches that are due.
 //!
 //! Its two methods never change, so that nodes of different builds can talk. What may change is inside of the
 //! bytes: see [`crate::proto::batch`].
 //!
-//! The type of an actor says which threads and which lane it has. So there are two types, which are one on the wire.
+//! An actor's type determines its threads and its lane. There are therefore two server types, which are identical on the
+//! wire.
 
 use std::fmt;
 use std::sync::Arc;
@@ -21,7 +22,7 @@ use tokio::time::Instant;
 use crate::driver::Service;
 use crate::services::{LEAVE_MAX, Services, leave};
 
-/// Finds or makes a service on the node that its server starts on.
+/// Finds or creates a service on the node that its server starts on.
 #[derive(Clone)]
 pub struct Opening {
     open: Arc<Open>,
@@ -33,7 +34,7 @@ pub struct Opening {
 enum Lifetime {
     /// The service opens when its server starts, and closes when the server is stopped with `Shutdown`.
     OfServer,
-    /// Only [`open_service`], [`close_service`] and the shutdown of the node do.
+    /// Only [`open_service`], [`close_service`] and the shutdown of the node open or close the service.
     Explicit,
 }
 
@@ -45,9 +46,9 @@ impl fmt::Debug for Opening {
     }
 }
 
-/// The server of a service, to stand under a supervisor. It may be killed at any time: the service keeps its state,
-/// and makes up for what it missed. If its supervisor stops it, the service says goodbye, and this node does not run it
-/// any more.
+/// Returns the child spec of a service's server. The server may be killed at any time: the service keeps its state, and
+/// catches up on what it missed. If the supervisor stops the server, the service leaves gracefully and stops running on
+/// this node.
 #[must_use]
 pub fn child(
     id: impl Into<String>,
@@ -61,8 +62,8 @@ pub(crate) fn child_on(is_on_service_thread: bool, id: String, service: Arc<Open
     spec(Opening { open: service, lifetime: Lifetime::OfServer }).id(id).shutdown(leaving())
 }
 
-/// As [`child`], for a service that is opened with [`open_service`] and closed with [`close_service`]. Starting and stopping
-/// this server changes neither: while it is not running, the service takes commands and sends nothing.
+/// Like [`child`], for a service that is opened with [`open_service`] and closed with [`close_service`]. Starting or
+/// stopping this server does neither: while it is not running, the service accepts commands and sends nothing.
 #[doc(hidden)]
 #[must_use]
 pub fn detached_child(service: Arc<dyn Service>) -> ChildSpec {
@@ -70,21 +71,25 @@ pub fn detached_child(service: Arc<dyn Service>) -> ChildSpec {
     spec::<Server>(Opening { open, lifetime: Lifetime::Explicit })
 }
 
-/// Lets the service of a [`detached_child`] take commands, and announces it to other nodes.
+/// Lets the service of a [`detached_child`] accept commands, and announces it to other nodes.
 #[doc(hidden)]
 pub fn open_service(node: &Node, service: &Arc<dyn Service>) {
     Services::of(node).open(service);
 }
 
-/// Has the service of a [`detached_child`] refuse commands and say goodbye. Its server has to run until this returns.
+/// Makes the service of a [`detached_child`] refuse commands and leave gracefully. Its server must run until this
+/// returns.
 #[doc(hidden)]
 pub async fn close_service(node: &Node, service: &Arc<dyn Service>) {
     leave(node, std::slice::from_ref(service)).await;
     Services::of(node).close(service);
 }
 
-/// Starts a child among the own services of a node that runs, with `added/` before its id; does nothing if that one runs.
-/// It ends after the program's actors, while the sessions still stand. If it fails again and again, the node shuts down.
+/// Starts a child among the built-in services of a running node, with its id prefixed by `added/`. Does nothing if that
+/// child is already running.
+///
+/// The child is stopped after the program's actors, while the sessions are still up. If it fails repeatedly, the node
+/// shuts down.
 ///
 /// # Errors
 /// Any [`StartChildError`]; the child does not run.
@@ -93,7 +98,7 @@ pub async fn start(node: &Node, child: ChildSpec) -> Result<(), StartChildError>
     let system = node.pid::<Supervisor>(system);
     let child = child.id_within("added/");
     if node.is_closing() {
-        // A service that started this late could miss the node's goodbye.
+        // A service that started this late could be missed when the node's services leave.
         let children = system.which_children().await.map_err(|_| StartChildError::NoSupervisor)?;
         let runs = children.iter().any(|it| child.has_id(&it.id) && it.pid.is_some());
         return if runs { Ok(()) } else { Err(StartChildError::Failed(SpawnError::ShuttingDown)) };
@@ -108,7 +113,7 @@ pub async fn start(node: &Node, child: ChildSpec) -> Result<(), StartChildError>
     }
 }
 
-/// The time to stop of what has services say goodbye.
+/// The shutdown timeout for an actor that must wait for services to leave gracefully.
 #[must_use]
 pub const fn leaving() -> Shutdown {
     Shutdown::After(LEAVE_MAX.saturating_add(Duration::from_secs(5)))
@@ -123,7 +128,7 @@ pub fn cast(node: &Node, to: &NodeId, service: &str, batch: Bytes) -> Result<(),
     node.on(to).cast_named::<Server>(service, message)
 }
 
-/// Asks a service of another node, and gives its answer; both are batches.
+/// Sends a question to a service on another node, and returns the answer; both are batches.
 ///
 /// # Errors
 /// `NoProc` if that node does not run the service, and any other [`CallError`].
@@ -133,49 +138,54 @@ pub async fn ask(
     service: &str,
     question: Bytes,
 ) -> Result<Bytes, CallError> {
-    ask_on(node, to, (service, false), question).await
+    ask_on(node, to, Address { name: service, is_on_service_thread: false }, question).await
 }
 
-/// The local name of a server, and whether it runs on the service thread.
-type Address<'a> = (&'a str, bool);
+/// Identifies the server of a service on any node.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Address<'a> {
+    pub(crate) name: &'a str,
+    pub(crate) is_on_service_thread: bool,
+}
 
-/// Sends a batch for the upkeep of what a service shares.
+/// Sends a batch of replication messages as background traffic.
 pub(crate) fn send(
     node: &Node,
     to: &NodeId,
-    (name, is_apart): Address<'_>,
+    Address { name, is_on_service_thread }: Address<'_>,
     batch: Bytes,
 ) -> Result<(), CastError> {
-    let (place, from) = (node.on(to), Origin::of(node));
-    if is_apart {
-        place.cast_named_in_background::<ServerApart>(
+    let remote = node.on(to);
+    let from = Origin::of(node);
+    if is_on_service_thread {
+        remote.cast_named_in_background::<ServerApart>(
             name,
             ServerApartMessage::Receive { from, batch },
         )
     } else {
-        place.cast_named_in_background::<Server>(name, ServerMessage::Receive { from, batch })
+        remote.cast_named_in_background::<Server>(name, ServerMessage::Receive { from, batch })
     }
 }
 
 pub(crate) fn ask_on<'a>(
     node: &'a Node,
     to: &'a NodeId,
-    (name, is_apart): Address<'a>,
+    Address { name, is_on_service_thread }: Address<'a>,
     question: Bytes,
 ) -> BoxFuture<'a, Result<Bytes, CallError>> {
     Box::pin(async move {
-        if !is_apart {
+        if !is_on_service_thread {
             let call = |server: Pid<Server>| server.ask(Origin::of(node), question.clone());
             return call_named(node, to, name, call).await;
         }
         let call = |server: Pid<ServerApart>| server.ask(Origin::of(node), question.clone());
-        // The timers of the node run on the program's threads.
+        // Use tokio's timer, because the node's timers run on the program's threads, which may be blocked.
         let answer = tokio::time::timeout(CALL_TIMEOUT_DEFAULT, call_named(node, to, name, call));
         answer.await.unwrap_or(Err(CallError::Timeout))
     })
 }
 
-/// Calls a server by the pid that it had last, or else by its name: one round trip in place of two.
+/// Calls a server by its cached pid, which saves a round trip, and falls back to looking up its name.
 async fn call_named<A: Actor>(
     node: &Node,
     to: &NodeId,
@@ -198,18 +208,20 @@ async fn call_named<A: Actor>(
 #[derive(Debug)]
 pub(crate) struct Poked;
 
-/// A step after which another thread writes what was sent. It takes as long as some hundred small messages.
+/// After a step of at least this length, its messages are written by another thread. It equals the time to handle a few
+/// hundred small messages.
 const STEP_LONG: Duration = Duration::from_micros(30);
 
 /// Runs a step of a service. `sent` counts what the service has sent.
 ///
-/// The task that writes what was sent is woken into the LIFO slot of this thread, which tokio lets no other thread take. It
-/// would wait for the server's next steps, and the sender and the receiver of a cache's copy would work in turn. An empty task
-/// moves it from that slot into the queue, where an idle thread finds it.
+/// The writer task is woken into this thread's LIFO slot, from which tokio lets no other thread steal. The writer would
+/// wait for the server's next steps, so the sender and the receiver of a cache's full sync would alternate instead of
+/// working in parallel. Spawning an empty task moves the writer into the run queue, where an idle thread finds it.
 ///
-/// The server does not yield for this: on a busy thread a yield takes seconds, which a node that leaves does not have.
+/// The server does not yield instead: on a busy thread a yield takes seconds, which a leaving node cannot spare.
 fn step(sent: impl Fn() -> u64, act: impl FnOnce()) {
-    let (began, sent_before) = (Instant::now(), sent());
+    let began = Instant::now();
+    let sent_before = sent();
     act();
     if sent() != sent_before && began.elapsed() >= STEP_LONG {
         spawn_boxed(&Handle::current(), Box::pin(async {}));
@@ -217,7 +229,7 @@ fn step(sent: impl Fn() -> u64, act: impl FnOnce()) {
 }
 
 macro_rules! server {
-    ($(#[$doc:meta])* $name:ident, service_thread = $is_apart:tt) => {
+    ($(#[$doc:meta])* $name:ident, service_thread = $is_on_service_thread:tt) => {
         $(#[$doc])*
         #[derive(Debug)]
         pub struct $name {
@@ -225,7 +237,7 @@ macro_rules! server {
             lifetime: Lifetime,
         }
 
-        #[actor(name = "starlings.service", spawnable = false, service_thread = $is_apart, crate = starlings_runtime)]
+        #[actor(name = "starlings.service", spawnable = false, service_thread = $is_on_service_thread, crate = starlings_runtime)]
         impl $name {
             fn init(opening: Opening, cx: &mut Cx<Self>) -> Result<Self, RegisterError> {
                 let Opening { open, lifetime } = opening;
@@ -239,7 +251,7 @@ macro_rules! server {
                 Ok(Self { service, lifetime })
             }
 
-            /// Takes what the server of another node sends.
+            /// Handles a batch from the server of another node.
             #[cast]
             fn receive(&mut self, from: Origin, batch: Bytes) {
                 if let Some(from) = from.instance() {
@@ -247,7 +259,7 @@ macro_rules! server {
                 }
             }
 
-            /// Takes a question of another node.
+            /// Handles a question from another node.
             #[call]
             fn ask(&mut self, from: Origin, question: Bytes, reply: Reply<Bytes>) {
                 match from.instance() {
@@ -280,16 +292,18 @@ server!(
     ServerApart, service_thread = true
 );
 
-/// Has a service say goodbye before its server stops in order. The server runs on meanwhile: it sends and receives.
+/// Makes a service leave before its server stops gracefully. Meanwhile the server keeps sending and receiving.
 fn leave_before_stop(node: &Node, server: &AnyPid, service: Arc<dyn Service>) {
-    let (own, stopped) = (node.clone(), server.clone());
+    let own = node.clone();
+    let stopped = server.clone();
     node.at_stop(server, move |reason| {
-        let (node, reason) = (own.clone(), reason.clone());
+        let node = own.clone();
+        let reason = reason.clone();
         own.run(async move {
             let is_own =
                 || node.actor_info(&stopped).is_some_and(|it| it.parent.as_ref() == node.system());
             if reason == ExitReason::Shutdown && node.is_leaving() && is_own() {
-                // The first that the node stops has all say goodbye: they share one deadline.
+                // The first server that the node stops makes all services leave, so that they share one deadline.
                 Services::of(&node).leave().await;
             } else if reason == ExitReason::Shutdown {
                 leave(&node, &[service]).await;

@@ -1,7 +1,7 @@
 //! The services of one node: which of them run, and on which other nodes they run too.
 //!
-//! The node notifies this of sessions and of ends, before any actor: a program that has received a `Down` finds
-//! the names of that actor free.
+//! The node reports sessions and exits here before it tells any actor, so a program that has received a `Down` finds the
+//! names of that actor free.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -25,28 +25,27 @@ use crate::until_ready::{until_answered, until_ready};
 /// The local name of the server of the directory.
 const DIRECTORY: &str = "starlings.services";
 
-/// How long services may say goodbye while nobody answers, if they would lose nothing. 3 s: a message that was lost is
-/// repeated within it.
+/// How long leaving services wait for silent peers if no data would be lost. A lost message is resent within these 3 s.
 const SILENCE_MAX: Duration = Duration::from_secs(3);
 
-/// How long services may say goodbye. 20 s, in which other nodes take some 10 million entries that only this one has; and
-/// less than the 30 s after which Kubernetes kills.
+/// How long services may take to leave. In 20 s other nodes can take over about 10 million entries that only this node
+/// has, and it is less than the 30 s after which Kubernetes kills a process.
 pub(crate) const LEAVE_MAX: Duration = Duration::from_secs(20);
 
-/// What a goodbye that waits through silence leaves of the time until a shutdown kills. 2 s: one in which sessions end, and
-/// one in which services stop and save.
+/// How long before a shutdown's kill deadline the services stop waiting for silent peers. It leaves one second for
+/// sessions to end, and one for services to stop and save.
 const ENDING_TIME: Duration = Duration::from_secs(2);
 
-/// Has services say goodbye, all at once, for [`LEAVE_MAX`] at most. It also waits for those whose goodbye another
-/// caller has begun. The first caller that stops waiting for a service ends its goodbye for all.
+/// Makes services leave gracefully, all at once, within [`LEAVE_MAX`]. It also waits for services that another caller has
+/// told to leave. The first caller that stops waiting for a service closes it for all callers.
 ///
-/// Silence does not show that a peer is gone: one blocked thread of either node causes it. While data would be lost, the
-/// heartbeats of the session decide that.
+/// Silence does not prove that a peer is gone, since one blocked thread on either node can cause it. While data would be
+/// lost, only the session's heartbeats decide that the peer is gone.
 pub(crate) async fn leave(node: &Node, services: &[Arc<dyn Service>]) {
     let leaving: Vec<_> = services.iter().filter(|service| service.leave()).collect();
     let has_left = || leaving.iter().all(|service| service.has_left());
     let taken = || leaving.iter().fold(0_u64, |sum, it| sum.wrapping_add(it.taken()));
-    let waits_on = || {
+    let keeps_waiting = || {
         node.time_to_kill().is_none_or(|time| time > ENDING_TIME)
             && leaving.iter().any(|service| service.would_lose())
     };
@@ -55,7 +54,7 @@ pub(crate) async fn leave(node: &Node, services: &[Arc<dyn Service>]) {
             let before = taken();
             let is_answered = || has_left() || taken() != before;
             if !until_answered(SILENCE_MAX, is_answered).await {
-                until_ready(|| is_answered() || !waits_on()).await;
+                until_ready(|| is_answered() || !keeps_waiting()).await;
                 if !is_answered() {
                     return false;
                 }
@@ -75,26 +74,26 @@ pub(crate) async fn leave(node: &Node, services: &[Arc<dyn Service>]) {
     }
 }
 
-/// Lets the nodes that connect to this one see that its services understand each other.
+/// Announces the server's methods, so that connecting nodes can tell that their services are compatible with this node's.
 pub fn announce(parts: &mut NodeParts) {
     parts.announce::<Server>();
 }
 
-/// What the services of a node hold, this one or another.
+/// Returns how much data each service holds on this node or another.
 ///
 /// # Errors
-/// Any [`CallError`]; `NoProc` if that node shares nothing by services.
+/// Any [`CallError`]; `NoProc` if that node runs no replicated services.
 pub async fn holdings(node: &Node, of: &NodeId) -> Result<Vec<Holding>, CallError> {
     let question = Batch::of(HOLDINGS, Need::Required, &());
     let answer = ask(node, of, DIRECTORY, question).await?;
     Ok(batch::read(&answer).unwrap_or_default().iter().filter_map(Holding::read).collect())
 }
 
-/// How long [`Services::met`] waits for connected nodes that do not say what they share. 5 s, as long as `connect` does.
+/// How long [`Services::met`] waits for connected nodes to send their data: 5 s, the same as `connect`.
 const SHARED_WAIT_MAX: Duration = Duration::from_secs(5);
 
-/// How long [`Services::known`] waits. 1 s: enough for what a loaded node answers, and a peer that is silent does not keep
-/// a program from opening a cache.
+/// How long [`Services::known`] waits. 1 s is enough for a loaded node to answer, and a silent peer does not keep a
+/// program from opening a cache.
 const KNOWN_WAIT_MAX: Duration = Duration::from_secs(1);
 
 /// The services of one node.
@@ -104,11 +103,11 @@ pub struct Services {
     directory: Arc<Driver<Directory, Opened>>,
     follows: Once,
     search: OnceLock<Search>,
-    /// The servers that this node has asked, by connected node and name.
+    /// The cached pids of the servers that this node has queried, by connected node and name.
     servers: Mutex<BTreeMap<NodeId, BTreeMap<String, AnyPid>>>,
 }
 
-/// Whether a node has looked for all others that it is to meet at first.
+/// Tells whether a node has finished its initial discovery of peers.
 struct Search(Box<dyn Fn(&Node) -> bool + Send + Sync>);
 
 impl fmt::Debug for Search {
@@ -121,7 +120,7 @@ impl fmt::Debug for Search {
 #[derive(Debug, Default)]
 struct Opened {
     all: RwLock<BTreeMap<String, Arc<dyn Service>>>,
-    /// Those that want to know of the ends of remote actors.
+    /// The services that want to be told when remote actors exit.
     followers: RwLock<BTreeMap<String, Arc<dyn Service>>>,
 }
 
@@ -167,7 +166,9 @@ impl Effects<Directory> for Opened {
         }
         let mut answer = Batch::default();
         let services = self.each().into_iter().take(MESSAGES_MAX);
-        services.for_each(|service| service.holding().write(&mut answer));
+        for service in services {
+            service.holding().write(&mut answer);
+        }
         answer.into_bytes().into()
     }
 }
@@ -177,9 +178,11 @@ impl Services {
     #[must_use]
     pub fn of(node: &Node) -> Arc<Self> {
         node.extension(|| {
-            let (name, machine) = (DIRECTORY.to_owned(), Directory::new(home(node)));
+            let name = DIRECTORY.to_owned();
+            let machine = Directory::new(home(node));
             let directory = Driver::new(node, name, 1, machine, Opened::default());
-            let (follows, search) = (Once::new(), OnceLock::new());
+            let follows = Once::new();
+            let search = OnceLock::new();
             Self { node: node.clone(), directory, follows, search, servers: Mutex::default() }
         })
     }
@@ -200,20 +203,20 @@ impl Services {
         self.directory.effects().each().iter().any(|service| service.needs(self.node.instance()))
     }
 
-    /// Sets how this is found out: whether the node has looked for all others that it is to meet at first, and has
-    /// tried to connect with them. Without it, it has nobody to look for.
+    /// Sets the function that tells whether the node has finished its initial discovery of peers, and has tried to
+    /// connect to them. Without one, the node has no peers to discover.
     pub fn set_search(&self, is_over: impl Fn(&Node) -> bool + Send + Sync + 'static) {
         let _ = self.search.set(Search(Box::new(is_over)));
     }
 
-    /// Whether that is so.
+    /// Whether the initial discovery has finished. See [`Services::set_search`].
     #[must_use]
     pub fn have_searched(&self) -> bool {
         self.search.get().is_none_or(|Search(is_over)| is_over(&self.node))
     }
 
-    /// Waits until the node has looked for others, and those that it found have said what they share, or have been
-    /// silent for `SHARED_WAIT_MAX`. After that, a service that knows no other replica is alone.
+    /// Waits until the initial discovery has finished, and the discovered nodes have sent their data or `SHARED_WAIT_MAX`
+    /// has passed. After that, a service that knows no other replica is alone.
     pub async fn met(&self) {
         until_ready(|| self.have_searched()).await;
         let _ = timeout(SHARED_WAIT_MAX, until_ready(|| self.node.is_informed())).await;
@@ -226,21 +229,21 @@ impl Services {
         let _ = timeout(KNOWN_WAIT_MAX, until_ready(is_known)).await;
     }
 
-    /// Whether the services have everything that connected nodes had to share at first.
+    /// Whether the services have received the initial data of all connected nodes.
     #[must_use]
     pub fn are_ready(&self) -> bool {
         self.directory.effects().each().iter().all(|service| service.is_ready())
     }
 
-    /// Whether all connected nodes have what the services say about actors of this one: names and groups.
+    /// Whether all connected nodes have received the names and group memberships of this node's actors.
     #[must_use]
     pub fn are_actors_known(&self) -> bool {
         let mut services = self.directory.effects().each().into_iter();
         services.all(|service| !service.follows_remote() || service.holding().behind.is_empty())
     }
 
-    /// Has all services say goodbye while the sessions still stand: see [`Input::Leaving`]. They refuse commands from
-    /// then on, and other nodes see them run until the sessions end.
+    /// Makes all services leave gracefully while the sessions are still up; see [`Input::Leaving`]. They refuse commands
+    /// from then on, but other nodes see them as running until the sessions end.
     pub async fn leave(&self) {
         leave(&self.node, &self.directory.effects().each()).await;
     }
@@ -268,13 +271,13 @@ impl Services {
             .entry(node.clone())
             .or_default()
             .insert(name.to_owned(), server.clone());
-        // The session may have ended before, and its end has removed nothing.
+        // If the session ended before the insertion, its cleanup has missed this entry.
         if !self.node.is_alive(server) {
             self.servers.lock().remove(node);
         }
     }
 
-    /// Opens a service, unless the node is closing: a server that restarts then must not undo the goodbye of its service.
+    /// Opens a service, unless the node is closing: a server that restarts then must not reopen a service that has left.
     pub(crate) fn open(&self, service: &Arc<dyn Service>) {
         if self.node.is_closing() {
             return;
@@ -306,9 +309,11 @@ impl Services {
             let services = services.upgrade();
             services.is_some_and(|s| s.directory.effects().each().iter().any(|s| s.needs(peer)))
         });
-        // The node keeps this for as long as it runs, and the services keep the node.
-        let following = Following { services: Arc::downgrade(self), strangers: Mutex::default() };
-        self.node.follow(Arc::new(following));
+        // The reference is weak, because the node holds the listener for as long as it runs, and the services hold the
+        // node.
+        let listener =
+            Listener { services: Arc::downgrade(self), outdated_peers: Mutex::default() };
+        self.node.follow(Arc::new(listener));
     }
 
     fn lacks(&self, peer: &NodeInstance) -> bool {
@@ -317,41 +322,41 @@ impl Services {
     }
 }
 
-/// A pid of this node, from which pids of its actors are made.
+/// Returns a pid of this node, from which the pids of its actors can be built.
 #[must_use]
 pub fn home(node: &Node) -> AnyPid {
     home_of(node, node.instance())
 }
 
-/// A pid of a node, from which pids of others of its actors are made.
+/// Returns a pid of the given node, from which the pids of its actors can be built.
 fn home_of(node: &Node, instance: &NodeInstance) -> AnyPid {
     node.bind(&AnyPid::unbound(instance.clone(), 0))
 }
 
-/// Hears of sessions and of the ends of remote actors.
+/// Listens for session events and for the exits of remote actors.
 #[derive(Debug)]
-struct Following {
+struct Listener {
     services: Weak<Services>,
-    /// Nodes of which it was logged that they share nothing with this one. Bounded by [`STRANGERS_MAX`].
-    strangers: Mutex<std::collections::BTreeSet<NodeId>>,
+    /// The nodes that were logged as too old to share anything with this one. Bounded by [`OUTDATED_PEERS_MAX`].
+    outdated_peers: Mutex<std::collections::BTreeSet<NodeId>>,
 }
 
-/// Nodes of earlier builds that are logged, each once. Count.
-const STRANGERS_MAX: usize = 1024;
+/// The maximum number of outdated nodes that are logged, each once.
+const OUTDATED_PEERS_MAX: usize = 1024;
 
-impl Following {
-    /// Nodes built before the services had a format that can grow.
-    fn note_stranger(&self, node: &Node, peer: &NodeInstance) {
-        let mut strangers = self.strangers.lock();
-        if strangers.len() < STRANGERS_MAX && strangers.insert(peer.node.clone()) {
-            drop(strangers);
+impl Listener {
+    /// Warns, once, about a node that was built before the services had an extensible format.
+    fn warn_outdated(&self, node: &Node, peer: &NodeInstance) {
+        let mut outdated_peers = self.outdated_peers.lock();
+        if outdated_peers.len() < OUTDATED_PEERS_MAX && outdated_peers.insert(peer.node.clone()) {
+            drop(outdated_peers);
             tracing::warn!(node = %node.name(), peer = %peer.node,
                 "the peer runs a release that is too old to share names, groups or caches with this node: upgrade the peer");
         }
     }
 }
 
-impl Follower for Following {
+impl Follower for Listener {
     fn on_node(&self, event: &NodeEvent) {
         let Some(services) = self.services.upgrade() else { return };
         if let NodeEvent::Down { peer, .. } = event {
@@ -363,7 +368,7 @@ impl Follower for Following {
                     let home = home_of(&services.node, peer);
                     services.directory.handle(Input::Up { home, version: 1 });
                 } else {
-                    self.note_stranger(&services.node, peer);
+                    self.warn_outdated(&services.node, peer);
                 }
             }
             NodeEvent::Down { peer, hidden: false, .. } => {
@@ -377,7 +382,9 @@ impl Follower for Following {
         if let Some(services) = self.services.upgrade() {
             let followers: Vec<_> =
                 services.directory.effects().followers.read().values().cloned().collect();
-            followers.iter().for_each(|service| service.handle(Input::Ended(pid)));
+            for service in &followers {
+                service.handle(Input::Ended(pid));
+            }
         }
     }
 

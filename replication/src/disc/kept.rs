@@ -1,5 +1,5 @@
-//! An open file. It is open and locked from the first read until it is dropped, however often the
-//! database on it is opened: so no other process, and no other service, writes to it in between.
+//! An open file. It stays open and locked from the first read until it is dropped, however often its database is
+//! reopened, so that no other process or service can write to it in between.
 
 use std::collections::HashSet;
 use std::fs::{self, File, Metadata, OpenOptions};
@@ -15,7 +15,7 @@ use starlings_runtime::Platform;
 
 use super::simulated;
 
-/// Links that are followed to the file. Count.
+/// The maximum number of symbolic links that are followed to reach the file.
 const LINKS_MAX: usize = 40;
 
 type Range = (Bound<u64>, Bound<u64>);
@@ -31,15 +31,15 @@ struct Inner {
     /// `None` on a simulated disk, where files are not moved.
     file: Option<File>,
     backend: Box<dyn StorageBackend>,
-    /// What the database has locked. It is not let go before the file is closed.
+    /// The ranges that the database has locked. They are not released until the file is closed.
     locked: Mutex<HashSet<Range>>,
 }
 
-/// Where a file lies, whatever becomes of the current folder, and by whatever links it is reached. A link stands for what it
-/// names, also if that is not there yet.
+/// Returns the absolute path of a file with symbolic links resolved, so that it does not depend on the current directory.
+/// A link resolves to its target even if the target does not exist yet.
 ///
 /// # Errors
-/// There is no current folder.
+/// Fails if the current directory cannot be determined.
 pub fn place_of(path: &Path) -> Result<PathBuf> {
     let mut path = std::path::absolute(path)?;
     for _ in 0..LINKS_MAX {
@@ -53,17 +53,17 @@ pub fn place_of(path: &Path) -> Result<PathBuf> {
 /// Like [`place_of`], on the disk of a node that may be simulated. A simulated disk has no links.
 ///
 /// # Errors
-/// There is no current folder.
+/// Fails if the current directory cannot be determined.
 #[doc(hidden)]
 pub fn place_on(platform: &Platform, path: &Path) -> Result<PathBuf> {
     if platform.simulator().is_some() { std::path::absolute(path) } else { place_of(path) }
 }
 
 impl Kept {
-    /// Opens the file that a path leads to, which is made if it is not there.
+    /// Opens the file that a path resolves to, and creates it first if it does not exist.
     ///
     /// # Errors
-    /// Those of the system.
+    /// Any I/O error.
     pub fn open_or_make(path: &Path) -> std::result::Result<Self, super::Failure> {
         let path = place_of(path)?;
         if !path.try_exists()? {
@@ -75,7 +75,7 @@ impl Kept {
     /// Like [`Kept::open_or_make`], on the disk of a node that may be simulated.
     ///
     /// # Errors
-    /// Those of the system.
+    /// Any I/O error.
     #[doc(hidden)]
     pub fn open_on(platform: &Platform, path: &Path) -> std::result::Result<Self, super::Failure> {
         let Some(simulator) = platform.simulator() else { return Self::open_or_make(path) };
@@ -87,7 +87,7 @@ impl Kept {
     /// Opens a file.
     ///
     /// # Errors
-    /// Those of the system.
+    /// Any I/O error.
     pub fn open(path: &Path) -> std::result::Result<Self, DatabaseError> {
         let file = OpenOptions::new().read(true).write(true).open(path)?;
         let backend = Box::new(FileBackend::new(file.try_clone()?)?);
@@ -95,16 +95,16 @@ impl Kept {
         Ok(Self(Arc::new(Inner { path: path.to_owned(), file: Some(file), backend, locked })))
     }
 
-    /// Where it was opened.
+    /// The path at which the file was opened.
     #[must_use]
     pub fn path(&self) -> &Path {
         &self.0.path
     }
 
-    /// Whether the file still lies at its path; `None` if nothing does.
+    /// Returns whether the path still refers to this file, or `None` if there is no file at the path.
     ///
     /// # Errors
-    /// Those of the system.
+    /// Any I/O error.
     pub fn is_in_place(&self) -> Result<Option<bool>> {
         let Some(file) = &self.0.file else { return Ok(Some(true)) };
         match fs::metadata(&self.0.path) {
@@ -140,7 +140,7 @@ fn is_same(one: &Metadata, other: &Metadata) -> bool {
     (one.dev(), one.ino()) == (other.dev(), other.ino())
 }
 
-/// Other systems do not let go of the name of an open file.
+/// On other systems, an open file cannot lose its name.
 #[cfg(not(unix))]
 const fn is_same(_: &Metadata, _: &Metadata) -> bool {
     true

@@ -9,7 +9,7 @@ use starlings_runtime::{SimulatedFile, Simulator};
 
 use super::Failure;
 
-/// It needs no range locks, since the simulator locks the whole file.
+/// This backend needs no range locks, since the simulator locks the whole file.
 #[derive(Debug, Clone)]
 pub(super) struct Backend(Arc<dyn SimulatedFile>);
 

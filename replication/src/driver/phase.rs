@@ -1,4 +1,4 @@
-//! Whether a service takes commands, and whether it still owes other nodes its goodbye.
+//! Whether a service accepts commands, and whether it has finished leaving.
 //!
 //! ```text
 //!   closed ─▶ open ─▶ leaving ─▶ closed
@@ -10,13 +10,13 @@ use std::sync::atomic::{AtomicU8, Ordering};
 
 #[derive(Debug, Clone, Copy)]
 pub(super) enum Phase {
-    /// The service has not started, or its goodbye is over.
+    /// The service has not started, or has finished leaving.
     Closed,
-    /// The only phase in which the service takes commands.
+    /// The only phase in which the service accepts commands.
     Open,
-    /// Commands are refused, but the goodbye has not begun, so the service can become `Open` again.
+    /// Commands are refused, but the service has not started to leave, so it can become `Open` again.
     Suspended,
-    /// The goodbye is under way.
+    /// The service is sending its last changes to other nodes.
     Leaving,
 }
 

@@ -44,7 +44,8 @@ fn instance(node: &str) -> NodeInstance {
 fn a_busy_machine_holds_up_nobody_who_must_not_wait() {
     let runtime = Builder::new_current_thread().enable_all().build().unwrap();
     let _entered = runtime.enter();
-    let (me, peer) = (instance("a@h"), instance("b@h"));
+    let me = instance("a@h");
+    let peer = instance("b@h");
     let node = NodeParts::new(me.clone()).start();
     let driver = Driver::new(&node, "calm".to_owned(), 1, Calm, Quiet);
     let answers = || {

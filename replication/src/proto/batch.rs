@@ -1,14 +1,13 @@
-//! The format of everything that services send each other. It can grow, so that nodes of different builds
-//! understand each other.
+//! The format of everything that services send each other. It is extensible, so that nodes of different builds understand
+//! each other.
 //!
 //! ```text
 //!   batch:    version u8, messages
 //!   message:  head varint (2 × number, + 1 if it is required), length varint, body
 //! ```
 //!
-//! A receiver skips a message whose number it does not know. If the message is required, both ends log that
-//! once. Fields are added at the end of a body: [`Message::read`] gives the fields that the receiver knows,
-//! and the bytes behind them.
+//! A receiver skips a message whose number it does not know. If the message is required, both ends log that once. Fields
+//! are added at the end of a body: [`Message::read`] returns the fields that the receiver knows, and the remaining bytes.
 
 use bytes::Bytes;
 use serde::Serialize;
@@ -17,53 +16,53 @@ use serde::de::DeserializeOwned;
 /// The version of the format itself. A batch of another version is refused as a whole.
 pub const VERSION: u8 = 1;
 
-/// Most messages of one batch; a batch of more is refused. Far more than are sent together, and few enough that
-/// reading a batch takes no more memory than its bytes do.
+/// The maximum number of messages in a batch; a larger batch is refused. This is far more than are ever sent together,
+/// and few enough that reading a batch takes no more memory than its bytes do.
 pub const MESSAGES_MAX: usize = 1024;
 
-/// The number by which a receiver answers a required message that it does not know; the body is that message's
-/// number. Services number their own messages from 1 on.
+/// The number of the reply to an unknown required message. The reply's body is that message's number. Services number
+/// their own messages from 1.
 pub const NOT_KNOWN: u32 = 0;
 
-/// Messages that are written for other nodes.
+/// A batch of messages that is being built for other nodes.
 #[derive(Debug, Clone)]
 pub struct Batch(Vec<u8>);
 
 /// Whether a receiver may skip a message that it does not know.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Need {
-    /// It may: the message only makes something better.
+    /// The message is only an optimization, and may be skipped.
     Optional,
-    /// It may not: the service does not work as documented without.
+    /// The service does not work as documented without the message.
     Required,
 }
 
-/// A message as it came in.
+/// A received message.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Message<'a> {
     /// Its number within the service.
     pub number: u32,
-    /// Whether a receiver that does not know the number has to say so.
+    /// Whether a receiver that does not know the number must tell the sender.
     pub is_required: bool,
     /// Its fields.
     pub body: &'a [u8],
 }
 
-/// Bytes that are no batch.
+/// Why bytes could not be read as a batch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum BadBatch {
-    /// The whole format is another one.
+    /// The batch has a different format version.
     #[error(
         "the batch of replication messages has format version {0}, but this release reads version {VERSION}"
     )]
     Version(u8),
-    /// A length or a number does not fit.
+    /// A length or a message number is out of range.
     #[error(
         "the batch of replication messages is truncated, or has an invalid length or message number"
     )]
     Malformed,
-    /// There are more than [`MESSAGES_MAX`].
+    /// The batch has more than [`MESSAGES_MAX`] messages.
     #[error("the batch has more than {MESSAGES_MAX} replication messages")]
     TooMany,
 }
@@ -98,7 +97,7 @@ impl Batch {
 }
 
 impl<'a> Message<'a> {
-    /// Reads the fields that this build knows. Gives them, and the bytes of later fields.
+    /// Reads the fields that this build knows, and returns them with the bytes of any later fields.
     #[must_use]
     pub fn read<T: DeserializeOwned>(&self) -> Option<(T, &'a [u8])> {
         postcard::take_from_bytes(self.body).ok()
@@ -108,7 +107,7 @@ impl<'a> Message<'a> {
 /// Reads a batch: its messages, in order.
 ///
 /// # Errors
-/// Any [`BadBatch`]; of a batch that is broken in the middle, nothing counts.
+/// Any [`BadBatch`]. If any part of a batch is malformed, the whole batch is rejected.
 pub fn read(bytes: &[u8]) -> Result<Vec<Message<'_>>, BadBatch> {
     let (version, mut rest) = bytes.split_first().ok_or(BadBatch::Malformed)?;
     if *version != VERSION {
@@ -127,7 +126,7 @@ pub fn read(bytes: &[u8]) -> Result<Vec<Message<'_>>, BadBatch> {
     Ok(messages)
 }
 
-/// Encodes fields. What services send always encodes: an error gives no bytes, which no reader takes.
+/// Encodes fields. The types that services send always encode; an error would return no bytes, which no reader accepts.
 pub fn encode(fields: &impl Serialize) -> Vec<u8> {
     postcard::to_allocvec(fields).unwrap_or_default()
 }
@@ -141,7 +140,7 @@ pub fn put_number(out: &mut Vec<u8>, mut number: u64) {
     out.push(number.to_le_bytes()[0]);
 }
 
-/// Appends bytes behind their length.
+/// Appends length-prefixed bytes.
 pub fn put_bytes(out: &mut Vec<u8>, bytes: &[u8]) {
     put_number(out, bytes.len() as u64);
     out.extend_from_slice(bytes);
@@ -149,16 +148,16 @@ pub fn put_bytes(out: &mut Vec<u8>, bytes: &[u8]) {
 
 /// Takes a varint off the front.
 pub fn take_number(rest: &mut &[u8]) -> Option<u64> {
-    let (number, behind) = postcard::take_from_bytes(rest).ok()?;
-    *rest = behind;
+    let (number, remaining) = postcard::take_from_bytes(rest).ok()?;
+    *rest = remaining;
     Some(number)
 }
 
-/// Takes bytes behind their length off the front.
+/// Takes length-prefixed bytes off the front.
 pub fn take_bytes<'a>(rest: &mut &'a [u8]) -> Option<&'a [u8]> {
     let len = usize::try_from(take_number(rest)?).ok()?;
-    let (bytes, behind) = rest.split_at_checked(len)?;
-    *rest = behind;
+    let (bytes, remaining) = rest.split_at_checked(len)?;
+    *rest = remaining;
     Some(bytes)
 }
 

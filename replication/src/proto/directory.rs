@@ -1,7 +1,7 @@
 //! Which node runs which services, in which versions.
 //!
-//! Each node publishes its own list as facts. Scopes of groups and names are opened and closed while sessions
-//! last, so the list is the first thing that a session carries, and not a part of its greeting.
+//! Each node publishes its own list as facts. Scopes of groups and names can be opened and closed during a session, so
+//! the list is the first thing that a session carries rather than part of its handshake.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -11,14 +11,14 @@ use starlings_runtime::{AnyPid, NodeInstance};
 use super::facts::{Changed, Facts, TooManyFacts};
 use super::{Input, Machine, Output};
 
-/// A service runs on this node and on another one, or does not any more.
+/// A service has started or ceased to be shared between this node and another.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Event {
     /// The local name of the service.
     pub service: String,
     /// Any pid of the other node.
     pub home: AnyPid,
-    /// The version in which the other node runs it, or nothing.
+    /// The version of the service on the other node, or `None` if the two nodes have ceased to share it.
     pub version: Option<u32>,
 }
 
@@ -26,18 +26,18 @@ pub struct Event {
 #[derive(Debug)]
 pub struct Directory {
     facts: Facts<String, u32>,
-    /// By service, the nodes that run it beside this one.
+    /// For each service, the other nodes that run it.
     shared: BTreeMap<String, BTreeMap<NodeInstance, (AnyPid, u32)>>,
 }
 
 impl Directory {
-    /// A node without services. `me` is any pid of it.
+    /// Creates the directory of a node without services. `me` is any pid of that node.
     #[must_use]
     pub fn new(me: AnyPid) -> Self {
         Self { facts: Facts::new(me), shared: BTreeMap::new() }
     }
 
-    /// This node runs a service from now on.
+    /// Records that this node runs a service.
     ///
     /// # Errors
     /// [`TooManyFacts`]; nothing has changed.
@@ -53,7 +53,7 @@ impl Directory {
         Ok(())
     }
 
-    /// This node does not run a service any more.
+    /// Records that this node has stopped a service.
     pub fn close(&mut self, service: &str, outbox: &mut Vec<Output<Event>>) {
         if self.facts.put(service.to_owned(), None) == Ok(true) {
             self.report(service, |_| None, outbox);
@@ -66,7 +66,8 @@ impl Directory {
         self.facts.own().get(&service.to_owned()).is_some()
     }
 
-    /// Whether all connected nodes know what this one runs, and this one what they ran when they heard of it.
+    /// Whether all connected nodes have acknowledged this node's list of services. If so, this node also knows the
+    /// services that they ran when they received the list.
     #[must_use]
     pub fn is_known(&self) -> bool {
         self.facts.own().lacking().all(|(_, count)| count == 0)
@@ -85,7 +86,9 @@ impl Directory {
         outbox: &mut Vec<Output<Event>>,
     ) {
         for (home, theirs) in self.shared.get(service).into_iter().flat_map(BTreeMap::values) {
-            let (service, home, version) = (service.to_owned(), home.clone(), version(*theirs));
+            let service = service.to_owned();
+            let home = home.clone();
+            let version = version(*theirs);
             outbox.push(Output::Event(Event { service, home, version }));
         }
     }
@@ -94,7 +97,7 @@ impl Directory {
         let Changed { home, key: service, value: version } = changed;
         let same = service.clone()..=service.clone();
         if home.is_gone() && self.facts.keys_of(home.instance(), same).next().is_some() {
-            // It goes with an earlier copy, and is in the later one.
+            // The service is being removed from an earlier copy of the node's facts, but the current copy has it.
             return;
         }
         let home = home.pid(0);
@@ -106,7 +109,7 @@ impl Directory {
         if nodes.is_empty() {
             self.shared.remove(&service);
         }
-        // What a lost node ran was reported at its loss.
+        // The services of a lost node were already reported as down when the node was lost.
         let is_news = version.is_some() || before.is_some();
         if is_news && self.is_open(&service) {
             outbox.push(Output::Event(Event { service, home, version }));
@@ -133,11 +136,12 @@ impl Machine for Directory {
     fn handle(&mut self, now: Duration, input: Input<'_>, outbox: &mut Vec<Output<Event>>) {
         match &input {
             Input::Down(peer) => self.on_down(peer, outbox),
-            // An earlier life may be connected still.
+            // An earlier incarnation may still be connected.
             Input::Up { home, .. } => {
-                let lives = self.facts.lives_of(home.node());
-                for life in lives.iter().filter(|life| *life <= home.instance()) {
-                    self.on_down(life, outbox);
+                let incarnations = self.facts.incarnations_of(home.node());
+                for instance in incarnations.iter().filter(|instance| *instance <= home.instance())
+                {
+                    self.on_down(instance, outbox);
                 }
             }
             Input::Received { .. }
@@ -147,7 +151,7 @@ impl Machine for Directory {
             | Input::Elapsed => {}
         }
         let changes = self.facts.changes(now, &input, outbox);
-        // Whoever opens a service waits for it. That is seldom.
+        // Acknowledge at once, because whoever opened the service is waiting for it. Services are rarely opened.
         if let Input::Received { from, .. } = &input
             && !changes.is_empty()
         {
@@ -191,7 +195,9 @@ mod tests {
         }
         let mut batch = Batch::default();
         batch.push(CHANGES, Need::Required, &body);
-        let (bytes, home, mut outbox) = (batch.into_bytes(), home("b@h"), Vec::new());
+        let bytes = batch.into_bytes();
+        let home = home("b@h");
+        let mut outbox = Vec::new();
         let message = batch::read(&bytes).unwrap()[0];
         let received = Input::Received { from: home.instance(), message };
         directory.handle(Duration::ZERO, received, &mut outbox);
@@ -202,7 +208,8 @@ mod tests {
 
     #[test]
     fn services_are_shared_where_both_nodes_run_them() {
-        let (mut directory, mut outbox) = (Directory::new(home("a@h")), Vec::new());
+        let mut directory = Directory::new(home("a@h"));
+        let mut outbox = Vec::new();
         directory.handle(Duration::ZERO, Input::Up { home: home("b@h"), version: 1 }, &mut outbox);
         directory.open("one", 1, &mut outbox).unwrap();
         let span = Span { from: 0, to: 2, last: 2, floor: 0 };
@@ -221,7 +228,8 @@ mod tests {
     /// Sequence: a node stops a service, and forgets that it did before the other one has heard of it.
     #[test]
     fn a_service_whose_removal_was_missed_is_gone() {
-        let (mut directory, mut outbox) = (Directory::new(home("a@h")), Vec::new());
+        let mut directory = Directory::new(home("a@h"));
+        let mut outbox = Vec::new();
         directory.handle(Duration::ZERO, Input::Up { home: home("b@h"), version: 1 }, &mut outbox);
         ["one", "other"].iter().for_each(|it| directory.open(it, 1, &mut outbox).unwrap());
         receive(&mut directory, Span { from: 0, to: 2, last: 2, floor: 0 }, &["one", "other"]);

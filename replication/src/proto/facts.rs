@@ -1,11 +1,11 @@
 //! The facts of all connected nodes, as one node knows them: each node publishes its own, and keeps a copy of
 //! every other node's.
 //!
-//! A fact is owned by the node that put it, and only that node ever changes it. Copies are replaced, never
-//! merged, and go with the session of their owner: there is nothing to resolve and no tombstone to keep.
+//! A fact is owned by the node that put it, and only that node ever changes it. Copies are replaced, never merged, and
+//! are dropped when the session with their owner ends, so there are no conflicts to resolve and no tombstones.
 //!
-//! The loss of a node costs the same however many facts it had: its [`Home`] is marked as gone, which readers
-//! look at, and the facts are removed in slices afterwards.
+//! The loss of a node takes the same time however many facts it had: its [`Home`] is marked as gone, which readers check,
+//! and the facts are then removed in slices.
 
 mod weights;
 
@@ -39,22 +39,23 @@ pub const FACTS_MAX: usize = 1 << 22;
 /// Every peer holds a copy of them.
 pub const FACTS_BYTES_MAX: usize = 256 << 20;
 
-/// The same for a copy, which leaves further ones out. Twice as much: a copy that catches up holds old values
-/// beside the new facts that have taken their room at the owner.
+/// The same limit for the copy of another node's facts; further facts are left out. It is twice as high because a copy
+/// that is catching up holds old values alongside the new facts that have replaced them at the owner.
 const COPY_BYTES_MAX: usize = 2 * FACTS_BYTES_MAX;
 
-/// Facts of a lost node that are removed at once. Count. 256 take a fraction of a millisecond, for which others that
-/// use the service wait.
+/// The number of a lost node's facts that are removed in one step. Removing 256 takes a fraction of a millisecond, during
+/// which other users of the service wait.
 pub const SLICE: usize = 256;
 
-/// Nodes that are remembered since their changes came too early. Count. Further ones are asked a little later.
+/// The maximum number of nodes that are remembered because their changes arrived before their `Up`. Further nodes are
+/// asked to resend a little later.
 const EARLY_MAX: usize = 1024;
 
-/// Pause between two slices. 1 ms: the service is free for most of the time, and a million facts take some seconds, in
-/// which nobody sees them any more.
+/// The pause between two slices. With 1 ms the service is free most of the time, and a million facts take a few seconds
+/// to remove, during which they are already invisible.
 const SLICE_PAUSE: Duration = Duration::from_millis(1);
 
-/// A node with which this one shares facts, or this node itself. One for each session.
+/// This node, or a node that it shares facts with. Each session has its own `Home`.
 #[derive(Debug)]
 pub struct Home {
     pid: AnyPid,
@@ -62,7 +63,7 @@ pub struct Home {
 }
 
 impl Home {
-    /// The home of all actors of a node. `pid` is any pid of it.
+    /// Creates the home of a node's actors. `pid` is any pid of that node.
     #[must_use]
     pub fn new(pid: AnyPid) -> Arc<Self> {
         Arc::new(Self { pid, is_gone: AtomicBool::new(false) })
@@ -80,7 +81,7 @@ impl Home {
         self.pid.sibling(serial)
     }
 
-    /// Whether the session is lost: nothing that was known of this node counts.
+    /// Whether the session is lost, which invalidates all facts that were received from the node.
     #[must_use]
     pub fn is_gone(&self) -> bool {
         self.is_gone.load(Ordering::Acquire)
@@ -96,37 +97,37 @@ pub struct TooManyFacts;
 #[doc(hidden)]
 pub use TooManyFacts as Full;
 
-/// A fact of another node is new, different or gone.
+/// A fact of another node was added, changed or removed.
 #[derive(Debug, Clone)]
 pub struct Changed<K, V> {
-    /// Whose fact.
+    /// The owner of the fact.
     pub home: Arc<Home>,
     /// Its key.
     pub key: K,
-    /// Its value, or nothing.
+    /// Its value, or `None` if it was removed.
     pub value: Option<V>,
 }
 
-/// Where sends and changes go.
+/// The outbox for batches to send and changes to report.
 pub type Outbox<K, V> = Vec<Output<Changed<K, V>>>;
 
-/// The facts.
+/// This node's own facts, and its copies of the facts of connected nodes.
 #[derive(Debug)]
 pub struct Facts<K, V> {
     me: Arc<Home>,
     own: Feed<K, V>,
     weights: Weights<K>,
-    /// The nodes that share facts with this one; at most one life of each name.
+    /// The nodes that share facts with this one, with at most one incarnation for each node name.
     copies: BTreeMap<NodeInstance, Copy<K>>,
-    /// Nodes whose first changes came before it was known that they run the service.
+    /// Nodes whose first changes arrived before they were known to run the service.
     early: BTreeSet<NodeInstance>,
-    /// What lost nodes had, and is still to be removed.
+    /// The facts of lost nodes that have yet to be removed.
     gone: VecDeque<(Arc<Home>, BTreeSet<K>)>,
-    /// When the next slice of that is due.
+    /// When the next slice of `gone` is due for removal.
     slice_at: Duration,
 }
 
-/// The keys of one other node. What they mean is kept by the service.
+/// The keys of one other node's facts. The service stores the values.
 #[derive(Debug)]
 struct Copy<K> {
     home: Arc<Home>,
@@ -136,7 +137,7 @@ struct Copy<K> {
 }
 
 impl<K: Ord + Clone + Serialize> Copy<K> {
-    /// Notes a fact; `false` if there is no room for it.
+    /// Records a fact. Returns `false` if it would exceed a limit.
     fn insert(&mut self, key: &K, value: &impl Serialize) -> bool {
         let fits = (self.keys.len() < FACTS_MAX || self.keys.contains(key))
             && self.weights.set(key, value, COPY_BYTES_MAX);
@@ -146,7 +147,7 @@ impl<K: Ord + Clone + Serialize> Copy<K> {
         fits
     }
 
-    /// Forgets a fact; `false` if it was not there.
+    /// Forgets a fact. Returns `false` if it was not there.
     fn remove(&mut self, key: &K) -> bool {
         self.weights.remove(key);
         self.keys.remove(key)
@@ -158,7 +159,7 @@ where
     K: Ord + Clone + Serialize + DeserializeOwned,
     V: PartialEq + Serialize + DeserializeOwned,
 {
-    /// A node that owns nothing and knows nobody. `me` is any pid of it.
+    /// Creates the state of a node without facts or peers. `me` is any pid of that node.
     #[must_use]
     pub fn new(me: AnyPid) -> Self {
         let (own, weights, copies, early, gone) = Default::default();
@@ -177,7 +178,7 @@ where
         &self.own
     }
 
-    /// Sets a fact of this node, or removes it, for all nodes. Whether that changed anything.
+    /// Sets or removes a fact of this node, to be replicated to all nodes. Returns whether anything changed.
     ///
     /// # Errors
     /// [`TooManyFacts`]; nothing has changed.
@@ -212,11 +213,11 @@ where
         self.copies.get(peer).map(|copy| &copy.home)
     }
 
-    /// The connected lives of one node: a later one may come before the loss of an earlier one is known.
-    pub(super) fn lives_of(&self, node: &NodeId) -> Vec<NodeInstance> {
-        let life = |incarnation| NodeInstance { node: node.clone(), incarnation };
-        let all = life(Incarnation(0))..=life(Incarnation(u64::MAX));
-        self.copies.range(all).map(|(life, _)| life.clone()).collect()
+    /// The connected incarnations of a node. A later one may connect before the loss of an earlier one is known.
+    pub(super) fn incarnations_of(&self, node: &NodeId) -> Vec<NodeInstance> {
+        let instance = |incarnation| NodeInstance { node: node.clone(), incarnation };
+        let all = instance(Incarnation(0))..=instance(Incarnation(u64::MAX));
+        self.copies.range(all).map(|(instance, _)| instance.clone()).collect()
     }
 
     /// Whether facts of a connected node are still on their way.
@@ -225,15 +226,15 @@ where
         self.copies.get(peer).is_some_and(|copy| !copy.reading.is_whole())
     }
 
-    /// How many facts there are, and which nodes lack some.
+    /// Returns how many facts there are, and which nodes are behind.
     #[must_use]
     pub fn holding(&self) -> Holding {
         let copied = self.copies.values().map(|copy| copy.keys.len()).sum();
         Holding::new(self.own.len(), copied, self.own.lacking())
     }
 
-    /// Whether the session with a node is needed: it shares facts with this one, and one of them has some. For this
-    /// node itself: whether it has some.
+    /// Whether the session with a node is needed: the two nodes share facts, and at least one of them has any. If `peer`
+    /// is this node itself, returns whether it has any facts.
     #[must_use]
     pub fn needs(&self, peer: &NodeInstance) -> bool {
         let has_own = !self.own.is_empty();
@@ -243,7 +244,7 @@ where
         }
     }
 
-    /// When it wants [`Input::Elapsed`] next.
+    /// When [`Input::Elapsed`] is next needed.
     #[must_use]
     pub fn deadline(&self) -> Option<Duration> {
         let slice = (!self.gone.is_empty()).then_some(self.slice_at);
@@ -251,22 +252,23 @@ where
         acks.chain(self.own.deadline()).chain(slice).min()
     }
 
-    /// Acknowledges at once what has come from a node.
+    /// Schedules an immediate acknowledgement of the changes received from a node.
     pub(super) fn acknowledge(&mut self, now: Duration, peer: &NodeInstance) {
         if let Some(copy) = self.copies.get_mut(peer) {
             copy.reading.acknowledge(now);
         }
     }
 
-    /// Handles one input of a service, and gives the changes that follow from it. Everything else goes to the outbox of
-    /// the service, which has no messages beside these.
+    /// Handles one input for a service that has no messages of its own, and returns the resulting changes. All other
+    /// outputs go to the service's outbox.
     pub fn changes<E>(
         &mut self,
         now: Duration,
         input: &Input<'_>,
         outbox: &mut Vec<Output<E>>,
     ) -> Vec<Changed<K, V>> {
-        let (mut inner, mut changes) = (Vec::new(), Vec::new());
+        let mut inner = Vec::new();
+        let mut changes = Vec::new();
         let is_known = self.handle(now, input, &mut inner);
         if let Input::Received { from, message } = input
             && !is_known
@@ -282,7 +284,7 @@ where
         changes
     }
 
-    /// Handles one input; `false` if it is a message that belongs to the service.
+    /// Handles one input. Returns `false` if it is a message that the service must handle itself.
     pub fn handle(&mut self, now: Duration, input: &Input<'_>, outbox: &mut Outbox<K, V>) -> bool {
         match input {
             Input::Up { home, .. } => self.on_up(now, home),
@@ -299,14 +301,17 @@ where
 
     fn on_up(&mut self, now: Duration, home: &AnyPid) {
         let peer = home.instance();
-        let lives = self.lives_of(&peer.node);
-        if lives.iter().any(|life| life > peer) {
+        let incarnations = self.incarnations_of(&peer.node);
+        if incarnations.iter().any(|instance| instance > peer) {
             return;
         }
-        // What came for an earlier copy counts as taken at the other end.
-        let is_early = self.early.remove(peer) || lives.contains(peer);
-        lives.iter().for_each(|life| self.on_down(life));
-        let (home, mut reading) = (Home::new(home.clone()), Reading::default());
+        // The peer considers changes that it sent to an earlier copy as delivered, so ask for them again at once.
+        let is_early = self.early.remove(peer) || incarnations.contains(peer);
+        for instance in &incarnations {
+            self.on_down(instance);
+        }
+        let home = Home::new(home.clone());
+        let mut reading = Reading::default();
         reading.ask_at(if is_early { now } else { now + ACK_WAIT });
         let (keys, weights) = Default::default();
         self.copies.insert(peer.clone(), Copy { home, reading, keys, weights });
@@ -324,8 +329,8 @@ where
         }
     }
 
-    /// Messages from nodes that do not share facts are ignored: of an earlier life, of a session that has ended, or of
-    /// one that has just begun.
+    /// Ignores messages from nodes that do not share facts with this one. They come from an earlier incarnation, from a
+    /// session that has ended, or from one that has only just begun.
     fn on_message(
         &mut self,
         now: Duration,
@@ -382,7 +387,7 @@ where
         }
         let mut skipped = changes.skipped;
         for (key, mut value) in changes.items {
-            // A fact without room counts as removed: its earlier value is not true any more.
+            // A fact that exceeds a limit is treated as removed, because its earlier value is out of date.
             skipped += usize::from(value.take_if(|value| !copy.insert(&key, value)).is_some());
             if value.is_some() || copy.remove(&key) {
                 let home = Arc::clone(&copy.home);
@@ -401,7 +406,8 @@ where
             self.remove_slice(outbox);
             self.slice_at = now + SLICE_PAUSE;
         }
-        // Whoever is told that its facts have arrived has been sent all that was here before them.
+        // Send changes before acknowledgements, so that a node whose facts are acknowledged has been sent all that this
+        // node had before them.
         let sends = self.own.sends(now).into_iter();
         outbox.extend(sends.map(|(to, bytes)| Output::Send { to, bytes }));
         for (peer, copy) in &mut self.copies {

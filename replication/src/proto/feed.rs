@@ -1,4 +1,4 @@
-//! The changes of one node's facts, numbered, with a cursor for each node that reads them.
+//! The change log of one node's facts, with a cursor for each node that reads it.
 //!
 //! ```text
 //!   origin                                            reader (`super::reading`)
@@ -11,14 +11,14 @@
 //!             ── Changes{5..7} ─────────────────────▶
 //! ```
 //!
-//! One mechanism serves new readers, which get all facts in batches, and others, which get what changed. A fact
-//! that changes again before it is sent is sent once. Readers at the same place get the same bytes.
+//! One mechanism serves both new readers, which get all facts in batches, and existing readers, which get the changes. A
+//! fact that changes again before it is sent is sent once. Readers at the same position get the same bytes.
 //!
 //! Invariant: a reader at change n has each fact as the origin had it after change n, or as it was later.
-//! - **Loss.** What is not acknowledged is sent again, after [`RETRY_MIN`](super::readers::RETRY_MIN) at first.
-//! - **Reordering, duplication.** A reader applies only what continues its copy.
-//! - **Removals** are kept until all readers have them. A reader that missed one which was forgotten sees that
-//!   by `floor`, and starts over. Removals that precede all batches of its copy do not concern it.
+//! - **Loss.** Unacknowledged changes are sent again, at first after [`RETRY_MIN`](super::readers::RETRY_MIN).
+//! - **Reordering, duplication.** A reader applies only batches that continue its copy without a gap.
+//! - **Removals** are kept until all readers have them. A reader that missed a forgotten removal detects this from
+//!   `floor`, and starts over. Removals that precede all batches of its copy do not concern it.
 
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, VecDeque};
@@ -34,21 +34,21 @@ use super::readers::{BATCH_BYTES, Have, Readers};
 /// The number of the message with changes, in every service that has a feed.
 pub const CHANGES: u32 = 1;
 
-/// The number of the message that says what a reader has.
+/// The number of the message with which a reader acknowledges its position.
 pub const HAVE: u32 = 2;
 
-/// Removals that are kept for readers that do not have them yet. Count. Beyond it, the readers that lag behind
-/// start over. 1 Mi: all names of a large node.
+/// The maximum number of removals that are kept for readers that do not have them yet. Beyond it, lagging readers start
+/// over. 1 Mi covers all names of a large node.
 pub const REMOVED_MAX: usize = 1 << 20;
 
 /// What a batch of changes covers. Changes are numbered from 1 on.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Span {
-    /// The reader has to have everything up to this change.
+    /// The reader must already have everything up to this change.
     pub from: u64,
-    /// It then has everything up to this one.
+    /// After applying the batch, the reader has everything up to this change.
     pub to: u64,
-    /// The last change that there is.
+    /// The origin's latest change.
     pub last: u64,
     /// Removals up to this change are forgotten.
     pub floor: u64,
@@ -57,11 +57,11 @@ pub struct Span {
 /// The facts of one node, and how far other nodes have read them.
 #[derive(Debug)]
 pub struct Feed<K, V> {
-    /// The last change of each key. Without a value: a removal that a reader may lack.
+    /// The latest change of each key. An entry without a value is a removal that some reader may not have yet.
     latest: BTreeMap<K, (u64, Option<V>)>,
     /// The keys by their last change.
     log: BTreeMap<u64, K>,
-    /// The removals in `log`, and some that were overtaken.
+    /// The removals in `log`, and some that later changes have superseded.
     removed: VecDeque<u64>,
     len: usize,
     last: u64,
@@ -100,9 +100,10 @@ impl<K: Ord + Clone + Serialize, V: PartialEq + Serialize> Feed<K, V> {
         facts.filter_map(|(key, (_, value))| Some((key, value.as_ref()?)))
     }
 
-    /// Sets a fact, or removes it. Whether that changed anything.
+    /// Sets or removes a fact. Returns whether anything changed.
     pub fn put(&mut self, key: K, value: Option<V>) -> bool {
-        let (change, is_removal) = (self.last + 1, value.is_none());
+        let change = self.last + 1;
+        let is_removal = value.is_none();
         let was_there = match self.latest.entry(key.clone()) {
             Entry::Vacant(_) if is_removal => return false,
             Entry::Vacant(free) => {
@@ -130,7 +131,7 @@ impl<K: Ord + Clone + Serialize, V: PartialEq + Serialize> Feed<K, V> {
         true
     }
 
-    /// How many changes each reader is not known to have.
+    /// Returns the number of changes that each reader has not acknowledged.
     pub fn lacking(&self) -> impl Iterator<Item = (&NodeInstance, u64)> {
         self.readers.acked().map(|(node, acked)| (node, self.last.saturating_sub(acked)))
     }
@@ -141,18 +142,18 @@ impl<K: Ord + Clone + Serialize, V: PartialEq + Serialize> Feed<K, V> {
         self.last
     }
 
-    /// A node begins to read.
+    /// Adds a node as a reader.
     pub fn add_reader(&mut self, reader: NodeInstance) {
         self.readers.add(reader, None);
     }
 
-    /// A node does not read any more.
+    /// Removes a reader.
     pub fn remove_reader(&mut self, reader: &NodeInstance) {
         self.readers.remove(reader);
         self.forget_removals();
     }
 
-    /// A node says what it has.
+    /// Handles a reader's acknowledgement.
     pub fn on_have(&mut self, now: Duration, from: &NodeInstance, have: Have) {
         if self.readers.on_have(now, from, have, self.last) {
             self.forget_removals();
@@ -170,7 +171,7 @@ impl<K: Ord + Clone + Serialize, V: PartialEq + Serialize> Feed<K, V> {
         self.readers.deadline(0, self.last)
     }
 
-    /// The next batch for each reader that has room: the same bytes for all that are at the same place.
+    /// Returns the next batch for each reader whose window has room. Readers at the same position share the same bytes.
     pub fn sends(&mut self, now: Duration) -> Vec<(Vec<NodeInstance>, Bytes)> {
         let mut sends = Vec::new();
         for (sent, to) in self.readers.due(now, 0, self.last) {
@@ -181,9 +182,10 @@ impl<K: Ord + Clone + Serialize, V: PartialEq + Serialize> Feed<K, V> {
         sends
     }
 
-    /// The changes after one, as far as they fit.
+    /// Builds a batch of as many changes after `from` as fit.
     fn batch(&self, from: u64) -> (Span, Bytes) {
-        let (mut items, mut to) = (Vec::new(), from);
+        let mut items = Vec::new();
+        let mut to = from;
         for (change, key) in self.log.range(from + 1..) {
             let before = items.len();
             put_bytes(&mut items, &encode(key));
@@ -212,7 +214,7 @@ impl<K: Ord + Clone + Serialize, V: PartialEq + Serialize> Feed<K, V> {
         (span, batch.into_bytes())
     }
 
-    /// Forgets the removals that all readers have, and those that are too many.
+    /// Forgets the removals that all readers have, and the oldest ones beyond [`REMOVED_MAX`].
     fn forget_removals(&mut self) {
         if self.removed.is_empty() {
             return;

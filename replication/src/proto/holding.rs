@@ -1,10 +1,11 @@
-//! What a service holds, and how far other nodes are with it: the same question for all services.
+//! The replication status that every service reports: how much data it holds, and how far behind other nodes are.
 
 use starlings_runtime::{NodeId, NodeInstance};
 
 use super::batch::{self, Batch, Message, Need};
 
-/// The number of the question to the directory of a node, and of each message of the answer: one for each service.
+/// The message number of the status request to a node's directory. The answer has one message with this number for each
+/// service.
 pub const HOLDINGS: u32 = 1;
 
 /// How much data one replicated service holds on a node at one moment.

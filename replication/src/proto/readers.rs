@@ -1,7 +1,7 @@
-//! The nodes that read a numbered stream, and how far each of them is: what may be sent to it next.
+//! The nodes that read a numbered stream, and the position of each, which determines what may be sent to it next.
 //!
-//! A reader gets batches within a window, and acknowledges them. What is lost or refused is sent again, from the
-//! last number that the reader is known to have.
+//! A reader gets batches within a window, and acknowledges them. After a loss or a refusal, sending resumes from the last
+//! number that the reader is known to have.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
@@ -9,15 +9,15 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use starlings_runtime::NodeInstance;
 
-/// Size of a batch, above which nothing further is added. Bytes. 32 KiB: half of what makes a message a long
-/// one, so that other services are not held up.
+/// The size in bytes above which nothing more is added to a batch. 32 KiB is half the size at which a message counts as
+/// long, so that other services are not held up.
 pub const BATCH_BYTES: usize = 32 * 1024;
 
-/// What may be on its way to a reader without an acknowledgement. Bytes. 256 KiB: half of what a lane takes
-/// before it refuses.
+/// The number of unacknowledged bytes that may be in flight to a reader. 256 KiB is half of what a lane accepts before it
+/// refuses messages.
 pub const WINDOW_BYTES: usize = 256 * 1024;
 
-/// Time after which what was not acknowledged is sent again; doubles up to [`RETRY_MAX`].
+/// The time after which unacknowledged batches are sent again. It doubles up to [`RETRY_MAX`].
 pub const RETRY_MIN: Duration = Duration::from_secs(1);
 
 /// Longest time between two tries.
@@ -26,12 +26,12 @@ pub const RETRY_MAX: Duration = Duration::from_secs(30);
 /// Time after which a refused batch is sent again; doubles up to [`RETRY_MIN`].
 pub const REFUSED_MIN: Duration = Duration::from_millis(2);
 
-/// What a reader has.
+/// A reader's acknowledgement.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Have {
-    /// Everything up to this number.
+    /// The reader has everything up to this number.
     pub change: u64,
-    /// Whether it got something that does not continue that.
+    /// Whether the reader is missing a batch, and needs everything after `change` to be sent again.
     pub has_gap: bool,
 }
 
@@ -43,47 +43,48 @@ pub struct Readers(BTreeMap<NodeInstance, Reader>);
 struct Reader {
     /// The last number that was sent; `None` before the first batch.
     sent: Option<u64>,
-    /// The same before the last batch.
-    before: Option<u64>,
+    /// The value of `sent` before the last batch.
+    sent_before: Option<u64>,
     acked: Option<u64>,
-    /// The ends of the batches on their way, and their sizes.
-    flying: VecDeque<(u64, usize)>,
-    flying_bytes: usize,
-    /// When the batches on their way count as lost, and how often they did.
+    /// The last number and the size of each unacknowledged batch.
+    in_flight: VecDeque<(u64, usize)>,
+    in_flight_bytes: usize,
+    /// When the batches in flight count as lost, and how often in a row that has happened.
     retry_at: Duration,
     tries: u32,
-    /// Nothing is sent before this, since the last batch was refused.
+    /// Nothing is sent before this time, because the last batch was refused.
     held_until: Duration,
     refusals: u32,
 }
 
 impl Reader {
-    /// Whether there is something to send from a stream that has the numbers after `floor` and up to `last`.
+    /// Whether a batch can be sent from a stream that holds the numbers after `floor` and up to `last`.
     fn has_room(&self, floor: u64, last: u64) -> bool {
         let is_at = |sent: u64| (floor..last).contains(&sent);
-        self.flying_bytes < WINDOW_BYTES && self.sent.map_or(floor == 0, is_at)
+        self.in_flight_bytes < WINDOW_BYTES && self.sent.map_or(floor == 0, is_at)
     }
 
-    /// Goes on from what the other node is known to have.
+    /// Resumes from the last acknowledged number.
     fn rewind(&mut self) {
         self.sent = self.acked;
-        self.flying.clear();
-        self.flying_bytes = 0;
+        self.in_flight.clear();
+        self.in_flight_bytes = 0;
     }
 }
 
 impl Readers {
-    /// A node begins to read, behind the number that it has; with none, it is told of an empty stream too.
+    /// Adds a reader that has everything up to `has`. With `None`, the reader gets a first batch even if the stream is
+    /// empty.
     pub fn add(&mut self, reader: NodeInstance, has: Option<u64>) {
         self.0.insert(reader, Reader { sent: has, acked: has, ..Reader::default() });
     }
 
-    /// A node does not read any more; `false` if it did not.
+    /// Removes a reader. Returns `false` if the node was not one.
     pub fn remove(&mut self, reader: &NodeInstance) -> bool {
         self.0.remove(reader).is_some()
     }
 
-    /// Whether nobody reads.
+    /// Whether there are no readers.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
@@ -94,38 +95,41 @@ impl Readers {
         self.0.iter().map(|(node, reader)| (node, reader.acked.unwrap_or_default()))
     }
 
-    /// The readers to which everything up to `last` is on its way.
+    /// The readers that were sent everything up to `last`, but have not acknowledged all of it.
     pub fn unacked(&self, last: u64) -> impl Iterator<Item = &NodeInstance> {
         let is_unacked =
-            move |reader: &Reader| reader.sent == Some(last) && !reader.flying.is_empty();
+            move |reader: &Reader| reader.sent == Some(last) && !reader.in_flight.is_empty();
         self.0.iter().filter(move |(_, reader)| is_unacked(reader)).map(|(node, _)| node)
     }
 
-    /// A node says what it has of a stream up to `last`; `false` if it does not read, or has more than there is.
+    /// Handles an acknowledgement for a stream that ends at `last`. Returns `false` if the node is not a reader, or
+    /// claims to have more than exists.
     pub fn on_have(&mut self, now: Duration, from: &NodeInstance, have: Have, last: u64) -> bool {
         let Some(reader) = self.0.get_mut(from).filter(|_| have.change <= last) else {
             return false;
         };
-        // To a reader that has nothing, it is news that there is nothing.
+        // A reader that has nothing and reports a gap needs a first batch, even if that only says that the stream is
+        // empty.
         let has_any = have.change > 0 || !have.has_gap;
-        // Its last word counts: an earlier copy may have had more.
+        // The latest acknowledgement wins even if it is lower: an earlier copy may have had more.
         let acked = std::mem::replace(&mut reader.acked, has_any.then_some(have.change));
         if have.has_gap {
             reader.rewind();
         }
-        while let Some((to, bytes)) = reader.flying.front()
+        while let Some((to, bytes)) = reader.in_flight.front()
             && *to <= have.change
         {
-            reader.flying_bytes -= bytes;
-            reader.flying.pop_front();
+            reader.in_flight_bytes -= bytes;
+            reader.in_flight.pop_front();
         }
-        if reader.flying.is_empty() {
+        if reader.in_flight.is_empty() {
             reader.sent = reader.acked;
         }
         reader.refusals = 0;
-        // A reader that says the same again and again may still lack what was lost.
+        // A repeated acknowledgement does not postpone the retry, because the reader may still lack a lost batch.
         if reader.acked != acked || have.has_gap {
-            (reader.tries, reader.retry_at) = (0, now + RETRY_MIN);
+            reader.tries = 0;
+            reader.retry_at = now + RETRY_MIN;
         }
         true
     }
@@ -135,9 +139,9 @@ impl Readers {
         let Some(reader) = self.0.get_mut(reader) else {
             return;
         };
-        if let Some((_, bytes)) = reader.flying.pop_back() {
-            reader.flying_bytes -= bytes;
-            reader.sent = reader.before;
+        if let Some((_, bytes)) = reader.in_flight.pop_back() {
+            reader.in_flight_bytes -= bytes;
+            reader.sent = reader.sent_before;
         }
         let wait = REFUSED_MIN * 2_u32.saturating_pow(reader.refusals.min(16));
         reader.held_until = now + wait.min(RETRY_MIN);
@@ -150,43 +154,43 @@ impl Readers {
     pub fn deadline(&self, floor: u64, last: u64) -> Option<Duration> {
         let of = |reader: &Reader| {
             let next = reader.has_room(floor, last).then_some(reader.held_until);
-            let retry = (!reader.flying.is_empty()).then_some(reader.retry_at);
+            let retry = (!reader.in_flight.is_empty()).then_some(reader.retry_at);
             next.into_iter().chain(retry).min()
         };
         self.0.values().filter_map(of).min()
     }
 
-    /// The readers that have room for a batch, by the number up to which they were sent everything.
+    /// Returns the readers that can be sent a batch, grouped by the last number that was sent to them.
     pub fn due(
         &mut self,
         now: Duration,
         floor: u64,
         last: u64,
     ) -> BTreeMap<Option<u64>, Vec<NodeInstance>> {
-        let mut places: BTreeMap<_, Vec<_>> = BTreeMap::new();
+        let mut by_position: BTreeMap<_, Vec<_>> = BTreeMap::new();
         for (node, reader) in &mut self.0 {
-            if !reader.flying.is_empty() && reader.retry_at <= now {
+            if !reader.in_flight.is_empty() && reader.retry_at <= now {
                 reader.rewind();
                 reader.tries += 1;
             }
             if reader.held_until <= now && reader.has_room(floor, last) {
-                places.entry(reader.sent).or_default().push(node.clone());
+                by_position.entry(reader.sent).or_default().push(node.clone());
             }
         }
-        places
+        by_position
     }
 
-    /// A batch up to the number `to` goes to these readers.
+    /// Records that a batch that ends at `to` was sent to these readers.
     pub fn note_sent(&mut self, now: Duration, readers: &[NodeInstance], to: u64, bytes: usize) {
         for node in readers {
             let Some(reader) = self.0.get_mut(node) else { continue };
-            if reader.flying.is_empty() {
+            if reader.in_flight.is_empty() {
                 let wait = RETRY_MIN * 2_u32.saturating_pow(reader.tries.min(16));
                 reader.retry_at = now + wait.min(RETRY_MAX);
             }
-            reader.before = reader.sent.replace(to);
-            reader.flying.push_back((to, bytes));
-            reader.flying_bytes += bytes;
+            reader.sent_before = reader.sent.replace(to);
+            reader.in_flight.push_back((to, bytes));
+            reader.in_flight_bytes += bytes;
         }
     }
 }

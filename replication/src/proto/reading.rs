@@ -8,14 +8,14 @@ use super::batch::{Message, take_bytes, take_number};
 use super::feed::Span;
 use super::readers::{Have, RETRY_MIN};
 
-/// Size of the changes after which they are acknowledged at once. Bytes. A quarter of the window.
+/// The number of received bytes after which changes are acknowledged at once: a quarter of the window.
 pub const ACK_BYTES: usize = 64 * 1024;
 
 /// Longest time until changes are acknowledged. Far below the time after which they are sent again, and long
 /// enough that a steady trickle costs few messages.
 pub const ACK_WAIT: Duration = Duration::from_millis(200);
 
-/// How far the copy of one node's facts is.
+/// How far the copy of one node's facts has progressed in that node's feed.
 #[derive(Debug, Default)]
 pub struct Reading {
     change: u64,
@@ -30,26 +30,26 @@ pub struct Reading {
     has_gap: bool,
 }
 
-/// What has to be done to the copy.
+/// The changes to apply to the copy.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Changes<K, V> {
-    /// All that the copy has goes first: removals were missed that the other node has forgotten.
+    /// Whether the copy must be cleared first, because it missed removals that the other node has forgotten.
     pub starts_over: bool,
-    /// The new value of each key, or nothing, in the order of the changes.
+    /// The new value of each key, or `None` for a removal, in the order of the changes.
     pub items: Vec<(K, Option<V>)>,
-    /// Facts of a later build, or beyond a limit of this one. Count. They are left out, and so is what they were
-    /// before, if it was known.
+    /// The number of facts that come from a later build or exceed a limit of this one. They are left out, and any earlier
+    /// value of theirs is removed.
     pub skipped: usize,
 }
 
 impl Reading {
-    /// Whether all that was there at the beginning has arrived.
+    /// Whether all facts that existed when reading began have arrived.
     #[must_use]
     pub const fn is_whole(&self) -> bool {
         self.is_whole
     }
 
-    /// Reads a message with changes. `None` if it is malformed; nothing has changed then.
+    /// Reads a message with changes. Returns `None`, and changes nothing, if it is malformed.
     pub fn take<K: DeserializeOwned, V: DeserializeOwned>(
         &mut self,
         now: Duration,
@@ -61,9 +61,10 @@ impl Reading {
         let starts_over = self.as_of.is_some_and(|as_of| self.change.max(as_of) < span.floor);
         let change = if starts_over { 0 } else { self.change };
         if span.from > change {
-            // Said once, until the changes that are missing have come.
+            // A gap triggers an immediate report only once, until the missing changes have arrived.
             if !self.has_gap || starts_over {
-                (self.has_gap, self.ack_at) = (true, Some(now));
+                self.has_gap = true;
+                self.ack_at = Some(now);
             }
         } else if span.to > change {
             while !rest.is_empty() {
@@ -71,8 +72,9 @@ impl Reading {
                 let value = match take_number(&mut rest)?.checked_sub(1) {
                     None => None,
                     Some(len) => {
-                        let (value, behind) = rest.split_at_checked(usize::try_from(len).ok()?)?;
-                        rest = behind;
+                        let (value, remaining) =
+                            rest.split_at_checked(usize::try_from(len).ok()?)?;
+                        rest = remaining;
                         Some(value)
                     }
                 };
@@ -106,13 +108,14 @@ impl Reading {
         Some(changes)
     }
 
-    /// Asks for everything at a time, and then again and again, unless it has come by then. What the other node takes
-    /// to be known may have been known to an earlier copy only.
+    /// Schedules a request for everything at `at`, repeated until changes arrive. The changes that the other node
+    /// considers delivered may have reached only an earlier copy.
     pub const fn ask_at(&mut self, at: Duration) {
-        (self.has_gap, self.ack_at) = (true, Some(at));
+        self.has_gap = true;
+        self.ack_at = Some(at);
     }
 
-    /// Has changes that have come acknowledged at once.
+    /// Makes a pending acknowledgement due at once.
     pub fn acknowledge(&mut self, now: Duration) {
         self.ack_at = self.ack_at.map(|at| at.min(now));
     }
@@ -126,8 +129,9 @@ impl Reading {
     /// The acknowledgement, if one is due.
     pub fn have(&mut self, now: Duration) -> Option<Have> {
         self.ack_at.filter(|at| *at <= now)?;
-        // A question may be lost, and the other node may have nothing on its way that it would send again.
-        (self.ack_at, self.unacked_bytes) = (self.has_gap.then_some(now + RETRY_MIN), 0);
+        // Repeat the report of a gap: it may be lost, and the other node may have nothing in flight that it would resend.
+        self.ack_at = self.has_gap.then_some(now + RETRY_MIN);
+        self.unacked_bytes = 0;
         Some(Have { change: self.change, has_gap: self.has_gap })
     }
 }

@@ -1,7 +1,7 @@
 //! Reports: what a node says about itself, as rows with named columns.
 //!
-//! A reader finds columns by their names, so a later build may add columns and whole reports. The kinds of cells are
-//! frozen. The node that is asked filters, sorts and cuts the rows, and holds twice as many as were asked for at most.
+//! A reader finds columns by name, so a later build may add columns and whole reports. The kinds of cells are frozen. The
+//! queried node filters, sorts and truncates the rows, and holds at most twice as many as were requested.
 
 use std::fmt;
 use std::time::Duration;
@@ -12,19 +12,19 @@ use starlings_runtime::{AnyPid, CallError, Plain};
 
 use super::batch::{self, Batch, Need};
 
-/// Rows of a report whose query sets no limit. Count. They fit into one short message.
+/// The number of rows for a query that sets no limit. They fit into one short message.
 pub const ROWS_DEFAULT: usize = 100;
 
-/// Most rows of a report; a higher limit counts as this one. Count. Some 10 MB.
+/// The maximum number of rows in a report, about 10 MB. A higher limit is reduced to this one.
 pub const ROWS_MAX: usize = 100_000;
 
-/// The question, and the three answers. Frozen; each may get fields at its end.
+/// The message numbers of the query and its three answers. They are frozen, but each message may gain trailing fields.
 const QUERY: u32 = 1;
 const ROWS: u32 = 2;
 const NO_REPORT: u32 = 3;
 const NO_COLUMN: u32 = 4;
 
-/// Behind the rows, unless it is zero: what they have cost.
+/// The message that follows the rows with the time it took to produce them, unless that is zero.
 const COST: u32 = 5;
 
 /// One value of a report.
@@ -161,7 +161,7 @@ impl Report {
     }
 }
 
-/// The answer to a query.
+/// Encodes the answer to a query.
 pub(crate) fn encode(answer: &Result<Report, ReportError>) -> Bytes {
     match answer {
         Ok(report) => {

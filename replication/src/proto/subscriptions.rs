@@ -1,19 +1,19 @@
-//! Actors that follow what a service knows: each gets a snapshot, and then every change.
+//! The actors that subscribe to a service's data. Each gets a snapshot, and then every change.
 //!
-//! A subscriber that is too slow gets no changes for a while, and then a new snapshot. The driver finds out
-//! which one is too slow; this remembers it.
+//! A subscriber that is too slow gets no changes for a while, and then a new snapshot. The driver detects slow
+//! subscribers, and this module keeps track of them.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use starlings_runtime::AnyPid;
 
-/// Most subscriptions to one service of one node; a further one is refused. 64 Ki: one for each of many actors,
-/// and a leak still shows.
+/// The maximum number of subscriptions to one service on one node; further ones are refused. 64 Ki allows one for each of
+/// many actors, and still exposes a leak.
 pub const SUBSCRIPTIONS_MAX: usize = 1 << 16;
 
-/// How often it is looked whether a subscriber that was too slow has room again.
-const LAG_LOOK: Duration = Duration::from_millis(100);
+/// How often to check whether a lagging subscriber has room again.
+const LAG_POLL: Duration = Duration::from_millis(100);
 
 /// There are [`SUBSCRIPTIONS_MAX`] subscriptions already.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
@@ -23,21 +23,21 @@ pub struct TooMany;
 /// The subscriptions to one service, by topic. A number is never used twice.
 #[derive(Debug)]
 pub struct Subscriptions<T> {
-    made: u64,
+    last_number: u64,
     all: BTreeMap<u64, Subscription<T>>,
-    /// By topic; without one, those to everything.
+    /// Indexed by topic. `None` holds the subscriptions to all topics.
     by_topic: BTreeMap<Option<T>, BTreeSet<u64>>,
     /// By the serial of the local subscriber.
     by_subscriber: BTreeMap<u64, BTreeSet<u64>>,
     lagging: BTreeSet<u64>,
-    /// When it is looked next whether these have room again.
-    look_at: Duration,
+    /// When to check next whether the lagging subscribers have room again.
+    poll_at: Duration,
 }
 
 /// One subscription.
 #[derive(Debug, Clone)]
 pub struct Subscription<T> {
-    /// What it is about; `None` for everything.
+    /// The topic, or `None` for all topics.
     pub topic: Option<T>,
     /// The actor that gets the events.
     pub subscriber: AnyPid,
@@ -46,7 +46,7 @@ pub struct Subscription<T> {
 impl<T> Default for Subscriptions<T> {
     fn default() -> Self {
         let (all, by_topic, by_subscriber, lagging) = Default::default();
-        Self { made: 0, all, by_topic, by_subscriber, lagging, look_at: Duration::ZERO }
+        Self { last_number: 0, all, by_topic, by_subscriber, lagging, poll_at: Duration::ZERO }
     }
 }
 
@@ -57,7 +57,7 @@ impl<T: Ord + Clone> Subscriptions<T> {
         self.all.is_empty()
     }
 
-    /// Subscribes an actor, and gives the number of the subscription.
+    /// Subscribes an actor, and returns the number of the subscription.
     ///
     /// # Errors
     /// [`TooMany`]; nothing has changed.
@@ -65,14 +65,14 @@ impl<T: Ord + Clone> Subscriptions<T> {
         if self.all.len() >= SUBSCRIPTIONS_MAX {
             return Err(TooMany);
         }
-        self.made += 1;
-        self.by_topic.entry(topic.clone()).or_default().insert(self.made);
-        self.by_subscriber.entry(subscriber.serial()).or_default().insert(self.made);
-        self.all.insert(self.made, Subscription { topic, subscriber });
-        Ok(self.made)
+        self.last_number += 1;
+        self.by_topic.entry(topic.clone()).or_default().insert(self.last_number);
+        self.by_subscriber.entry(subscriber.serial()).or_default().insert(self.last_number);
+        self.all.insert(self.last_number, Subscription { topic, subscriber });
+        Ok(self.last_number)
     }
 
-    /// Ends a subscription; `false` if there is none with this number.
+    /// Removes a subscription. Returns `false` if there is none with this number.
     pub fn remove(&mut self, number: u64) -> bool {
         let Some(Subscription { topic, subscriber }) = self.all.remove(&number) else {
             return false;
@@ -83,7 +83,7 @@ impl<T: Ord + Clone> Subscriptions<T> {
         true
     }
 
-    /// An actor of this node has ended: its subscriptions go.
+    /// Removes the subscriptions of a local actor that has exited.
     pub fn forget(&mut self, subscriber: &AnyPid) {
         let numbers = self.by_subscriber.get(&subscriber.serial()).cloned().unwrap_or_default();
         for number in numbers {
@@ -91,7 +91,7 @@ impl<T: Ord + Clone> Subscriptions<T> {
         }
     }
 
-    /// The subscriptions that a change of a topic matters to, in order; without those that lag.
+    /// Returns, in order, the subscriptions to notify of a change to a topic. Lagging subscriptions are left out.
     pub fn of(&self, topic: &T) -> Vec<u64> {
         if self.all.is_empty() {
             return Vec::new();
@@ -107,29 +107,29 @@ impl<T: Ord + Clone> Subscriptions<T> {
         self.all.get(&number)
     }
 
-    /// The subscriber is too slow: it gets nothing until [`Subscriptions::catch_up`].
+    /// Marks a subscription as lagging. It gets nothing until [`Subscriptions::catch_up`].
     pub fn lag(&mut self, number: u64) {
         if self.all.contains_key(&number) {
             self.lagging.insert(number);
         }
     }
 
-    /// The subscriptions that lag, if there are any and it is time to look whether their subscribers have room again.
+    /// Returns the lagging subscriptions, if there are any and it is time to check whether their subscribers have room.
     pub fn lagging(&mut self, now: Duration) -> Option<Vec<u64>> {
-        if self.lagging.is_empty() || now < self.look_at {
+        if self.lagging.is_empty() || now < self.poll_at {
             return None;
         }
-        self.look_at = now + LAG_LOOK;
+        self.poll_at = now + LAG_POLL;
         Some(self.lagging.iter().copied().collect())
     }
 
     /// When [`Subscriptions::lagging`] is due.
     #[must_use]
     pub fn deadline(&self) -> Option<Duration> {
-        (!self.lagging.is_empty()).then_some(self.look_at)
+        (!self.lagging.is_empty()).then_some(self.poll_at)
     }
 
-    /// The subscriber has room again, and gets a new snapshot now.
+    /// Marks a subscription as no longer lagging. The caller sends the subscriber a new snapshot.
     pub fn catch_up(&mut self, number: u64) {
         self.lagging.remove(&number);
     }

@@ -45,12 +45,14 @@ fn the_end_of_a_remote_actor_reaches_only_services_that_want_it() {
     let instance =
         |node: &str| NodeInstance { node: node.parse().unwrap(), incarnation: Incarnation(1) };
     let services = Services::of(&NodeParts::new(instance("a@h")).start());
-    let (wants, others) = (open::<true>(&services, "one"), open::<false>(&services, "other"));
-    let following = Following { services: Arc::downgrade(&services), strangers: Mutex::default() };
-    following.on_end(&AnyPid::unbound(instance("b@h"), 7));
+    let wants = open::<true>(&services, "one");
+    let others = open::<false>(&services, "other");
+    let listener =
+        Listener { services: Arc::downgrade(&services), outdated_peers: Mutex::default() };
+    listener.on_end(&AnyPid::unbound(instance("b@h"), 7));
     assert_eq!((wants.read(|ends| ends.0), others.read(|ends| ends.0)), (1, 0));
     services.close(&(Arc::clone(&wants) as Arc<dyn Service>));
-    following.on_end(&AnyPid::unbound(instance("b@h"), 8));
+    listener.on_end(&AnyPid::unbound(instance("b@h"), 8));
     assert_eq!(wants.read(|ends| ends.0), 1, "it does not run any more");
 }
 
@@ -109,7 +111,8 @@ async fn silence_ends_a_goodbye_only_if_nothing_would_be_lost() {
 /// Goal: sessions and services end in order, before the shutdown kills what is left.
 #[tokio::test(start_paused = true)]
 async fn a_goodbye_waits_through_silence_only_while_the_shutdown_has_time() {
-    let (node, within) = (node(), Duration::from_secs(8));
+    let node = node();
+    let within = Duration::from_secs(8);
     let (takes, ()) = tokio::join!(goodbye(&node, 2 * LEAVE_MAX), node.shutdown_within(within));
     assert_eq!(takes, within.as_secs() - ENDING_TIME.as_secs());
 }

@@ -28,7 +28,8 @@ fn pass<V: PartialEq + Serialize + DeserializeOwned>(
 ) -> (usize, Vec<u32>) {
     let (mut outbox, mut changes): (Outbox<_, _>, Outbox<_, _>) = Default::default();
     from.handle(NOW, &Input::Elapsed, &mut outbox);
-    let (me, mut count) = (from.me().instance().clone(), 0);
+    let me = from.me().instance().clone();
+    let mut count = 0;
     for output in &outbox {
         let Output::Send { bytes, .. } = output else { continue };
         count += 1;
@@ -44,7 +45,8 @@ fn pass<V: PartialEq + Serialize + DeserializeOwned>(
 #[test]
 fn changes_that_come_too_early_are_asked_for_at_once() {
     for keys in [vec![], vec![7]] {
-        let (mut a, mut b) = (Facts::new(home("a@h")), Facts::new(home("b@h")));
+        let mut a = Facts::new(home("a@h"));
+        let mut b = Facts::new(home("b@h"));
         keys.iter().for_each(|key| assert_eq!(a.put(*key, Some(1)), Ok(true)));
         up(&mut a, "b@h");
         assert_eq!(pass(&mut a, &mut b), (1, vec![]), "b does not know a");
@@ -60,7 +62,8 @@ fn changes_that_come_too_early_are_asked_for_at_once() {
 /// of that, and begins a new copy.
 #[test]
 fn a_copy_that_begins_anew_gets_what_the_one_before_had_taken() {
-    let (mut a, mut b) = (Facts::new(home("a@h")), Facts::new(home("b@h")));
+    let mut a = Facts::new(home("a@h"));
+    let mut b = Facts::new(home("b@h"));
     a.put(7, Some(1)).unwrap();
     up(&mut a, "b@h");
     up(&mut b, "a@h");
@@ -78,7 +81,8 @@ fn a_copy_that_begins_anew_gets_what_the_one_before_had_taken() {
 /// Goal: the loss of a node does not hold others up, however many facts it had.
 #[test]
 fn facts_of_a_lost_node_go_at_once_for_readers_and_in_slices_for_the_service() {
-    let (mut a, mut b) = (Facts::new(home("a@h")), Facts::new(home("b@h")));
+    let mut a = Facts::new(home("a@h"));
+    let mut b = Facts::new(home("b@h"));
     let count = u32::try_from(SLICE).unwrap() + 1;
     (0..count).for_each(|key| assert_eq!(a.put(key, Some(1)), Ok(true)));
     up(&mut a, "b@h");
@@ -103,7 +107,8 @@ fn large() -> Option<Bytes> {
 
 #[test]
 fn a_node_that_is_full_of_bytes_refuses_large_facts_until_there_is_room() {
-    let (mut a, large) = (Facts::new(home("a@h")), large());
+    let mut a = Facts::new(home("a@h"));
+    let large = large();
     let of = |len| Some(Bytes::from(vec![0; len]));
     (0..32_u32).for_each(|key| assert_eq!(a.put(key, large.clone()), Ok(true)));
     assert_eq!(a.put(32, of(127)), Err(TooManyFacts));
@@ -121,7 +126,9 @@ fn a_node_that_is_full_of_bytes_refuses_large_facts_until_there_is_room() {
 /// Sequence: a peer that knows no bound publishes too much, and takes some of it back.
 #[test]
 fn a_copy_leaves_out_what_is_beyond_its_bytes() {
-    let (mut a, mut b, large) = (Facts::new(home("a@h")), Facts::new(home("b@h")), large());
+    let mut a = Facts::new(home("a@h"));
+    let mut b = Facts::new(home("b@h"));
+    let large = large();
     up(&mut a, "b@h");
     up(&mut b, "a@h");
     let mut is_held = |key, value| {

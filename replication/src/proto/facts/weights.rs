@@ -1,12 +1,13 @@
-//! The bytes of one node's facts.
+//! Tracks the total size of one node's facts.
 
 use std::collections::BTreeMap;
 
 use postcard::ser_flavors::Size;
 use serde::Serialize;
 
-/// Facts up to this size, key and value as they are sent, are bounded by their number alone. Bytes. So usual ones
-/// take no memory here, and a node that is full of large ones still publishes how long its claims to names have stood.
+/// Facts whose encoded key and value have at most this many bytes are limited only by their number. Typical facts
+/// therefore take no memory here, and a node that has reached its limit with large facts can still publish the age of its
+/// claims to names.
 const SMALL_BYTES_MAX: usize = 128;
 
 /// The sizes of the facts that are not small.
@@ -23,7 +24,7 @@ impl<K> Default for Weights<K> {
 }
 
 impl<K: Ord + Clone + Serialize> Weights<K> {
-    /// Notes the size of a fact; `false`, and nothing has changed, if all would be more than `bytes_max`.
+    /// Records the size of a fact. Returns `false`, and changes nothing, if the total would exceed `bytes_max`.
     pub(super) fn set(&mut self, key: &K, value: &impl Serialize, bytes_max: usize) -> bool {
         let bytes = postcard::serialize_with_flavor(&(key, value), Size::default()).unwrap_or(0);
         if bytes <= SMALL_BYTES_MAX {

@@ -74,7 +74,8 @@ fn settle(feed: &mut Feed<u32, u32>, copy: &mut Copy, now: Duration) -> usize {
 
 #[test]
 fn a_new_reader_gets_all_in_bounded_batches_and_then_changes() {
-    let (mut feed, mut copy) = (feed(0..100_000), Copy::default());
+    let mut feed = feed(0..100_000);
+    let mut copy = Copy::default();
     let batches = settle(&mut feed, &mut copy, NOW);
     assert!(batches > WINDOW_BYTES / BATCH_BYTES && copy.reading.is_whole());
     feed.put(7, None);
@@ -88,7 +89,8 @@ fn a_new_reader_gets_all_in_bounded_batches_and_then_changes() {
 
 #[test]
 fn an_empty_feed_says_so() {
-    let (mut feed, mut copy) = (feed([]), Copy::default());
+    let mut feed = feed([]);
+    let mut copy = Copy::default();
     assert!(!copy.reading.is_whole());
     assert_eq!(settle(&mut feed, &mut copy, NOW), 1);
     assert!(copy.reading.is_whole());
@@ -121,7 +123,8 @@ fn what_waits_for_an_acknowledgement_is_bounded() {
 
 #[test]
 fn a_refused_batch_is_sent_again_and_nothing_else() {
-    let (mut feed, mut copy) = (feed([1]), Copy::default());
+    let mut feed = feed([1]);
+    let mut copy = Copy::default();
     settle(&mut feed, &mut copy, NOW);
     feed.put(2, Some(1));
     let refused = feed.sends(NOW);
@@ -139,13 +142,15 @@ fn a_refused_batch_is_sent_again_and_nothing_else() {
 /// Goal: a node that was busy once is not sent to later than others for ever.
 #[test]
 fn the_wait_after_a_refusal_is_short_again_when_the_reader_goes_on() {
-    let (mut feed, mut copy) = (feed([1]), Copy::default());
+    let mut feed = feed([1]);
+    let mut copy = Copy::default();
     let refused_for = |feed: &mut Feed<u32, u32>, now: Duration| {
         drop(feed.sends(now));
         feed.on_refused(now, &peer("b"));
         feed.deadline().unwrap() - now
     };
-    let (mut now, mut waits) = (NOW, Vec::new());
+    let mut now = NOW;
+    let mut waits = Vec::new();
     for _ in 0..12 {
         waits.push(refused_for(&mut feed, now));
         now += *waits.last().unwrap();
@@ -160,7 +165,8 @@ fn the_wait_after_a_refusal_is_short_again_when_the_reader_goes_on() {
 
 #[test]
 fn a_gap_is_reported_once_and_filled() {
-    let (mut feed, mut copy) = (feed([1]), Copy::default());
+    let mut feed = feed([1]);
+    let mut copy = Copy::default();
     settle(&mut feed, &mut copy, NOW);
     feed.put(2, Some(1));
     drop(feed.sends(NOW));
@@ -177,7 +183,8 @@ fn a_gap_is_reported_once_and_filled() {
 
 #[test]
 fn a_lost_last_batch_is_sent_again() {
-    let (mut feed, mut copy) = (feed([1]), Copy::default());
+    let mut feed = feed([1]);
+    let mut copy = Copy::default();
     settle(&mut feed, &mut copy, NOW);
     feed.put(2, Some(1));
     drop(feed.sends(NOW));
@@ -187,7 +194,8 @@ fn a_lost_last_batch_is_sent_again() {
 
 #[test]
 fn old_and_doubled_batches_change_nothing() {
-    let (mut feed, mut copy) = (feed([1]), Copy::default());
+    let mut feed = feed([1]);
+    let mut copy = Copy::default();
     let first = feed.sends(NOW).remove(0).1;
     copy.take(NOW, &first);
     feed.put(1, None);
@@ -201,7 +209,8 @@ fn old_and_doubled_batches_change_nothing() {
 /// Goal: a reader that missed a removal, which was forgotten since, does not keep the fact.
 #[test]
 fn a_reader_behind_forgotten_removals_starts_over() {
-    let (mut feed, mut copy) = (feed([1, 2]), Copy::default());
+    let mut feed = feed([1, 2]);
+    let mut copy = Copy::default();
     settle(&mut feed, &mut copy, ACK_WAIT);
     // The session was lost and made again, and the old reading went on.
     feed.remove_reader(&peer("b"));
@@ -225,7 +234,8 @@ fn feed_with_a_forgotten_removal(
 
 #[test]
 fn a_first_copy_of_several_batches_is_not_disturbed_by_an_earlier_removal() {
-    let (mut feed, mut copy) = (feed_with_a_forgotten_removal(|_| {}), Copy::default());
+    let mut feed = feed_with_a_forgotten_removal(|_| {});
+    let mut copy = Copy::default();
     let batches = settle(&mut feed, &mut copy, NOW);
     assert!((2..10).contains(&batches) && copy.reading.is_whole(), "{batches} batches");
 }

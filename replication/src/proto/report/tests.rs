@@ -48,7 +48,8 @@ fn queries_and_answers_have_their_bytes() {
     assert_eq!(hex(&query.encode()), "010309017201016301016609");
     assert_eq!(Query::decode(&query.encode()), Some(query));
     let node = NodeInstance { node: "a@h".parse().unwrap(), incarnation: Incarnation(7) };
-    let (time, pid) = (Duration::new(3, 4).into(), AnyPid::unbound(node, 8).into());
+    let time = Duration::new(3, 4).into();
+    let pid = AnyPid::unbound(node, 8).into();
     let cells = [Cell::Empty, true.into(), 2_u64.into(), time, "t".into(), pid];
     let rows = cells.map(|cell| vec![cell]).into();
     let known = || vec!["k".to_owned()];

@@ -1,7 +1,7 @@
-//! A file that is read, while all that is written to it stays in memory.
+//! A copy-on-write view of a file: reads come from the file, and all writes stay in memory.
 //!
-//! `redb` writes when it opens a file, and much when it repairs one. A damaged file is to stay as it is, so the database
-//! is opened on this first.
+//! `redb` writes to a file when it opens it, and writes a lot when it repairs it. A damaged file must stay as it was
+//! found, so the database is first opened on this backend.
 
 use std::collections::BTreeMap;
 use std::io::{Error, ErrorKind, Result};
@@ -12,11 +12,11 @@ use redb::{BackendError, StorageBackend};
 
 use super::kept::Kept;
 
-/// What is kept together of what was written. Bytes: a page of the database.
+/// The size of the blocks in which writes are kept, in bytes: one page of the database.
 const BLOCK_BYTES: u64 = 4096;
 
 #[derive(Debug)]
-pub(super) struct Trial {
+pub(super) struct CopyOnWrite {
     file: Kept,
     written: Mutex<Written>,
 }
@@ -24,15 +24,18 @@ pub(super) struct Trial {
 #[derive(Debug)]
 struct Written {
     len: u64,
-    /// What of the file is still seen. The rest was cut off.
-    kept: u64,
+    /// The length of the part of the file that is still visible. The rest was truncated by `set_len`.
+    file_len: u64,
     blocks: BTreeMap<u64, Vec<u8>>,
 }
 
-impl Trial {
+impl CopyOnWrite {
     pub(super) fn new(file: Kept) -> Result<Self> {
         let len = file.len()?;
-        Ok(Self { file, written: Mutex::new(Written { len, kept: len, blocks: BTreeMap::new() }) })
+        Ok(Self {
+            file,
+            written: Mutex::new(Written { len, file_len: len, blocks: BTreeMap::new() }),
+        })
     }
 
     fn read(&self, written: &Written, offset: u64, out: &mut [u8]) -> Result<()> {
@@ -40,7 +43,7 @@ impl Trial {
         if end > written.len {
             return Err(Error::from(ErrorKind::UnexpectedEof));
         }
-        let in_file = written.kept.saturating_sub(offset).min(out.len() as u64);
+        let in_file = written.file_len.saturating_sub(offset).min(out.len() as u64);
         let (stored, new) = out.split_at_mut(usize::try_from(in_file).unwrap_or(usize::MAX));
         if !stored.is_empty() {
             self.file.read(offset, stored)?;
@@ -53,16 +56,18 @@ impl Trial {
     }
 }
 
-/// Copies the part that two pieces of a file have in common.
+/// Copies the overlap of two byte ranges of a file.
 fn copy(from: &[u8], from_offset: u64, to: &mut [u8], to_offset: u64) {
-    let behind = |offset: u64, start: u64| usize::try_from(offset - start).unwrap_or(usize::MAX);
+    let relative = |offset: u64, start: u64| usize::try_from(offset - start).unwrap_or(usize::MAX);
     let start = from_offset.max(to_offset);
-    let from = from.get(behind(start, from_offset)..).unwrap_or_default();
-    let to = to.get_mut(behind(start, to_offset)..).unwrap_or_default();
-    to.iter_mut().zip(from).for_each(|(to, from)| *to = *from);
+    let from = from.get(relative(start, from_offset)..).unwrap_or_default();
+    let to = to.get_mut(relative(start, to_offset)..).unwrap_or_default();
+    for (to, from) in to.iter_mut().zip(from) {
+        *to = *from;
+    }
 }
 
-impl StorageBackend for Trial {
+impl StorageBackend for CopyOnWrite {
     fn len(&self) -> Result<u64> {
         Ok(self.written.lock().len)
     }
@@ -82,7 +87,8 @@ impl StorageBackend for Trial {
                 written.blocks.insert(block, bytes);
             }
         }
-        (written.len, written.kept) = (len, written.kept.min(len));
+        written.len = len;
+        written.file_len = written.file_len.min(len);
         Ok(())
     }
 
