@@ -59,10 +59,11 @@ pub use watch::{CacheChanged, CacheLagged, Snapshot, WATCHES_MAX, WatchId};
 /// The maximum length of a cache's name, in bytes.
 pub const CACHE_NAME_BYTES_MAX: usize = 200;
 
-/// The version of what caches say to other nodes.
+/// The version of the cache protocol.
 const VERSION: u32 = 1;
 
-/// Entries that [`Cache::try_clear`] and [`Cache::put_all`] change at once. Count. Others can use the cache in between.
+/// The number of entries that [`Cache::try_clear`] and [`Cache::put_all`] change under one lock. Other threads can use
+/// the cache between batches.
 const CHANGED_AT_ONCE: usize = 256;
 
 /// This node's replica of a distributed, eventually consistent key-value cache.
@@ -147,16 +148,16 @@ impl From<TooMany> for CacheError {
     }
 }
 
-/// What surrounds the state of a cache.
+/// The side effects of a cache's state machine.
 #[derive(Debug)]
 struct CacheEffects {
     cache: String,
-    /// Wakes those who wait for acknowledgements.
+    /// Wakes the callers that wait for acknowledgements.
     confirmed: Notify,
-    /// Changes that are being written to the file. Changes only while the state is locked.
+    /// The number of changes that are being written to the file. It changes only while the state is locked.
     saving: AtomicUsize,
     streams: Streams,
-    /// What this is a part of.
+    /// The driver that owns these effects.
     driver: OnceLock<Weak<Driver<State, Self>>>,
 }
 
@@ -164,8 +165,7 @@ impl Effects<State> for CacheEffects {
     fn on_event(&self, node: &Node, state: &mut State, event: Event) {
         match event {
             Event::Changed { before, after, watches } => {
-                let change = (before.as_ref(), after.as_ref());
-                watch::notify(node, state, self, change, watches);
+                watch::notify(node, state, self, before.as_ref(), after.as_ref(), watches);
             }
             Event::Lagging(watches) => {
                 if let Some(driver) = self.driver.get().and_then(Weak::upgrade) {
@@ -364,7 +364,8 @@ impl Cache {
         self.put_value(key, value, ttl)
     }
 
-    /// Puts a value with its names, whatever the setting of this node is. The shell replaces a named value with this.
+    /// Puts a value with its field and variant names, regardless of the node's `named_values`. The shell uses this to
+    /// replace a named value.
     #[doc(hidden)]
     pub fn put_named(
         &self,
@@ -376,7 +377,7 @@ impl Cache {
         self.write(key.as_bytes(), &value, NAMED_FORM, ttl)
     }
 
-    /// Encodes a value as the node's `named_values` says.
+    /// Encodes a value according to the node's `named_values` setting.
     fn encode<T: Serialize + ?Sized>(&self, value: &T) -> Result<(Vec<u8>, Form), CacheError> {
         self.driver.node().encode_stored(value, VALUE_BYTES_MAX, &[]).map_err(|error| match error {
             StoreError::BadValue(why) => CacheError::BadValue(why),
@@ -414,8 +415,8 @@ impl Cache {
                 return Err(PutError::Full.into());
             }
         }
-        self.apply_all(entries, |state, now, some, outbox| {
-            some.iter().try_for_each(|(key, value, form)| {
+        self.apply_all(entries, |state, now, batch, outbox| {
+            batch.iter().try_for_each(|(key, value, form)| {
                 let put = Put { value, form: *form, ttl: None };
                 state.put(now, key.as_ref().as_bytes(), &put, outbox)
             })
@@ -589,7 +590,7 @@ impl Cache {
         }
     }
 
-    /// Brings a counter to a sum; `false` if it has changed since it was read.
+    /// Sets a counter to `sum`. Returns `false` if the counter has changed since it was read.
     fn count_to(&self, counter: &Entry, sum: i64) -> Result<bool, CacheError> {
         Ok(self.apply(|state, now, outbox| state.count_to(now, counter, sum, outbox))??)
     }
@@ -646,12 +647,12 @@ impl Cache {
         Ok(None)
     }
 
-    /// Removes an entry, if it is still the one of its key.
+    /// Removes an entry, if it is still the current entry of its key.
     fn remove_entry(&self, entry: &Entry) -> Result<bool, CacheError> {
         self.apply(|state, _, outbox| {
             let current = state.table().get(entry.key());
-            let is_it = current.is_some_and(|current| current.dot() == entry.dot());
-            is_it && state.remove(entry.key(), outbox).is_some()
+            let is_current = current.is_some_and(|current| current.dot() == entry.dot());
+            is_current && state.remove(entry.key(), outbox).is_some()
         })
     }
 
@@ -692,8 +693,10 @@ impl Cache {
     /// `NotOpen`. If the cache is closed during the call, only some of the entries are removed.
     pub fn try_clear(&self) -> Result<(), CacheError> {
         self.check_open()?;
-        self.apply_all(self.table.entries().collect(), |state, _, some, outbox| {
-            some.iter().for_each(|entry| drop(state.remove(entry.key(), outbox)));
+        self.apply_all(self.table.entries().collect(), |state, _, batch, outbox| {
+            for entry in batch {
+                state.remove(entry.key(), outbox);
+            }
             Ok(())
         })
     }
@@ -754,7 +757,8 @@ impl Cache {
             let saving = self.driver.effects().saving.load(Relaxed);
             (state.unsaved() + saving, state.replicas())
         });
-        let (entries, behind) = (self.len(), holding.behind);
+        let entries = self.len();
+        let behind = holding.behind;
         CacheStats { entries, hits, misses, unsaved, replicas, behind }
     }
 
@@ -826,8 +830,8 @@ impl Cache {
         self.driver.apply(|state, _, _| state.unwatch(watch.0))
     }
 
-    /// Applies many changes, some at once. Their memory is given back as they are done: if that of millions goes at once,
-    /// the allocator holds up all threads.
+    /// Applies many changes in batches, and frees each batch when it is done. Freeing millions of changes at once would
+    /// make the allocator stall all threads.
     fn apply_all<T>(
         &self,
         changes: Vec<T>,
@@ -835,8 +839,8 @@ impl Cache {
     ) -> Result<(), CacheError> {
         let mut changes = changes.into_iter();
         while !changes.as_slice().is_empty() {
-            let some: Vec<_> = changes.by_ref().take(CHANGED_AT_ONCE).collect();
-            self.apply(|state, now, outbox| act(state, now, &some, outbox))??;
+            let batch: Vec<_> = changes.by_ref().take(CHANGED_AT_ONCE).collect();
+            self.apply(|state, now, outbox| act(state, now, &batch, outbox))??;
         }
         Ok(())
     }
@@ -846,7 +850,7 @@ impl Cache {
         act: impl FnOnce(&mut State, Now, &mut Outbox) -> T,
     ) -> Result<T, CacheError> {
         let wall_ms = wall_ms(self.driver.node());
-        // Checked under the lock: what is written after the cache was closed would not be saved.
+        // Checked under the lock, because a write after the cache was closed would not be saved.
         self.driver.apply(|state, at, outbox| {
             self.check_open()?;
             Ok(act(state, Now { at, wall_ms }, outbox))

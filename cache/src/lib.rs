@@ -1,8 +1,8 @@
-//! A cache that each node holds a replica of: local reads, local writes pushed at once, and copies for those who lack
-//! something.
+//! A cache of which each node holds a replica. Reads are local, writes are applied locally and pushed at once, and a
+//! replica that is too far behind gets a full sync.
 //!
-//! [`proto`] decides: a map of last-write-wins registers that converges whatever is lost, doubled or late.
-//! `cache` is the handle; the kit of the node's services runs the state below it.
+//! [`proto`] is the pure state machine: a map of last-writer-wins registers that converges even if messages are lost,
+//! duplicated or delayed. `cache` is the handle, and `starlings_replication` drives the state machine below it.
 
 mod cache;
 pub mod proto;

@@ -1,35 +1,44 @@
-//! The decisions of the cache: pure, so that the whole of them is simulated.
+//! The cache's state machine. It is pure, so that all of it can be simulated.
 //!
 //! ```text
-//!   state      one replica: commands, and what replicas say to each other
-//!    ├─ content    the writes that it holds                   ── table: what is read of them
-//!    │              ├─ changes  which of them differ from the file
-//!    │              ├─ bound    which of them a bounded cache keeps
-//!    │              ├─ idle     which of them nobody uses
-//!    │              ├─ usage    how an entry was used, for both
-//!    │              └─ order    its keys in order
-//!    ├─ known      what it knows of all writes
-//!    │              ├─ replicas  who makes them               ── log: the latest operations of each
-//!    │              ├─ seen      up to which operation, and in which parts of the hashes
-//!    │              └─ missing   what it lacks, though it is not gone
-//!    ├─ expired    what has ended here, and that others may still hold
+//!   state      one replica: its commands, and the messages between replicas
+//!    ├─ content    the writes that it holds                   ── table: the visible entries
+//!    │              ├─ changes  the writes that differ from the file
+//!    │              ├─ bound    eviction by size
+//!    │              ├─ idle     eviction of unused entries
+//!    │              ├─ usage    the usage bits for both kinds of eviction
+//!    │              └─ order    the sorted index of keys
+//!    ├─ context    the causal context: what it knows about all writes
+//!    │              ├─ replicas  the replicas that make them  ── log: the latest operations of each
+//!    │              ├─ seen      version vectors, overall and for each part of the hash space
+//!    │              └─ missing   writes that it lacks although they were not removed
+//!    ├─ expired    writes that have expired here, but that others may still hold
 //!    ├─ periods    which shares of a counter expire together, and which have expired
-//!    ├─ unsent     what has to go for a bound, and that others lack
+//!    ├─ unsent     entries whose eviction waits until other replicas have them
 //!    ├─ loads      values that the program is loading
-//!    ├─ watches    who follows which keys
+//!    ├─ watches    which actors watch which keys
 //!    └─ wire       messages
-//!   clock      which of two concurrent writes is the later one
+//!   clock      the hybrid logical clock that orders concurrent writes
 //! ```
+//!
+//! The modules use these terms:
+//!
+//! - A write is *gone* if it was removed for good. It is *missing* if the replica has seen it but does not hold it, although
+//!   nobody has removed it.
+//! - A *bound* is a size limit. A replica is *bounded* if it has a size limit or an idle limit.
+//! - A *part* is one of 256 ranges of key hashes.
+//! - A *copy* is a full sync from another replica.
+//! - A *place* is the local index of a replica. A *retired* (`past`) replica has stopped and left nothing, and has no index.
 
 mod bound;
 mod changes;
 pub mod clock;
 mod content;
+mod context;
 pub mod entry;
 mod expired;
 mod idle;
 mod inflow;
-mod known;
 mod loads;
 mod log;
 mod missing;
@@ -46,6 +55,6 @@ pub mod wire;
 
 pub use bound::Limit;
 pub use changes::{Change, with_later};
-pub use known::Gone;
+pub use context::Gone;
 pub use loads::Load;
 pub use replicas::{REPLICAS_MAX, ReplicaId};

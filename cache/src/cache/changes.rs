@@ -1,10 +1,10 @@
 //! The changes of a cache as a stream.
 //!
-//! A stream is a watch whose events go into a queue instead of a mailbox, so no actor ever waits for its reader. An idle actor
-//! stands in as the subscriber. The stream ends when that actor exits: with the program's actors in a shutdown, or when the
-//! cache is closed.
+//! A stream is a watch whose events go into a queue instead of a mailbox, so no actor ever waits for its reader. An idle
+//! actor serves as the subscriber. The stream ends when that actor exits, which happens with the program's actors in a
+//! shutdown, or when the cache is closed.
 //!
-//! A stream whose queue was full may still be owed changes when it ends, so its last item is a snapshot.
+//! A stream whose queue was ever full may have missed changes when it ends, so its last item is a snapshot.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -24,8 +24,8 @@ use super::{Cache, CacheChanged, CacheError, CacheLagged, Snapshot};
 use crate::proto::state::Keys;
 use crate::proto::table::Table;
 
-/// Changes that wait for the reader of a stream. Count; beyond it, the stream gives a new snapshot later. 64 Ki, as many as
-/// wait for the actor of a watch.
+/// The maximum number of changes that are queued for the reader of a stream. Beyond it, the stream yields a new snapshot
+/// later. 64 Ki is the same limit as for the actor of a watch.
 const WAITING_MAX: usize = 1 << 16;
 
 /// An item of a `Changes` stream, which reports on the keys that it watches.
@@ -99,11 +99,15 @@ impl WatchEvent for CacheLagged {
 }
 
 impl Streams {
-    /// Delivers an event to the stream of a subscriber, or else to its mailbox; `false` if there is no room.
+    /// Delivers an event to the subscriber's stream, or to its mailbox if it has no stream. Returns `false` if there is
+    /// no room.
     pub(super) fn offer(&self, node: &Node, subscriber: &AnyPid, event: impl WatchEvent) -> bool {
         if let Some(queue) = self.0.lock().get(&subscriber.serial()) {
             let sent = queue.sender.try_send(event.into_change());
-            return sent.inspect_err(|_| queue.has_lagged.store(true, Ordering::Release)).is_ok();
+            if sent.is_err() {
+                queue.has_lagged.store(true, Ordering::Release);
+            }
+            return sent.is_ok();
         }
         node.offer(subscriber, event)
     }

@@ -1,10 +1,10 @@
 //! Sets and maps within a cache. Each element has a key of its own, so changes of different elements never conflict.
 //!
-//! The key is the name of the collection, a zero byte, and the element. A zero byte within the name becomes one that no
-//! text has, so no collection has elements of another one.
+//! The key is the name of the collection, a zero byte, and the element. A zero byte within the name is replaced by 0xFF,
+//! which never occurs in UTF-8, so the keys of two collections cannot overlap.
 //!
-//! The entry of a set's element has no value, and its form is that of the element. Earlier builds pass that form on without
-//! using it, and write the form 0, which is read unchecked.
+//! The entry of a set's element has no value, and its form (type tag) is that of the element. Earlier builds pass that
+//! form on without using it, and write the form 0, which is read unchecked.
 
 use std::fmt;
 use std::marker::PhantomData;
@@ -17,13 +17,13 @@ use starlings_runtime::{Form, decode_kept, encode_kept};
 use super::{Cache, CacheEntry, CacheError};
 use crate::proto::state::{Put, PutError};
 
-/// Stands between the name of a collection and an element.
-const BETWEEN: u8 = 0;
+/// Separates the name of a collection from an element.
+const SEPARATOR: u8 = 0;
 
 /// The start of all keys of a collection.
 fn prefix(name: &str) -> Vec<u8> {
-    let name = name.bytes().map(|byte| if byte == BETWEEN { u8::MAX } else { byte });
-    name.chain([BETWEEN]).collect()
+    let name = name.bytes().map(|byte| if byte == SEPARATOR { u8::MAX } else { byte });
+    name.chain([SEPARATOR]).collect()
 }
 
 /// A replicated set, stored in a cache under one name. [`Cache::set`] returns this handle, which is cheap to clone.
@@ -97,7 +97,7 @@ impl<T: Serialize + DeserializeOwned> CacheSet<T> {
     fn add(&self, element: &T, ttl: Option<Duration>) -> Result<bool, CacheError> {
         let (key, form) = self.key(element)?;
         let put = Put { value: &[], form, ttl };
-        // Also if it is there: another node may be removing it.
+        // Write the element even if it is present, because another node may be removing it concurrently.
         let is_new = self.cache.apply(|state, now, outbox| {
             let current = state.table().get(&key);
             state.put(now, &key, &put, outbox)?;
@@ -225,14 +225,16 @@ impl<V: Serialize + DeserializeOwned> CacheMap<V> {
 
 impl<T> Clone for CacheSet<T> {
     fn clone(&self) -> Self {
-        let (cache, prefix) = (self.cache.clone(), self.prefix.clone());
+        let cache = self.cache.clone();
+        let prefix = self.prefix.clone();
         Self { cache, prefix, element: PhantomData }
     }
 }
 
 impl<V> Clone for CacheMap<V> {
     fn clone(&self) -> Self {
-        let (cache, prefix) = (self.cache.clone(), self.prefix.clone());
+        let cache = self.cache.clone();
+        let prefix = self.prefix.clone();
         Self { cache, prefix, value: PhantomData }
     }
 }

@@ -1,4 +1,4 @@
-//! Waiting until other nodes have what this one has written.
+//! Waits until other nodes have received this node's writes.
 
 use std::time::Duration;
 
@@ -40,7 +40,7 @@ impl Confirm {
     }
 }
 
-/// Has other replicas acknowledge at once while it lives.
+/// While this guard exists, other replicas are asked to acknowledge writes at once.
 struct Awaited<'a>(&'a Cache);
 
 impl Drop for Awaited<'_> {
@@ -63,7 +63,7 @@ impl Cache {
             state.number()
         })?;
         let _awaited = Awaited(self);
-        // Before that, it is not known how many there are.
+        // The number of replicas is unknown until the node has met its peers.
         let services = Services::of(self.driver.node());
         let is_counted =
             matches!(by, Confirm::Nodes(_)) || timeout(within, services.met()).await.is_ok();

@@ -1,4 +1,4 @@
-//! Loads of missing values: one for all callers on a node.
+//! Read-through loading of missing values, with one load shared by all callers on a node.
 
 use std::any::Any;
 use std::collections::BTreeMap;
@@ -22,11 +22,11 @@ use crate::proto::clock::Stamp;
 use crate::proto::entry::{Dot, Entry, Parts};
 use crate::proto::state::{Outbox, Put, State};
 
-/// The loads that are under way, by key: the latest of each.
+/// The latest load in progress for each key.
 #[derive(Default)]
 pub(super) struct Loads(Mutex<BTreeMap<String, (Load, watch::Receiver<Outcome>)>>);
 
-/// What came of a load, once it is over.
+/// The result of a load, or `None` while it is in progress.
 type Outcome = Option<Result<CacheEntry, Arc<dyn Any + Send + Sync>>>;
 
 /// The error of `Cache::get_or_load`: the value could be neither read nor loaded.
@@ -64,7 +64,7 @@ impl<E> From<CacheError> for LoadError<E> {
     }
 }
 
-/// The one who loads. If it is dropped, another caller takes over.
+/// The guard of the caller that performs a load. If it is dropped without a result, another caller takes over.
 struct Loading<'a> {
     cache: &'a Cache,
     key: &'a str,
@@ -72,10 +72,19 @@ struct Loading<'a> {
     outcome: watch::Sender<Outcome>,
 }
 
+/// A caller's role in the load of a key.
+enum Joined<'a> {
+    /// The caller performs the load.
+    Loader(Loading<'a>),
+    /// The caller waits for the outcome of another caller's load.
+    Waiter(watch::Receiver<Outcome>),
+}
+
 impl Loading<'_> {
-    /// Puts what was loaded, unless the key was written or removed meanwhile.
+    /// Ends the load and stores its value, unless the key was written or removed in the meantime.
     fn end(&self, put: Option<&Put<'_>>) -> Result<(), CacheError> {
-        let (load, key) = (self.load, self.key.as_bytes());
+        let load = self.load;
+        let key = self.key.as_bytes();
         let end = |state: &mut State, now, outbox: &mut Outbox| {
             state.end_load(now, load, key, put, outbox)
         };
@@ -94,22 +103,19 @@ impl Drop for Loading<'_> {
 }
 
 impl Cache {
-    /// Begins a load, or gives the one that is under way. A load that began before the key was written or removed is left to
-    /// those who wait for it.
-    fn join<'a>(
-        &'a self,
-        key: &'a str,
-    ) -> Result<Result<Loading<'a>, watch::Receiver<Outcome>>, CacheError> {
+    /// Starts a load, or joins the one in progress. A load that began before the key was last written or removed is not
+    /// joined, and serves only the callers that already wait for it.
+    fn join<'a>(&'a self, key: &'a str) -> Result<Joined<'a>, CacheError> {
         let mut loads = self.loads.0.lock();
         if let Some((load, waiting)) = loads.get(key)
             && !self.driver.read(|state| state.is_outdated(*load))
         {
-            return Ok(Err(waiting.clone()));
+            return Ok(Joined::Waiter(waiting.clone()));
         }
         let load = self.apply(|state, now, _| state.begin_load(now, key.as_bytes()))?;
         let (outcome, receiver) = watch::channel(None);
         loads.insert(key.to_owned(), (load, receiver));
-        Ok(Ok(Loading { cache: self, key, load, outcome }))
+        Ok(Joined::Loader(Loading { cache: self, key, load, outcome }))
     }
 
     /// Returns the value of a key. On a miss, calls `load` and caches its result (read-through).
@@ -192,23 +198,23 @@ impl Cache {
                 return Ok(value);
             }
             let mut waiting = match self.join(key)? {
-                Ok(loading) => {
-                    // It may have been put between the two looks.
+                Joined::Loader(loading) => {
+                    // The key may have been written between the first lookup and the start of the load.
                     return match self.get(key)? {
                         Some(value) => Ok(value),
                         None => self.load(loading, ttl, load).await,
                     };
                 }
-                Err(waiting) => waiting,
+                Joined::Waiter(waiting) => waiting,
             };
-            // Without an outcome, the load was given up.
+            // A channel that closes without an outcome means that the load was abandoned.
             let Ok(outcome) = waiting.wait_for(Option::is_some).await.map(|it| it.clone()) else {
                 continue;
             };
             match outcome {
                 Some(Ok(entry)) => return Ok(entry.read()?),
                 Some(Err(error)) => {
-                    // Somebody may load the same key with another type of error.
+                    // The caller that loaded this key may use a different error type.
                     if let Ok(error) = error.downcast::<E>() {
                         return Err(LoadError::Load(error));
                     }
@@ -233,9 +239,11 @@ impl Cache {
                 let (bytes, form) = self.encode(&value)?;
                 let key = loading.key.as_bytes();
                 loading.end(Some(&Put { value: &bytes, form, ttl }))?;
-                // It may not have been put, or not be kept. Those who wait get it all the same.
+                // The value may not have been stored, or may have been evicted. The waiting callers get it anyway.
                 let Some(entry) = self.entry(key) else {
-                    let (dot, stamp, end) = (Dot::NONE, Stamp::default(), None);
+                    let dot = Dot::NONE;
+                    let stamp = Stamp::default();
+                    let end = None;
                     let parts = Parts { dot, stamp, form, end, key, value: &bytes };
                     let entry = CacheEntry(Entry::new(&parts, &mut Vec::new()));
                     loading.outcome.send_replace(Some(Ok(entry)));

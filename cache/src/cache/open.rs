@@ -1,14 +1,14 @@
 //! The caches that are open on a node, and the two operations that change this set.
 //!
 //! ```text
-//!   open    load the file ─▶ start the actors ─▶ take writes, tell other nodes ─▶ list
-//!   close   refuse writes, save ─▶ say goodbye ─▶ stop the actors, save ─▶ unlist
+//!   open    load the file ─▶ start the actors ─▶ accept writes, tell other nodes ─▶ list
+//!   close   refuse writes, save ─▶ leave gracefully ─▶ stop the actors, save ─▶ unlist
 //! ```
 //!
 //! The shutdown of the node saves the caches that are still open, in a step that needs no actor.
 //!
 //! Each operation runs in a task of its own, so a caller that gives up cannot leave it half done. Operations on one name
-//! take turns. A handle refers to one opening of a name, and has no effect on later ones.
+//! run one at a time. A handle refers to one opening of a name, and has no effect on later ones.
 
 use std::collections::BTreeMap;
 
@@ -45,11 +45,11 @@ pub(super) struct OpenCache {
     pub(super) file: Option<CacheFile>,
 }
 
-/// The caches of one node, kept with it.
+/// The caches of one node, stored as an extension of the node.
 #[derive(Debug, Default)]
 struct Caches {
     open: Mutex<BTreeMap<String, OpenCache>>,
-    /// How many were opened.
+    /// How many times a cache was opened.
     starts: AtomicU64,
     turns: Turns,
 }
@@ -99,13 +99,13 @@ pub(super) async fn open(node: Node, name: String, options: Options) -> Result<C
     .await
 }
 
-/// Closes the cache of a handle. If its file does not take the latest changes, it stays open.
+/// Closes the cache of a handle. If the latest changes cannot be saved to its file, the cache stays open.
 pub(super) async fn close(cache: Cache) -> Result<(), CacheError> {
     let node = cache.driver.node().clone();
     let name = cache.name().to_owned();
     in_turn(&node, &name, async move {
         let node = cache.driver.node();
-        // A shutdown closes all caches itself, and its goodbye must not be cut short.
+        // A shutdown closes all caches itself, and must not be interrupted while it hands their writes to other nodes.
         if node.is_leaving() && cache.check_open().is_err() {
             return Err(CacheError::NotStarted(ExitReason::Shutdown));
         }
@@ -133,14 +133,14 @@ async fn save_at_shutdown(node: Node) {
     for name in names {
         let _turn = caches.turns.join(&name).await;
         let Some(open) = caches.open.lock().get(&name).cloned() else { continue };
-        // If the node's services have failed, the cache has not said goodbye and still takes writes.
+        // If the node's services have failed, the cache was not closed and still accepts writes.
         open.cache.driver.set_open(false);
         // A failure is logged.
         let _ = open.save_last().await;
     }
 }
 
-/// Runs an operation to its end, after those that were called earlier for the same name.
+/// Runs an operation to completion, after all earlier operations on the same name.
 async fn in_turn<T: Send + 'static>(
     node: &Node,
     name: &str,
@@ -185,7 +185,7 @@ async fn open_new(node: &Node, name: String, options: &Options) -> Result<Cache,
         supervising::stop(node, &open).await;
         return Err(CacheError::NotStarted(ExitReason::Shutdown));
     }
-    // After this, other nodes count this replica, and it counts those that were opened before.
+    // After this, other nodes count this replica, and it counts the replicas that were opened before it.
     Services::of(node).known().await;
     Ok(cache)
 }
@@ -237,8 +237,8 @@ impl Caches {
         })
     }
 
-    /// A number above all earlier ones of this incarnation of the node. Its lower half is random, so that the writes of
-    /// another run with the same incarnation are not mistaken for these.
+    /// Returns a start number above all earlier ones of this incarnation of the node. Its lower half is random, so that
+    /// the writes of another run with the same incarnation are not mistaken for those of this run.
     fn next_start(&self, node: &Node) -> u64 {
         let starts = self.starts.fetch_add(1, Ordering::Relaxed) + 1;
         let random = node.platform().random();
@@ -246,7 +246,7 @@ impl Caches {
     }
 }
 
-/// The node has shut down. If it was cut short, its caches have not said goodbye, and would still take writes.
+/// The node has shut down. If the shutdown was cut short, its caches were not closed, and would still accept writes.
 impl Drop for Caches {
     fn drop(&mut self) {
         for open in self.open.get_mut().values() {

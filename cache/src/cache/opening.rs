@@ -108,7 +108,8 @@ pub trait OpenCaches {
 
 impl OpenCaches for Node {
     fn open_cache(&self, name: &str) -> CacheOpening {
-        let (name, options) = (name.to_owned(), Options::default());
+        let name = name.to_owned();
+        let options = Options::default();
         CacheOpening { node: self.clone(), name, options, opening: None }
     }
 

@@ -24,24 +24,24 @@ use saves::Saves;
 /// How often changes are saved.
 const SAVE_INTERVAL: Duration = Duration::from_millis(200);
 
-/// How often it is looked whether the file is still in its place, while nothing changes.
-const LOOK_INTERVAL: Duration = Duration::from_secs(2);
+/// How often to check that the file is still at its path while there is nothing to save.
+const MOVE_CHECK_INTERVAL: Duration = Duration::from_secs(2);
 
-/// Longest time between two tries while the disc does not take them.
+/// The longest time between two attempts to save while the disk rejects the writes.
 const RETRY_MAX: Duration = Duration::from_secs(10);
 
 /// The file of an open cache.
 #[derive(Debug, Clone)]
 pub(super) struct CacheFile {
-    /// As the program named it.
+    /// The path as the program gave it.
     path: PathBuf,
-    /// Where it lies.
-    place: PathBuf,
+    /// The absolute path, with symbolic links resolved.
+    resolved_path: PathBuf,
     /// `None` once the cache is closed, which unlocks the file. Callers wait for this lock without occupying a thread.
     saves: Arc<Mutex<Option<Saves>>>,
 }
 
-/// Makes a cache with the contents of its file.
+/// Creates a cache with the contents of its file.
 pub(super) async fn load(
     node: &Node,
     name: &str,
@@ -54,9 +54,9 @@ pub(super) async fn load(
         let path = path.to_owned();
         move || {
             let (state, kept, mark) = file::load(&path, &name, &node, start)?;
-            let place = kept.path().to_owned();
+            let resolved_path = kept.path().to_owned();
             let saves = Arc::new(Mutex::new(Some(Saves::new(kept, mark))));
-            let file = Some(CacheFile { path, place, saves });
+            let file = Some(CacheFile { path, resolved_path, saves });
             Ok(OpenCache { cache: Cache::new(&node, &name, state), file })
         }
     };
@@ -72,7 +72,8 @@ impl OpenCache {
     pub(super) fn check_file(&self, path: &Path) -> Result<(), CacheError> {
         let platform = self.cache.driver.node().platform();
         let is_at = |file: &CacheFile| {
-            disc::place_on(platform, path).is_ok_and(|place| place == file.place)
+            disc::place_on(platform, path)
+                .is_ok_and(|resolved_path| resolved_path == file.resolved_path)
         };
         if self.file.as_ref().is_some_and(is_at) {
             return Ok(());
@@ -126,8 +127,8 @@ impl CacheFile {
 
     async fn is_moved(&self, node: &Node) -> bool {
         let saves = Arc::clone(&self.saves).lock_owned().await;
-        let look = move || Ok(saves.as_ref().is_some_and(|saves| !saves.is_in_place()));
-        blocking(node, look).await.unwrap_or(true)
+        let check = move || Ok(saves.as_ref().is_some_and(|saves| !saves.is_in_place()));
+        blocking(node, check).await.unwrap_or(true)
     }
 }
 
@@ -166,15 +167,15 @@ struct Saver {
     timeout: Option<Timeout>,
     /// The time until the next save. It grows while saves fail.
     pause: Duration,
-    /// When the place of the file was last checked.
-    looked_at: Instant,
+    /// When it was last checked that the file is still at its path.
+    checked_at: Instant,
 }
 
 #[actor(crate = starlings_runtime, spawnable = false)]
 impl Saver {
     fn init(target: Target, cx: &mut Cx<Self>) -> Self {
         let timeout = Some(cx.timeout(SAVE_INTERVAL, Elapsed));
-        Self { target, timeout, pause: SAVE_INTERVAL, looked_at: Instant::now() }
+        Self { target, timeout, pause: SAVE_INTERVAL, checked_at: Instant::now() }
     }
 
     #[info]
@@ -189,10 +190,10 @@ impl Saver {
 impl Saver {
     /// Checks from time to time whether the file was moved, even though nothing has changed.
     async fn is_moved(&mut self) -> bool {
-        if self.looked_at.elapsed() < LOOK_INTERVAL {
+        if self.checked_at.elapsed() < MOVE_CHECK_INTERVAL {
             return false;
         }
-        self.looked_at = Instant::now();
+        self.checked_at = Instant::now();
         self.target.file.is_moved(self.target.cache.driver.node()).await
     }
 }

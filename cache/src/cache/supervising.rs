@@ -30,17 +30,19 @@ const SUPERVISOR: &str = "starlings.caches";
 /// The delay before the first restart of a server or saver.
 const RESTART_DELAY_MIN: Duration = Duration::from_millis(1);
 
-/// The longest delay before a restart. 100 ms: an actor that always fails costs little, and replication pauses only briefly.
+/// The longest delay before a restart. With 100 ms, an actor that always fails costs little, and replication pauses only
+/// briefly.
 const RESTART_DELAY_MAX: Duration = Duration::from_millis(100);
 
-/// How long to wait for a killed server to exit. It has many await points, so one that takes longer blocks its thread.
+/// How long to wait for a killed server to exit. A server has many await points, so it takes longer only if its thread is
+/// blocked.
 const ENDING_MAX: Duration = Duration::from_secs(5);
 
 /// The caches whose actors should be running, including those that are being opened or closed.
 #[derive(Debug, Default)]
 struct Supervised {
     caches: Mutex<BTreeMap<String, OpenCache>>,
-    /// Held only while actors start or stop, so that a server can be restarted during the goodbye of its cache.
+    /// Held only while actors start or stop, so that a server can be restarted while its cache is closing.
     turns: Turns,
 }
 

@@ -1,4 +1,4 @@
-//! What the subscribers of a cache get.
+//! The events that the subscribers of a cache receive.
 
 use std::sync::Arc;
 
@@ -49,7 +49,7 @@ pub struct CacheLagged {
     pub entries: Snapshot,
 }
 
-/// Changes that are sent before others can use the cache. Count: some 1 ms.
+/// The number of changes that are sent under one lock of the cache, which takes about 1 ms.
 const SENT_AT_ONCE: usize = 1024;
 
 impl Cache {
@@ -62,7 +62,8 @@ impl Cache {
         if !subscriber.is_local() || !self.driver.node().is_alive(&subscriber) {
             return Err(CacheError::NoProc);
         }
-        let (pid, followed) = (subscriber.clone(), keys.clone());
+        let pid = subscriber.clone();
+        let followed = keys.clone();
         let watch = self.apply(|state, _, _| {
             let watch = state.watch(followed, pid)?;
             state.hold(watch);
@@ -71,17 +72,21 @@ impl Cache {
         self.driver.follow(&subscriber);
         let mut entries = entries_of(&self.table, &keys);
         // From here on, changes are sent.
-        bring_in(&mut entries, self.driver.apply(|state, _, _| state.release(watch, usize::MAX)));
+        apply_changes(
+            &mut entries,
+            self.driver.apply(|state, _, _| state.release(watch, usize::MAX)),
+        );
         Ok((WatchId(watch), snapshot(entries)))
     }
 
-    /// Sends a subscriber that was too slow all entries, and then what has changed while they were collected.
+    /// Sends a lagging subscriber a snapshot, followed by the changes that were made while the snapshot was collected.
     fn send_snapshot(&self, watch: u64) {
         let watched = |state: &State| state.watched(watch).map(|(keys, _)| keys.clone());
         let Some(keys) = self.driver.read(watched) else { return };
         let mut entries = entries_of(&self.table, &keys);
-        bring_in(&mut entries, self.driver.apply(|state, _, _| state.take_held(watch)));
-        let (cache, entries) = (self.name().to_owned(), snapshot(entries));
+        apply_changes(&mut entries, self.driver.apply(|state, _, _| state.take_held(watch)));
+        let cache = self.name().to_owned();
+        let entries = snapshot(entries);
         let lagged = CacheLagged { watch: WatchId(watch), cache, entries };
         let effects = self.driver.effects();
         self.driver.apply(|state, _, _| offer(self.driver.node(), state, effects, watch, lagged));
@@ -100,7 +105,7 @@ impl Cache {
     }
 }
 
-/// The entries of keys, in their order. Changes that are made meanwhile may be in it.
+/// Returns the entries of the watched keys, sorted by key. The result may include changes that are made during the call.
 pub(super) fn entries_of(table: &Table, keys: &Keys) -> Vec<Entry> {
     let mut entries = match keys {
         Keys::One(key) => table.get(key).into_iter().collect(),
@@ -110,12 +115,12 @@ pub(super) fn entries_of(table: &Table, keys: &Keys) -> Vec<Entry> {
     entries
 }
 
-/// Has sorted entries be as they were after some changes.
-fn bring_in(entries: &mut Vec<Entry>, changes: Changes) {
+/// Applies changes to a sorted list of entries.
+fn apply_changes(entries: &mut Vec<Entry>, changes: Changes) {
     if !changes.is_empty() {
         entries.retain(|entry| !changes.contains_key(entry.key()));
         entries.extend(changes.into_values().flatten());
-        // Two sorted parts, which this merges.
+        // The list consists of two sorted runs, which the stable sort merges.
         entries.sort_by(|one, other| one.key().cmp(other.key()));
     }
 }
@@ -125,11 +130,12 @@ pub(super) fn snapshot(entries: Vec<Entry>) -> Snapshot {
 }
 
 fn changed(watch: u64, cache: &str, key: &Arc<[u8]>, entry: Option<&Entry>) -> CacheChanged {
-    let (key, value) = (Arc::clone(key), entry.map(|entry| entry.value().into()));
+    let key = Arc::clone(key);
+    let value = entry.map(|entry| entry.value().into());
     CacheChanged { watch: WatchId(watch), cache: cache.to_owned(), key, value }
 }
 
-/// Sends an event to the subscriber of a watch; `false` if it is too slow, or has gone.
+/// Sends an event to the subscriber of a watch. Returns `false` if the subscriber is too slow, or no longer exists.
 fn offer(
     node: &Node,
     state: &mut State,
@@ -150,7 +156,8 @@ pub(super) fn notify(
     node: &Node,
     state: &mut State,
     effects: &CacheEffects,
-    (before, after): (Option<&Entry>, Option<&Entry>),
+    before: Option<&Entry>,
+    after: Option<&Entry>,
     watches: Vec<u64>,
 ) {
     let Some(key) = after.or(before).map(|entry| Arc::<[u8]>::from(entry.key())) else { return };
@@ -163,14 +170,14 @@ pub(super) fn notify(
     }
 }
 
-/// Has new snapshots made for the subscribers that were too slow, and have room again.
+/// Starts new snapshots for the lagging subscribers that have room again.
 pub(super) fn catch_up(node: &Node, state: &mut State, cache: &Cache, watches: Vec<u64>) {
     let streams = &cache.driver.effects().streams;
     for watch in watches {
         if state.watched(watch).is_some_and(|(_, pid)| streams.has_room(node, pid)) {
             state.hold(watch);
             let cache = cache.clone();
-            // It takes long, and the state is locked here.
+            // A snapshot is slow to collect, and the state is locked here.
             node.platform().spawn_blocking(move || cache.send_snapshot(watch));
         }
     }

@@ -1,4 +1,5 @@
-//! Which entries a bounded cache keeps: those that are read again and again. Nobody else is told of an eviction.
+//! Chooses the entries that a size-limited cache keeps, favouring those that are read repeatedly. Other replicas are not
+//! told of an eviction.
 
 mod policy;
 
@@ -11,32 +12,32 @@ use super::entry::Entry;
 use super::table::{PARTS, part_of};
 use policy::Policy;
 
-/// What an entry takes beside its key and its value, as it counts towards a bound by bytes.
+/// The overhead in bytes that each entry adds to its key and value when it is counted towards a limit in bytes.
 pub(super) const ENTRY_BYTES: usize = 64;
 
-/// Most that a cache may hold on one node.
+/// The size limit of a cache on one node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Limit {
-    /// So many entries.
+    /// The maximum number of entries.
     Entries(u64),
-    /// So many bytes of keys and values, and 64 for each entry.
+    /// The maximum number of bytes of keys and values, plus 64 for each entry.
     Bytes(u64),
 }
 
-/// The bound of a table.
+/// The size limit of a table, with its eviction state.
 #[derive(Debug)]
 pub(super) struct Bound {
     limit: Limit,
-    /// Only those who change the table lock it.
+    /// Only writers lock the policy.
     policy: Mutex<Policy>,
-    /// Hashes of keys whose entries have to go.
+    /// The hashes of the keys that are due for eviction.
     evicted: Mutex<Vec<u64>>,
-    /// By the part of the table: readers of different parts do not slow each other down.
+    /// One pair of counters for each part of the table, so that readers of different parts do not contend.
     reads: Vec<Reads>,
 }
 
-/// How often keys were found, and how often not.
+/// The numbers of hits and misses.
 #[derive(Debug, Default)]
 struct Reads {
     hits: AtomicU64,
@@ -46,11 +47,12 @@ struct Reads {
 impl Bound {
     pub(super) fn new(limit: Limit) -> Self {
         let (Limit::Entries(capacity) | Limit::Bytes(capacity)) = limit;
-        let (policy, evicted) = (Mutex::new(Policy::new(capacity)), Mutex::default());
+        let policy = Mutex::new(Policy::new(capacity));
+        let evicted = Mutex::default();
         Self { limit, policy, evicted, reads: (0..PARTS).map(|_| Reads::default()).collect() }
     }
 
-    /// Most bytes, if it bounds them.
+    /// The limit in bytes, or `None` if the limit is a number of entries.
     pub(super) fn bytes(&self) -> Option<usize> {
         match self.limit {
             Limit::Entries(_) => None,
@@ -58,7 +60,7 @@ impl Bound {
         }
     }
 
-    /// A key was looked up.
+    /// Counts a lookup as a hit or a miss.
     pub(super) fn count(&self, hash: u64, is_found: bool) {
         if let Some(reads) = self.reads.get(part_of(hash)) {
             let count = if is_found { &reads.hits } else { &reads.misses };
@@ -66,8 +68,8 @@ impl Bound {
         }
     }
 
-    /// An entry was set. Others may have to go for it, or the entry itself if it is larger than the bound. `take_read`
-    /// says of the entry with a hash whether it was read since it was asked last.
+    /// Records that an entry was set. This may mark other entries for eviction, or the entry itself if it is larger than
+    /// the limit. `take_read` returns whether the entry with a hash was read since the last call for it.
     pub(super) fn add(&self, hash: u64, entry: &Entry, take_read: impl Fn(u64) -> bool) {
         if entry.is_share() {
             return self.policy.lock().add_fixed(hash);
@@ -87,19 +89,19 @@ impl Bound {
         self.policy.lock().remove(hash);
     }
 
-    /// The hashes of some keys whose entries have to go.
+    /// Takes up to `most` hashes of keys that are due for eviction.
     pub(super) fn take_evicted(&self, most: usize) -> Vec<u64> {
         let mut evicted = self.evicted.lock();
         let kept = evicted.len().saturating_sub(most);
         evicted.split_off(kept)
     }
 
-    /// Whether the entries of keys with this hash stay.
+    /// Whether the policy keeps the entries of keys with this hash.
     pub(super) fn has(&self, hash: u64) -> bool {
         self.policy.lock().has(hash)
     }
 
-    /// How often a key was found, and how often not.
+    /// Returns the numbers of hits and misses.
     pub(super) fn hits(&self) -> (u64, u64) {
         let sum = |count: fn(&Reads) -> &AtomicU64| {
             self.reads.iter().map(|reads| count(reads).load(Relaxed)).sum()

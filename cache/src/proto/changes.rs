@@ -1,7 +1,7 @@
-//! The writes that differ from what is on disc.
+//! The writes that differ from what is on disk.
 //!
-//! Invariant: what the file holds, what a save has taken, and these changes, together, are what the replica holds. So there
-//! are no more of them than writes on disc and in memory, however long the disc takes nothing.
+//! Invariant: the file, the changes that a save has taken, and these changes together equal what the replica holds. So
+//! there are never more changes than writes on disk and in memory, however long saves keep failing.
 
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry as Slot;
@@ -11,7 +11,7 @@ use super::entry::{Dot, Entry};
 /// A write that is to be saved, or to be removed from the file.
 #[derive(Debug, Clone)]
 pub struct Change {
-    /// The write; `None` if it is gone.
+    /// The write, or `None` if it was removed.
     pub write: Option<Entry>,
     /// Whether the file, or an earlier save, has it in any form.
     is_stored: bool,
@@ -38,24 +38,26 @@ impl Changes {
         }
     }
 
-    /// The file is made anew: nothing is in it. All writes have to be added again.
+    /// Resets the changes for a new, empty file. All writes must be added again.
     pub(super) fn begin_anew(&mut self) {
         self.0.clear();
     }
 
-    /// The changes, to be saved.
+    /// Takes the changes in order to save them.
     pub(super) fn take(&mut self) -> BTreeMap<Dot, Change> {
         std::mem::take(&mut self.0)
     }
 
-    /// Takes back changes that may have been saved, or not.
+    /// Takes back the changes of a save that may or may not have reached the disk.
     pub(super) fn keep(&mut self, mut taken: BTreeMap<Dot, Change>) {
-        taken.values_mut().for_each(|change| change.is_stored = true);
+        for change in taken.values_mut() {
+            change.is_stored = true;
+        }
         self.0 = with_later(taken, self.take());
     }
 }
 
-/// The changes of a save that has failed, with those that came later.
+/// Merges the changes of a failed save with those that were made later.
 #[must_use]
 pub fn with_later(
     mut changes: BTreeMap<Dot, Change>,

@@ -1,15 +1,15 @@
-//! A hybrid logical clock: milliseconds of the wall, and a count where they do not suffice.
+//! A hybrid logical clock: wall-clock milliseconds, with a counter to order stamps within a millisecond.
 //!
-//! It never goes back, whatever the wall clock does, and it rises with the stamps of others, but only
-//! as far as [`DRIFT_MAX_MS`]: a node whose clock is an hour ahead does not drag all others along.
-//! Its writes are taken all the same, and a later write to such a key is stamped above it
-//! ([`Clock::stamp`]), so that a skewed clock wins only against writes that it truly did not know.
+//! The clock never goes back, whatever the wall clock does. It advances with the stamps of other replicas, but only
+//! within [`DRIFT_MAX_MS`], so a node whose clock is an hour ahead does not drag all others along. That node's writes are
+//! still accepted, and a later write to such a key is stamped above them ([`Clock::stamp`]). A skewed clock therefore
+//! wins only against writes that are truly concurrent.
 //!
 //! # Source
 //! Kulkarni et al. 2014, "Logical Physical Clocks"; the guard is ours.
 
-/// How far the clock follows stamps that are ahead of the wall clock. Milliseconds; one minute:
-/// above any NTP error, below what users notice.
+/// How far ahead of the wall clock a stamp may be for this clock to follow it, in milliseconds. One minute is above any
+/// NTP error, and below what users notice.
 pub const DRIFT_MAX_MS: u64 = 60_000;
 
 /// Bits of the count below the milliseconds.
@@ -48,7 +48,7 @@ impl Clock {
         stamp <= self.last
     }
 
-    /// Notes the stamp of another replica's write.
+    /// Advances the clock to the stamp of another replica's write, unless that is too far ahead.
     pub fn observe(&mut self, wall_ms: u64, stamp: Stamp) {
         if stamp <= Stamp::at(wall_ms.saturating_add(DRIFT_MAX_MS)) {
             self.last = self.last.max(stamp);

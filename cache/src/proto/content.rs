@@ -1,12 +1,12 @@
-//! The writes that a replica holds, and what readers see of them.
+//! The writes that a replica holds, and the values that readers see.
 //!
 //! ```text
-//!   table    what is read of each key: its latest write, or the sum of a counter
-//!   others   the writes that are not read as they are: those that a later one beats, and the shares of counters
+//!   table    the visible entry of each key: its latest write, or the sum of a counter
+//!   others   the writes that are not directly visible: those that lost against a later one, and the shares of counters
 //! ```
 //!
-//! Invariant: a write stands in one of the two. A reader sees one change a step, and never a key without a value in
-//! between.
+//! Invariant: each write is in exactly one of the two. A reader sees one change for each step, and never finds a key
+//! without a value in the middle of a step.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -22,24 +22,25 @@ use super::missing;
 use super::periods::Members;
 use super::table::{self, Table};
 
-/// What a reader sees of a step.
+/// The effect of one step, as a reader sees it.
 #[derive(Debug, Clone)]
 pub(super) struct Changed {
-    /// The entry before.
+    /// The key's entry before the step.
     pub(super) before: Option<Entry>,
-    /// The entry after it, of the same key.
+    /// The key's entry after the step.
     pub(super) after: Option<Entry>,
 }
 
-/// Which of two writes is the later one, the same on all replicas.
+/// Tells whether the first write wins over the second. The order is the same on all replicas.
 pub(super) type IsLater<'a> = &'a dyn Fn(&Entry, &Entry) -> bool;
 
-/// The writes of one replica that are held.
+/// A summary of the held writes that one replica has made.
 #[derive(Debug, Default)]
 struct Held {
     /// How many there are.
     count: usize,
-    /// Their numbers, mixed. Without those that expire, which replicas drop each in its own time.
+    /// The XOR of the hashes of their numbers. Writes that expire are left out, because replicas drop them at different
+    /// times.
     digest: u64,
 }
 
@@ -54,17 +55,17 @@ impl Held {
 #[derive(Debug, Default)]
 pub(super) struct Content {
     table: Arc<Table>,
-    /// By the hash of their key.
+    /// The writes that are not directly visible, by the hash of their key.
     others: BTreeMap<(u64, Dot), Entry>,
     ends: BTreeMap<(Duration, Dot), u64>,
     members: Members,
-    /// Writes with a time to live that went before it was over, since this was asked last.
+    /// The writes with a time to live that were removed before they expired, since the last [`Content::take_ended`].
     ended: Vec<(u64, Stamp)>,
-    /// By the place of their replica.
+    /// Indexed by the replica that made the writes.
     held: BTreeMap<u32, Held>,
-    /// What has changed since it was asked for last, if anybody wants to know.
+    /// The changes since the last save, or `None` if the cache has no file.
     changes: Option<Changes>,
-    /// How many sums were made: each has a name of its own.
+    /// How many sums of counters were built. This gives each sum its own dot.
     sums: u64,
 }
 
@@ -73,12 +74,13 @@ impl Content {
         &self.table
     }
 
-    /// Whether a key with this hash has writes that are not read as they are.
+    /// Whether a key with this hash has writes that are not directly visible.
     pub(super) fn has_others(&self, hash: u64) -> bool {
         !self.others.is_empty() && self.others_in(hash, hash).next().is_some()
     }
 
-    /// Drops writes of the keys with a hash, and adds others of one key, or changes them. Readers see one change.
+    /// Drops the writes in `gone` from the keys with a hash, and adds or updates the writes in `new`, which all have one
+    /// key. Readers see a single change.
     pub(super) fn change(
         &mut self,
         hash: u64,
@@ -95,7 +97,7 @@ impl Content {
         {
             return Some(changed);
         }
-        // The key of all: writes of other keys with the same hash stay as they are.
+        // Find the affected key. Writes of other keys with the same hash stay as they are.
         let of_gone = || gone.iter().find_map(|dot| self.find(hash, *dot));
         let any = new.first().cloned().or_else(of_gone)?;
         let mut writes = self.writes_of(hash, any.key());
@@ -114,15 +116,17 @@ impl Content {
         self.show(hash, any.key(), writes, is_later)
     }
 
-    /// Sets the only write of a key, in place of the one that there is.
+    /// Replaces the only write of a key, if there is one, with a new write.
     pub(super) fn replace(&mut self, hash: u64, current: Option<Entry>, new: Entry) -> Changed {
         self.on_added(hash, &new);
-        current.iter().for_each(|current| self.on_removed(current));
+        if let Some(current) = &current {
+            self.on_removed(current);
+        }
         self.table.put(hash, &new);
         Changed { before: current, after: Some(new) }
     }
 
-    /// As [`Content::change`], for a key that has one write at most.
+    /// Like [`Content::change`], for a key that has at most one write.
     fn change_one(
         &mut self,
         hash: u64,
@@ -154,14 +158,15 @@ impl Content {
         Some(Changed { before: current, after: Some(new) })
     }
 
-    /// As [`Content::change`] for a count: puts a share in place of its predecessor, and adjusts the sum that readers see. The
-    /// cost does not depend on the other shares. Returns `None`, and changes nothing, if all writes have to be looked at.
+    /// The fast path of [`Content::change`] for counters: replaces a share's predecessor, and adjusts the sum that
+    /// readers see. The cost does not depend on the number of shares. Returns `None`, and changes nothing, if all writes
+    /// must be examined.
     fn change_share(&mut self, hash: u64, gone: &[Dot], new: &Entry) -> Option<Changed> {
         if !new.is_share() || !new.is_live() || self.others.contains_key(&(hash, new.dot())) {
             return None;
         }
         let before = self.table.find(hash, |entry| entry.is_sum() && entry.key() == new.key())?;
-        // A sum at the end of its range may stand for more.
+        // A sum at the limit of `i64` may have saturated.
         let sum = read_sum(&before).filter(|sum| ![i64::MIN, i64::MAX].contains(sum))?;
         let old = match gone {
             [] | [Dot::NONE] => None,
@@ -190,7 +195,7 @@ impl Content {
         Some(Changed { before: Some(before), after: Some(after) })
     }
 
-    /// Sorts the writes of a key into those that are read and the others.
+    /// Makes the winning write of a key, or the sum of its counter, visible, and stores the rest in `others`.
     fn show(
         &mut self,
         hash: u64,
@@ -225,16 +230,18 @@ impl Content {
         (before.is_some() || after.is_some()).then_some(Changed { before, after })
     }
 
-    /// What readers see of a counter.
+    /// Builds the entry that readers see for a counter.
     fn counter(&mut self, latest: &Entry, sum: i64) -> Entry {
         let (value, form) = encode_kept(&sum).unwrap_or_default();
         self.sums += 1;
         let dot = Dot { replica: SUM, number: self.sums };
-        let (stamp, end, key) = (latest.stamp(), latest.end(), latest.key());
+        let stamp = latest.stamp();
+        let end = latest.end();
+        let key = latest.key();
         Entry::new(&Parts { dot, stamp, form, end, key, value: &value }, &mut Vec::new())
     }
 
-    /// Forgets all writes of the keys with a hash, on this replica alone. Gives what was read, and the others.
+    /// Drops all writes of the keys with a hash, on this replica only. Returns the visible entries, and the other writes.
     pub(super) fn evict(&mut self, hash: u64) -> (Vec<Entry>, Vec<Entry>) {
         let others: Vec<_> = self.others_in(hash, hash).map(|(_, entry)| entry.clone()).collect();
         for entry in &others {
@@ -256,22 +263,22 @@ impl Content {
         self.held.get(&replica).map_or(0, |held| held.count)
     }
 
-    /// The places of the replicas with writes that do not expire, each with a digest of these.
+    /// For each replica with held writes, its index and a digest of its writes that do not expire.
     pub(super) fn digests(&self) -> impl Iterator<Item = (u32, u64)> {
         self.held.iter().map(|(replica, held)| (*replica, held.digest))
     }
 
-    /// Notes changes from now on.
+    /// Starts tracking changes for saving.
     pub(super) fn note_changes(&mut self) {
         self.changes.get_or_insert_default();
     }
 
-    /// What is noted.
+    /// The unsaved changes, if they are tracked.
     pub(super) const fn changes(&self) -> Option<&Changes> {
         self.changes.as_ref()
     }
 
-    /// The same, to be taken.
+    /// Like [`Content::changes`], but mutable.
     pub(super) const fn changes_mut(&mut self) -> Option<&mut Changes> {
         self.changes.as_mut()
     }
@@ -300,7 +307,7 @@ impl Content {
         self.shares_of(hash, replica).filter(|share| share.key() == key).last().cloned()
     }
 
-    /// What the shares of a key add up to.
+    /// The sum of a key's shares.
     pub(super) fn sum_of(&self, hash: u64, key: &[u8]) -> i64 {
         let read = self.table.find(hash, |entry| entry.is_sum() && entry.key() == key);
         read.as_ref().and_then(read_sum).unwrap_or_else(|| sum(&self.writes_of(hash, key)))
@@ -316,24 +323,27 @@ impl Content {
         self.others.get(&(hash, dot)).is_some_and(|share| share.key() == key)
     }
 
-    /// The writes that are not read as they are, and whose keys have hashes from `first` to `last`.
+    /// The writes that are not directly visible, of the keys with hashes from `first` to `last`.
     pub(super) fn others_in(&self, first: u64, last: u64) -> impl Iterator<Item = (u64, &Entry)> {
         let range = self.others.range(missing::all(first, last));
         range.map(|((hash, _), entry)| (*hash, entry))
     }
 
-    /// Looks at the writes whose keys are in a part of the hashes.
-    pub(super) fn each_in(&self, part: usize, mut look: impl FnMut(u64, &Entry)) {
+    /// Visits the writes whose keys are in one part of the hash space.
+    pub(super) fn each_in(&self, part: usize, mut visit: impl FnMut(u64, &Entry)) {
         self.table.each_in(part, |hash, entry| {
             if !entry.is_sum() {
-                look(hash, entry);
+                visit(hash, entry);
             }
         });
         let (first, last) = table::hashes_of(part);
-        self.others_in(first, last).for_each(|(hash, entry)| look(hash, entry));
+        for (hash, entry) in self.others_in(first, last) {
+            visit(hash, entry);
+        }
     }
 
-    /// Some hashes of keys from this one on, in their order, and up to which hash these are all. They are of one part.
+    /// Returns a sorted batch of key hashes from `first` on, and the hash up to which the batch is complete. All are in
+    /// one part.
     pub(super) fn hashes_from(&self, first: u64) -> (Vec<u64>, u64) {
         let mut hashes = Vec::new();
         let last = self.table.some_from(first, |hash, entry| {
@@ -347,15 +357,17 @@ impl Content {
         (hashes, last)
     }
 
-    /// Looks at the writes of the keys with a hash.
-    pub(super) fn each_at(&self, hash: u64, mut look: impl FnMut(&Entry)) {
+    /// Visits the writes of the keys with a hash.
+    pub(super) fn each_at(&self, hash: u64, mut visit: impl FnMut(&Entry)) {
         self.table.each_at(hash, |entry| {
             if !entry.is_sum() {
-                look(entry);
+                visit(entry);
             }
         });
         if !self.others.is_empty() {
-            self.others_in(hash, hash).for_each(|(_, entry)| look(entry));
+            for (_, entry) in self.others_in(hash, hash) {
+                visit(entry);
+            }
         }
     }
 
@@ -364,14 +376,14 @@ impl Content {
         self.ends.first_key_value().map(|((end, _), _)| *end)
     }
 
-    /// A write that has expired, and the hash of its key.
-    pub(super) fn take_over(&mut self, now: Duration) -> Option<(u64, Dot)> {
+    /// Takes the next expired write, and returns the hash of its key and its dot.
+    pub(super) fn take_expired(&mut self, now: Duration) -> Option<(u64, Dot)> {
         let first = self.ends.first_entry().filter(|first| first.key().0 <= now)?;
         let ((_, dot), hash) = first.remove_entry();
         Some((hash, dot))
     }
 
-    /// The writes with a time to live that went before it was over, since the last call: hashes of keys, and stamps.
+    /// Takes the key hashes and stamps of the writes that were removed before they expired, since the last call.
     pub(super) fn take_ended(&mut self) -> Vec<(u64, Stamp)> {
         std::mem::take(&mut self.ended)
     }
@@ -396,7 +408,7 @@ impl Content {
         }
     }
 
-    /// A write is not held any more.
+    /// Updates the indexes for a write that is being dropped.
     fn on_removed(&mut self, entry: &Entry) {
         let dot = entry.dot();
         self.members.on_removed(entry);
@@ -416,7 +428,7 @@ impl Content {
     }
 }
 
-/// What the shares among the writes of a key come to.
+/// The sum of the shares among the writes of a key.
 fn sum(writes: &[Entry]) -> i64 {
     saturated(writes.iter().map(counted).sum())
 }

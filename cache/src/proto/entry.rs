@@ -1,4 +1,4 @@
-//! One write of a key: everything that is stored of it, in one allocation.
+//! One write of a key, with everything that is stored about it in one allocation.
 
 use std::fmt;
 use std::sync::atomic::AtomicU8;
@@ -11,12 +11,12 @@ use triomphe::ThinArc;
 
 use super::clock::Stamp;
 
-/// Names one write.
+/// Identifies one write.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Dot {
-    /// The replica that made it, by its place among those that this one knows.
+    /// The replica that made the write, as an index into the replicas that this one knows.
     pub replica: u32,
-    /// The number of the operation, from 1 on.
+    /// The number of the operation, starting at 1.
     pub number: u64,
 }
 
@@ -24,7 +24,8 @@ impl Dot {
     /// No write.
     pub const NONE: Self = Self { replica: u32::MAX, number: 0 };
 
-    /// No write, and all that others may be loading for a key.
+    /// Not a write. It marks the removal of a whole key, which invalidates any value that other replicas are loading for
+    /// it.
     pub(super) const ALL: Self = Self { replica: u32::MAX - 2, number: 0 };
 
     /// Whether this names a write.
@@ -38,7 +39,7 @@ impl Dot {
 #[derive(Clone)]
 pub struct Entry(ThinArc<Head, u8>);
 
-/// Bytes behind it: the key, the value, the form if there is one, and the end if there is one.
+/// The header of an entry. It is followed by the key, the value, the form if any, and the expiry time if any.
 #[derive(Debug)]
 struct Head {
     number: u64,
@@ -47,7 +48,7 @@ struct Head {
     key_len: u16,
     /// [`HAS_FORM`] and [`HAS_END`].
     tail: u8,
-    /// How it is used, if the cache asks for that: see `usage.rs`.
+    /// The usage bits for eviction; see `usage.rs`.
     used: AtomicU8,
 }
 
@@ -57,13 +58,13 @@ const HAS_END: u8 = 2;
 /// What a write consists of.
 #[derive(Debug, Clone, Copy)]
 pub struct Parts<'a> {
-    /// Its name.
+    /// The identity of the write.
     pub dot: Dot,
-    /// Which of two concurrent writes is the later one.
+    /// The timestamp that decides between concurrent writes.
     pub stamp: Stamp,
-    /// How the value is read; 0 for bytes.
+    /// The type tag of the value, or 0 for raw bytes.
     pub form: Form,
-    /// When it expires, by the clock of this replica's machine.
+    /// When the write expires, on the clock of this replica's state machine.
     pub end: Option<Duration>,
     /// The key: at most 65,535 bytes.
     pub key: &'a [u8],
@@ -74,10 +75,10 @@ pub struct Parts<'a> {
 /// The form of a share of a counter: a write that only its own replica replaces. Its value is a [`Share`].
 pub const SHARE: Form = u64::MAX;
 
-/// In place of a replica, in the name of what a reader sees of a counter: no write, but the sum of several.
+/// The replica index in the dot of a counter's visible entry, which is not a write but the sum of several.
 pub(super) const SUM: u32 = u32::MAX - 1;
 
-/// Identifies one life of a counter that expires: the stamp of the count that began it.
+/// Identifies one period of a counter that expires, by the stamp of the count that began it.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Period(pub u64);
 
@@ -91,17 +92,17 @@ impl Period {
 
 /// What one replica has added to a counter, and how much of that was removed.
 ///
-/// Both sums only grow with the numbers of its operations. So a removal takes what its node has seen, and nothing of
-/// what is added meanwhile, in whatever order the two arrive.
+/// Both sums only move forward with the replica's operation numbers. A removal therefore cancels exactly what its node
+/// has seen, and nothing that is added concurrently, in whichever order the two arrive.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Share {
-    /// The operation of the replica that began it. What was removed of earlier shares does not concern this one.
+    /// The operation that began this share. Removals of earlier shares do not apply to it.
     pub begun: u64,
-    /// What was added since.
+    /// The total added since `begun`.
     pub added: i64,
     /// The latest operation whose sum was removed; 0 if none was.
     pub removed_at: u64,
-    /// That sum.
+    /// The value of `added` as of `removed_at`.
     pub removed: i64,
     /// The period that it belongs to. Messages carry it at the end of the item, where earlier builds skip it.
     #[serde(skip)]
@@ -109,16 +110,17 @@ pub struct Share {
 }
 
 impl Share {
-    /// What is left of it.
+    /// The amount that has not been removed.
     #[must_use]
     pub const fn left(&self) -> i64 {
         self.added.saturating_sub(self.removed)
     }
 
-    /// Notes that the sum was removed which the replica had reached with an operation.
+    /// Records the removal of `sum`, the total that the replica had reached with the operation `at`.
     pub(super) const fn remove(&mut self, at: u64, sum: i64) {
         if at >= self.begun && at > self.removed_at {
-            (self.removed_at, self.removed) = (at, sum);
+            self.removed_at = at;
+            self.removed = sum;
         }
     }
 
@@ -151,16 +153,16 @@ impl Share {
     }
 }
 
-/// Whole milliseconds, rounded up: nothing expires before its time.
+/// Converts to whole milliseconds, rounding up so that nothing expires early.
 pub(super) fn millis_up(time: Duration) -> u64 {
     u64::try_from(time.as_micros().div_ceil(1000)).unwrap_or(u64::MAX)
 }
 
-/// Size of the buffer above which it is not kept for the next write. Bytes.
+/// The capacity in bytes above which the scratch buffer is not kept for the next write.
 const SCRATCH_MAX: usize = 64 * 1024;
 
 impl Entry {
-    /// Stores a write. `scratch` is a buffer that is kept from write to write.
+    /// Allocates an entry. `scratch` is a buffer that is reused between writes.
     pub fn new(parts: &Parts<'_>, scratch: &mut Vec<u8>) -> Self {
         let Parts { dot, stamp, form, end, key, value } = *parts;
         scratch.clear();
@@ -188,13 +190,13 @@ impl Entry {
         &self.0.header.header
     }
 
-    /// Its name.
+    /// The identity of the write.
     #[must_use]
     pub fn dot(&self) -> Dot {
         Dot { replica: self.head().replica, number: self.head().number }
     }
 
-    /// Which of two concurrent writes is the later one.
+    /// The timestamp that decides between concurrent writes.
     #[must_use]
     pub fn stamp(&self) -> Stamp {
         self.head().stamp
@@ -215,14 +217,14 @@ impl Entry {
         self.0.slice.get(usize::from(head.key_len)..end).unwrap_or_default()
     }
 
-    /// How the value is read; 0 for bytes.
+    /// The type tag of the value, or 0 for raw bytes.
     #[must_use]
     pub fn form(&self) -> Form {
         let tail = self.head().tail;
         if tail & HAS_FORM == 0 { 0 } else { self.number_at_end(usize::from(tail & HAS_END > 0)) }
     }
 
-    /// When it expires, by the clock of this replica's machine.
+    /// When the write expires, on the clock of this replica's state machine.
     #[must_use]
     pub fn end(&self) -> Option<Duration> {
         (self.head().tail & HAS_END > 0).then(|| Duration::from_millis(self.number_at_end(0)))
@@ -243,7 +245,7 @@ impl Entry {
         self.head().used.store(used, Relaxed);
     }
 
-    /// How it is used: see `usage.rs`.
+    /// The usage bits for eviction; see `usage.rs`.
     pub(super) fn used(&self) -> u8 {
         self.head().used.load(Relaxed)
     }
@@ -262,23 +264,27 @@ impl Entry {
 
     /// The same write, with another share.
     pub(super) fn with_share(&self, share: Share, scratch: &mut Vec<u8>) -> Self {
-        let (dot, stamp, form, end) = (self.dot(), self.stamp(), self.form(), self.end());
-        let (key, value) = (self.key(), share.to_bytes());
+        let dot = self.dot();
+        let stamp = self.stamp();
+        let form = self.form();
+        let end = self.end();
+        let key = self.key();
+        let value = share.to_bytes();
         Self::new(&Parts { dot, stamp, form, end, key, value: &value }, scratch)
     }
 
-    /// Whether it is a write that somebody could still read: all of a share may be removed.
+    /// Whether the write still counts. Only a share that was removed completely does not.
     #[must_use]
     pub fn is_live(&self) -> bool {
         self.form() != SHARE || self.share().removed_at < self.dot().number
     }
 
-    /// Whether this is what readers see of a counter.
+    /// Whether this is the visible sum of a counter.
     pub(super) fn is_sum(&self) -> bool {
         self.head().replica == SUM
     }
 
-    /// Whether readers see the same.
+    /// Whether the two entries have the same form and value.
     #[must_use]
     pub fn reads_as(&self, other: &Self) -> bool {
         self.form() == other.form() && self.value() == other.value()

@@ -1,12 +1,12 @@
-//! The stamps of expired writes that are ahead of this replica's clock: others may hold them for a moment longer, and a write
-//! in their place goes above them.
+//! The stamps of expired writes that are ahead of this replica's clock. Other replicas may hold those writes a moment
+//! longer, so a new write to the same key must be stamped above them.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::clock::{Clock, Stamp};
 
-/// Stamps that are remembered. Count. Beyond it, a write in place of an expired one may lose against it if another node
-/// drops that a moment later.
+/// The maximum number of stamps that are remembered. Beyond it, a new write may lose against an expired one on a node
+/// that drops the expired write a moment later.
 const EXPIRED_MAX: usize = 1 << 12;
 
 /// One stamp for each hash of a key.

@@ -1,6 +1,6 @@
-//! Which entries nobody has used for a while on this node. Nobody else is told when they go.
+//! Finds the entries that have not been used on this node for a while. Other replicas are not told of their eviction.
 //!
-//! Time is counted in steps. An entry knows the step of its latest use; a sweep passes over all entries once a step.
+//! Time is counted in steps. Each entry records the step of its latest use, and a sweep visits all entries once per step.
 
 use std::sync::atomic::AtomicU8;
 use std::sync::atomic::Ordering::Relaxed;
@@ -9,35 +9,35 @@ use std::time::Duration;
 use super::table::PARTS;
 use super::usage;
 
-/// Steps for which an entry may be unused. Count. It goes within one more.
+/// The number of steps for which an entry may be unused. It is evicted within one more step.
 const STEPS: u8 = 8;
 
 /// Shortest step.
 const STEP_MIN: Duration = Duration::from_millis(10);
 
-/// Entries that a sweep looks at before others can use the cache. Count: some 3 ms if all of them go.
+/// The number of entries that a sweep examines under one lock of the cache. Evicting all of them takes about 3 ms.
 const SWEPT_AT_ONCE: usize = 2048;
 
-/// How long entries may be unused, and where the sweep is.
+/// The idle limit, as a clock that counts steps.
 #[derive(Debug)]
 pub(super) struct Idle {
     step: Duration,
-    /// When it began, with step 0: that of all entries that were there.
+    /// When step 0 began. All entries that existed then count as used in step 0.
     start: Duration,
-    /// The step that it is. Starts again behind [`usage::STEPS`].
+    /// The current step. It wraps around at [`usage::STEPS`].
     current: AtomicU8,
 }
 
-/// Where a sweep goes on.
+/// The position of a sweep.
 #[derive(Debug, Default)]
 pub(super) struct Sweep {
     pub(super) next: Duration,
     part: usize,
-    /// Slices of the part that are still to be looked at.
+    /// The number of slices of the part that have yet to be examined.
     left: usize,
 }
 
-/// Some entries of one part of the table, as they stand there.
+/// A range of the entries in one part of the table, in storage order.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Slice {
     pub(super) part: usize,
@@ -57,17 +57,17 @@ impl Idle {
         self.current.store(step, Relaxed);
     }
 
-    /// The step that it is.
+    /// The current step.
     pub(super) fn current(&self) -> u8 {
         self.current.load(Relaxed)
     }
 
-    /// Whether an entry that was last used in a step has to go.
+    /// Whether an entry that was last used in the step `used` is due for eviction.
     pub(super) fn is_over(&self, used: u8) -> bool {
         (self.current() + usage::STEPS - used) % usage::STEPS > STEPS
     }
 
-    /// What of the table is to be looked at now, if it has so many entries.
+    /// Advances the sweep, and returns the slices to examine now in a table of this many entries.
     pub(super) fn sweep(
         &self,
         now: Duration,
@@ -78,7 +78,7 @@ impl Idle {
         // Several parts of a small table, or one slice of a part of a large one.
         let parts = (PARTS * SWEPT_AT_ONCE / entries.max(1)).clamp(1, PARTS);
         let slices = entries.div_ceil(PARTS * SWEPT_AT_ONCE).max(1);
-        // The last slice first: what goes there does not move the others.
+        // Start with the last slice, so that evictions do not shift the slices that are still to come.
         let slice = if sweep.left == 0 { slices } else { sweep.left.min(slices) } - 1;
         let first = sweep.part;
         sweep.left = slice;
@@ -102,8 +102,11 @@ mod tests {
     fn a_sweep_passes_over_all_in_one_step() {
         let second = Duration::from_secs(1);
         for entries in [0, 10, 100_000, 600_000, 10_000_000] {
-            let (idle, mut sweep) = (Idle::new(Duration::ZERO, 8 * second), Sweep::default());
-            let (mut now, in_part, mut seen) = (Duration::ZERO, entries / PARTS, vec![0; PARTS]);
+            let idle = Idle::new(Duration::ZERO, 8 * second);
+            let mut sweep = Sweep::default();
+            let mut now = Duration::ZERO;
+            let in_part = entries / PARTS;
+            let mut seen = vec![0; PARTS];
             while now < second - Duration::from_micros(1) {
                 let slices = idle.sweep(now, entries, &mut sweep).map(|slice| {
                     let looked_at = slice.len.min(in_part.saturating_sub(slice.first));

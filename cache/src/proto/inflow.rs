@@ -1,4 +1,5 @@
-//! How the operations of one other replica get here: from itself, or from a relay, a node that was asked for them.
+//! Tracks how the operations of one other replica arrive: directly, or from a relay, which is a third node that was asked
+//! to forward them.
 
 use std::time::Duration;
 
@@ -7,11 +8,11 @@ use starlings_runtime::NodeInstance;
 
 #[derive(Debug, Default)]
 pub(super) struct Inflow {
-    /// The node that was asked for them, and when it is asked again.
+    /// The relay, and when the request to it is repeated.
     relay: Option<(NodeInstance, Duration)>,
     /// Whether a gap was reported since the last operation arrived.
     has_gap: bool,
-    /// The node that was asked and has forgotten them up to a number.
+    /// A node that was asked for the operations, and the number up to which it has trimmed them from its log.
     short: Option<(NodeInstance, u64)>,
 }
 
@@ -29,24 +30,25 @@ impl Inflow {
         self.has_gap
     }
 
-    /// The number up to which the node that was asked has forgotten them.
-    pub(super) fn short_of(&self) -> u64 {
+    /// The number up to which the node that was asked has trimmed the operations, or 0.
+    pub(super) fn trimmed_to(&self) -> u64 {
         self.short.as_ref().map_or(0, |(_, floor)| *floor)
     }
 
-    /// This node is asked for them, or none any more.
+    /// Sets the relay that is asked for the operations, or clears it.
     pub(super) fn ask(&mut self, now: Duration, relay: Option<NodeInstance>) {
         self.relay = relay.map(|relay| (relay, now + RETRY_MIN));
     }
 
-    /// Operations have come: the relay is not asked again so soon.
+    /// Postpones repeating the request, because operations have arrived.
     pub(super) fn postpone(&mut self, now: Duration) {
         if let Some((_, again_at)) = &mut self.relay {
             *again_at = now + RETRY_MIN;
         }
     }
 
-    /// Operations have come before their turn. Whether that is news: it is said once, until the gap is closed.
+    /// Records that operations arrived out of order. Returns whether the gap is new, since each gap is reported only
+    /// once.
     pub(super) const fn open_gap(&mut self) -> bool {
         !std::mem::replace(&mut self.has_gap, true)
     }
@@ -55,18 +57,19 @@ impl Inflow {
         self.has_gap = false;
     }
 
-    /// A node has forgotten them up to `floor`: only a copy brings them.
+    /// Records that a node has trimmed the operations up to `floor`, so that only a full sync can replace them.
     pub(super) fn on_short(&mut self, node: &NodeInstance, floor: u64) {
-        (self.relay, self.short) = (None, Some((node.clone(), floor)));
+        self.relay = None;
+        self.short = Some((node.clone(), floor));
     }
 
-    /// The copy has not brought them.
+    /// Forgets that the operations were trimmed, after a full sync that did not cover them.
     pub(super) fn forget_short(&mut self) {
         self.short = None;
     }
 
-    /// Nothing is expected of a node any more.
-    pub(super) fn let_go(&mut self, node: &NodeInstance) {
+    /// Stops expecting anything from a node.
+    pub(super) fn detach(&mut self, node: &NodeInstance) {
         self.relay.take_if(|(relay, _)| relay == node);
         self.short.take_if(|(short, _)| short == node);
     }

@@ -1,8 +1,8 @@
-//! Values that the program is loading, to put them where there is nothing.
+//! Tracks the values that the program is loading for keys that have no value.
 //!
-//! A loaded value may be older than a write or a removal that comes meanwhile, here or on another node. So it is not put if
-//! one came while it was loaded, whatever has become of that write. Once it is put, it goes with every removal that did not
-//! know of it, until all replicas have it.
+//! A loaded value may be older than a write or a removal that happens during the load, here or on another node. The value
+//! is therefore not stored if one arrived during the load, whatever has become of that write. Once stored, and until all
+//! replicas have it, the value is removed by any concurrent removal of its key.
 
 use std::collections::BTreeMap;
 
@@ -11,14 +11,14 @@ use super::entry::Dot;
 use super::seen::Vector;
 use super::table::hashes_of;
 
-/// Loaded values that are remembered, as other replicas may not have them yet. Count; the oldest are taken for current
-/// beyond it. 64 Ki.
+/// The maximum number of loaded values that are tracked because other replicas may not have them yet. Beyond it, the
+/// oldest are assumed to be up to date.
 const LOADED_MAX: usize = 1 << 16;
 
 /// A load under way.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Load {
-    /// Of the key.
+    /// The hash of the key.
     hash: u64,
     number: u64,
 }
@@ -26,7 +26,7 @@ pub struct Load {
 #[derive(Debug, Default)]
 pub(super) struct Loads {
     begun: u64,
-    /// When each began: what is written later is newer. Those that are outdated are not among them.
+    /// The stamp at which each load began, so that any later write is newer. Outdated loads are removed from this map.
     loading: BTreeMap<Load, Stamp>,
     /// The latest loaded write of each hash, until all replicas have it.
     loaded: BTreeMap<u64, Dot>,
@@ -48,7 +48,7 @@ impl Loads {
         !self.loading.contains_key(&load)
     }
 
-    /// Ends a load. Gives the stamp for its value, if that is not outdated.
+    /// Ends a load. Returns the stamp for its value, or `None` if the load is outdated.
     pub(super) fn end(&mut self, load: Load) -> Option<Stamp> {
         self.loading.remove(&load)
     }
@@ -60,7 +60,8 @@ impl Loads {
         }
     }
 
-    /// A copy has told what there is of a part of the hashes, and of what was replaced or dropped it tells little.
+    /// Outdates the loads in a part that a full sync has delivered, since a sync says little about replaced or removed
+    /// writes.
     pub(super) fn on_copied(&mut self, part: usize) {
         let (first, last) = hashes_of(part);
         self.outdate(first, last);
@@ -84,7 +85,8 @@ impl Loads {
         }
     }
 
-    /// A key with this hash was removed. Gives the write that has to go, if it was loaded and the removal did not know it.
+    /// Handles the removal of a key with this hash. Returns the loaded write to remove too, if the removal was concurrent
+    /// with it.
     pub(super) fn on_removed(&mut self, hash: u64, gone: Dot) -> Option<Dot> {
         self.on_written(hash);
         let loaded = self.loaded.remove(&hash)?;
@@ -92,14 +94,15 @@ impl Loads {
         (loaded != gone).then_some(loaded)
     }
 
-    /// Operations were missed, and removals may have been among them. Gives what was loaded, and has to go.
+    /// Handles missed operations, which may have included removals. Returns all loaded writes, which must be removed.
     pub(super) fn on_missed(&mut self) -> Vec<(u64, Dot)> {
         self.loading.clear();
         self.hashes.clear();
         std::mem::take(&mut self.loaded).into_iter().collect()
     }
 
-    /// All replicas have the operations of this one up to a number. They had made so many of their own by then.
+    /// Records that all replicas have this replica's operations up to `floor`, and had by then made the operations in
+    /// `made`.
     pub(super) fn settle(&mut self, floor: u64, made: Vector) {
         self.settling = Some((floor, made));
     }
@@ -108,7 +111,7 @@ impl Loads {
         self.settling.is_some()
     }
 
-    /// Forgets what was loaded up to that number, if these operations have arrived.
+    /// Once the operations passed to [`Loads::settle`] have arrived, stops tracking the loaded values up to its `floor`.
     pub(super) fn has_settled(&mut self, seen: &Vector) -> bool {
         let Some((floor, _)) = self.settling.take_if(|(_, made)| seen.covers(made)) else {
             return false;

@@ -1,4 +1,4 @@
-//! The latest operations of one replica, as long as others lack them.
+//! The latest operations of one replica, which are kept as long as other replicas lack them.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -6,13 +6,13 @@ use std::sync::Arc;
 use super::entry::Dot;
 use super::seen::Vector;
 
-/// What one operation was about. What it wrote is found by its number, if it is still there.
+/// One operation. The write that it made is looked up by its number, if that write is still held.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Op {
     pub(super) number: u64,
-    /// Of the key.
+    /// The hash of the key.
     pub(super) hash: u64,
-    /// The write that it removed, if any; [`Dot::ALL`] if it removed a key, whatever there is of it.
+    /// The write that the operation removed, if any, or [`Dot::ALL`] if it removed a whole key.
     pub(super) gone: Dot,
 }
 
@@ -22,24 +22,24 @@ pub(super) enum Extent {
     /// The write that it names.
     #[default]
     Write,
-    /// Of the share of a counter, this sum.
+    /// This sum, from a share of a counter.
     Sum(i64),
-    /// All writes of the key up to these numbers: the replica had seen them, and may not hold them.
+    /// All writes of the key up to these numbers. The replica had seen them, but may not have held them.
     Seen(Arc<Vector>),
 }
 
-/// Operations in a row. Count. A log grows by as many at once, so none waits for the others to be moved.
+/// The number of operations in a row. The log grows row by row, so growing never has to move all operations.
 const ROW: usize = 4096;
 
-/// Rows whose room is given back at once. Count.
+/// The number of rows that are freed in one call.
 const SHED_AT_ONCE: usize = 8;
 
-/// Operations in a row.
+/// A chunk of consecutive operations.
 #[derive(Debug, Default)]
 struct Row {
     ops: VecDeque<Op>,
-    /// The places of the replicas of which some of them removed a write, also of those that are forgotten already: so a row
-    /// goes at once.
+    /// The indices of the replicas whose writes these operations removed. Trimming an operation does not update this set,
+    /// so that a whole row can be dropped at once.
     named: BTreeSet<u32>,
 }
 
@@ -47,16 +47,16 @@ struct Row {
 pub(super) struct Log {
     /// Operations up to this number are forgotten.
     pub(super) floor: u64,
-    /// None of them is empty.
+    /// No row is empty.
     rows: VecDeque<Row>,
     len: usize,
-    /// By the number of the operation, if it is not a write.
+    /// The extents other than [`Extent::Write`], by operation number.
     extents: BTreeMap<u64, Extent>,
 }
 
 impl Log {
-    /// The log of a replica of which nothing is kept up to a number.
-    pub(super) fn behind(floor: u64) -> Self {
+    /// Creates an empty log that starts after `floor`.
+    pub(super) fn starting_after(floor: u64) -> Self {
         Self { floor, ..Self::default() }
     }
 
@@ -82,7 +82,7 @@ impl Log {
         self.shed();
     }
 
-    /// Gives back the room of some operations that are forgotten: of millions, it takes long.
+    /// Frees some of the trimmed operations. Freeing millions at once would take too long.
     fn shed(&mut self) {
         let number = self.floor;
         for _ in 0..SHED_AT_ONCE {
@@ -100,7 +100,7 @@ impl Log {
         }
     }
 
-    /// Forgets the oldest operations if there are more than `most`; whether that was so.
+    /// Trims the oldest operations if there are more than `most`. Returns whether any were trimmed.
     pub(super) fn limit(&mut self, most: usize) -> bool {
         let Some(mut last) = self.len.checked_sub(most + 1) else { return false };
         let over = self.rows.iter().find_map(|row| {
@@ -119,7 +119,7 @@ impl Log {
         last.is_none_or(|op| op.number <= self.floor)
     }
 
-    /// The places of the replicas whose writes these operations removed, some more than once.
+    /// The indices of the replicas whose writes these operations removed, possibly with duplicates.
     pub(super) fn named(&self) -> impl Iterator<Item = u32> {
         let seen = self.extents.values().filter_map(|extent| match extent {
             Extent::Seen(seen) => Some(seen.iter().map(|(place, _)| place)),

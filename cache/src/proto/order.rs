@@ -1,14 +1,14 @@
-//! The order of the keys of a table, once somebody has asked for it.
+//! A sorted index of a table's keys, which is built on first use.
 //!
 //! ```text
-//!   changes of the table ──▶ noted ──▶ sorted ◀── what the table held, sorted by the one who asked first
+//!   changes of the table ──▶ queued ──▶ sorted ◀── the table's entries, sorted by the first caller
 //! ```
 //!
-//! Who asks first sorts all keys, and meanwhile changes are only noted. Then it brings them in, a few at a time. So
-//! nobody who changes the table waits for the sorting.
+//! The first caller sorts all keys, while changes to the table are only queued. It then applies the queued changes, a few
+//! at a time. Writers therefore never wait for the sorting.
 //!
-//! Invariant: a change is noted after it was made. So one that was made before notes are kept is in the table when that
-//! is read, and the others are noted in the order in which they were made.
+//! Invariant: a change is queued after it was made. So a change made before queueing began is already in the table when
+//! the table is read, and all others are queued in the order in which they were made.
 
 use std::borrow::Borrow;
 use std::cmp::Ordering;
@@ -19,13 +19,13 @@ use parking_lot::{Mutex, RwLock};
 
 use super::entry::Entry;
 
-/// Changes that are brought in, and entries that are read, before others can change the order. Count: some 1 ms.
+/// The number of changes that are applied, or entries that are read, under one lock of the index. It takes about 1 ms.
 const AT_ONCE: usize = 1024;
 
 #[derive(Debug, Default)]
 pub(super) struct Order {
     keys: RwLock<Sorted>,
-    /// Held by the one who sorts.
+    /// Held by the caller that sorts.
     turn: Mutex<()>,
 }
 
@@ -33,8 +33,8 @@ pub(super) struct Order {
 struct Sorted {
     /// `None` while they are being sorted.
     entries: Option<BTreeSet<ByKey>>,
-    /// Changes that are not in `entries` yet; none once the order can be read.
-    noted: VecDeque<Change>,
+    /// The changes that are not in `entries` yet. It is empty once the index is ready.
+    queued: VecDeque<Change>,
 }
 
 #[derive(Debug)]
@@ -43,27 +43,28 @@ pub(super) enum Change {
     Removed(Entry),
 }
 
-/// An entry that is found by its key.
+/// An entry that is ordered by its key.
 #[derive(Debug)]
 struct ByKey(Entry);
 
 impl Order {
-    /// The table has changed.
+    /// Records a change to the table.
     pub(super) fn note(&self, change: Change) {
-        let Sorted { entries, noted } = &mut *self.keys.write();
+        let Sorted { entries, queued } = &mut *self.keys.write();
         match entries {
-            Some(entries) if noted.is_empty() => bring_in(entries, change),
-            Some(_) | None => noted.push_back(change),
+            Some(entries) if queued.is_empty() => apply_change(entries, change),
+            Some(_) | None => queued.push_back(change),
         }
     }
 
     /// Whether the order can be read.
     pub(super) fn is_ready(&self) -> bool {
         let keys = self.keys.read();
-        keys.entries.is_some() && keys.noted.is_empty()
+        keys.entries.is_some() && keys.queued.is_empty()
     }
 
-    /// Waits until the order can be read, or sorts what `entries` gives, which is asked after this notes changes.
+    /// Builds the index from `entries`, or waits for the caller that is building it. Changes are already being queued
+    /// when `entries` is called.
     pub(super) fn make<I: Iterator<Item = Entry>>(&self, entries: impl FnOnce() -> I) {
         if self.is_ready() {
             return;
@@ -75,18 +76,20 @@ impl Order {
         let sorted = entries().map(ByKey).collect();
         self.keys.write().entries = Some(sorted);
         loop {
-            let Sorted { entries, noted } = &mut *self.keys.write();
-            let Some(entries) = entries.as_mut().filter(|_| !noted.is_empty()) else {
-                // The room that they took.
-                *noted = VecDeque::new();
+            let Sorted { entries, queued } = &mut *self.keys.write();
+            let Some(entries) = entries.as_mut().filter(|_| !queued.is_empty()) else {
+                // Free the queue's memory.
+                *queued = VecDeque::new();
                 return;
             };
-            let some = AT_ONCE.min(noted.len());
-            noted.drain(..some).for_each(|change| bring_in(entries, change));
+            let some = AT_ONCE.min(queued.len());
+            for change in queued.drain(..some) {
+                apply_change(entries, change);
+            }
         }
     }
 
-    /// The entries in a range that follow `after`, if that is given: so many at most, at one moment.
+    /// Appends up to [`AT_ONCE`] entries in a range to `found` under one lock, and returns their number.
     fn some(&self, keys: (End<&[u8]>, End<&[u8]>), found: &mut Vec<Entry>) -> usize {
         let sorted = self.keys.read();
         let before = found.len();
@@ -112,7 +115,7 @@ impl Order {
     }
 }
 
-/// Whether no key lies between two ends. A sorted set would panic at some of these.
+/// Whether no key lies between two bounds. `BTreeSet::range` panics for some such bounds.
 fn is_empty(start: End<&[u8]>, end: End<&[u8]>) -> bool {
     match (start, end) {
         (End::Unbounded, _) | (_, End::Unbounded) => false,
@@ -123,7 +126,7 @@ fn is_empty(start: End<&[u8]>, end: End<&[u8]>) -> bool {
     }
 }
 
-fn bring_in(entries: &mut BTreeSet<ByKey>, change: Change) {
+fn apply_change(entries: &mut BTreeSet<ByKey>, change: Change) {
     match change {
         Change::Put(entry) => drop(entries.replace(ByKey(entry))),
         Change::Removed(entry) => drop(entries.remove(entry.key())),

@@ -1,8 +1,8 @@
 //! The periods of counters that expire.
 //!
-//! A period is the life of a counter, from the count that begins it until its time to live is over. Each share names its
-//! period. Times travel as the time that is left, so the shares of one period expire at slightly different moments on a
-//! replica. The first of them ends the period there for all.
+//! A period is the lifetime of a counter, from the count that begins it until its time to live is over. Each share names
+//! its period. Expiry is sent as the remaining time, so the shares of one period expire at slightly different moments on
+//! a replica. The first to expire ends the period on that replica for all of them.
 //!
 //! Invariant: a replica holds no live share of a period that it remembers as ended. Its next count therefore cannot inherit
 //! the last milliseconds of that period, and begins a whole new one.
@@ -13,11 +13,12 @@ use std::time::Duration;
 use super::entry::{Dot, Entry, Period, millis_up};
 use super::table::hash;
 
-/// How long an ended period is remembered. 10 s: longer than a message is in transit, unless its session ends.
+/// How long an ended period is remembered. 10 s is longer than a message is in transit, unless its session ends.
 const ENDED_TIME: Duration = Duration::from_secs(10);
 
-/// Ended periods that are remembered. Count. Beyond it the oldest are forgotten, and a late share of one of them can cut the
-/// next period short. 16 Ki: enough for 100,000 counters that end each second, 80 ms apart.
+/// The maximum number of ended periods that are remembered. Beyond it the oldest are forgotten, and a late share of one
+/// of them can cut the next period short. 16 Ki is enough for 100,000 counters that end each second, with shares 80 ms
+/// apart.
 const ENDED_MAX: usize = 1 << 14;
 
 /// A live share, ordered by its counter, its period and its end.

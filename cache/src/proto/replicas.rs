@@ -1,10 +1,10 @@
 //! The replicas that this one has heard of.
 //!
-//! Each replica numbers its operations from 1 on. An operation makes a write, removes one, or both. All others get the
-//! operations in order, from the replica itself or from one that has them.
+//! Each replica numbers its operations from 1. An operation makes a write, removes one, or both. All other replicas get
+//! the operations in order, from the replica itself or from one that has them.
 //!
-//! Of a replica that has ended, and of which nothing is left, only the number of its last operation is remembered. It
-//! goes on from there, should it be named with a later one.
+//! A replica is *retired* when it has stopped and none of its writes or operations remain. Only the number of its last
+//! operation is remembered (`past`). If a later operation of it turns up, tracking resumes from that number.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -18,24 +18,25 @@ use super::entry::{Dot, Entry};
 use super::inflow::Inflow;
 use super::log::Log;
 
-/// Replicas of which something is left. Count; messages that name further ones are refused. 64 Ki.
+/// The maximum number of replicas that are tracked, not counting retired ones. Messages that name further ones are
+/// refused.
 pub const REPLICAS_MAX: usize = 1 << 16;
 
-/// Replicas that have left nothing, and whose last number is remembered. Count; the oldest go first. Beyond it, a node
-/// that was away since, or an old file, may bring back what such a replica had written.
+/// The maximum number of retired replicas whose last number is remembered; the oldest are forgotten first. Beyond it, a
+/// node that has been away since then, or an old file, may bring back the writes of such a replica.
 pub(super) const PAST_MAX: usize = 4096;
 
-/// One start of a cache, on one life of a node.
+/// One opening of a cache, on one incarnation of a node.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct ReplicaId {
-    /// The life of the node.
+    /// The incarnation of the node.
     pub instance: NodeInstance,
     /// Later starts have greater numbers.
     pub start: u64,
 }
 
 impl ReplicaId {
-    /// The same on all nodes.
+    /// A hash of the id that is the same on all nodes.
     pub(super) fn digest(&self) -> u64 {
         let NodeInstance { node, incarnation } = &self.instance;
         let numbers = [self.start.to_le_bytes(), incarnation.0.to_le_bytes()].concat();
@@ -46,13 +47,13 @@ impl ReplicaId {
 #[derive(Debug)]
 pub(super) struct Replica {
     pub(super) id: ReplicaId,
-    /// The operations up to this number have been applied here. Of its writes up to here, those that are not held are
-    /// gone, or missing.
+    /// The operations up to this number have been applied here. Any of their writes that is not held was removed, or is
+    /// missing.
     pub(super) seen: u64,
-    /// When that number has changed last.
+    /// When `seen` last changed.
     pub(super) changed_at: Duration,
     pub(super) log: Log,
-    /// The nodes that get its operations from this one.
+    /// The nodes to which this node sends the replica's operations.
     pub(super) readers: Readers,
     pub(super) inflow: Inflow,
 }
@@ -63,14 +64,14 @@ impl Replica {
             id,
             seen,
             changed_at: Duration::ZERO,
-            log: Log::behind(seen),
+            log: Log::starting_after(seen),
             readers: Readers::default(),
             inflow: Inflow::default(),
         }
     }
 }
 
-/// The last numbers of replicas that have left nothing, by their lives: all replicas forget the same ones.
+/// The last numbers of the retired replicas. They are ordered by incarnation, so that all replicas forget the same ones.
 #[derive(Debug, Default)]
 struct Past {
     numbers: BTreeMap<(Incarnation, ReplicaId), u64>,
@@ -99,11 +100,13 @@ impl Past {
 
     fn take(&mut self, id: &ReplicaId) -> u64 {
         let number = self.numbers.remove(&(id.instance.incarnation, id.clone()));
-        number.iter().for_each(|number| self.mix(id, *number));
+        if let Some(number) = number {
+            self.mix(id, number);
+        }
         number.unwrap_or(0)
     }
 
-    /// Whether a replica may have been forgotten with the oldest.
+    /// Whether a replica is old enough to have been forgotten because of [`PAST_MAX`].
     fn may_lack(&self, id: &ReplicaId) -> bool {
         let first = self.numbers.first_key_value().filter(|_| self.numbers.len() >= PAST_MAX);
         first.is_some_and(|((incarnation, first), _)| {
@@ -112,21 +115,21 @@ impl Past {
     }
 }
 
-/// All of them.
+/// All known replicas. Each that is not retired has a small index, by which dots and vectors refer to it.
 #[derive(Debug, Default)]
 pub(super) struct Replicas {
-    /// By place.
+    /// Indexed by replica index.
     all: Vec<Option<Replica>>,
-    /// The places of those that are forgotten, for the next ones.
+    /// The indices of retired replicas, for reuse.
     free: Vec<u32>,
     places: BTreeMap<ReplicaId, u32>,
     past: Past,
-    /// Whether one that had left nothing has come back: who else has seen its operations was not noted meanwhile.
+    /// Whether a retired replica has become active again. Which peers had seen its operations was not tracked in between.
     has_come_back: bool,
 }
 
 impl Replicas {
-    /// As they were saved, each in its place, with the number up to which its operations had been applied.
+    /// Restores the saved replicas at their indices, each with the number up to which its operations had been applied.
     pub(super) fn restored(saved: &[Option<(ReplicaId, u64)>]) -> Self {
         let mut replicas = Self::default();
         for (place, known) in (0..).zip(saved) {
@@ -138,7 +141,7 @@ impl Replicas {
         replicas
     }
 
-    /// The place of a replica, which is noted if it is new; `None` if there are too many.
+    /// Returns the index of a replica, and assigns one if it has none. Returns `None` if there are too many replicas.
     pub(super) fn place(&mut self, id: &ReplicaId) -> Option<u32> {
         match self.places.get(id) {
             Some(place) => Some(*place),
@@ -147,12 +150,12 @@ impl Replicas {
         }
     }
 
-    /// The place of a replica that has left something.
+    /// Returns the index of a replica, unless it is unknown or retired.
     pub(super) fn find(&self, id: &ReplicaId) -> Option<u32> {
         self.places.get(id).copied()
     }
 
-    /// Gives a new replica a place, however many there are: one's own replica always has one.
+    /// Assigns an index to a new replica regardless of the limit, since this node's own replica must always have one.
     pub(super) fn add(&mut self, id: &ReplicaId) -> u32 {
         let seen = self.past.take(id);
         self.has_come_back |= seen > 0;
@@ -172,17 +175,17 @@ impl Replicas {
         place
     }
 
-    /// Whether a replica that had left nothing has come back since the last call.
+    /// Whether a retired replica has become active again since the last call.
     pub(super) const fn take_come_back(&mut self) -> bool {
         std::mem::replace(&mut self.has_come_back, false)
     }
 
-    /// Whether it is known already that a replica has got so far, and has left nothing.
+    /// Whether a replica is retired, with a last number of at least `number`.
     pub(super) fn is_past(&self, id: &ReplicaId, number: u64) -> bool {
         self.past.get(id).is_some_and(|last| number <= last)
     }
 
-    /// Forgets a replica but for its last number. Nothing may name its place any more.
+    /// Retires a replica, keeping only its last number. Nothing may still refer to its index.
     pub(super) fn forget(&mut self, place: u32) {
         let slot = usize::try_from(place).ok().and_then(|place| self.all.get_mut(place));
         if let Some(Replica { id, seen, .. }) = slot.and_then(Option::take) {
@@ -194,34 +197,34 @@ impl Replicas {
         }
     }
 
-    /// A replica had left nothing when this was saved.
+    /// Restores a replica that was retired at the time of the save.
     pub(super) fn note_past(&mut self, id: ReplicaId, number: u64) {
         if !self.places.contains_key(&id) {
             self.past.note(id, number);
         }
     }
 
-    /// The replicas that have left nothing, with their last numbers.
+    /// The retired replicas, with their last numbers.
     pub(super) fn past(&self) -> impl Iterator<Item = (&ReplicaId, u64)> {
         self.past.numbers.iter().map(|((_, id), number)| (id, *number))
     }
 
-    /// A digest of that.
+    /// A digest of the retired replicas and their last numbers.
     pub(super) const fn past_digest(&self) -> u64 {
         self.past.digest
     }
 
-    /// Whether operations of a replica that has left nothing elsewhere were not applied here.
+    /// Whether this replica lacks operations of a replica that a peer has retired at `number`.
     pub(super) fn lacks(&self, id: &ReplicaId, number: u64) -> bool {
         self.seen_of(id) < number && !self.past.may_lack(id)
     }
 
-    /// How many there are, without those that have left nothing.
+    /// The number of replicas, not counting retired ones.
     pub(super) fn len(&self) -> usize {
         self.places.len()
     }
 
-    /// How many places there are.
+    /// The number of indices, including free ones.
     pub(super) const fn places(&self) -> usize {
         self.all.len()
     }
@@ -234,12 +237,12 @@ impl Replicas {
         self.all.get_mut(usize::try_from(place).ok()?)?.as_mut()
     }
 
-    /// Up to which number its operations have been applied here.
+    /// The number up to which a replica's operations have been applied here.
     pub(super) fn seen(&self, place: u32) -> u64 {
         self.get(place).map_or(0, |replica| replica.seen)
     }
 
-    /// The same by its identity. Of one that has left nothing, its last number.
+    /// Like [`Replicas::seen`], but by id. For a retired replica, returns its last number.
     pub(super) fn seen_of(&self, id: &ReplicaId) -> u64 {
         let past = || self.past.get(id).unwrap_or(0);
         self.places.get(id).map_or_else(past, |place| self.seen(*place))
@@ -253,10 +256,11 @@ impl Replicas {
         (0..).zip(&mut self.all).filter_map(|(place, replica)| Some((place, replica.as_mut()?)))
     }
 
-    /// Of two writes, the one with the later stamp; of two with the same, that of the greater replica.
+    /// Whether `one` wins over `other`: the later stamp wins, and the greater replica id breaks a tie.
     pub(super) fn is_later(&self, one: &Entry, other: &Entry) -> bool {
         let order = one.stamp().cmp(&other.stamp());
-        let (one, other) = (one.dot(), other.dot());
+        let one = one.dot();
+        let other = other.dot();
         let id = |dot: Dot| self.get(dot.replica).map(|replica| &replica.id);
         order.then_with(|| (id(one), one.number).cmp(&(id(other), other.number))).is_gt()
     }

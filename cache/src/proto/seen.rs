@@ -1,4 +1,4 @@
-//! Up to which operation of each replica something is known.
+//! Version vectors: the operation of each replica up to which something is known.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -6,7 +6,7 @@ use std::sync::Arc;
 use super::entry::Dot;
 use super::table::{PARTS, part_of};
 
-/// A number for each replica, by its place.
+/// A version vector: an operation number for each replica index.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Vector(Vec<u64>);
 
@@ -15,7 +15,7 @@ impl Vector {
         usize::try_from(place).ok().and_then(|place| self.0.get(place)).copied().unwrap_or(0)
     }
 
-    /// Sets a number, unless it is greater already; whether it has changed.
+    /// Raises one number, unless it is already as high. Returns whether it changed.
     pub(super) fn raise(&mut self, place: u32, number: u64) -> bool {
         if number <= self.get(place) {
             return false;
@@ -27,7 +27,7 @@ impl Vector {
         self.0.get_mut(place).map(|slot| *slot = number).is_some()
     }
 
-    /// Raises all numbers to those of another one.
+    /// Raises each number to at least its counterpart in `other`.
     pub(super) fn raise_all(&mut self, other: impl IntoIterator<Item = (u32, u64)>) {
         for (place, number) in other {
             self.raise(place, number);
@@ -48,13 +48,13 @@ impl Vector {
         self.covers(other) && other.covers(self)
     }
 
-    /// Whether it is as great as another one everywhere.
+    /// Whether every number is at least its counterpart in `other`.
     pub(super) fn covers(&self, other: &Self) -> bool {
         other.iter().all(|(place, number)| self.get(place) >= number)
     }
 }
 
-/// Raises all numbers to those of another one, and copies them only if they differ.
+/// Raises each number to at least its counterpart in `other`, and clones the shared vector only if it changes.
 pub(super) fn raise_shared(numbers: &mut Arc<Vector>, other: &Arc<Vector>) {
     if !numbers.covers(other) {
         Arc::make_mut(numbers).raise_all(other.iter());
@@ -65,40 +65,40 @@ fn is_seen(part: &Vector, seen: impl Fn(u32) -> u64) -> bool {
     part.iter().all(|(place, number)| number <= seen(place))
 }
 
-/// What copies have brought of parts of the hashes, beyond what has been seen of all of them.
+/// For each part of the hash space, the operations that full syncs have covered beyond those seen for all parts.
 ///
-/// A copy comes part by part, and may break off. What has arrived counts all the same: the next copy, from anyone, brings
-/// the rest.
+/// A full sync arrives part by part, and may be interrupted. The parts that have arrived still count, and the next sync,
+/// from any peer, delivers the rest.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Ahead(BTreeMap<usize, Arc<Vector>>);
 
 impl Ahead {
-    /// Whether a write counts as seen, going by the part that its key is in.
+    /// Whether a write counts as seen in the part that its key is in.
     pub(super) fn has(&self, hash: u64, dot: Dot) -> bool {
         !self.0.is_empty() && self.get(part_of(hash), dot.replica) >= dot.number
     }
 
-    /// Up to which operation of a replica all that concerns a part has arrived by copies.
+    /// The operation of a replica up to which full syncs have covered a part.
     pub(super) fn get(&self, part: usize, place: u32) -> u64 {
         self.0.get(&part).map_or(0, |seen| seen.get(place))
     }
 
-    /// Whether all of that has been seen of all parts.
+    /// Whether `seen` covers the vectors of all parts.
     pub(super) fn is_over(&self, seen: impl Fn(u32) -> u64) -> bool {
         self.different().iter().all(|part| is_seen(part, &seen))
     }
 
-    /// What copies have brought of a part.
+    /// The operations that full syncs have covered for a part.
     pub(super) fn of(&self, part: usize) -> impl Iterator<Item = (u32, u64)> {
         self.0.get(&part).into_iter().flat_map(|seen| seen.iter())
     }
 
-    /// All of a part has arrived, up to these operations.
+    /// Records that a whole part has arrived, up to these operations.
     pub(super) fn raise(&mut self, part: usize, seen: &Arc<Vector>) {
         raise_shared(self.0.entry(part).or_insert_with(|| Arc::clone(seen)), seen);
     }
 
-    /// The same, by single numbers.
+    /// Like [`Ahead::raise`], with individual numbers.
     pub(super) fn raise_by(&mut self, part: usize, seen: impl Iterator<Item = (u32, u64)>) {
         let mut seen = seen.peekable();
         if seen.peek().is_some() {
@@ -106,7 +106,7 @@ impl Ahead {
         }
     }
 
-    /// The operations up to which all parts have arrived.
+    /// The operations up to which all parts have arrived, where that is beyond `seen`.
     pub(super) fn of_all(&self, seen: impl Fn(u32) -> u64) -> Vec<(u32, u64)> {
         let Some(first) = self.0.get(&0).filter(|_| self.0.len() == PARTS) else {
             return Vec::new();
@@ -117,14 +117,14 @@ impl Ahead {
         least.filter(|(place, number)| *number > seen(*place)).collect()
     }
 
-    /// The vectors of the parts, each once: after a copy, most parts share one.
+    /// The vectors of the parts, without consecutive duplicates. After a full sync, most parts share one.
     fn different(&self) -> Vec<Arc<Vector>> {
         let mut different: Vec<_> = self.0.values().cloned().collect();
         different.dedup_by(|one, other| Arc::ptr_eq(one, other));
         different
     }
 
-    /// Forgets what has been seen of all parts.
+    /// Forgets the vectors that `seen` covers.
     pub(super) fn settle(&mut self, seen: impl Fn(u32) -> u64) {
         let mut over = self.different();
         over.retain(|part| is_seen(part, &seen));

@@ -1,12 +1,12 @@
-//! One replica of a cache: its user's commands, and what other replicas say.
+//! The state machine of one replica of a cache. It handles the program's commands and the messages of other replicas.
 //!
 //! ```text
 //!   replica a                                     replica b
 //!   both are up ── Have{what it has seen} ──▶ ◀── Have
 //!   put, remove ── Ops{its operations} ─────────▶ applies them in order
-//!               ◀────────────────────────── Have  soon, or at once after much
+//!               ◀────────────────────────── Have  soon, or at once after 64 KiB
 //!
-//!   b lacks operations that a has forgotten:
+//!   b lacks operations that a has trimmed (a full sync):
 //!               ◀────────────────────────── Copy
 //!               ── Part{all writes, by hash} ────▶  ... until the last hash
 //!               ◀──────────────────────── Copied
@@ -16,25 +16,25 @@
 //!               ── Ops{operations of c} ─────────▶
 //!
 //!   a closes the cache
-//!               ── Leave ────────────────────────▶  waits for a no more
+//!               ── Leave ────────────────────────▶  stops waiting for a
 //! ```
 //!
-//! A write is named by its [`Dot`]: the replica and the number of its operation. A later operation that replaces or
-//! removes it names it, so what is left does not depend on the order in which replicas hear of each other.
+//! A write is identified by its [`Dot`]: the replica and the number of its operation. A later operation that replaces or
+//! removes the write names that dot, so the result does not depend on the order in which replicas hear from each other.
 //!
-//! Invariant: see `known.rs`. So two replicas that have seen the same hold the same, unless one of them lacks
-//! something and says so.
+//! Invariant: see `context.rs`. It follows that two replicas that have seen the same operations hold the same writes,
+//! unless one of them is missing writes and reports that.
 
-mod copying;
 mod counting;
 mod evicting;
 mod loading;
-mod meeting;
 mod merging;
+mod operations;
+mod peer_sync;
 mod peers;
 mod saving;
-mod serving;
-mod sharing;
+mod sync_receiver;
+mod sync_sender;
 mod watching;
 
 use std::collections::BTreeMap;
@@ -50,9 +50,9 @@ use starlings_runtime::{Form, NodeInstance};
 
 use super::clock::{Clock, Stamp};
 use super::content::{Changed, Content};
+use super::context::CausalContext;
 use super::entry::{Dot, Entry, Parts};
 use super::expired::Expired;
-use super::known::Known;
 use super::loads::Loads;
 use super::log::{Extent, Op};
 use super::missing::MISSING_MAX;
@@ -61,11 +61,11 @@ use super::replicas::ReplicaId;
 use super::table::{Table, hash};
 use super::watches::Watches;
 use super::wire::{COPIED, COPY, HAVE, LEAVE, OPS, PART, SHORT, WANT};
-use copying::Copies;
 use evicting::Eviction;
-use peers::{Peer, Tidying};
+use peers::{Cleanup, Peer};
 pub use saving::{Saved, Unsaved};
-use serving::Servings;
+use sync_receiver::SyncReceiver;
+use sync_sender::OutgoingSyncs;
 pub use watching::{Keys, key_behind};
 
 /// The maximum length of a cache key, in bytes (4 KiB). Writes with a longer key are rejected.
@@ -79,23 +79,23 @@ pub const VALUE_BYTES_MAX: usize = 8 << 20;
 /// safeguard against bugs, not a quota.
 pub const KEYS_MAX: usize = 1 << 24;
 
-/// Operations that are kept for replicas that lack them. Count; more if there are more entries. A replica that lacks
-/// older ones is sent a copy. 64 Ki.
+/// The number of operations that are kept for replicas that lack them, or more if the cache has more entries. A replica
+/// that lacks older operations gets a full sync.
 pub const LOG_MIN: usize = 1 << 16;
 
-/// Writes that go at once, when a copy does not have them or for others in a bound. Count: some 2 ms. The others follow:
-/// meanwhile, the cache can be used.
+/// The number of writes that a full sync or eviction drops in one step, which takes about 2 ms. The cache can be used
+/// between steps.
 const GONE_MAX: usize = 1 << 9;
 
-/// Entries that expire at once. Count. The others follow: meanwhile, the cache can be used.
-const ENDS_AT_ONCE: usize = 256;
+/// The number of entries that expire in one step. The cache can be used between steps.
+const EXPIRED_AT_ONCE: usize = 256;
 
 /// The time of a command.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Now {
-    /// Since any fixed moment of this node; never goes back.
+    /// Monotonic time since some fixed moment on this node.
     pub at: Duration,
-    /// Milliseconds since 1970 by the wall clock; may do anything.
+    /// The wall clock in milliseconds since 1970. It may jump in either direction.
     pub wall_ms: u64,
 }
 
@@ -122,25 +122,25 @@ pub enum PutError {
 /// What a replica reports to its own node.
 #[derive(Debug, Clone)]
 pub enum Event {
-    /// A key has another value, or none, and somebody follows it.
+    /// The value of a watched key has changed, or was removed.
     Changed {
-        /// The entry before.
+        /// The key's entry before the change.
         before: Option<Entry>,
-        /// The entry of the same key.
+        /// The key's entry after the change.
         after: Option<Entry>,
-        /// The watches that are to get it.
+        /// The watches to notify.
         watches: Vec<u64>,
     },
-    /// Look whether the subscribers of these watches have room again.
+    /// It is time to check whether the subscribers of these watches have room again.
     Lagging(Vec<u64>),
-    /// What other replicas have, or which there are, may have changed, and somebody waits for it.
+    /// The set of replicas or their acknowledgements may have changed, and a caller is waiting for confirmation.
     Confirmed,
-    /// While this replica was away, these writes may have been removed: those who told it what has happened since have
-    /// forgotten that. They are kept.
+    /// These writes may have been removed while this replica was away, but the peers that it synced from do not remember.
+    /// The writes are kept.
     Kept {
         /// The writes.
         writes: Vec<Dot>,
-        /// Whether more of the same copy was kept before.
+        /// Whether this event was already reported for the same full sync.
         is_more: bool,
     },
 }
@@ -153,13 +153,13 @@ pub type Outbox = Vec<Output<Event>>;
 pub struct Put<'a> {
     /// The value.
     pub value: &'a [u8],
-    /// How it is read.
+    /// The type tag of the value.
     pub form: Form,
-    /// How long it lives; for ever, if `None`.
+    /// The time to live, or `None` if the value never expires.
     pub ttl: Option<Duration>,
 }
 
-/// Sizes that simulations make small, so that little suffices for what takes much otherwise.
+/// Limits that simulations reduce, so that small tests reach cases that otherwise need much data.
 #[doc(hidden)]
 #[derive(Debug, Clone, Copy)]
 pub struct Sizes {
@@ -171,7 +171,7 @@ pub struct Sizes {
     pub missing_max: usize,
     /// See [`GONE_MAX`].
     pub gone_max: usize,
-    /// For how many times its size a message counts, of what may be on its way.
+    /// The factor by which a message's size is multiplied when it is counted against the send window.
     pub weight: usize,
 }
 
@@ -193,23 +193,23 @@ pub struct State {
     me: u32,
     instance: NodeInstance,
     clock: Clock,
-    /// What the wall clock showed when this node's clock began, as of the latest command.
+    /// The wall-clock time at which the monotonic clock was zero, as of the latest command.
     wall_start_ms: u64,
     content: Content,
-    known: Known,
+    context: CausalContext,
     /// The nodes that run the cache, and those that were lost and may come back.
     peers: BTreeMap<NodeInstance, Peer>,
-    tidying: Tidying,
-    copies: Copies,
-    servings: Servings,
+    cleanup: Cleanup,
+    sync_receiver: SyncReceiver,
+    outgoing_syncs: OutgoingSyncs,
     eviction: Eviction,
     loads: Loads,
     watches: Watches,
-    /// How many operations were seen, of all replicas together, when changes were taken last.
+    /// The total number of operations seen from all replicas when changes were last taken for saving.
     saved_operations: u64,
-    /// Commands that wait for acknowledgements. Count.
+    /// The number of callers that wait for acknowledgements.
     waiting: usize,
-    /// While the cache is being closed: the number of its operations when that began.
+    /// While the cache is closing, the number of the operation that announced it.
     leaving: Option<u64>,
     expired: Expired,
     ended_periods: Ended,
@@ -218,16 +218,16 @@ pub struct State {
 }
 
 impl State {
-    /// An empty replica. `start` is greater than that of every earlier one on the same life of the node.
+    /// Creates an empty replica. `start` must be greater than for every earlier replica on this incarnation of the node.
     #[must_use]
     pub fn new(instance: NodeInstance, start: u64) -> Self {
-        Self::after(Known::default(), instance, start)
+        Self::with_context(CausalContext::default(), instance, start)
     }
 
-    /// An empty replica that knows others.
-    fn after(mut known: Known, instance: NodeInstance, start: u64) -> Self {
-        let me = known.replicas.add(&ReplicaId { instance: instance.clone(), start });
-        // What was asked or answered by an earlier start of the cache may still be on its way.
+    /// Creates an empty replica with an existing causal context.
+    fn with_context(mut context: CausalContext, instance: NodeInstance, start: u64) -> Self {
+        let me = context.replicas.add(&ReplicaId { instance: instance.clone(), start });
+        // Keep sync numbers apart from those of an earlier opening of the cache, whose messages may still be in flight.
         let first_copy = start.wrapping_shl(20);
         Self {
             me,
@@ -235,11 +235,11 @@ impl State {
             clock: Clock::default(),
             wall_start_ms: 0,
             content: Content::default(),
-            known,
+            context,
             peers: BTreeMap::new(),
-            tidying: Tidying::default(),
-            copies: Copies::new(first_copy),
-            servings: Servings::new(first_copy),
+            cleanup: Cleanup::default(),
+            sync_receiver: SyncReceiver::new(first_copy),
+            outgoing_syncs: OutgoingSyncs::new(first_copy),
             eviction: Eviction::default(),
             loads: Loads::default(),
             watches: Watches::default(),
@@ -257,7 +257,7 @@ impl State {
     #[doc(hidden)]
     pub fn set_sizes(&mut self, sizes: Sizes) {
         self.sizes = sizes;
-        self.known.missing.set_max(sizes.missing_max);
+        self.context.missing.set_max(sizes.missing_max);
     }
 
     /// The entries, for readers.
@@ -266,19 +266,19 @@ impl State {
         self.content.table()
     }
 
-    /// The replica itself.
+    /// The id of this replica.
     #[must_use]
     pub fn me(&self) -> Option<&ReplicaId> {
-        self.known.replicas.get(self.me).map(|replica| &replica.id)
+        self.context.replicas.get(self.me).map(|replica| &replica.id)
     }
 
-    /// The number of its operations.
+    /// The number of operations that this replica has made.
     #[must_use]
     pub fn number(&self) -> u64 {
-        self.known.replicas.seen(self.me)
+        self.context.replicas.seen(self.me)
     }
 
-    /// Sets a key, here at once, and for all replicas.
+    /// Sets a key locally at once, and replicates the write.
     ///
     /// # Errors
     /// Any [`PutError`]; nothing is changed.
@@ -292,11 +292,11 @@ impl State {
         let current = self.table().get(key);
         self.check(key, put.value, current.is_none())?;
         let stamp = self.stamp(now, key, current.as_ref().map(Entry::stamp));
-        self.write(now.at, key, put, (stamp, current), outbox);
+        self.write(now.at, key, put, stamp, current, outbox);
         Ok(())
     }
 
-    /// Sets a key if its entry is this one, or if there is none; `false` if it has changed meanwhile.
+    /// Sets a key if its entry is still `expected`, where `None` means no entry. Returns `false` if it has changed.
     ///
     /// # Errors
     /// Any [`PutError`]; nothing is changed.
@@ -320,21 +320,21 @@ impl State {
         Ok(is_expected)
     }
 
-    /// Whether a value can be put, under a key that is new or not.
+    /// Checks that a write stays within the limits.
     fn check(&self, key: &[u8], value: &[u8], is_new: bool) -> Result<(), PutError> {
         check_sizes(key, value)?;
         let is_full = is_new && self.table().len() >= KEYS_MAX;
         if is_full { Err(PutError::Full) } else { Ok(()) }
     }
 
-    /// Notes what the wall clock shows: the own clock follows those of others only near it.
+    /// Records the wall-clock time, which limits how far the hybrid clock follows the stamps of other replicas.
     pub fn note_time(&mut self, now: Now) {
         let at_ms = u64::try_from(now.at.as_millis()).unwrap_or(u64::MAX);
         self.wall_start_ms = now.wall_ms.saturating_sub(at_ms);
     }
 
-    /// A stamp above all that this replica gave, and above that of the latest write of the key that it saw: one that is
-    /// there, or has expired, and that others may still have.
+    /// Returns a stamp above all earlier stamps of this replica, and above the latest write of the key that it has seen.
+    /// That includes a write that has expired here, since other replicas may still hold it.
     fn stamp(&mut self, now: Now, key: &[u8], seen: Option<Stamp>) -> Stamp {
         self.note_time(now);
         let has_expired = !self.expired.is_empty();
@@ -343,13 +343,14 @@ impl State {
         self.clock.stamp(now.wall_ms, seen)
     }
 
-    /// Writes a value in place of all that is seen of its key.
+    /// Writes a value that replaces all seen writes of its key.
     fn write(
         &mut self,
         now: Duration,
         key: &[u8],
         put: &Put<'_>,
-        (stamp, current): (Stamp, Option<Entry>),
+        stamp: Stamp,
+        current: Option<Entry>,
         outbox: &mut Outbox,
     ) -> Dot {
         let Put { value, form, ttl } = *put;
@@ -357,19 +358,20 @@ impl State {
         self.loads.on_written(hash);
         let end = ttl.map(|ttl| now.saturating_add(ttl));
         let parts = |dot| Parts { dot, stamp, form, end, key, value };
-        let dot = if self.content.has_others(hash) || self.known.missing.has_any_of(hash) {
+        let dot = if self.content.has_others(hash) || self.context.missing.has_any_of(hash) {
             let mut replaced = self.remove_all(hash, key);
-            let unsure = self.known.unsure_of(hash);
-            let dot = self.operate(hash, Dot::NONE, unsure.map_or(Extent::Write, Extent::Seen));
+            let unsure = self.context.unsure_of(hash);
+            let dot =
+                self.log_operation(hash, Dot::NONE, unsure.map_or(Extent::Write, Extent::Seen));
             replaced.writes.push(Entry::new(&parts(dot), &mut self.scratch));
             self.change(hash, &replaced.gone, replaced.writes, outbox);
             dot
         } else {
-            // Nearly always: there is one write of the key, or none.
+            // The common case: the key has at most one write.
             let gone = current.as_ref().map_or(Dot::NONE, Entry::dot);
-            let dot = self.operate(hash, gone, Extent::Write);
+            let dot = self.log_operation(hash, gone, Extent::Write);
             let entry = Entry::new(&parts(dot), &mut self.scratch);
-            self.copies.on_written(hash);
+            self.sync_receiver.on_written(hash);
             let changed = self.content.replace(hash, current, entry);
             self.note_ended();
             self.report(Some(changed), outbox);
@@ -379,30 +381,31 @@ impl State {
         dot
     }
 
-    /// Removes what is seen of a key, here at once, and for all replicas. Gives what it was.
+    /// Removes the seen writes of a key locally at once, and replicates the removal. Returns the removed entry.
     pub fn remove(&mut self, key: &[u8], outbox: &mut Outbox) -> Option<Entry> {
-        let (hash, current) = (hash(key), self.table().get(key));
+        let hash = hash(key);
+        let current = self.table().get(key);
         let Replaced { gone, writes } = self.remove_all(hash, key);
-        if let Some(unsure) = self.known.unsure_of(hash) {
-            self.operate(hash, Dot::ALL, Extent::Seen(unsure));
+        if let Some(unsure) = self.context.unsure_of(hash) {
+            self.log_operation(hash, Dot::ALL, Extent::Seen(unsure));
         } else if current.is_none() {
-            // Somebody may be loading what was removed, also one that is not connected yet.
-            self.operate(hash, Dot::ALL, Extent::Write);
+            // Another replica may be loading this key, even one that is not connected yet, so log the removal anyway.
+            self.log_operation(hash, Dot::ALL, Extent::Write);
         }
         self.loads.on_removed(hash, Dot::NONE);
         self.change(hash, &gone, writes, outbox);
         current
     }
 
-    /// Removes the writes of a key that are seen, for all replicas. What it gives is to be done to them here.
+    /// Logs the removal of all seen writes of a key. Returns the changes that the caller must apply locally.
     fn remove_all(&mut self, hash: u64, key: &[u8]) -> Replaced {
-        for dot in self.known.missing.exact_of(hash) {
-            self.operate(hash, dot, Extent::Write);
+        for dot in self.context.missing.exact_of(hash) {
+            self.log_operation(hash, dot, Extent::Write);
         }
         self.remove_held(hash, key)
     }
 
-    /// The same, but for what others have and this replica lacks.
+    /// Like [`State::remove_all`], but only for the writes that this replica holds.
     fn remove_held(&mut self, hash: u64, key: &[u8]) -> Replaced {
         let mut replaced = Replaced::default();
         for write in self.content.writes_of(hash, key) {
@@ -411,34 +414,36 @@ impl State {
             }
             let dot = write.dot();
             if write.is_share() && dot.replica != self.me {
-                // Its replica may have added more meanwhile.
+                // The share's replica may have added more concurrently, so remove only the sum that is seen here.
                 let mut share = write.share();
-                self.operate(hash, dot, Extent::Sum(share.added));
+                self.log_operation(hash, dot, Extent::Sum(share.added));
                 share.remove(dot.number, share.added);
                 replaced.writes.push(write.with_share(share, &mut self.scratch));
             } else {
-                self.operate(hash, dot, Extent::Write);
+                self.log_operation(hash, dot, Extent::Write);
                 replaced.gone.push(dot);
             }
         }
         replaced
     }
 
-    /// How many operations of a replica are kept for others. A bounded cache holds what it has not sent.
+    /// The number of operations of a replica that are kept for others. It does not grow with a size-limited cache, which
+    /// holds on to the entries of unsent operations.
     fn log_max(&self) -> usize {
         let least = self.sizes.log_min;
-        if self.known.is_bounded { least } else { least.max(self.table().len()) }
+        if self.context.is_bounded { least } else { least.max(self.table().len()) }
     }
 
-    /// Numbers an operation of this replica.
-    fn operate(&mut self, hash: u64, gone: Dot, extent: Extent) -> Dot {
+    /// Assigns the next number to an operation of this replica, and logs it for other replicas.
+    fn log_operation(&mut self, hash: u64, gone: Dot, extent: Extent) -> Dot {
         match &extent {
-            Extent::Write => self.known.on_removed(hash, gone, None),
-            Extent::Sum(sum) => self.known.on_removed(hash, gone, Some(*sum)),
-            Extent::Seen(seen) => self.known.on_key_removed(hash, seen),
+            Extent::Write => self.context.on_removed(hash, gone, None),
+            Extent::Sum(sum) => self.context.on_removed(hash, gone, Some(*sum)),
+            Extent::Seen(seen) => self.context.on_key_removed(hash, seen),
         }
-        let (is_alone, most) = (self.peers.is_empty(), self.log_max());
-        let Some(me) = self.known.replicas.get_mut(self.me) else { return Dot::NONE };
+        let is_alone = self.peers.is_empty();
+        let most = self.log_max();
+        let Some(me) = self.context.replicas.get_mut(self.me) else { return Dot::NONE };
         me.seen += 1;
         let number = me.seen;
         if is_alone {
@@ -447,17 +452,19 @@ impl State {
             me.log.push(Op { number, hash, gone }, extent);
             if me.log.limit(most) {
                 let floor = me.log.floor;
-                // Those who lack it need a copy.
-                self.peers.values_mut().for_each(|peer| peer.on_forgotten(self.me, floor));
+                // Peers that lack the trimmed operations need a full sync.
+                for peer in self.peers.values_mut() {
+                    peer.on_forgotten(self.me, floor);
+                }
             }
         }
         Dot { replica: self.me, number }
     }
 
-    /// Drops writes of the keys with a hash, and adds others. Whether the one that is read is the last of these.
+    /// Drops and adds writes of the keys with a hash. Returns whether the last write in `new` has become the visible one.
     fn change(&mut self, hash: u64, gone: &[Dot], new: Vec<Entry>, outbox: &mut Outbox) -> bool {
-        self.copies.on_written(hash);
-        let replicas = &self.known.replicas;
+        self.sync_receiver.on_written(hash);
+        let replicas = &self.context.replicas;
         let is_later = |one: &Entry, other: &Entry| replicas.is_later(one, other);
         let dot = new.last().map(Entry::dot);
         let changed = self.content.change(hash, gone, new, &is_later);
@@ -484,19 +491,19 @@ impl State {
         }
     }
 
-    /// Notes the stamps of writes that others may still have until they expire there.
+    /// Remembers the stamps of removed writes that other replicas may still hold until they expire there.
     fn note_ended(&mut self) {
         for (hash, stamp) in self.content.take_ended() {
             self.expired.note(hash, stamp, &self.clock);
         }
     }
 
-    /// Drops what has expired. Every replica does the same by its own clock, so nobody is told. What the expired write
-    /// had beaten is removed with it, for all.
+    /// Drops expired writes. Every replica does the same by its own clock, so this is not replicated. Writes that had
+    /// lost against an expired write are removed with it, and that removal is replicated.
     fn expire(&mut self, now: Duration, outbox: &mut Outbox) {
         self.ended_periods.forget_old(now);
-        for _ in 0..ENDS_AT_ONCE {
-            let Some((hash, dot)) = self.content.take_over(now) else { return };
+        for _ in 0..EXPIRED_AT_ONCE {
+            let Some((hash, dot)) = self.content.take_expired(now) else { return };
             self.expire_write(now, hash, dot, outbox);
         }
     }
@@ -511,29 +518,30 @@ impl State {
         let mut writes = Vec::new();
         if let Some(read) = read.filter(|_| self.content.has_others(hash)) {
             let others = self.remove_held(hash, read.key());
-            (gone, writes) = (others.gone, others.writes);
+            gone = others.gone;
+            writes = others.writes;
         } else if let Some(share) = write.filter(Entry::is_share) {
             gone = self.expire_share(now, hash, &share);
         }
         self.change(hash, &gone, writes, outbox);
     }
 
-    /// The writes of a key: the one that is read, and those that it beats.
+    /// The writes of a key: the visible one, and those that lost against it.
     #[must_use]
     pub fn writes_of(&self, key: &[u8]) -> Vec<Entry> {
         self.content.writes_of(hash(key), key)
     }
 
-    /// The connected nodes that run the cache too. Count.
+    /// The number of connected nodes that also run the cache.
     #[must_use]
     pub fn replicas(&self) -> usize {
         self.connected().count()
     }
 
-    /// All writes that are held, and the operations that have been seen: what replicas agree on when all is quiet.
+    /// Returns all held writes and the operations that were seen, on which replicas agree once they have converged.
     #[must_use]
     pub fn agreed(&self) -> (BTreeMap<(ReplicaId, u64), Entry>, BTreeMap<ReplicaId, u64>) {
-        let id = |place| self.known.replicas.get(place).map(|replica| replica.id.clone());
+        let id = |place| self.context.replicas.get(place).map(|replica| replica.id.clone());
         let mut writes = BTreeMap::new();
         for part in 0..super::table::PARTS {
             self.content.each_in(part, |_, entry| {
@@ -543,39 +551,40 @@ impl State {
                 }
             });
         }
-        let seen = self.known.replicas.iter().filter(|(_, replica)| replica.seen > 0);
+        let seen = self.context.replicas.iter().filter(|(_, replica)| replica.seen > 0);
         (writes, seen.map(|(_, replica)| (replica.id.clone(), replica.seen)).collect())
     }
 
     /// The replica that made a write, and its number there.
     #[must_use]
     pub fn name_of(&self, dot: Dot) -> Option<(ReplicaId, u64)> {
-        Some((self.known.replicas.get(dot.replica)?.id.clone(), dot.number))
+        Some((self.context.replicas.get(dot.replica)?.id.clone(), dot.number))
     }
 
     /// Whether entries may be missing here that nobody has removed.
     #[must_use]
     pub fn is_partial(&self) -> bool {
-        self.known.is_partial()
+        self.context.is_partial()
     }
 
-    /// The writes of a key that are not gone as far as this replica knows, and not held here: ranges of numbers. What is
-    /// in them and is not held is missing, or gone.
+    /// Returns the ranges of operation numbers in which a key may have missing writes. A write in these ranges that is
+    /// not held is either missing or removed.
     #[must_use]
     pub fn missing_of(&self, key: &[u8]) -> Vec<(ReplicaId, RangeInclusive<u64>)> {
-        let (hash, missing) = (hash(key), &self.known.missing);
+        let hash = hash(key);
+        let missing = &self.context.missing;
         let exact = missing.exact_of(hash).into_iter();
         let exact = exact.map(|dot| (dot.replica, dot.number..=dot.number));
-        let until = self.known.unsure_of(hash).unwrap_or_default();
+        let until = self.context.unsure_of(hash).unwrap_or_default();
         let unsure = missing.unsure().map(|(place, from, _)| (place, from + 1..=until.get(place)));
-        let name = |place| Some(self.known.replicas.get(place)?.id.clone());
+        let name = |place| Some(self.context.replicas.get(place)?.id.clone());
         exact.chain(unsure).filter_map(|(place, range)| Some((name(place)?, range))).collect()
     }
 
-    /// The number up to which the operations of a replica have been applied here; of one that has left nothing, its last.
+    /// The number up to which a replica's operations have been applied here. For a retired replica, its last number.
     #[must_use]
     pub fn seen_of(&self, id: &ReplicaId) -> u64 {
-        self.known.replicas.seen_of(id)
+        self.context.replicas.seen_of(id)
     }
 
     fn send(to: &NodeInstance, number: u32, need: Need, body: &[u8], outbox: &mut Outbox) {
@@ -606,12 +615,12 @@ pub const fn check_sizes(key: &[u8], value: &[u8]) -> Result<(), PutError> {
     Ok(())
 }
 
-/// What an operation leaves of the writes of a key.
+/// The local changes that an operation makes to the writes of a key.
 #[derive(Debug, Default)]
 struct Replaced {
-    /// These are dropped.
+    /// The writes to drop.
     gone: Vec<Dot>,
-    /// These are there, or are changed.
+    /// The writes to add or update.
     writes: Vec<Entry>,
 }
 
@@ -653,10 +662,10 @@ impl Machine for State {
             Input::Leaving => self.leave(now, outbox),
             Input::Elapsed => {
                 self.expire(now, outbox);
-                self.go_on_evicting(now, outbox);
+                self.continue_evicting(now, outbox);
                 self.share(now, outbox);
-                self.go_on_copying(now, outbox);
-                self.sender().go_on(now, outbox);
+                self.continue_sync(now, outbox);
+                self.sender().send_due(now, outbox);
                 self.tidy(now);
                 self.give_up(now);
                 if let Some(lagging) = self.watches.lagging(now) {
@@ -674,8 +683,8 @@ impl Machine for State {
             self.next_tidy(),
             self.next_give_up(),
             self.next_share(),
-            self.copies.deadline(),
-            self.servings.deadline(),
+            self.sync_receiver.deadline(),
+            self.outgoing_syncs.deadline(),
         ];
         deadlines.into_iter().flatten().min()
     }
@@ -702,7 +711,7 @@ impl Machine for State {
 
     fn taken(&self) -> u64 {
         let acked = self.connected().map(|(_, peer)| peer.seen.get(self.me));
-        acked.chain(self.servings.served()).fold(self.waited_for(), u64::wrapping_add)
+        acked.chain(self.outgoing_syncs.served()).fold(self.waited_for(), u64::wrapping_add)
     }
 
     fn take_spent(&mut self) -> Option<Box<dyn Send>> {

@@ -1,7 +1,7 @@
-//! The entries that are read: one for each key. Readers look at it while the machine changes it.
+//! The visible entries, one for each key. Readers access the table concurrently while the state machine changes it.
 //!
-//! It is split by the upper bits of the hash of the key. A part is locked for one lookup or change. Beside it may stand
-//! the order of the keys, and the policy that bounds it.
+//! The table is sharded into *parts* by the upper bits of the key's hash. A part is locked for one lookup or change. The
+//! table may also have a sorted index of its keys, and an eviction policy.
 
 mod part;
 
@@ -23,10 +23,10 @@ use super::usage;
 use super::watches::key_behind;
 use part::{Emptied, Part};
 
-/// Upper bits of a hash that say in which part an entry is. 256 parts.
+/// The number of upper hash bits that select an entry's part, giving 256 parts.
 const PART_BITS: u32 = 8;
 
-/// Parts of a table. Count.
+/// The number of parts in a table.
 pub const PARTS: usize = 1 << PART_BITS;
 
 /// The hash of a key, which replicas send each other.
@@ -40,8 +40,8 @@ pub(super) fn part_of(hash: u64) -> usize {
     usize::try_from(hash >> (u64::BITS - PART_BITS)).unwrap_or_default()
 }
 
-/// What a hash table of one part looks at: its highest bits and its lowest ones. Those that all of its keys share come in
-/// between.
+/// The hash to use within a part. A hash table uses the highest and lowest bits, so the bits that all keys of the part
+/// share are rotated into the middle.
 pub(super) const fn inner(hash: u64) -> u64 {
     hash.rotate_left(u64::BITS / 2)
 }
@@ -57,11 +57,11 @@ pub struct Table {
     parts: Vec<RwLock<Part>>,
     emptied: Emptied,
     len: AtomicUsize,
-    /// If it is bounded.
+    /// Set if the table has a size limit.
     bound: OnceLock<Bound>,
-    /// If entries that nobody uses go.
+    /// Set if the table has an idle limit.
     idle: OnceLock<Idle>,
-    /// Once somebody has asked for an order.
+    /// Set once a caller has asked for keys in order.
     order: OnceLock<Order>,
 }
 
@@ -79,7 +79,7 @@ impl Table {
         &self.parts[part_of(hash)]
     }
 
-    /// The bytes of its entries, as a bound counts them.
+    /// The size of the entries in bytes, as a size limit counts it.
     #[must_use]
     pub fn bytes(&self) -> usize {
         let parts = self.parts.iter().map(RwLock::read);
@@ -91,7 +91,8 @@ impl Table {
     pub fn get(&self, key: &[u8]) -> Option<Entry> {
         let hash = hash(key);
         let found = self.part(hash).read().find(hash, |entry| entry.key() == key).cloned();
-        let (bound, idle) = (self.bound.get(), self.idle.get());
+        let bound = self.bound.get();
+        let idle = self.idle.get();
         if let Some(bound) = bound {
             bound.count(hash, found.is_some());
         }
@@ -103,10 +104,12 @@ impl Table {
 
     fn note_read<'a>(&self, read: impl Iterator<Item = &'a Entry>) {
         let step = self.step();
-        read.for_each(|entry| usage::note(entry, entry, step));
+        for entry in read {
+            usage::note(entry, entry, step);
+        }
     }
 
-    /// Notes that entries were read which were not asked for one by one.
+    /// Records a read of each entry in the result of a range or prefix query.
     fn read_all(&self, read: Vec<Entry>) -> Vec<Entry> {
         if self.bound.get().is_some() || self.idle.get().is_some() {
             self.note_read(read.iter());
@@ -114,12 +117,12 @@ impl Table {
         read
     }
 
-    /// An entry whose key has this hash, and which is the one looked for.
-    pub fn find(&self, hash: u64, is_it: impl Fn(&Entry) -> bool) -> Option<Entry> {
-        self.part(hash).read().find(hash, is_it).cloned()
+    /// Finds an entry whose key has this hash, and that matches the predicate.
+    pub fn find(&self, hash: u64, matches: impl Fn(&Entry) -> bool) -> Option<Entry> {
+        self.part(hash).read().find(hash, matches).cloned()
     }
 
-    /// Sets the entry of its key, and gives the one before.
+    /// Sets the entry of a key, and returns the previous one.
     pub(super) fn put(&self, hash: u64, entry: &Entry) -> Option<Entry> {
         let mut part = self.part(hash).write();
         let before = part.put(hash, entry.clone());
@@ -140,20 +143,20 @@ impl Table {
         before
     }
 
-    /// The step that it is, if entries that nobody uses go.
+    /// The current step of the idle clock, or 0 without an idle limit.
     fn step(&self) -> u8 {
         self.idle.get().map_or(0, Idle::current)
     }
 
-    /// Whether the entry with a hash was read since this was asked last.
+    /// Whether the entry with a hash has a recorded read, which this consumes.
     fn take_read(&self, hash: u64) -> bool {
-        let is_it = |entry: &Entry| self::hash(entry.key()) == hash;
-        self.part(hash).read().find(hash, is_it).is_some_and(usage::take_read)
+        let matches = |entry: &Entry| self::hash(entry.key()) == hash;
+        self.part(hash).read().find(hash, matches).is_some_and(usage::take_read)
     }
 
     /// Removes an entry whose key has this hash.
-    pub(super) fn remove(&self, hash: u64, is_it: impl Fn(&Entry) -> bool) -> Option<Entry> {
-        let removed = self.part(hash).write().remove(hash, is_it, &self.emptied)?;
+    pub(super) fn remove(&self, hash: u64, matches: impl Fn(&Entry) -> bool) -> Option<Entry> {
+        let removed = self.part(hash).write().remove(hash, matches, &self.emptied)?;
         self.len.fetch_sub(1, Relaxed);
         if let Some(order) = self.order.get() {
             order.note(Change::Removed(removed.clone()));
@@ -164,18 +167,19 @@ impl Table {
         Some(removed)
     }
 
-    /// Memory that it has no use for since this was asked last: to be freed while nobody waits.
+    /// Takes the memory that has become unused since the last call, to be freed outside the lock.
     pub(super) fn take_spent(&self) -> Option<Box<dyn Send>> {
         let emptied = std::mem::take(&mut *self.emptied.lock());
         (!emptied.is_empty()).then(|| Box::new(emptied) as Box<dyn Send>)
     }
 
-    /// Bounds it, unless it is bounded already. What there is counts once [`Table::count`] is told of it.
+    /// Sets the size limit, unless there is one already. Existing entries count only once they are passed to
+    /// [`Table::count`].
     pub(super) fn limit(&self, limit: Limit) {
         self.bound.get_or_init(|| Bound::new(limit));
     }
 
-    /// Has an entry that was there before the bound count towards it.
+    /// Counts an entry that predates the size limit towards it.
     pub(super) fn count(&self, hash: u64) {
         let Some(bound) = self.bound.get().filter(|bound| !bound.has(hash)) else { return };
         if let Some(entry) = self.find(hash, |entry| self::hash(entry.key()) == hash) {
@@ -183,34 +187,38 @@ impl Table {
         }
     }
 
-    /// Looks at the entries of a part, with the hashes of their keys. It takes a third of the time of copying them.
-    pub(super) fn each_in(&self, part: usize, mut look: impl FnMut(u64, &Entry)) {
+    /// Visits the entries of a part, with the hashes of their keys. This takes a third of the time of copying them.
+    pub(super) fn each_in(&self, part: usize, mut visit: impl FnMut(u64, &Entry)) {
         if let Some(part) = self.parts.get(part) {
-            part.read().iter().for_each(|entry| look(hash(entry.key()), entry));
+            for entry in part.read().iter() {
+                visit(hash(entry.key()), entry);
+            }
         }
     }
 
-    /// Looks at entries whose keys have this hash or greater ones, up to that which it gives: some thousand at most, of
-    /// one part.
-    pub(super) fn some_from(&self, first: u64, mut look: impl FnMut(u64, &Entry)) -> u64 {
+    /// Visits the entries with hashes from `first` up to the returned hash. They are in one part, and a few thousand at
+    /// most.
+    pub(super) fn some_from(&self, first: u64, mut visit: impl FnMut(u64, &Entry)) -> u64 {
         let part = self.part(first).read();
         let (entries, last) = part.beside(first);
         let hashed = entries.map(|entry| (hash(entry.key()), entry));
-        hashed.filter(|(hash, _)| *hash >= first).for_each(|(hash, entry)| look(hash, entry));
+        for (hash, entry) in hashed.filter(|(hash, _)| *hash >= first) {
+            visit(hash, entry);
+        }
         last
     }
 
-    /// Looks at the entries whose keys have a hash.
-    pub(super) fn each_at(&self, hash: u64, mut look: impl FnMut(&Entry)) {
+    /// Visits the entries whose keys have a hash.
+    pub(super) fn each_at(&self, hash: u64, mut visit: impl FnMut(&Entry)) {
         self.part(hash).read().find(hash, |entry| {
             if self::hash(entry.key()) == hash {
-                look(entry);
+                visit(entry);
             }
             false
         });
     }
 
-    /// Makes room in an empty part for as many entries as the part before it has: hashes are spread evenly.
+    /// Reserves room in an empty part for as many entries as the previous part has, since hashes are spread evenly.
     pub(super) fn make_room(&self, part: usize) {
         let len = part.checked_sub(1).map_or(0, |before| self.part_len(before));
         if let Some(part) = self.parts.get(part) {
@@ -218,17 +226,17 @@ impl Table {
         }
     }
 
-    /// Has entries go that nobody uses for so long from now on, unless a time is set already.
+    /// Sets the idle limit from now on, unless there is one already.
     pub(super) fn limit_idle(&self, now: Duration, longest: Duration) {
         self.idle.get_or_init(|| Idle::new(now, longest));
     }
 
-    /// How long entries may be unused.
+    /// The idle limit, if there is one.
     pub(super) fn idle(&self) -> Option<&Idle> {
         self.idle.get()
     }
 
-    /// The hashes of the keys in a slice whose entries nobody has used for too long.
+    /// The hashes of the keys in a slice that have been idle for too long.
     pub(super) fn unused_in(&self, slice: Slice) -> Vec<u64> {
         let (Some(idle), Some(part)) = (self.idle.get(), self.parts.get(slice.part)) else {
             return Vec::new();
@@ -239,18 +247,18 @@ impl Table {
         unused.map(|entry| hash(entry.key())).collect()
     }
 
-    /// The policy of a bounded table.
+    /// The size limit, if there is one.
     pub(super) fn bound(&self) -> Option<&Bound> {
         self.bound.get()
     }
 
-    /// How often a key was found, and how often not; `None` if the table has no bound.
+    /// Returns the numbers of hits and misses, or `None` if the table has no size limit.
     #[must_use]
     pub fn hits(&self) -> Option<(u64, u64)> {
         self.bound.get().map(Bound::hits)
     }
 
-    /// Has the order of keys ready, and keeps it from now on. The first call sorts them.
+    /// Returns the sorted index. The first call builds it, and it is maintained from then on.
     pub(super) fn keep_order(&self) -> &Order {
         let order = self.order.get_or_init(Order::default);
         order.make(|| self.entries());
@@ -264,7 +272,7 @@ impl Table {
         self.read_all(self.keep_order().range(keys))
     }
 
-    /// The entries whose keys start with `prefix`, in no order. As [`Table::range`], but this never sorts.
+    /// The entries whose keys start with `prefix`, in no particular order. Unlike [`Table::range`], this never sorts.
     #[must_use]
     pub fn with_prefix(&self, prefix: &[u8]) -> Vec<Entry> {
         if let Some(order) = self.order.get().filter(|order| order.is_ready()) {

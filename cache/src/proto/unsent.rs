@@ -1,23 +1,23 @@
-//! Entries that have to go for the bound of a cache, and are held until other replicas have them.
+//! Entries that are due for eviction, but are held until other replicas have received them.
 
 use std::collections::BTreeMap;
 
 use super::entry::Dot;
 
-/// Most bytes of such entries, if the cache has no bound by bytes. 64 MiB.
+/// The maximum total size of these entries in bytes, unless the cache's own limit in bytes is lower.
 pub(super) const UNSENT_BYTES: usize = 64 << 20;
 
-/// They stand in the order of their operations, so that it is cheap to see which of them others have meanwhile.
+/// The entries are ordered by operation, so that it is cheap to find those that other replicas have received.
 #[derive(Debug, Default)]
 pub(super) struct Unsent {
-    /// By the place of the replica that made them, and the number of its operation.
+    /// By the index of the replica that made the write, and then by operation number.
     all: BTreeMap<u32, BTreeMap<u64, (u64, usize)>>,
     len: usize,
     bytes: usize,
 }
 
 impl Unsent {
-    /// The entries of keys with a hash have to go, once others have this write.
+    /// Schedules the keys with a hash for eviction once other replicas have this write.
     pub(super) fn add(&mut self, hash: u64, dot: Dot, bytes: usize) {
         let before = self.all.entry(dot.replica).or_default().insert(dot.number, (hash, bytes));
         self.len += usize::from(before.is_none());
@@ -25,11 +25,13 @@ impl Unsent {
         self.bytes -= before.map_or(0, |(_, bytes)| bytes);
     }
 
-    /// A hash whose write others have; or one of the oldest, if there are too many, and whether that is so.
+    /// Takes a hash whose write other replicas have received or, if a limit is exceeded, one of the oldest. The flag is
+    /// `true` in the second case.
     pub(super) fn take(
         &mut self,
         floor: impl Fn(u32) -> u64,
-        (len_max, bytes_max): (usize, usize),
+        len_max: usize,
+        bytes_max: usize,
     ) -> Option<(u64, bool)> {
         let is_sent = |(place, numbers): (&u32, &BTreeMap<u64, _>)| {
             numbers.first_key_value().is_some_and(|(first, _)| *first <= floor(*place))
@@ -42,7 +44,8 @@ impl Unsent {
         if numbers.is_empty() {
             self.all.remove(&place);
         }
-        (self.len, self.bytes) = (self.len - 1, self.bytes - bytes);
+        self.len -= 1;
+        self.bytes -= bytes;
         Some((hash, sent.is_none()))
     }
 }

@@ -1,4 +1,4 @@
-//! Which actors follow which keys.
+//! Which actors watch which keys.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -12,9 +12,9 @@ use super::entry::Entry;
 /// The keys that a watch follows.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Keys {
-    /// This one.
+    /// A single key.
     One(Vec<u8>),
-    /// All that start so.
+    /// All keys that start with this prefix.
     Prefix(Vec<u8>),
 }
 
@@ -22,27 +22,28 @@ pub enum Keys {
 #[derive(Debug, Default)]
 pub(super) struct Watches {
     all: Subscriptions<Keys>,
-    /// The sizes of the prefixes that are followed, or were.
+    /// The lengths of the prefixes that are or were watched.
     sizes: BTreeSet<usize>,
-    /// The watches whose entries are being collected, and what has changed meanwhile, by key.
+    /// The watches whose snapshots are being collected, each with the changes buffered in the meantime.
     held: BTreeMap<u64, Changes>,
-    /// Of those that have got their entries anew.
+    /// The backoff of each watch that was sent a snapshot.
     pauses: BTreeMap<u64, Pause>,
-    /// When it was last looked which subscribers are too slow.
-    looked_at: Duration,
+    /// When the lagging subscribers were last checked.
+    checked_at: Duration,
 }
 
-/// The time before which a subscriber does not get all entries once more.
+/// The backoff before a subscriber can get another snapshot.
 #[derive(Debug, Clone, Copy, Default)]
 struct Pause {
     length: Duration,
     until: Duration,
 }
 
-/// Shortest time between two snapshots for a subscriber that is too slow. It doubles while it stays so.
+/// The shortest time between two snapshots for a slow subscriber. It doubles while the subscriber stays slow.
 const PAUSE_MIN: Duration = Duration::from_millis(100);
 
-/// The longest. One minute: a subscriber that never keeps up has few snapshots waiting, and costs little to make them.
+/// The longest time between two snapshots. With one minute, a subscriber that never keeps up has few snapshots queued,
+/// and they cost little to make.
 const PAUSE_MAX: Duration = Duration::from_secs(60);
 
 /// The latest entries of keys that have changed.
@@ -62,18 +63,18 @@ impl Watches {
         is_removed
     }
 
-    /// An actor has ended: its watches go.
+    /// Removes the watches of an actor that has exited.
     pub(super) fn forget(&mut self, subscriber: &AnyPid) {
         self.all.forget(subscriber);
         self.tidy();
     }
 
-    /// Holds the changes of a watch back from now on.
+    /// Starts buffering the changes of a watch.
     pub(super) fn hold(&mut self, watch: u64) {
         if self.all.get(watch).is_some() {
             self.all.catch_up(watch);
             self.held.insert(watch, Changes::new());
-            let now = self.looked_at;
+            let now = self.checked_at;
             let pause = self.pauses.entry(watch).or_default();
             let is_slow = now < pause.until + pause.length;
             pause.length = if is_slow { PAUSE_MAX.min(2 * pause.length) } else { PAUSE_MIN };
@@ -81,13 +82,13 @@ impl Watches {
         }
     }
 
-    /// Takes a change for later; `false` if the changes of this watch are not held back.
+    /// Buffers a change. Returns `false` if this watch is not buffering.
     pub(super) fn keep(&mut self, watch: u64, key: &Arc<[u8]>, entry: Option<&Entry>) -> bool {
         let held = self.held.get_mut(&watch);
         held.map(|held| held.insert(Arc::clone(key), entry.cloned())).is_some()
     }
 
-    /// Some of the changes that are held back, as many at most. If there are fewer, later ones are not held back.
+    /// Takes up to `most` buffered changes. If there are fewer, buffering ends.
     pub(super) fn release(&mut self, watch: u64, most: usize) -> Changes {
         let Some(held) = self.held.get_mut(&watch) else { return Changes::new() };
         if held.len() < most {
@@ -96,7 +97,7 @@ impl Watches {
         std::iter::from_fn(|| held.pop_first()).take(most).collect()
     }
 
-    /// All changes that are held back so far.
+    /// Takes all buffered changes, and keeps buffering later ones.
     pub(super) fn take_held(&mut self, watch: u64) -> Changes {
         self.held.get_mut(&watch).map(std::mem::take).unwrap_or_default()
     }
@@ -119,7 +120,7 @@ impl Watches {
         Some((found.topic.as_ref()?, &found.subscriber))
     }
 
-    /// The watches that a change of a key matters to, without those that lag.
+    /// The watches to notify of a change to a key, without those that lag.
     pub(super) fn of(&self, key: &[u8]) -> Vec<u64> {
         let prefixes = self.sizes.iter().map_while(|size| key.get(..*size));
         let prefixes = prefixes.map(|prefix| Keys::Prefix(prefix.to_vec()));
@@ -127,16 +128,16 @@ impl Watches {
         all.flat_map(|keys| self.all.of(&keys)).collect()
     }
 
-    /// The subscriber is too slow.
+    /// Marks a watch as lagging.
     pub(super) fn lag(&mut self, watch: u64) {
         self.held.remove(&watch);
         self.all.lag(watch);
     }
 
-    /// The watches that lag, if it is time to look.
+    /// The lagging watches, if it is time to check them.
     pub(super) fn lagging(&mut self, now: Duration) -> Option<Vec<u64>> {
         let mut lagging = self.all.lagging(now)?;
-        self.looked_at = now;
+        self.checked_at = now;
         lagging.retain(|watch| self.pauses.get(watch).is_none_or(|pause| pause.until <= now));
         Some(lagging)
     }
@@ -146,7 +147,7 @@ impl Watches {
     }
 }
 
-/// The first key behind all that start with a prefix; `None` if there is none.
+/// Returns the first key after all keys that start with `prefix`, or `None` if there is no such key.
 #[must_use]
 pub fn key_behind(prefix: &[u8]) -> Option<Vec<u8>> {
     let last = prefix.iter().rposition(|byte| *byte < u8::MAX)?;

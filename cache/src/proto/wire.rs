@@ -1,8 +1,11 @@
-//! What replicas send each other, inside of the batches of the kit.
+//! The messages that replicas send each other, inside the batches of `starlings_replication`.
 //!
-//! Fields are added at the end of a body, of its head, and of an item: those that the first release did not have stand
-//! in structs of their own (`More..`), and are their defaults in what it says. A message names replicas by their place
-//! in a list of its own.
+//! New fields are added at the end of a body, a head or an item. Fields that the first release did not have are in
+//! separate structs (`More..`), and take their default values in messages from that release. A message refers to replicas
+//! by their index in its own list of ids.
+//!
+//! A *copy* is a full sync. A *retired* replica has stopped, and none of its writes or operations remain. A write is
+//! *missing* if a replica has seen it but does not hold it, although it was not removed.
 
 use std::collections::BTreeMap;
 
@@ -18,19 +21,19 @@ use super::seen::Vector;
 
 /// What the sender has: [`Have`].
 pub const HAVE: u32 = 1;
-/// Operations of a replica: [`Ops`], then an [`OpItem`] for each that matters.
+/// Operations of a replica: [`Ops`], then an [`OpItem`] for each that still has an effect.
 pub const OPS: u32 = 2;
-/// The receiver is to send the operations of another replica too, or not any more: [`Want`].
+/// Asks the receiver to start or stop relaying the operations of another replica: [`Want`].
 pub const WANT: u32 = 3;
-/// The sender has forgotten operations that the receiver wants: [`Short`].
+/// The sender has trimmed operations that the receiver wants: [`Short`].
 pub const SHORT: u32 = 4;
-/// Asks for everything that is there: a `Copy`.
+/// Requests a full sync: a `Copy`.
 pub const COPY: u32 = 5;
-/// A part of it: [`Part`], then [`Listed`] items.
+/// One message of a full sync: [`Part`], then [`Listed`] items.
 pub const PART: u32 = 6;
 /// Acknowledges parts: [`Copied`].
 pub const COPIED: u32 = 7;
-/// The sender closes the cache, or its node shuts down in order: [`Leave`].
+/// The sender is closing the cache, or its node is shutting down gracefully: [`Leave`].
 pub const LEAVE: u32 = 8;
 
 /// What a replica has seen of the operations of each replica.
@@ -38,37 +41,37 @@ pub const LEAVE: u32 = 8;
 pub struct Have {
     /// The sender.
     pub replica: ReplicaId,
-    /// For each replica whose number is news: it, the number, and whether operations came that do not continue it.
+    /// For each replica with news: its id, the number that was seen, and whether operations arrived after a gap.
     pub seen: Vec<(ReplicaId, u64, bool)>,
-    /// The sender has forgotten its own operations up to this one.
+    /// The sender has trimmed its own operations up to this number.
     pub floor: u64,
-    /// Whether the receiver is to say what it has.
+    /// Whether the receiver is asked to report what it has.
     pub asks: bool,
-    /// Whether the sender may lack entries that are not gone: it has a bound, or got them from one that has.
+    /// Whether the sender may be missing entries, because it evicts entries or synced from a replica that does.
     pub is_partial: bool,
 }
 
 /// What follows a [`Have`].
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MoreHave {
-    /// A digest of the writes that the sender holds and that do not expire; 0 if it may lack some. Two replicas that have
-    /// seen the same have the same.
+    /// A digest of the sender's held writes that do not expire, or 0 if it may lack some. Two replicas that have seen the
+    /// same operations have the same digest.
     pub digest: u64,
-    /// Whether the sender has a bound.
+    /// Whether the sender has a size limit or an idle limit.
     pub has_bound: bool,
-    /// The number of its own operations: what it says of others, it knew by then.
+    /// The number of operations that the sender had made at the time of this report.
     pub number: u64,
-    /// Replicas that the receiver has named and that have left nothing here, with their last numbers.
+    /// The replicas that the receiver has named and that the sender has retired, with their last numbers.
     pub past: Vec<(ReplicaId, u64)>,
-    /// A digest of all replicas that have left nothing here, with their last numbers.
+    /// A digest of all replicas that the sender has retired, with their last numbers.
     pub past_digest: u64,
-    /// Whether `past` has all of them.
+    /// Whether `past` lists all retired replicas.
     pub is_all_past: bool,
     /// Whether the sender has everything that the receiver had when they met.
     pub met: Met,
-    /// Whether the sender closes the cache.
+    /// Whether the sender is closing the cache.
     pub is_leaving: bool,
-    /// Whether it names all replicas that have left something, and not only those with news.
+    /// Whether the message names all replicas that are not retired, rather than only those with news.
     pub is_all: bool,
     /// Whether the sender has a file.
     pub has_file: bool,
@@ -77,25 +80,25 @@ pub struct MoreHave {
 /// Whether a replica has everything that another one had when they met.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Met {
-    /// Earlier builds do not say it.
+    /// The sender runs an earlier build, which does not report this.
     #[default]
     Unsaid,
-    /// Something is still to come.
+    /// Some data has yet to arrive.
     NotYet,
-    /// It has, of the replica with this [`ReplicaId::start`].
+    /// Everything has arrived from the replica with this [`ReplicaId::start`].
     All(u64),
 }
 
-/// Operations of one replica: all after `from` and up to `to`. Those without an item have left nothing.
+/// All operations of one replica after `from` and up to `to`. Those without an item have no remaining effect.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Ops {
     /// The replicas that are named.
     pub ids: Vec<ReplicaId>,
-    /// Whose operations.
+    /// The replica that made the operations, as an index into `ids`.
     pub replica: u32,
-    /// The receiver has to have everything up to this one.
+    /// The receiver must already have everything up to this operation.
     pub from: u64,
-    /// It then has everything up to this one.
+    /// After applying the message, the receiver has everything up to this operation.
     pub to: u64,
     /// Whether the receiver is to acknowledge them at once.
     pub is_awaited: bool,
@@ -104,11 +107,11 @@ pub struct Ops {
 /// One operation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct OpItem<'a> {
-    /// How far its number is above the one before, or above `from`.
+    /// The difference between its number and that of the previous item, or `from` for the first item.
     pub step: u64,
-    /// The write that it removed: replica, and a number that is 0 if there is none.
+    /// The replica and number of the write that it removed. The number is 0 if it removed none.
     pub gone: (u32, u64),
-    /// What there is of its key.
+    /// The key's hash, or its write.
     #[serde(borrow)]
     pub key: OpKey<'a>,
 }
@@ -116,7 +119,7 @@ pub struct OpItem<'a> {
 /// The key of an operation. New variants go last.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum OpKey<'a> {
-    /// The hash of the key; its value is told by another operation, or there is none.
+    /// The hash of the key. Its value is sent with another operation, or it has none.
     Hash(u64),
     /// What is written under the key.
     Written(#[serde(borrow)] Written<'a>),
@@ -131,9 +134,9 @@ pub struct Written<'a> {
     pub number: u64,
     /// See [`Stamp`](super::clock::Stamp).
     pub stamp: u64,
-    /// How long it has still to live, in milliseconds, and 1 more; 0 for ever.
+    /// The remaining time to live in milliseconds, plus 1; or 0 if the write never expires.
     pub left_ms: u64,
-    /// How the value is read.
+    /// The type tag of the value.
     pub form: Form,
     /// The key.
     #[serde(borrow, with = "serde_bytes")]
@@ -146,15 +149,15 @@ pub struct Written<'a> {
 /// What follows an [`OpItem`] or a [`Listed`] write, if it is not the default.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MoreItem {
-    /// The write is the share of a counter. The value beside it is what is left of the share, as `i64`.
+    /// Set if the write is a share of a counter. The write's value is then the share's remaining amount, as an `i64`.
     pub share: Option<Share>,
     /// The operation removed a share of a counter, which had reached this sum.
     pub sum: Option<i64>,
-    /// The operation removed a key, whatever there is of it: what others are loading for it is outdated.
+    /// Whether the operation removed a whole key, which outdates any value that other replicas are loading for it.
     pub is_of_all: bool,
-    /// All writes of this key up to these numbers: replica and number.
+    /// The operation removed all writes of this key up to these numbers, given as pairs of replica and number.
     pub seen: Vec<(u32, u64)>,
-    /// The sender lacks what the operation wrote, though it is not gone.
+    /// Whether the sender is missing the write that the operation made.
     pub is_missing: bool,
     /// The period of `share`.
     pub period: Period,
@@ -174,7 +177,7 @@ impl MoreItem {
 /// Asks for the operations of a replica that is not connected with the sender.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Want {
-    /// Which one.
+    /// The replica whose operations are wanted.
     pub replica: ReplicaId,
     /// Whether they are still wanted.
     pub is_wanted: bool,
@@ -185,70 +188,72 @@ pub struct Want {
 /// Answers a [`Want`] that cannot be served.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Short {
-    /// Which one.
+    /// The replica whose operations were wanted.
     pub replica: ReplicaId,
-    /// Its operations up to this one are forgotten.
+    /// Its operations up to this number were trimmed.
     pub floor: u64,
 }
 
-/// Asks for a copy of everything, in the order of the hashes of keys.
+/// Requests a full sync, in the order of the hashes of keys.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Copy {
-    /// The number that the asker gives it.
+    /// The number that the requester assigns to this sync.
     pub copy: u64,
-    /// What the asker has seen: writes up to there are only named.
+    /// What the requester has seen. For those writes, only the dots are sent.
     pub seen: Vec<(ReplicaId, u64)>,
-    /// The hash up to which it has the copy.
+    /// The hash up to which the requester has already received the sync.
     pub after: Option<u64>,
 }
 
 /// What follows a [`struct@Copy`].
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MoreCopy {
-    /// The copy may begin behind `after`: the asker has what comes before it from another one.
+    /// Whether a new sync may begin after `after`, because the requester has the earlier hashes from another sync.
     pub is_any: bool,
-    /// How many keys the asker has.
+    /// How many keys the requester has.
     pub keys: u64,
 }
 
 /// All writes whose keys have a hash after `from` and up to `to`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Part {
-    /// Which copy.
+    /// The number of the sync.
     pub copy: u64,
     /// The replicas that are named.
     pub ids: Vec<ReplicaId>,
-    /// In the first part: what the sender had seen of each when the copy began.
+    /// In the first message, what the sender had seen of each replica in `ids` when the sync began.
     pub seen: Vec<u64>,
-    /// From the start, if `None`.
+    /// The hash after which this message starts, or `None` for the start of the hash space.
     pub from: Option<u64>,
-    /// The greatest hash is the end.
+    /// The last hash that this message covers. `u64::MAX` ends the sync.
     pub to: u64,
-    /// Whether writes may be left out that are not gone.
+    /// Whether the sender may be missing writes.
     pub is_partial: bool,
-    /// Nothing. To the first release: the latest forgotten replica of each node, and so all earlier ones.
+    /// Always empty. The first release reads it as the latest forgotten replica of each node, which implies all earlier
+    /// ones.
     pub past: Vec<ReplicaId>,
 }
 
 /// What follows the head of a [`Part`].
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MorePart {
-    /// Whether the sender says what it lacks. The first release does not.
+    /// Whether the sender reports its missing writes. The first release does not.
     pub is_exact: bool,
-    /// Tells apart what the sender answers to several requests for the same copy.
+    /// Distinguishes the sender's answers to repeated requests for the same sync.
     pub answer: u64,
-    /// Writes that the sender lacks, though they are not gone, of the parts of the hashes that end in this message: the
-    /// hash of the key, replica and number.
+    /// The sender's missing writes in the parts that end in this message: the hash of the key, the replica and the
+    /// number.
     pub missing: Vec<(u64, u32, u64)>,
-    /// What the sender has seen of the parts of the hashes that end in this message, beyond what it has seen of all: the
-    /// part, replica and number.
+    /// What the sender has seen of the parts that end in this message, beyond what it has seen of all parts: the part,
+    /// the replica and the number.
     pub ahead: Vec<(u8, u32, u64)>,
-    /// Writes that are gone or missing, if the sender does not hold them: a replica, the number before, the last number.
+    /// Ranges in which a write that the sender does not hold may be missing or removed: the replica, the number before
+    /// the range, and its last number.
     pub unsure: Vec<(u32, u64, u64)>,
-    /// In the first part: keys that were removed, by their hashes, and the writes of them that may be still to come: all up
-    /// to these numbers, replica and number.
+    /// The hashes of removed keys in the parts that end in this message. Each has the replicas and numbers up to which
+    /// its writes are removed, since some of them may still arrive.
     pub removed: Vec<(u64, Vec<(u32, u64)>)>,
-    /// In the first part: the replicas that have left nothing, and their last numbers.
+    /// In the first message, the retired replicas and their last numbers.
     pub past: Vec<(ReplicaId, u64)>,
     /// The parts of the hashes that end in this message, and to which `unsure` does not apply.
     pub found: Vec<u8>,
@@ -259,26 +264,26 @@ pub struct MorePart {
 pub enum Listed<'a> {
     /// The upper 8 bits of the hashes of the keys that follow.
     Hashes(u8),
-    /// A write that the asker has seen.
+    /// The dot of a write that the requester has seen.
     Known(u32, u64),
     /// Any other write.
     Written(#[serde(borrow)] Written<'a>),
-    /// A write that the sender knows to be gone, and that has not reached it yet; and the hash of its key.
+    /// A write that was removed before it reached the sender, and the hash of its key.
     Gone(u32, u64, u64),
 }
 
-/// What has arrived of a copy.
+/// Acknowledges the progress of a full sync.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Copied {
-    /// Which copy.
+    /// The number of the sync.
     pub copy: u64,
-    /// Everything up to this hash; nothing, if `None`.
+    /// Everything up to this hash has arrived, or nothing if `None`.
     pub to: Option<u64>,
-    /// Whether something came that does not continue that.
+    /// Whether a message arrived after a gap.
     pub has_gap: bool,
 }
 
-/// Says farewell. Nobody waits for the sender any more.
+/// Announces that the sender is leaving, so that nobody waits for it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Leave {
     /// The sender.
@@ -287,7 +292,7 @@ pub struct Leave {
     pub number: u64,
 }
 
-/// The replicas that a message names.
+/// Builds the list of replicas that an outgoing message names.
 #[derive(Debug, Default)]
 pub(super) struct Names {
     places: Vec<u32>,
@@ -308,7 +313,7 @@ impl Names {
         if dot.is_some() { (self.name(dot.replica), dot.number) } else { (0, 0) }
     }
 
-    /// Numbers by name.
+    /// Translates a vector to the message's indices.
     pub(super) fn vector(&mut self, vector: &Vector) -> Vec<(u32, u64)> {
         vector.iter().map(|(place, number)| (self.name(place), number)).collect()
     }
@@ -318,7 +323,7 @@ impl Names {
     }
 }
 
-/// The places of the replicas that a message names.
+/// The local indices of the replicas that an incoming message names.
 #[derive(Debug)]
 pub(super) struct Named(Vec<u32>);
 
@@ -327,7 +332,7 @@ impl Named {
         ids.iter().map(|id| replicas.place(id)).collect::<Option<Vec<_>>>().map(Self)
     }
 
-    /// Numbers by place.
+    /// Translates a vector to local indices.
     pub(super) fn vector(&self, numbers: &[(u32, u64)]) -> Option<Vector> {
         let mut vector = Vector::default();
         for (index, number) in numbers {
@@ -348,7 +353,7 @@ impl Named {
     }
 }
 
-/// The items of a body, each behind its length.
+/// The items of a body, each prefixed with its length.
 #[derive(Debug, Default)]
 pub(super) struct Items {
     bytes: Vec<u8>,
@@ -356,7 +361,7 @@ pub(super) struct Items {
 }
 
 impl Items {
-    /// Appends an item, and what the first release did not know of it.
+    /// Appends an item, followed by the fields that the first release did not have.
     pub(super) fn push(&mut self, item: &impl Serialize, more: &MoreItem) {
         let mut scratch = std::mem::take(&mut self.scratch);
         scratch.clear();
@@ -365,7 +370,7 @@ impl Items {
         } else {
             postcard::to_extend(&(item, more), scratch)
         };
-        // What is sent always encodes: an error leaves out the item.
+        // These types always encode; an error would leave out the item.
         if let Ok(item) = encoded {
             put_bytes(&mut self.bytes, &item);
             self.scratch = item;
@@ -376,8 +381,8 @@ impl Items {
         self.bytes.len()
     }
 
-    /// The body: a head, and these items behind it.
-    pub(super) fn behind(&self, head: &impl Serialize) -> Vec<u8> {
+    /// Builds the body from a head followed by these items.
+    pub(super) fn to_body(&self, head: &impl Serialize) -> Vec<u8> {
         let mut body = Vec::with_capacity(self.bytes.len() + 64);
         put_bytes(&mut body, &encode(head));
         body.extend_from_slice(&self.bytes);
@@ -385,13 +390,13 @@ impl Items {
     }
 }
 
-/// A head, the fields behind it, and the items.
+/// A head, its later fields, and the items.
 type Body<H, M, I> = (H, M, Vec<(I, MoreItem)>);
 
-/// A guess at the size of an item, so that the list of them hardly ever grows. Bytes.
+/// An estimate of an item's size in bytes, so that the list of items rarely has to grow.
 const ITEM_BYTES: usize = 64;
 
-/// Most items for which there is room before they are read. Count: those of a full batch.
+/// The maximum number of items for which room is reserved in advance: those of a full batch.
 const ITEMS_AT_FIRST: usize = BATCH_BYTES / ITEM_BYTES;
 
 /// Reads a body.
@@ -412,11 +417,11 @@ where
     Some((head, more, items))
 }
 
-/// Most fields that an earlier build may leave out at the end. Count.
+/// The maximum number of trailing fields that an earlier build may leave out.
 const FIELDS_MAX: usize = 32;
 
-/// Reads the fields that the first release did not have. Those that a build in between did not have are missing at the end,
-/// and are their defaults, all of which are written as zeros.
+/// Reads the fields that the first release did not have. An intermediate build omits some trailing fields, so the input
+/// is padded with zeros, which decode as the default of each field.
 pub(super) fn read_more<M: DeserializeOwned + Default>(bytes: &[u8]) -> Option<M> {
     if bytes.is_empty() {
         return Some(M::default());

@@ -1,18 +1,18 @@
-//! The file: what a replica held at one moment, in a `redb` database.
+//! The file format: a snapshot of a replica, in a `redb` database.
 //!
 //! ```text
-//! about    format: 2 as u32    cache: its name    save: a random u64, another one for each save
-//!          replicas: what was seen of each, by place    known: what else is known of writes that are not here
-//! writes   (place of the replica, number of the operation) -> a write, and the lower half of its hash
+//! about    format: 2 as u32    cache: its name    save: a random u64, different for each save
+//!          replicas: what was seen of each, by index    known: the rest of the causal context
+//! writes   (replica index, operation number) -> a write, and the lower half of its hash
 //! ```
 //!
-//! Numbers are little-endian; the others are postcard. Each save is one transaction.
+//! Numbers are little-endian, and everything else is encoded with postcard. Each save is one transaction.
 //!
-//! Format 1 has in place of `known`:
+//! Format 1 has these fields instead of `known`:
 //!
 //! ```text
-//! past: the latest forgotten replica of each node    gone: writes that are gone and had not come
-//! partial: 1 if it may lack what is not gone
+//! past: the latest forgotten replica of each node    gone: writes that were removed before they arrived
+//! partial: 1 if the replica may be missing writes that were not removed
 //! ```
 
 use std::collections::BTreeMap;
@@ -39,7 +39,7 @@ const WRITES: TableDefinition<'_, (u32, u64), &[u8]> = TableDefinition::new("wri
 /// The format of the file. A file of a later one is refused.
 const FORMAT: u32 = 2;
 
-/// In place of the number of operations of a replica, in a file that does not say it: more than there are.
+/// The operation count assumed for a replica in a file that does not record one. It is larger than any real count.
 const ANY_NUMBER: u64 = 1 << 48;
 
 /// A write as it is stored. Fields are added at the end.
@@ -47,9 +47,9 @@ const ANY_NUMBER: u64 = 1 << 48;
 struct Stored<'a> {
     stamp: u64,
     form: u64,
-    /// Milliseconds that it had still to live when it was saved, and 1 more; 0 for ever.
+    /// The remaining time to live when the write was saved, in milliseconds, plus 1; or 0 if it never expires.
     left_ms: u64,
-    /// When that was, since 1970.
+    /// When the write was saved, in milliseconds since 1970.
     saved_ms: u64,
     #[serde(borrow, with = "serde_bytes")]
     key: &'a [u8],
@@ -57,15 +57,15 @@ struct Stored<'a> {
     value: &'a [u8],
 }
 
-/// What is known of writes that are not held. Fields are added at the end.
+/// The stored causal context: what is known about writes that are not held. New fields are added at the end.
 #[derive(Default, Serialize, Deserialize)]
 struct Known {
     past: Vec<(ReplicaId, u64)>,
-    /// Place of the replica, number, hash of the key, and the sum of the share of a counter.
+    /// The replica index, the operation number, the hash of the key, and for a share of a counter, its sum.
     gone: Vec<(u32, u64, u64, Option<i64>)>,
     removed: Vec<(u64, Vec<(u32, u64)>)>,
     ahead: Vec<(u8, Vec<(u32, u64)>)>,
-    /// Hash of the key, place of the replica, number.
+    /// The hash of the key, the replica index and the operation number.
     missing: Vec<(u64, u32, u64)>,
     unsure: Vec<(u32, u64, u64)>,
 }
@@ -74,7 +74,7 @@ struct Known {
 #[derive(Debug)]
 pub(super) struct Store(Database);
 
-/// What a cache begins with: its file, which is made if it is not there, and the mark of the last save.
+/// Opens a cache's file, creating it if necessary. Returns the restored state, the file, and the mark of the last save.
 pub(super) fn load(
     path: &Path,
     name: &str,
@@ -86,7 +86,7 @@ pub(super) fn load(
     Ok((state, file, mark))
 }
 
-/// What the last save has left in a file, which stays as it is.
+/// Reads the mark of the last save, without modifying the file.
 pub(super) fn mark_of(file: &Kept) -> Result<u64, Failure> {
     Ok(disc::glance(file, |database| match database.begin_read()?.open_table(ABOUT) {
         Err(TableError::TableDoesNotExist(_)) => Ok(0),
@@ -126,7 +126,7 @@ fn read(database: &Database, name: &str, node: &Node, start: u64) -> Result<(Sta
     let known = if format == 1 {
         let past: Vec<ReplicaId> = postcard::from_bytes(&field("past")?)?;
         let gone: Vec<(u32, u64, u64)> = postcard::from_bytes(&field("gone")?)?;
-        // The first files did not say it.
+        // The earliest files have no `partial` field.
         let is_partial = about.get("partial")?.is_none_or(|partial| partial.value() != [0]);
         let seen = (0..).zip(&replicas).filter_map(|(place, it)| Some((place, it.as_ref()?.1)));
         let unsure = seen.filter(|_| is_partial).map(|(place, seen)| (place, 0, seen));
@@ -145,14 +145,32 @@ fn read(database: &Database, name: &str, node: &Node, start: u64) -> Result<(Sta
         gone.map(|(replica, number, hash, sum)| (Dot { replica, number }, Gone { hash, sum }));
     let missing = missing.into_iter();
     let missing = missing.map(|(hash, replica, number)| (hash, Dot { replica, number }));
-    let (gone, missing) = (gone.collect(), missing.collect());
+    let gone = gone.collect();
+    let missing = missing.collect();
     let writes = BTreeMap::new();
     let saved = Unsaved { writes, replicas, past, gone, removed, ahead, missing, unsure };
     let mut state = State::restored(saved, node.instance().clone(), start);
-    let (now_ms, writes, mut count) = (wall_ms(node), reading.open_table(WRITES)?, 0);
+    let now_ms = wall_ms(node);
+    let writes = reading.open_table(WRITES)?;
+    restore_writes(&mut state, &writes, now_ms)?;
+    state.note_changes();
+    // Try a commit on the in-memory view, because structures that only a save touches may be damaged too.
+    let mut writing = database.begin_write()?;
+    writing.set_quick_repair(true);
+    writing.commit()?;
+    Ok((state, mark(&about)?))
+}
+
+/// Restores all stored writes, and checks that none was lost.
+fn restore_writes(
+    state: &mut State,
+    writes: &ReadOnlyTable<(u32, u64), &[u8]>,
+    now_ms: u64,
+) -> Result<(), Refusal> {
+    let mut count = 0;
     for stored in writes.iter()? {
         let (dot, write) = stored?;
-        restore(&mut state, dot.value(), write.value(), now_ms)?;
+        restore(state, dot.value(), write.value(), now_ms)?;
         count += 1;
     }
     if count != writes.len()? {
@@ -160,12 +178,7 @@ fn read(database: &Database, name: &str, node: &Node, start: u64) -> Result<(Sta
             format!("only {count} of the file's {} entries can be read", writes.len()?).into(),
         ));
     }
-    state.note_changes();
-    // What only a save looks at may be damaged too.
-    let mut writing = database.begin_write()?;
-    writing.set_quick_repair(true);
-    writing.commit()?;
-    Ok((state, mark(&about)?))
+    Ok(())
 }
 
 fn restore(
@@ -176,8 +189,8 @@ fn restore(
 ) -> Result<(), Refusal> {
     let (write, rest) = postcard::take_from_bytes::<Stored<'_>>(bytes)?;
     let whole = bytes.get(..bytes.len() - rest.len()).unwrap_or_default();
-    // The first files had no hashes.
-    if !rest.is_empty() && rest.first_chunk() != Some(&sum_of(whole)) {
+    // The earliest files have no checksums.
+    if !rest.is_empty() && rest.first_chunk() != Some(&checksum(whole)) {
         return Err(Refusal::Damaged("an entry does not match its checksum".into()));
     }
     let Stored { stamp, form, left_ms, saved_ms, key, value } = write;
@@ -189,7 +202,7 @@ fn restore(
     Ok(())
 }
 
-/// What a save has left in a file; 0 in one of an earlier build.
+/// Returns the mark of the last save, or 0 for a file from an earlier build.
 fn mark(about: &ReadOnlyTable<&str, &[u8]>) -> Result<u64, Refusal> {
     let mark = about.get("save")?.map(|mark| mark.value().try_into().map(u64::from_le_bytes));
     Ok(mark.transpose()?.unwrap_or(0))
@@ -208,7 +221,7 @@ fn known_of(unsaved: &Unsaved) -> Known {
     }
 }
 
-fn sum_of(bytes: &[u8]) -> [u8; 4] {
+fn checksum(bytes: &[u8]) -> [u8; 4] {
     let [a, b, c, d, ..] = hash(bytes).to_le_bytes();
     [a, b, c, d]
 }
@@ -231,8 +244,9 @@ impl Store {
         unsaved: &Unsaved,
     ) -> Result<(), Failure> {
         let mut writing = self.0.begin_write()?;
-        // A file that was not closed in order, or whose disc was full, is open again at once. Without this, all of it is
-        // read first: 1.7 s instead of 0.4 s at 544 MB. A save of 100 entries takes 24 ms instead of 22 ms.
+        // With quick repair, a file reopens quickly after an unclean shutdown or a full disk. Without it, the whole file
+        // is read first, which takes 1.7 s instead of 0.4 s at 544 MB. The price is that a save of 100 entries takes 24
+        // ms instead of 22 ms.
         writing.set_quick_repair(true);
         {
             let mut about = writing.open_table(ABOUT)?;
@@ -244,7 +258,8 @@ impl Store {
             for of_format_1 in ["past", "gone", "partial"] {
                 about.remove(of_format_1)?;
             }
-            let (mut writes, saved_ms) = (writing.open_table(WRITES)?, now.wall_ms);
+            let mut writes = writing.open_table(WRITES)?;
+            let saved_ms = now.wall_ms;
             for (dot, change) in &unsaved.writes {
                 let dot = (dot.replica, dot.number);
                 let Some(entry) = &change.write else {
@@ -262,7 +277,7 @@ impl Store {
                     value: entry.value(),
                 };
                 let mut bytes = postcard::to_allocvec(&stored)?;
-                bytes.extend(sum_of(&bytes));
+                bytes.extend(checksum(&bytes));
                 writes.insert(dot, &bytes[..])?;
             }
         }

@@ -1,14 +1,14 @@
-//! Which entries go when there is no room: S3-FIFO, by the hashes of keys.
+//! The eviction policy: S3-FIFO, over the hashes of keys.
 //!
 //! ```text
-//!   added ──▶ New ── read meanwhile ──▶ Kept ◀─┐ read meanwhile
-//!              │                         │  └──┘
-//!              ▼                         ▼
-//!             Gone ── added again ──▶ (Kept)     forgotten
+//!   added ──▶ Small ── read meanwhile ──▶ Main ◀─┐ read meanwhile
+//!               │                          │  └──┘
+//!               ▼                          ▼
+//!             Ghost ── added again ──▶ (Main)     forgotten
 //! ```
 //!
-//! Invariant: what is in `New` and `Kept` weighs at most the capacity, and what was added last is among it, unless it
-//! alone weighs more. So a value up to the whole bound is kept, on any machine.
+//! Invariant: the entries in `Small` and `Main` weigh at most the capacity, and include the entry that was added last,
+//! unless it alone weighs more. So a value as large as the whole limit is kept, on any machine.
 //!
 //! # Source
 //! Yang et al. 2023, "FIFO queues are all you need for cache eviction".
@@ -17,35 +17,35 @@ use hashbrown::HashTable;
 
 use crate::proto::table::{PARTS, inner, part_of};
 
-/// The part of the capacity from which on new entries go before those that were read again: a tenth.
-const NEW_SHARE: u64 = 10;
+/// Once `Small` holds more than the capacity divided by this number, its entries are evicted before those of `Main`.
+const SMALL_DIVISOR: u64 = 10;
 
-/// Entries that one addition spares because they were read. Count. Beyond it, entries go although they were: so an
-/// addition takes no longer in a large cache of which everything is read.
+/// The maximum number of entries that one addition spares because they were read. Beyond it, entries are evicted even if
+/// they were read, so that an addition stays fast in a large cache in which everything is read.
 const SPARED_MAX: usize = 256;
 
-/// Nodes that lie together. Count. There are more by as many at once, so none waits for the others to be moved.
+/// The number of nodes that are stored together. The list grows row by row, so growing never has to move all nodes.
 const ROW: usize = 4096;
 
 /// No node.
 const NONE: u32 = u32::MAX;
 
-/// Where an entry stands.
+/// The queue that an entry is in.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Place {
-    /// Added, and not read since it came to the front.
-    New,
-    /// Read again.
-    Kept,
-    /// Evicted from `New`. Only its hash is known.
-    Gone,
+pub(super) enum QueueKind {
+    /// Newly added, and on probation until it reaches the front of the queue.
+    Small,
+    /// Read again, or added again after its eviction.
+    Main,
+    /// Evicted from `Small`. Only its hash is remembered.
+    Ghost,
     /// Never evicted; has no weight.
-    Fixed,
-    /// No entry: the node can be used.
+    Pinned,
+    /// An unused node.
     Free,
 }
 
-const PLACES: usize = 5;
+const QUEUES: usize = 5;
 
 #[derive(Debug)]
 struct Node {
@@ -53,10 +53,10 @@ struct Node {
     weight: u32,
     before: u32,
     after: u32,
-    place: Place,
+    kind: QueueKind,
 }
 
-/// The nodes in one place, the oldest first.
+/// A doubly linked list of nodes, oldest first.
 #[derive(Debug, Clone, Copy)]
 struct Queue {
     first: u32,
@@ -70,9 +70,9 @@ pub(super) struct Policy {
     capacity: u64,
     /// In rows of [`ROW`].
     nodes: Vec<Vec<Node>>,
-    /// By the part of the hash: a table that grows is small.
+    /// One table for each part of the hash space, so that a table is small when it has to grow.
     by_hash: Vec<HashTable<u32>>,
-    queues: [Queue; PLACES],
+    queues: [Queue; QUEUES],
 }
 
 #[expect(clippy::indexing_slicing, reason = "nodes are never removed")]
@@ -84,11 +84,11 @@ impl Policy {
     pub(super) fn new(capacity: u64) -> Self {
         let empty = Queue { first: NONE, last: NONE, len: 0, weight: 0 };
         let by_hash = vec![HashTable::new(); PARTS];
-        Self { capacity, nodes: Vec::new(), by_hash, queues: [empty; PLACES] }
+        Self { capacity, nodes: Vec::new(), by_hash, queues: [empty; QUEUES] }
     }
 
-    /// Notes an entry, which may be there already. Gives those that have to go for it, or the entry itself if it alone
-    /// weighs too much. `take_read` says whether an entry was read since it was asked last.
+    /// Records an entry, which may be present already. Returns the entries to evict to make room, or the entry itself if
+    /// it alone exceeds the capacity. `take_read` returns whether an entry was read since the last call for it.
     pub(super) fn add(
         &mut self,
         hash: u64,
@@ -96,11 +96,11 @@ impl Policy {
         take_read: impl Fn(u64) -> bool,
     ) -> Vec<u64> {
         let node = self.find(hash).unwrap_or_else(|| self.take_node(hash));
-        let place = match self.node(node).place {
-            Place::Kept | Place::Gone => Place::Kept,
-            Place::New | Place::Fixed | Place::Free => Place::New,
+        let kind = match self.node(node).kind {
+            QueueKind::Main | QueueKind::Ghost => QueueKind::Main,
+            QueueKind::Small | QueueKind::Pinned | QueueKind::Free => QueueKind::Small,
         };
-        self.set(node, place, weight);
+        self.set(node, kind, weight);
         if u64::from(weight) > self.capacity {
             self.free(node);
             return vec![hash];
@@ -108,56 +108,62 @@ impl Policy {
         self.make_room(node, take_read)
     }
 
-    /// Notes an entry that stays whatever comes.
+    /// Records an entry that is never evicted.
     pub(super) fn add_fixed(&mut self, hash: u64) {
         let node = self.find(hash).unwrap_or_else(|| self.take_node(hash));
-        self.set(node, Place::Fixed, 0);
+        self.set(node, QueueKind::Pinned, 0);
     }
 
-    /// Whether an entry stays.
+    /// Whether an entry is kept.
     pub(super) fn has(&self, hash: u64) -> bool {
-        self.find(hash).is_some_and(|node| self.node(node).place != Place::Gone)
+        self.find(hash).is_some_and(|node| self.node(node).kind != QueueKind::Ghost)
     }
 
-    /// An entry is gone. If the policy evicted it, its hash stays known.
+    /// Forgets a removed entry. If the policy evicted it, its hash stays in `Ghost`.
     pub(super) fn remove(&mut self, hash: u64) {
-        if let Some(node) = self.find(hash).filter(|node| self.node(*node).place != Place::Gone) {
+        if let Some(node) = self.find(hash).filter(|node| self.node(*node).kind != QueueKind::Ghost)
+        {
             self.free(node);
         }
     }
 
     fn make_room(&mut self, newest: u32, take_read: impl Fn(u64) -> bool) -> Vec<u64> {
-        let (mut evicted, mut spared) = (Vec::new(), 0);
-        while self.queue(Place::New).weight + self.queue(Place::Kept).weight > self.capacity {
-            let is_new_first = self.queue(Place::New).weight > self.capacity / NEW_SHARE;
-            let (new, kept) = (self.oldest(Place::New, newest), self.oldest(Place::Kept, newest));
-            let oldest = if is_new_first { new.or(kept) } else { kept.or(new) };
+        let mut evicted = Vec::new();
+        let mut spared = 0;
+        while self.queue(QueueKind::Small).weight + self.queue(QueueKind::Main).weight
+            > self.capacity
+        {
+            let is_small_first =
+                self.queue(QueueKind::Small).weight > self.capacity / SMALL_DIVISOR;
+            let small = self.oldest(QueueKind::Small, newest);
+            let main = self.oldest(QueueKind::Main, newest);
+            let oldest = if is_small_first { small.or(main) } else { main.or(small) };
             let Some(oldest) = oldest else { break };
-            let &Node { hash, weight, place, .. } = self.node(oldest);
+            let &Node { hash, weight, kind, .. } = self.node(oldest);
             if spared < SPARED_MAX && take_read(hash) {
                 spared += 1;
-                self.set(oldest, Place::Kept, weight);
+                self.set(oldest, QueueKind::Main, weight);
                 continue;
             }
             evicted.push(hash);
-            if place == Place::New {
-                self.set(oldest, Place::Gone, 0);
+            if kind == QueueKind::Small {
+                self.set(oldest, QueueKind::Ghost, 0);
             } else {
                 self.free(oldest);
             }
         }
-        // Half as many as there are entries: what comes again later than that is as good as new.
-        while self.queue(Place::Gone).len
-            > (self.queue(Place::New).len + self.queue(Place::Kept).len) / 2
+        // Keep half as many ghosts as there are entries. A key that returns later than that is treated as new.
+        while self.queue(QueueKind::Ghost).len
+            > (self.queue(QueueKind::Small).len + self.queue(QueueKind::Main).len) / 2
         {
-            self.free(self.queue(Place::Gone).first);
+            self.free(self.queue(QueueKind::Ghost).first);
         }
         evicted
     }
 
-    /// The oldest node in a place, but for one.
-    fn oldest(&self, place: Place, except: u32) -> Option<u32> {
-        let first = self.queue(place).first;
+    /// The oldest node in a queue, other than `except`.
+    fn oldest(&self, kind: QueueKind, except: u32) -> Option<u32> {
+        let first = self.queue(kind).first;
         let oldest = if first == except { self.node(first).after } else { first };
         (oldest != NONE).then_some(oldest)
     }
@@ -167,9 +173,9 @@ impl Policy {
         table.find(inner(hash), |node| self.node(*node).hash == hash).copied()
     }
 
-    /// A node for an entry, in no place yet.
+    /// Allocates a node for an entry. The node is still in the `Free` queue.
     fn take_node(&mut self, hash: u64) -> u32 {
-        let free = self.queue(Place::Free).first;
+        let free = self.queue(QueueKind::Free).first;
         let node = if free == NONE { self.add_node(hash) } else { free };
         self.node_mut(node).hash = hash;
         let nodes = &self.nodes;
@@ -187,8 +193,8 @@ impl Policy {
         let before = (self.nodes.len() - 1) * ROW;
         let Some(row) = self.nodes.last_mut() else { return NONE };
         let node = u32::try_from(before + row.len()).unwrap_or(NONE);
-        row.push(Node { hash, weight: 0, before: NONE, after: NONE, place: Place::Free });
-        self.link(node, Place::Free, 0);
+        row.push(Node { hash, weight: 0, before: NONE, after: NONE, kind: QueueKind::Free });
+        self.link(node, QueueKind::Free, 0);
         node
     }
 
@@ -198,14 +204,14 @@ impl Policy {
         if let Some(Ok(found)) = table.map(|it| it.find_entry(inner(hash), |it| *it == node)) {
             found.remove();
         }
-        self.set(node, Place::Free, 0);
+        self.set(node, QueueKind::Free, 0);
     }
 
-    /// Has a node stand in a place, as the youngest there; one that is in `New` already keeps its turn.
-    fn set(&mut self, node: u32, place: Place, weight: u32) {
-        let &Node { place: old, weight: old_weight, before, after, .. } = self.node(node);
-        if place == old && place == Place::New {
-            let queue = self.queue_mut(place);
+    /// Moves a node to the back of a queue. A node that stays in `Small` keeps its position.
+    fn set(&mut self, node: u32, kind: QueueKind, weight: u32) {
+        let &Node { kind: old, weight: old_weight, before, after, .. } = self.node(node);
+        if kind == old && kind == QueueKind::Small {
+            let queue = self.queue_mut(kind);
             queue.weight = queue.weight - u64::from(old_weight) + u64::from(weight);
             self.node_mut(node).weight = weight;
             return;
@@ -225,11 +231,11 @@ impl Policy {
         if after != NONE {
             self.node_mut(after).before = before;
         }
-        self.link(node, place, weight);
+        self.link(node, kind, weight);
     }
 
-    fn link(&mut self, node: u32, place: Place, weight: u32) {
-        let queue = self.queue_mut(place);
+    fn link(&mut self, node: u32, kind: QueueKind, weight: u32) {
+        let queue = self.queue_mut(kind);
         let last = std::mem::replace(&mut queue.last, node);
         queue.len += 1;
         queue.weight += u64::from(weight);
@@ -239,7 +245,10 @@ impl Policy {
             self.node_mut(last).after = node;
         }
         let node = self.node_mut(node);
-        (node.before, node.after, node.place, node.weight) = (last, NONE, place, weight);
+        node.before = last;
+        node.after = NONE;
+        node.kind = kind;
+        node.weight = weight;
     }
 
     fn node(&self, node: u32) -> &Node {
@@ -252,12 +261,12 @@ impl Policy {
     }
 
     #[expect(clippy::indexing_slicing, reason = "there is a queue for each place")]
-    fn queue(&self, place: Place) -> &Queue {
-        &self.queues[place as usize]
+    fn queue(&self, kind: QueueKind) -> &Queue {
+        &self.queues[kind as usize]
     }
 
     #[expect(clippy::indexing_slicing, reason = "there is a queue for each place")]
-    fn queue_mut(&mut self, place: Place) -> &mut Queue {
-        &mut self.queues[place as usize]
+    fn queue_mut(&mut self, kind: QueueKind) -> &mut Queue {
+        &mut self.queues[kind as usize]
     }
 }

@@ -61,7 +61,8 @@ fn what_is_read_again_and_again_outlives_what_is_read_once() {
     let mut state = bounded(Limit::Entries(1000));
     for key in 0..100_000 {
         put(&mut state, key, 1);
-        let (hot, once) = (key % 100, key.saturating_sub(1));
+        let hot = key % 100;
+        let once = key.saturating_sub(1);
         let _ = (has(&state, hot), key % 7 == 0 && has(&state, once));
     }
     let left = (0..100).filter(|key| has(&state, *key)).count();
@@ -71,11 +72,15 @@ fn what_is_read_again_and_again_outlives_what_is_read_once() {
 /// Goal: the policy never holds more than its capacity, and knows what it holds.
 #[test]
 fn a_policy_agrees_with_a_plain_account_of_it() {
-    let (mut policy, mut held) = (Policy::new(1000), BTreeMap::new());
-    let (mut read, mut random) = (BTreeSet::new(), 1_u64);
+    let mut policy = Policy::new(1000);
+    let mut held = BTreeMap::new();
+    let mut read = BTreeSet::new();
+    let mut random = 1_u64;
     for _ in 0..20_000 {
         random = random.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
-        let (hash, act, weight) = (random >> 40 & 255, random >> 50 & 15, random >> 54 & 127);
+        let hash = random >> 40 & 255;
+        let act = random >> 50 & 15;
+        let weight = random >> 54 & 127;
         let weight = u32::try_from(weight).unwrap();
         match act {
             0 => {

@@ -52,7 +52,9 @@ fn random(seed: &mut u64) -> u64 {
 #[test]
 fn what_changes_meanwhile_is_in_the_order() {
     for seed in 0..20 {
-        let (mut both, mut random_of, done) = (Both::new(20_000), seed, AtomicBool::new(false));
+        let mut both = Both::new(20_000);
+        let mut random_of = seed;
+        let done = AtomicBool::new(false);
         let table = std::sync::Arc::clone(both.0.table());
         std::thread::scope(|scope| {
             let sorting: Vec<_> = (0..2)
@@ -89,19 +91,23 @@ fn ranges_are_those_of_a_sorted_map() {
             let kind = random(&mut seed) % 3;
             (key, kind)
         };
-        let (start, last) = (end(), end());
+        let start = end();
+        let last = end();
         let bound = |(key, kind): &(Vec<u8>, u64)| match kind {
             0 => End::Included(key.clone()),
             1 => End::Excluded(key.clone()),
             _ => End::Unbounded,
         };
-        let (start, last) = (bound(&start), bound(&last));
+        let start = bound(&start);
+        let last = bound(&last);
         let within = |key: &Vec<u8>| {
-            let (start, last) = (start.as_ref(), last.as_ref());
+            let start = start.as_ref();
+            let last = last.as_ref();
             std::ops::RangeBounds::<Vec<u8>>::contains(&(start, last), key)
         };
         let expected = both.1.keys().filter(|key| within(key));
-        let (start, last) = (start.as_ref().map(|key| &key[..]), last.as_ref().map(|key| &key[..]));
+        let start = start.as_ref().map(|key| &key[..]);
+        let last = last.as_ref().map(|key| &key[..]);
         let found = both.0.table().range((start, last));
         assert!(found.iter().map(|entry| entry.key()).eq(expected.map(|key| &key[..])));
     }

@@ -1,4 +1,4 @@
-//! Counters: a share for each replica that has added to it.
+//! Counters, which consist of one share for each replica that has added to them.
 
 use std::time::Duration;
 
@@ -25,8 +25,8 @@ impl Lifetime {
 }
 
 impl State {
-    /// Adds to a counter, here at once, and for all replicas. Gives what it comes to here; `None` if the key has
-    /// another value. A counter that begins with it lives for `ttl`; one that is there keeps its time.
+    /// Adds to a counter locally at once, and replicates the addition. Returns the counter's local value, or `None` if
+    /// the key holds something else. A new counter lives for `ttl`; an existing one keeps its expiry.
     ///
     /// # Errors
     /// Any [`PutError`]; nothing is changed.
@@ -59,7 +59,7 @@ impl State {
         };
         let Lifetime { period, end } =
             self.current_lifetime(hash, key, own.as_ref(), stamp).unwrap_or_else(new_lifetime);
-        let dot = self.operate(hash, gone, Extent::Write);
+        let dot = self.log_operation(hash, gone, Extent::Write);
         let begun = Share { begun: dot.number, ..Share::default() };
         let share = Share { added, period, ..own.as_ref().map_or(begun, Entry::share) };
         let parts = Parts { dot, stamp, form: SHARE, end, key, value: &share.to_bytes() };
@@ -68,7 +68,8 @@ impl State {
         Ok(Some(self.content.sum_of(hash, key)))
     }
 
-    /// Adds to a counter what brings it to `sum`. Returns `false`, and adds nothing, if `counter` is not its entry any more.
+    /// Adds the amount that brings a counter to `sum`. Returns `false`, and adds nothing, if `counter` is not its current
+    /// entry.
     ///
     /// # Errors
     /// Any [`PutError`]; nothing is changed.
@@ -116,7 +117,7 @@ impl State {
         (!self.ended_periods.has_any(hash)).then(|| Lifetime::begin(stamp, earliest_end))
     }
 
-    /// Drops the live shares of the keys with a hash whose time is over. The server may not have come to them yet.
+    /// Drops the expired shares of the keys with a hash, which the server may not have processed yet.
     fn expire_shares(&mut self, now: Duration, hash: u64, outbox: &mut Outbox) {
         let is_over = |end: Option<Duration>| end.is_some_and(|end| end <= now);
         while is_over(self.content.next_end()) {
@@ -126,8 +127,8 @@ impl State {
         }
     }
 
-    /// Ends the period of a share that has expired. Returns the writes to drop: the shares of that period, and the values that
-    /// they had beaten, which are removed for all replicas.
+    /// Ends the period of a share that has expired. Returns the writes to drop: the shares of that period, and the values
+    /// that had lost against them, whose removal is replicated.
     pub(super) fn expire_share(&mut self, now: Duration, hash: u64, share: &Entry) -> Vec<Dot> {
         let period = share.share().period;
         if period != Period::NONE {
@@ -141,19 +142,19 @@ impl State {
         let newest = writes.iter().filter(expires).map(Entry::stamp).max();
         let mut gone: Vec<_> = writes.iter().filter(expires).map(Entry::dot).collect();
         for beaten in writes.iter().filter(|it| !it.is_share() && Some(it.stamp()) < newest) {
-            self.operate(hash, beaten.dot(), Extent::Write);
+            self.log_operation(hash, beaten.dot(), Extent::Write);
             gone.push(beaten.dot());
         }
         gone
     }
 
-    /// The own share of a counter was removed as a whole: it ends, and the next count begins another one. Others keep it
-    /// until they hear that, as more might have been added to it.
+    /// Ends this replica's share of a counter if all of it was removed, so that the next count begins a new share. Other
+    /// replicas keep the share until they hear of this, because more might have been added to it.
     pub(super) fn end_share(&mut self, hash: u64, outbox: &mut Outbox) {
         let own: Vec<_> = self.content.shares_of(hash, self.me).map(Entry::dot).collect();
         for dot in own {
             if self.content.find(hash, dot).is_some_and(|write| !write.is_live()) {
-                self.operate(hash, dot, Extent::Write);
+                self.log_operation(hash, dot, Extent::Write);
                 self.change(hash, &[dot], Vec::new(), outbox);
             }
         }

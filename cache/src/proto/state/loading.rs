@@ -1,4 +1,4 @@
-//! Values that the program loads, and puts where there is nothing.
+//! The commands for loading the value of a key that has none.
 
 use super::{Now, Outbox, Put, PutError, State};
 use crate::proto::loads::Load;
@@ -6,7 +6,7 @@ use crate::proto::seen::Vector;
 use crate::proto::table::hash;
 
 impl State {
-    /// The program begins to load the value of a key. It has to end that, whatever comes of it.
+    /// Registers the start of a load for a key. The caller must call [`State::end_load`], whatever the outcome.
     pub fn begin_load(&mut self, now: Now, key: &[u8]) -> Load {
         let stamp = self.stamp(now, key, None);
         self.loads.begin(hash(key), stamp)
@@ -37,18 +37,18 @@ impl State {
             return Ok(());
         }
         self.check(key, put.value, current.is_none())?;
-        let dot = self.write(now.at, key, put, (stamp, current), outbox);
+        let dot = self.write(now.at, key, put, stamp, current, outbox);
         self.loads.on_loaded(hash(key), dot);
         Ok(())
     }
 
-    /// Loaded values are like all others once every replica has them, and all removals have arrived that it had made until
-    /// then.
+    /// Stops tracking loaded values once every replica has them, and all removals that those replicas had made until then
+    /// have arrived.
     pub(super) fn forget_loaded(&mut self) {
         if self.loads.is_empty() {
             return;
         }
-        if self.loads.has_settled(&self.known.seen()) || !self.loads.is_settling() {
+        if self.loads.has_settled(&self.context.seen()) || !self.loads.is_settling() {
             let acked = self.peers.values().map(|peer| peer.seen.get(self.me)).min();
             let mut made = Vector::default();
             let peers = self.peers.values().filter_map(|peer| Some((peer.replica?, peer)));

@@ -1,4 +1,4 @@
-//! What the writes and removals of other replicas do to this one, whether operations or a copy bring them.
+//! Merges the writes and removals of other replicas, whether they arrive as operations or in a full sync.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,13 +11,24 @@ use crate::proto::seen::Vector;
 use crate::proto::table::{self, hash};
 use crate::proto::wire::Written;
 
+/// How to merge a write from another replica.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Merge {
+    /// The write that it replaces, or [`Dot::NONE`].
+    pub(super) replaces: Dot,
+    /// The full share, if the write belongs to a counter and the sender has included it.
+    pub(super) share: Option<Share>,
+    /// Whether the sender has seen all removals that were seen here, so that it can tell missing writes from removed ones.
+    pub(super) is_certain: bool,
+}
+
 impl State {
-    /// Another replica has removed a write. Of the share of a counter, it removed the sum that it saw.
+    /// Applies another replica's removal of a write. For a share of a counter, only the `sum` that it saw is removed.
     pub(super) fn on_gone(&mut self, hash: u64, gone: Dot, sum: Option<i64>, outbox: &mut Outbox) {
         if !gone.is_some() {
             return;
         }
-        self.known.on_removed(hash, gone, sum);
+        self.context.on_removed(hash, gone, sum);
         let Some(sum) = sum else {
             self.change(hash, &[gone], Vec::new(), outbox);
             return;
@@ -36,9 +47,10 @@ impl State {
         }
     }
 
-    /// A replica that may lack some of its writes has removed a key: all writes that it had seen are gone.
+    /// Applies the removal of a key by a replica that may be missing some of its writes. All writes that it had seen are
+    /// removed.
     pub(super) fn on_all_gone(&mut self, hash: u64, seen: &Arc<Vector>, outbox: &mut Outbox) {
-        self.known.on_key_removed(hash, seen);
+        self.context.on_key_removed(hash, seen);
         let read = self.table().find(hash, |entry| table::hash(entry.key()) == hash);
         let others = self.content.others_in(hash, hash).map(|(_, write)| write.clone());
         let writes = read.into_iter().chain(others).filter(|write| !write.is_share());
@@ -48,7 +60,7 @@ impl State {
         }
     }
 
-    /// Another replica has removed a key. It did not know what was loaded for it here meanwhile.
+    /// Handles another replica's removal of a key, which also removes a value that was concurrently loaded here.
     pub(super) fn on_key_removed(&mut self, hash: u64, gone: Dot, outbox: &mut Outbox) {
         if self.loads.is_empty() {
             return;
@@ -60,29 +72,31 @@ impl State {
 
     /// Removes a loaded value, which may be older than a removal.
     pub(super) fn remove_loaded(&mut self, hash: u64, loaded: Dot, outbox: &mut Outbox) {
-        // It may have gone here for a bound.
+        // The value may have been evicted here.
         let is_there = self.content.find(hash, loaded).is_some();
-        if is_there || self.known.missing.has(hash, loaded) {
-            self.operate(hash, loaded, Extent::Write);
+        if is_there || self.context.missing.has(hash, loaded) {
+            self.log_operation(hash, loaded, Extent::Write);
             self.change(hash, &[loaded], Vec::new(), outbox);
         }
     }
 
-    /// Takes a write from another replica, unless it is known to be gone. Whether it is the one that is read.
-    pub(super) fn take(
+    /// Merges a write from another replica, unless it is known to be removed. Returns whether it became the visible
+    /// write.
+    pub(super) fn merge_write(
         &mut self,
         now: Duration,
         dot: Dot,
         written: &Written<'_>,
-        (gone, share, is_certain): (Dot, Option<Share>, bool),
+        Merge { replaces, share, is_certain }: Merge,
         outbox: &mut Outbox,
     ) -> bool {
         let Written { stamp, left_ms, form, key, value, .. } = *written;
         let hash = hash(key);
         let is_news =
-            dot.replica != self.me && self.known.takes(hash, dot, form == SHARE, is_certain);
+            dot.replica != self.me && self.context.takes(hash, dot, form == SHARE, is_certain);
         self.loads.on_written(hash);
-        // The others have not refused it, however many there are.
+        // The number of keys is not checked here: the other replicas have accepted this write, however many keys there
+        // are.
         if key.len() > KEY_BYTES_MAX || value.len() > VALUE_BYTES_MAX {
             return false;
         }
@@ -90,28 +104,29 @@ impl State {
             left_ms.checked_sub(1).map(|left| now.saturating_add(Duration::from_millis(left)));
         let parts = Parts { dot, stamp: Stamp(stamp), form, end, key, value };
         if form == SHARE {
-            // The first release says only what is left of it.
+            // The first release sends only the remaining amount of a share.
             let share = share.unwrap_or_else(|| Share::from_bytes(value));
-            return self.take_share(hash, &parts, (share, is_news), outbox);
+            return self.merge_share(hash, &parts, share, is_news, outbox);
         }
         if !is_news {
             return false;
         }
-        if self.known.missing.has(hash, dot) {
-            self.servings.on_found(hash, dot, self.sizes.missing_max);
+        if self.context.missing.has(hash, dot) {
+            self.outgoing_syncs.on_found(hash, dot, self.sizes.missing_max);
         }
-        self.known.missing.remove(hash, dot);
+        self.context.missing.remove(hash, dot);
         let entry = Entry::new(&parts, &mut self.scratch);
-        self.change(hash, &[gone], vec![entry], outbox)
+        self.change(hash, &[replaces], vec![entry], outbox)
     }
 
-    /// Takes what another replica has added to a counter, in place of what it had added before, and what was removed of
-    /// it. A share of a period that has ended here expires on arrival.
-    fn take_share(
+    /// Merges another replica's share of a counter, which replaces that replica's earlier share and keeps the removals of
+    /// both. A share of a period that has ended here expires on arrival.
+    fn merge_share(
         &mut self,
         hash: u64,
         parts: &Parts<'_>,
-        (mut share, is_news): (Share, bool),
+        mut share: Share,
+        is_news: bool,
         outbox: &mut Outbox,
     ) -> bool {
         let dot = parts.dot;
@@ -120,7 +135,7 @@ impl State {
             if !is_news || is_over {
                 return false;
             }
-            self.known.remove_from(hash, dot, &mut share);
+            self.context.remove_from(hash, dot, &mut share);
             let entry =
                 Entry::new(&Parts { value: &share.to_bytes(), ..*parts }, &mut self.scratch);
             return self.change(hash, &[], vec![entry], outbox);
@@ -141,7 +156,7 @@ impl State {
             return self.change(hash, &[known.dot()], Vec::new(), outbox);
         }
         share.remove(known_share.removed_at, known_share.removed);
-        self.known.remove_from(hash, dot, &mut share);
+        self.context.remove_from(hash, dot, &mut share);
         let entry = Entry::new(&Parts { value: &share.to_bytes(), ..*parts }, &mut self.scratch);
         self.change(hash, &[known.dot()], vec![entry], outbox)
     }

@@ -58,7 +58,8 @@ impl Net {
         let right_ms = 1_700_000_000_000 + u64::try_from(self.now.as_millis()).unwrap();
         let now = Now { at: self.now, wall_ms: right_ms.strict_add_signed(ahead_ms) };
         let mut outbox = Vec::new();
-        let (from, state) = (instance(name), self.replicas.get_mut(&instance(name)).unwrap());
+        let from = instance(name);
+        let state = self.replicas.get_mut(&instance(name)).unwrap();
         let result = act(state, now, &mut outbox);
         for output in outbox {
             match output {
@@ -209,7 +210,7 @@ fn a_new_replica_gets_a_copy_and_then_is_whole() {
     net.agree();
 }
 
-/// Goal: the entries of a part that are spread over several tables arrive all, also if the copy breaks off.
+/// Goal: the entries of a part that are spread over several tables all arrive, even if the sync is interrupted.
 #[test]
 fn a_copy_goes_on_within_a_crowded_part() {
     let mut net = Net::new(&["a", "b"]);
@@ -465,7 +466,8 @@ fn the_loser_of_a_conflict_goes_with_a_winner_that_expires() {
 fn what_is_too_long_is_refused() {
     let mut net = Net::new(&["a"]);
     let mut put = |key: usize, value: usize| {
-        let (key, value) = (vec![b'k'; key], vec![0; value]);
+        let key = vec![b'k'; key];
+        let value = vec![0; value];
         let put = Put { value: &value, form: 0, ttl: None };
         net.act("a", |state, now, outbox| state.put(now, &key, &put, outbox))
     };
@@ -504,7 +506,7 @@ fn restarts_and_operations_leave_nothing_behind() {
         net.run(SECOND);
         assert_eq!(net.get("b", "own").as_deref(), Some("b"));
     }
-    let replicas = &net.replicas[&instance("a")].known.replicas;
+    let replicas = &net.replicas[&instance("a")].context.replicas;
     assert!(replicas.iter().count() < 5, "{} replicas", replicas.iter().count());
     for number in 0..100_000 {
         net.put("a", &format!("key-{}", number % 1000), "value");
@@ -515,8 +517,8 @@ fn restarts_and_operations_leave_nothing_behind() {
     net.run(5 * SECOND);
     net.agree();
     for state in net.replicas.values() {
-        let logs = state.known.replicas.iter().map(|(_, it)| it.log.after(0).count());
-        let left = (logs.sum::<usize>(), state.known.gone().count());
+        let logs = state.context.replicas.iter().map(|(_, it)| it.log.after(0).count());
+        let left = (logs.sum::<usize>(), state.context.gone().count());
         assert_eq!((left, state.table().len()), ((0, 0), 1001));
     }
 }
@@ -552,9 +554,10 @@ fn a_peer_does_not_speak_for_this_replica() {
     net.run(SECOND);
     let ids = vec![net.replicas[&instance("a")].me().unwrap().clone()];
     let head = Ops { ids, replica: 0, from: 0, to: u64::MAX, is_awaited: false };
-    let body = Items::default().behind(&head);
+    let body = Items::default().to_body(&head);
     let message = batch::Message { number: OPS, is_required: true, body: &body };
-    let (mut outbox, from) = (Vec::new(), instance("b"));
+    let mut outbox = Vec::new();
+    let from = instance("b");
     let a = net.replicas.get_mut(&instance("a")).unwrap();
     a.handle(net.now, Input::Received { from: &from, message }, &mut outbox);
     assert!(matches!(outbox[..], [Output::Refuse { number: OPS, is_required: false, .. }]));
@@ -661,7 +664,10 @@ fn start_again(net: &mut Net, name: &str, start: u64) {
     let writes = saved.writes.clone();
     let mut restored = State::restored(saved, instance(name), start);
     for (dot, entry) in writes.into_iter().filter_map(|(dot, it)| Some((dot, it.write?))) {
-        let (stamp, form, key, value) = (entry.stamp().0, entry.form(), entry.key(), entry.value());
+        let stamp = entry.stamp().0;
+        let form = entry.form();
+        let key = entry.key();
+        let value = entry.value();
         restored.restore_write(net.now, &Saved { dot, stamp, form, left: None, key, value });
     }
     restored.note_changes();

@@ -1,7 +1,7 @@
-//! Who follows which keys.
+//! The commands for watching keys.
 //!
-//! A subscriber gets the entries at one moment, and each change after it. Collecting the entries takes time, and others
-//! change the cache meanwhile:
+//! A subscriber gets a snapshot of the entries, and then every later change. Collecting the snapshot takes time, during
+//! which the cache can change:
 //!
 //! ```text
 //!   watch, hold ──▶ changes are held back ──▶ release: they follow, and later ones are sent at once
@@ -19,7 +19,7 @@ use crate::proto::watches::Changes;
 pub use crate::proto::watches::{Keys, key_behind};
 
 impl State {
-    /// Has a local actor get the changes of keys. Gives the number of the watch.
+    /// Subscribes a local actor to changes of keys. Returns the number of the watch.
     ///
     /// # Errors
     /// [`TooMany`]; nothing is watched.
@@ -27,7 +27,7 @@ impl State {
         self.watches.add(keys, subscriber)
     }
 
-    /// Ends a watch; `false` if there is none.
+    /// Cancels a watch. Returns `false` if it does not exist.
     pub fn unwatch(&mut self, watch: u64) -> bool {
         self.watches.remove(watch)
     }
@@ -38,27 +38,27 @@ impl State {
         self.watches.get(watch)
     }
 
-    /// The subscriber of a watch is too slow: it gets nothing until `hold` and `release`.
+    /// Marks a watch as lagging. Its subscriber gets nothing until `hold` and `release`.
     pub fn lag(&mut self, watch: u64) {
         self.watches.lag(watch);
     }
 
-    /// Holds the changes of a watch back from now on, while its entries are collected.
+    /// Starts buffering the changes of a watch while its snapshot is collected.
     pub fn hold(&mut self, watch: u64) {
         self.watches.hold(watch);
     }
 
-    /// Takes a change for later; `false` if the changes of this watch are not held back.
+    /// Buffers a change. Returns `false` if this watch is not buffering.
     pub fn keep(&mut self, watch: u64, key: &Arc<[u8]>, entry: Option<&Entry>) -> bool {
         self.watches.keep(watch, key, entry)
     }
 
-    /// All changes of a watch that are held back so far. Later ones are held back too.
+    /// Takes all buffered changes of a watch, and keeps buffering later ones.
     pub(crate) fn take_held(&mut self, watch: u64) -> Changes {
         self.watches.take_held(watch)
     }
 
-    /// Some of the changes of a watch that are held back, as many at most. If there are fewer, later ones are sent at
+    /// Takes up to `most` buffered changes of a watch. If there are fewer, buffering ends, and later changes are sent at
     /// once.
     pub(crate) fn release(&mut self, watch: u64, most: usize) -> Changes {
         self.watches.release(watch, most)

@@ -1,7 +1,7 @@
 //! The entries whose hashes have the same upper bits.
 //!
-//! A hash table that grows moves all of its entries at once, and whoever uses it waits. So many entries are spread over
-//! tables of which each stays small.
+//! A hash table that grows moves all its entries at once, while its users wait. A large part is therefore spread over
+//! several tables, each of which stays small.
 
 use hashbrown::HashTable;
 use hashbrown::hash_table::Entry as Slot;
@@ -10,29 +10,29 @@ use parking_lot::Mutex;
 use super::{PART_BITS, hash, inner};
 use crate::proto::entry::Entry;
 
-/// Entries of a part that are in one table. Count: to move them takes some 0.1 ms.
-const TOGETHER_MAX: usize = 1024;
+/// The maximum number of entries that a part keeps in a single table. Moving them takes about 0.1 ms.
+const SINGLE_TABLE_MAX: usize = 1024;
 
-/// Bits of a hash, behind those of the part, that say in which table an entry is. 32 tables: at the most keys that a cache
-/// may have, each holds some 2,000 entries.
+/// The number of hash bits, after those of the part, that select an entry's table. With 32 tables, each holds about 2,000
+/// entries when the cache has the maximum number of keys.
 const TABLE_BITS: u32 = 5;
 
-/// A table with room for fewer entries is not made smaller. Count.
+/// A table with at most this capacity is not shrunk.
 const SHRINK_MIN: usize = 64;
 
 /// One table, or `1 << TABLE_BITS`.
 #[derive(Debug, Default)]
 pub(super) struct Part {
-    /// The only one, or the first.
+    /// The only table, or the first of several.
     first: HashTable<Entry>,
     others: Vec<HashTable<Entry>>,
     len: usize,
-    /// Of keys and values.
+    /// The total size of keys and values.
     bytes: usize,
 }
 
-/// Tables that have become too large for what is in them. To free them may take an allocator long, after so many entries
-/// were freed: so it is done while nobody waits.
+/// Tables that were replaced by smaller ones. After many entries were freed, the allocator may be slow to free these, so
+/// that is done outside the lock.
 pub(super) type Emptied = Mutex<Vec<Vec<HashTable<Entry>>>>;
 
 fn inner_of(entry: &Entry) -> u64 {
@@ -43,24 +43,24 @@ fn size(entry: &Entry) -> usize {
     entry.key().len() + entry.value().len()
 }
 
-/// The place among the tables, if there are many.
-fn place(hash: u64) -> usize {
-    let behind_part = hash << PART_BITS;
-    usize::try_from(behind_part >> (u64::BITS - TABLE_BITS)).unwrap_or_default()
+/// The index of a hash's table, if the part has several.
+fn table_index(hash: u64) -> usize {
+    let after_part = hash << PART_BITS;
+    usize::try_from(after_part >> (u64::BITS - TABLE_BITS)).unwrap_or_default()
 }
 
 impl Part {
     fn table(&self, hash: u64) -> &HashTable<Entry> {
-        let other = place(hash).checked_sub(1).and_then(|place| self.others.get(place));
+        let other = table_index(hash).checked_sub(1).and_then(|index| self.others.get(index));
         other.unwrap_or(&self.first)
     }
 
     fn table_mut(&mut self, hash: u64) -> &mut HashTable<Entry> {
-        let other = place(hash).checked_sub(1).and_then(|place| self.others.get_mut(place));
+        let other = table_index(hash).checked_sub(1).and_then(|index| self.others.get_mut(index));
         other.unwrap_or(&mut self.first)
     }
 
-    /// The entries that are together with those of a hash, and the last hash that one of them could have.
+    /// Returns the entries in the same table as a hash, and the last hash that this table covers.
     pub(super) fn beside(&self, hash: u64) -> (impl Iterator<Item = &Entry>, u64) {
         let shared = if self.others.is_empty() { PART_BITS } else { PART_BITS + TABLE_BITS };
         (self.table(hash).iter(), hash | (u64::MAX >> shared))
@@ -78,22 +78,23 @@ impl Part {
         self.first.iter().chain(self.others.iter().flatten())
     }
 
-    /// An entry whose key has this hash, and which is the one looked for.
-    pub(super) fn find(&self, hash: u64, is_it: impl FnMut(&Entry) -> bool) -> Option<&Entry> {
-        self.table(hash).find(inner(hash), is_it)
+    /// Finds an entry whose key has this hash, and that matches the predicate.
+    pub(super) fn find(&self, hash: u64, matches: impl FnMut(&Entry) -> bool) -> Option<&Entry> {
+        self.table(hash).find(inner(hash), matches)
     }
 
-    /// Has an empty part take so many entries without growing.
+    /// Reserves room for `len` entries, if the part is empty.
     pub(super) fn make_room(&mut self, len: usize) {
         if self.len > 0 {
             return;
         }
-        let tables = if len > TOGETHER_MAX { 1 << TABLE_BITS } else { 1 };
+        let tables = if len > SINGLE_TABLE_MAX { 1 << TABLE_BITS } else { 1 };
         let table = || HashTable::with_capacity(len / tables);
-        (self.first, self.others) = (table(), (1..tables).map(|_| table()).collect());
+        self.first = table();
+        self.others = (1..tables).map(|_| table()).collect();
     }
 
-    /// Sets the entry of its key, and gives the one before.
+    /// Sets the entry of a key, and returns the previous one.
     pub(super) fn put(&mut self, hash: u64, entry: Entry) -> Option<Entry> {
         self.bytes += size(&entry);
         let same = |other: &Entry| other.key() == entry.key();
@@ -108,7 +109,7 @@ impl Part {
             }
         }
         self.len += 1;
-        if self.len > TOGETHER_MAX && self.others.is_empty() {
+        if self.len > SINGLE_TABLE_MAX && self.others.is_empty() {
             self.others.resize_with((1 << TABLE_BITS) - 1, HashTable::new);
             let mut entries = std::mem::take(&mut self.first);
             self.take_from(&mut entries);
@@ -120,11 +121,11 @@ impl Part {
     pub(super) fn remove(
         &mut self,
         hash: u64,
-        is_it: impl Fn(&Entry) -> bool,
+        matches: impl Fn(&Entry) -> bool,
         emptied: &Emptied,
     ) -> Option<Entry> {
         let table = self.table_mut(hash);
-        let removed = table.find_entry(inner(hash), is_it).ok()?.remove().0;
+        let removed = table.find_entry(inner(hash), matches).ok()?.remove().0;
         if table.capacity() > SHRINK_MIN && table.len() < table.capacity() / 8 {
             let mut before = std::mem::take(table);
             table.reserve(2 * before.len(), inner_of);
@@ -133,15 +134,17 @@ impl Part {
         }
         self.len -= 1;
         self.bytes -= size(&removed);
-        if self.len < TOGETHER_MAX / 8 && !self.others.is_empty() {
+        if self.len < SINGLE_TABLE_MAX / 8 && !self.others.is_empty() {
             let mut others = std::mem::take(&mut self.others);
-            others.iter_mut().for_each(|entries| self.take_from(entries));
+            for entries in &mut others {
+                self.take_from(entries);
+            }
             emptied.lock().push(others);
         }
         Some(removed)
     }
 
-    /// Moves entries that no table of the part has, each to its own.
+    /// Moves entries that are in none of the part's tables into the tables where they belong.
     fn take_from(&mut self, entries: &mut HashTable<Entry>) {
         for entry in entries.drain() {
             let hash = hash(entry.key());
@@ -157,7 +160,8 @@ mod tests {
     use crate::proto::entry::{Dot, Parts};
 
     fn entry(number: u64) -> Entry {
-        let (key, dot) = (number.to_be_bytes(), Dot { replica: 0, number });
+        let key = number.to_be_bytes();
+        let dot = Dot { replica: 0, number };
         let parts = Parts { dot, stamp: Stamp(0), form: 0, end: None, key: &key, value: &[] };
         Entry::new(&parts, &mut Vec::new())
     }
@@ -165,36 +169,37 @@ mod tests {
     #[test]
     fn room_that_is_made_loses_no_entry_and_hides_none() {
         let hash_of = |number: u64| hash(&number.to_be_bytes());
-        for expected in [0, 10, TOGETHER_MAX, 8 * TOGETHER_MAX] {
+        for expected in [0, 10, SINGLE_TABLE_MAX, 8 * SINGLE_TABLE_MAX] {
             let mut part = Part::default();
-            for number in 0..2 * TOGETHER_MAX as u64 {
+            for number in 0..2 * SINGLE_TABLE_MAX as u64 {
                 part.make_room(expected);
                 part.put(hash_of(number), entry(number));
             }
-            for number in 0..2 * TOGETHER_MAX as u64 {
-                let is_it = |entry: &Entry| entry.dot().number == number;
-                assert!(part.find(hash_of(number), is_it).is_some(), "{expected}: {number}");
-                assert!(part.beside(hash_of(number)).0.any(is_it), "{expected}: {number}");
+            for number in 0..2 * SINGLE_TABLE_MAX as u64 {
+                let matches = |entry: &Entry| entry.dot().number == number;
+                assert!(part.find(hash_of(number), matches).is_some(), "{expected}: {number}");
+                assert!(part.beside(hash_of(number)).0.any(matches), "{expected}: {number}");
             }
         }
     }
 
     #[test]
     fn all_entries_are_found_while_tables_are_split_and_joined() {
-        let (mut part, emptied) = (Part::default(), Emptied::default());
+        let mut part = Part::default();
+        let emptied = Emptied::default();
         let hash_of = |number: u64| hash(&number.to_be_bytes());
         let has = |part: &Part, number: u64| {
             part.find(hash_of(number), |entry| entry.dot().number == number).is_some()
         };
-        let many = 8 * TOGETHER_MAX as u64;
+        let many = 8 * SINGLE_TABLE_MAX as u64;
         for number in 0..many {
             assert!(part.put(hash_of(number), entry(number)).is_none());
         }
-        assert_eq!((part.len(), part.iter().count()), (8 * TOGETHER_MAX, 8 * TOGETHER_MAX));
+        assert_eq!((part.len(), part.iter().count()), (8 * SINGLE_TABLE_MAX, 8 * SINGLE_TABLE_MAX));
         assert!((0..many).all(|number| has(&part, number)));
         assert!(part.put(hash_of(0), entry(0)).is_some());
         assert_eq!(part.bytes(), 8 * part.len());
-        assert!(part.others.iter().all(|table| table.len() < TOGETHER_MAX));
+        assert!(part.others.iter().all(|table| table.len() < SINGLE_TABLE_MAX));
         for number in 0..many {
             let removed =
                 part.remove(hash_of(number), |entry| entry.dot().number == number, &emptied);

@@ -34,7 +34,8 @@ fn changes_that_are_held_back_follow_in_parts() {
 fn snapshots_become_rare_while_a_subscriber_stays_too_slow() {
     let (mut watches, watch) = watches();
     let mut snapshots = |from: Duration, to: Duration| {
-        let (mut now, mut count) = (from, 0);
+        let mut now = from;
+        let mut count = 0;
         while now < to {
             watches.lag(watch);
             for _ in watches.lagging(now).unwrap_or_default() {

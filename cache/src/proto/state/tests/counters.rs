@@ -32,7 +32,8 @@ impl Net {
     /// Gives replica `a` a share of another one, in the 32 bytes that earlier builds wrote.
     fn restore_earlier_share(&mut self, start: u64, added: i64, left: Option<Duration>) {
         self.act("a", |state: &mut State, now: Now, _| {
-            let replica = state.known.replicas.add(&ReplicaId { instance: instance("old"), start });
+            let replica =
+                state.context.replicas.add(&ReplicaId { instance: instance("old"), start });
             let bytes = Share { begun: 1, added, ..Share::default() }.to_bytes();
             let dot = Dot { replica, number: 1 };
             let saved =

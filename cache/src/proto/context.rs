@@ -1,7 +1,8 @@
-//! What this replica knows of the writes of all replicas: whether one has been here, and whether it may still come.
+//! The causal context: for any write of any replica, whether this replica has seen it, and whether it may still arrive.
 //!
-//! Invariant: a write that is known is held, or gone for good, or missing. One that is not known is still to come, and
-//! may be held already. If it goes before it has come, that is remembered until then.
+//! Invariant: a write that was seen is held, removed for good (*gone*), or missing. A write that was not seen is still to
+//! arrive as an operation, although it may be held already. If it is removed before it arrives, the removal is remembered
+//! until then.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -12,60 +13,61 @@ use super::replicas::Replicas;
 use super::seen::{Ahead, Vector, raise_shared};
 use super::table::part_of;
 
-/// Removals that are remembered of writes that are missing. Count. Beyond it, only somebody who has seen them all can
-/// say what is left.
+/// The maximum number of remembered removals of missing writes. Beyond it, only a replica that has seen all those
+/// removals can tell which writes remain.
 const MISSING_GONE_MAX: usize = 1 << 16;
 
-/// A write that was removed before it came.
+/// A write that was removed before it arrived.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Gone {
     /// The hash of its key.
     pub hash: u64,
-    /// If it is the share of a counter: the sum that it had reached.
+    /// For a share of a counter, the sum that it had reached.
     pub sum: Option<i64>,
 }
 
 #[derive(Debug, Default)]
-pub(super) struct Known {
+pub(super) struct CausalContext {
     pub(super) replicas: Replicas,
-    /// What copies have brought beyond that.
+    /// What full syncs have delivered for single parts, beyond what `replicas` records as seen.
     pub(super) ahead: Ahead,
-    /// What is seen, not held, and not gone.
+    /// The writes that were seen, but are neither held nor removed.
     pub(super) missing: Missing,
-    /// What others had seen from whom something missing was heard of. One who has seen as much can say what is left.
+    /// The operations that had been seen when writes were found to be missing, here or by the peers that reported them. A
+    /// replica that has seen as much can tell which of those writes remain.
     pub(super) missing_since: Vector,
     gone: BTreeMap<Dot, Gone>,
-    /// Keys that were removed, by their hashes, and up to which numbers their writes are gone: some may be still to come.
+    /// For the hash of each removed key, the numbers up to which its writes are removed. Some of them may still arrive.
     removed: BTreeMap<u64, Arc<Vector>>,
-    /// Whether what is missing stays so: the replica has a bound.
+    /// Whether the replica evicts entries, in which case missing writes are not fetched again.
     pub(super) is_bounded: bool,
 }
 
-impl Known {
+impl CausalContext {
     /// Whether entries may be missing here that nobody has removed.
     pub(super) fn is_partial(&self) -> bool {
         self.is_bounded || !self.missing.is_empty()
     }
 
-    /// Whether a write has been here.
+    /// Whether a write was seen here.
     pub(super) fn has(&self, hash: u64, dot: Dot) -> bool {
         dot.number <= self.replicas.seen(dot.replica) || self.ahead.has(hash, dot)
     }
 
-    /// Whether a write is taken that somebody sends. `is_certain`: the sender has seen all removals that were seen here, so
-    /// that it can tell what is missing from what is gone.
+    /// Whether to accept a write from a peer. `is_certain` means that the sender has seen all removals that were seen
+    /// here, so that it can tell missing writes from removed ones.
     pub(super) fn takes(&self, hash: u64, dot: Dot, is_share: bool, is_certain: bool) -> bool {
         let is_missing =
             self.missing.is_exact(hash, dot) || is_certain && self.missing.has(hash, dot);
         let is_news = !self.has(hash, dot) || !self.is_bounded && is_missing;
-        // Of counters, each share is removed by itself.
+        // The removal of a key does not cover the shares of a counter, which are removed one by one.
         let is_removed = |seen: &Arc<Vector>| dot.number <= seen.get(dot.replica);
         is_news
             && self.gone.get(&dot).is_none_or(|gone| gone.sum.is_some())
             && (is_share || !self.removed.get(&hash).is_some_and(is_removed))
     }
 
-    /// A write was removed, wherever it is.
+    /// Records the removal of a write, whether or not it is held here.
     pub(super) fn on_removed(&mut self, hash: u64, dot: Dot, sum: Option<i64>) {
         if !dot.is_some() {
             return;
@@ -83,7 +85,7 @@ impl Known {
         }
     }
 
-    /// All writes of a key up to these numbers were removed.
+    /// Records that all writes of a key up to these numbers were removed.
     pub(super) fn on_key_removed(&mut self, hash: u64, seen: &Arc<Vector>) {
         self.missing.remove_key(hash, seen);
         let is_known = seen.iter().all(|(place, number)| self.replicas.seen(place) >= number);
@@ -97,11 +99,11 @@ impl Known {
         self.note_removed(hash, seen);
     }
 
-    /// The numbers up to which writes of the keys with a hash may be missing that are not told apart.
+    /// The numbers up to which the keys with a hash may have missing writes that are not tracked individually.
     pub(super) fn unsure_of(&self, hash: u64) -> Option<Arc<Vector>> {
         let unsure = self.missing.unsure_of(hash)?;
         let part = part_of(hash);
-        // A copy that is on its way has told of more than it has brought.
+        // A full sync in progress has announced more than it has delivered, so cap the numbers at what was seen.
         let seen = |place| self.replicas.seen(place).max(self.ahead.get(part, place));
         if unsure.iter().all(|(place, number)| number <= seen(place)) {
             return Some(unsure);
@@ -115,12 +117,12 @@ impl Known {
         raise_shared(self.removed.entry(hash).or_insert_with(|| Arc::clone(seen)), seen);
     }
 
-    /// Keys that were removed, and the numbers up to which their writes are gone.
+    /// The removed keys, and the numbers up to which their writes are removed.
     pub(super) fn removed(&self) -> impl Iterator<Item = (u64, Arc<Vector>)> {
         self.removed.iter().map(|(hash, seen)| (*hash, Arc::clone(seen)))
     }
 
-    /// Forgets the keys of which no removed write can come any more.
+    /// Forgets the removed keys of which no removed write can still arrive.
     fn forget_removed(&mut self) {
         if self.removed.is_empty() || !self.is_bounded && !self.missing.is_empty() {
             return;
@@ -136,7 +138,7 @@ impl Known {
         seen
     }
 
-    /// Of what is known, nothing is remembered besides.
+    /// Forgets the removals of writes that were seen and are not missing.
     pub(super) fn forget_seen(&mut self) {
         let Self { replicas, missing, gone, .. } = self;
         let is_known = |dot: &Dot| dot.number <= replicas.seen(dot.replica);
@@ -144,7 +146,7 @@ impl Known {
         self.forget_removed();
     }
 
-    /// The same, for one replica.
+    /// Like [`CausalContext::forget_seen`], for the writes of one replica.
     pub(super) fn forget_gone(&mut self, place: u32) {
         let first = Dot { replica: place, number: 0 };
         let last = Dot { number: self.replicas.seen(place), ..first };
@@ -156,10 +158,11 @@ impl Known {
         self.forget_removed();
     }
 
-    /// Notes in a share of a counter what was removed of it before it came.
+    /// Applies to a share of a counter the removals that arrived before it.
     pub(super) fn remove_from(&self, hash: u64, dot: Dot, share: &mut Share) {
-        // Also of what its replica added later, which is still to come.
-        let (first, last) = (Dot { number: share.begun, ..dot }, Dot { number: u64::MAX, ..dot });
+        // This includes removals of later additions by its replica, which have yet to arrive.
+        let first = Dot { number: share.begun, ..dot };
+        let last = Dot { number: u64::MAX, ..dot };
         for (at, gone) in self.gone.range(first..=last).filter(|(_, gone)| gone.hash == hash) {
             let own = (*at == dot).then_some(share.added);
             if let Some(sum) = gone.sum.or(own) {
@@ -168,7 +171,7 @@ impl Known {
         }
     }
 
-    /// Nothing is missing any more.
+    /// Records that all missing writes were recovered.
     pub(super) fn on_whole(&mut self) {
         self.missing.clear();
         self.missing_since = Vector::default();
@@ -181,10 +184,12 @@ impl Known {
 
     pub(super) fn restore_gone(&mut self, gone: Vec<(Dot, Gone)>, removed: Vec<(u64, Vector)>) {
         self.gone = gone.into_iter().collect();
-        removed.into_iter().for_each(|(hash, seen)| self.note_removed(hash, &Arc::new(seen)));
+        for (hash, seen) in removed {
+            self.note_removed(hash, &Arc::new(seen));
+        }
     }
 
-    /// The places of the replicas of whose writes something is remembered, some more than once.
+    /// The indices of the replicas that this context refers to, possibly with duplicates.
     pub(super) fn named(&self) -> impl Iterator<Item = u32> {
         let removed = self.removed.values().flat_map(|seen| seen.iter());
         let gone = self.gone.keys().map(|dot| dot.replica);
@@ -194,7 +199,8 @@ impl Known {
         gone.chain(self.missing.named()).chain(numbers)
     }
 
-    /// Forgets a replica but for its last number. No write of it is held, and no operation names one.
+    /// Forgets everything about a replica except its last number. None of its writes may be held or named by an
+    /// operation.
     pub(super) fn forget(&mut self, place: u32) {
         self.replicas.forget(place);
         self.ahead.clear(place);

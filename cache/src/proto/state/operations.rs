@@ -1,4 +1,4 @@
-//! Operations on their way from one replica to another.
+//! Sends operations to other replicas, and applies the operations that they send.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -10,6 +10,7 @@ use starlings_replication::proto::batch::{Batch, Message, Need, encode};
 use starlings_replication::proto::reading::{ACK_BYTES, ACK_WAIT};
 use starlings_runtime::NodeInstance;
 
+use super::merging::Merge;
 use super::peers::Peer;
 use super::{Outbox, State};
 use crate::proto::entry::{Dot, Entry, Share, millis_up};
@@ -21,13 +22,13 @@ use crate::proto::wire::{
     read_body,
 };
 
-/// Longest time until other nodes than the sender know that its operations have arrived here. Only then do they forget
-/// them.
+/// The longest delay before peers other than the sender are told that operations have arrived here. They cannot trim
+/// those operations until then.
 const TELL_WAIT: Duration = Duration::from_secs(1);
 
-/// Operations that are looked at for one message. Count: some 1 ms here, and some 2 ms to carry them out there. Others
-/// wait meanwhile.
-const LOOKED_AT_MAX: usize = 1 << 9;
+/// The maximum number of operations that are examined for one message. They take about 1 ms here and about 2 ms to apply
+/// at the receiver, during which the cache is locked.
+const OPS_PER_MESSAGE_MAX: usize = 1 << 9;
 
 /// An operation of another replica, with what is written under its key.
 struct Received<'a> {
@@ -35,11 +36,11 @@ struct Received<'a> {
     extent: Extent,
     written: Option<(Dot, Written<'a>)>,
     share: Option<Share>,
-    /// The sender lacks what it wrote.
+    /// Whether the sender is missing the write that the operation made.
     is_missing: bool,
 }
 
-/// What a message says of a write. Gives it to `send`, as it may borrow from this call.
+/// Builds the wire form of a write. It is passed to `send` rather than returned, because it may borrow a local value.
 pub(super) fn written<T>(
     names: &mut Names,
     entry: &Entry,
@@ -63,33 +64,40 @@ pub(super) fn written<T>(
 }
 
 impl State {
-    /// Sends the operations that others lack, and what is due besides.
+    /// Sends the operations that peers lack, and any reports and requests that are due.
     pub(super) fn share(&mut self, now: Duration, outbox: &mut Outbox) {
-        // First who this replica is: operations of an unknown one are dropped.
-        self.tell(now, outbox);
+        // Identify this replica first, because peers drop the operations of an unknown one.
+        self.send_due_haves(now, outbox);
         let mut due = Vec::new();
-        for (place, replica) in self.known.replicas.iter_mut() {
-            let (floor, last) = (replica.log.floor, replica.seen);
+        for (place, replica) in self.context.replicas.iter_mut() {
+            let floor = replica.log.floor;
+            let last = replica.seen;
             let readers = replica.readers.due(now, floor, last);
             due.extend(readers.into_iter().map(|(sent, to)| (place, sent.unwrap_or_default(), to)));
         }
         for (place, from, to) in due {
             let (until, bytes) = self.operations(now, place, from);
-            if let Some(replica) = self.known.replicas.get_mut(place) {
+            if let Some(replica) = self.context.replicas.get_mut(place) {
                 replica.readers.note_sent(now, &to, until, bytes.len() * self.sizes.weight);
             }
             outbox.push(Output::Send { to, bytes });
         }
-        if self.known.replicas.iter().filter_map(|(_, it)| it.inflow.again_at()).any(|at| at <= now)
+        if self
+            .context
+            .replicas
+            .iter()
+            .filter_map(|(_, it)| it.inflow.again_at())
+            .any(|at| at <= now)
         {
-            self.review(now, outbox);
+            self.request_missing(now, outbox);
         }
     }
 
-    /// Somebody waits for acknowledgements. What is sent from now on asks for one; so does this, for what is on its way.
+    /// Registers a caller that waits for acknowledgements. Later messages ask for an immediate acknowledgement, and an
+    /// empty message asks for one for the operations in flight.
     pub fn begin_waiting(&mut self, now: Duration, outbox: &mut Outbox) {
         self.waiting += 1;
-        let Some(me) = self.known.replicas.get(self.me).filter(|_| self.waiting == 1) else {
+        let Some(me) = self.context.replicas.get(self.me).filter(|_| self.waiting == 1) else {
             return;
         };
         let to: Vec<_> = me.readers.unacked(me.seen).cloned().collect();
@@ -99,60 +107,65 @@ impl State {
         }
     }
 
-    /// One does not wait any more.
+    /// Unregisters a caller that waited for acknowledgements.
     pub const fn end_waiting(&mut self) {
         self.waiting = self.waiting.saturating_sub(1);
     }
 
     /// When [`State::share`] has something to do next.
     pub(super) fn next_share(&self) -> Option<Duration> {
-        let replicas = self.known.replicas.iter().filter_map(|(place, replica)| {
+        let replicas = self.context.replicas.iter().filter_map(|(place, replica)| {
             let relay = replica.inflow.again_at();
             let is_behind = || self.connected().any(|(_, it)| it.seen.get(place) > replica.seen);
             let sends = replica.readers.deadline(replica.log.floor, replica.seen);
             relay.filter(|_| is_behind()).into_iter().chain(sends).min()
         });
-        replicas.chain(self.next_tell()).min()
+        replicas.chain(self.next_have()).min()
     }
 
-    /// The operations of a replica after a number, as far as they fit; and the number that they reach.
+    /// Builds a message with as many of a replica's operations after `from` as fit, and returns it with the last number
+    /// covered.
     fn operations(&self, now: Duration, place: u32, from: u64) -> (u64, Bytes) {
-        let (mut names, mut items) = (Names::default(), Items::default());
-        let (index, mut at, mut to) = (names.name(place), from, from);
+        let mut names = Names::default();
+        let mut items = Items::default();
+        let index = names.name(place);
+        let mut at = from;
+        let mut to = from;
         let mut told = BTreeSet::new();
-        let replica = self.known.replicas.get(place);
+        let replica = self.context.replicas.get(place);
         let mut ops = replica.into_iter().flat_map(|replica| replica.log.after(from)).peekable();
-        let mut looked_at = 0;
+        let mut examined = 0;
         let has_room = |items: &Items| items.size() < self.sizes.batch_bytes;
         while let Some((op, extent)) =
-            ops.next_if(|_| has_room(&items) && looked_at < LOOKED_AT_MAX)
+            ops.next_if(|_| has_room(&items) && examined < OPS_PER_MESSAGE_MAX)
         {
-            looked_at += 1;
+            examined += 1;
             to = op.number;
             let dot = Dot { replica: place, number: op.number };
             let own = self.content.find(op.hash, dot);
-            // Another write of the key replaced this one, and is told by a later operation. Without it, readers would
-            // find no value until then, and of a counter less than was counted.
+            // If a later write has replaced this one, send the later write now rather than only with its own operation.
+            // Otherwise readers would find no value in between, or too low a value for a counter.
             let share = || self.content.shares_of(op.hash, place).next().cloned();
             let later = || {
-                let is_it = |it: &Entry| hash(it.key()) == op.hash && !it.is_sum();
+                let matches = |it: &Entry| hash(it.key()) == op.hash && !it.is_sum();
                 let replaces = op.gone.is_some() || matches!(extent, Extent::Seen(_));
-                self.table().find(op.hash, is_it).filter(|_| replaces)
+                self.table().find(op.hash, matches).filter(|_| replaces)
             };
             let own = own.or_else(share);
-            let is_missing = own.is_none() && self.known.missing.has(op.hash, dot);
+            let is_missing = own.is_none() && self.context.missing.has(op.hash, dot);
             let entry = own.or_else(later).filter(|entry| !entry.is_over(now));
             let is_of_all = op.gone == Dot::ALL;
             let removes = op.gone.is_some() || is_of_all || !matches!(extent, Extent::Write);
             if !removes && entry.is_none() && !is_missing {
                 continue;
             }
-            // The receiver may pass operations on, so it gets each that has left something, if not its write again.
+            // The receiver may relay operations, so it gets every one that still has an effect, but no write twice.
             let entry = entry.filter(|entry| !told.contains(&entry.dot()));
             if let Some(early) = entry.as_ref().map(Entry::dot).filter(|it| *it != dot) {
                 told.insert(early);
             }
-            let (step, gone) = (op.number - at, names.dot(op.gone));
+            let step = op.number - at;
+            let gone = names.dot(op.gone);
             let mut more = MoreItem { is_of_all, is_missing, ..MoreItem::default() };
             match &extent {
                 Extent::Write => {}
@@ -172,14 +185,14 @@ impl State {
             to = replica.map_or(to, |replica| replica.seen);
         }
         let is_awaited = place == self.me && (self.waiting > 0 || self.leaving.is_some());
-        let ids = names.ids(&self.known.replicas);
+        let ids = names.ids(&self.context.replicas);
         let head = Ops { ids, replica: index, from, to, is_awaited };
         let mut batch = Batch::default();
-        batch.push(OPS, Need::Required, &items.behind(&head));
+        batch.push(OPS, Need::Required, &items.to_body(&head));
         (to, batch.into_bytes())
     }
 
-    /// Operations have come: from their own replica, or from one that was asked for them.
+    /// Handles operations from their own replica, or from a relay.
     pub(super) fn on_ops(
         &mut self,
         now: Duration,
@@ -188,42 +201,42 @@ impl State {
         outbox: &mut Outbox,
     ) -> Option<()> {
         let (head, (), items) = read_body::<Ops, (), OpItem<'_>>(message)?;
-        let named = Named::read(&head.ids, &mut self.known.replicas)?;
+        let named = Named::read(&head.ids, &mut self.context.replicas)?;
         let place = named.place(head.replica)?;
-        let Some(replica) = self.known.replicas.get_mut(place) else { return Some(()) };
+        let Some(replica) = self.context.replicas.get_mut(place) else { return Some(()) };
         let peer = self.peers.get_mut(from)?;
         let is_relay = replica.inflow.relay() == Some(from);
         if place == self.me {
             let why = "the peer sent this node's own cache writes back to this node";
             outbox.push(Output::refusal(from, &Message { is_required: false, ..*message }, why));
         }
-        // A relay may go on for a moment after it was told to stop.
+        // A relay may keep sending for a moment after it was told to stop.
         if place == self.me || !(peer.replica == Some(place) || is_relay) {
             return Some(());
         }
         if head.from > replica.seen {
             if replica.inflow.open_gap() {
                 peer.unacked_bytes = 0;
-                peer.tell_by(now);
+                peer.schedule_have(now);
             }
             return Some(());
         }
         if head.to <= replica.seen {
-            peer.tell_by(now);
+            peer.schedule_have(now);
             return Some(());
         }
         peer.unacked_bytes += message.body.len();
         let is_much = head.is_awaited || peer.unacked_bytes >= ACK_BYTES;
-        peer.tell_by(if is_much { now } else { now + ACK_WAIT });
+        peer.schedule_have(if is_much { now } else { now + ACK_WAIT });
         peer.seen.raise(place, head.to);
         let ops = read_ops(&head, &items, &named)?;
         self.apply(now, place, head.to, &ops, outbox);
-        if let Some(replica) = self.known.replicas.get_mut(place) {
+        if let Some(replica) = self.context.replicas.get_mut(place) {
             replica.inflow.postpone(now);
         }
         for (node, peer) in &mut self.peers {
             if peer.is_up && node != from {
-                peer.tell_by(now + TELL_WAIT);
+                peer.schedule_have(now + TELL_WAIT);
             }
         }
         self.trim(place);
@@ -239,22 +252,23 @@ impl State {
         ops: &[Received<'_>],
         outbox: &mut Outbox,
     ) {
-        // First what is there, then what is gone: so no key is without a value in between.
+        // Apply the writes before the removals, so that no key is without a value in between.
         for Received { op, written, share, .. } in ops {
             if let Some((dot, written)) = written {
-                self.take(now, *dot, written, (op.gone, *share, false), outbox);
+                let merge = Merge { replaces: op.gone, share: *share, is_certain: false };
+                self.merge_write(now, *dot, written, merge, outbox);
             }
         }
         for Received { op, written, extent, .. } in ops {
             match extent {
-                // Its own replica replaces a share, or ends it.
+                // When a share's own replica removes it, the share is replaced or ended as a whole.
                 Extent::Sum(sum) if op.gone.replica != place => {
                     self.on_gone(op.hash, op.gone, Some(*sum), outbox);
                 }
                 Extent::Sum(_) | Extent::Write => self.on_gone(op.hash, op.gone, None, outbox),
                 Extent::Seen(seen) => self.on_all_gone(op.hash, seen, outbox),
             }
-            // It may come with what has replaced it since.
+            // An operation may arrive with the write that has since replaced its own.
             let own = Dot { replica: place, number: op.number };
             if written.as_ref().is_none_or(|(dot, _)| *dot != own) {
                 self.on_key_removed(op.hash, op.gone, outbox);
@@ -264,31 +278,33 @@ impl State {
         let others =
             self.peers.values().any(|peer| peer.replica != Some(place) && peer.is_served());
         let most = self.log_max();
-        if let Some(replica) = self.known.replicas.get_mut(place) {
+        if let Some(replica) = self.context.replicas.get_mut(place) {
             let before = std::mem::replace(&mut replica.seen, to);
             replica.changed_at = now;
             replica.inflow.close_gap();
             if others {
-                // An operation that is known may have brought a write that is not.
-                let news = ops.iter().filter(|it| it.op.number > before);
-                news.for_each(|it| replica.log.push(it.op, it.extent.clone()));
+                // Log only the new operations. Known ones were still applied above, since they may carry a new write.
+                for new in ops.iter().filter(|it| it.op.number > before) {
+                    replica.log.push(new.op, new.extent.clone());
+                }
                 replica.log.limit(most);
             } else {
                 replica.log.trim(to);
             }
         }
-        self.known.forget_gone(place);
+        self.context.forget_gone(place);
         self.observe(now, ops.iter().filter_map(|it| Some(it.written.as_ref()?.1.stamp)));
     }
 
-    /// The sender does not have all that these operations wrote. What is not gone is missing here too.
+    /// Records as missing here the writes of these operations that the sender is missing, unless they are held or
+    /// removed.
     fn note_missing(&mut self, place: u32, to: u64, ops: &[Received<'_>]) {
         let mut is_any = false;
         for Received { op, .. } in ops.iter().filter(|it| it.is_missing) {
             let dot = Dot { replica: place, number: op.number };
             let is_held = self.content.find(op.hash, dot).is_some();
-            if !is_held && self.known.takes(op.hash, dot, false, false) {
-                is_any |= self.known.missing.add(op.hash, dot);
+            if !is_held && self.context.takes(op.hash, dot, false, false) {
+                is_any |= self.context.missing.add(op.hash, dot);
             }
         }
         if is_any {
@@ -298,10 +314,11 @@ impl State {
         }
     }
 
-    /// Asks for what others have of replicas that are not connected, and for a copy if operations are forgotten.
-    pub(super) fn review(&mut self, now: Duration, outbox: &mut Outbox) {
+    /// Asks relays for the operations of replicas that are not connected, and requests a full sync if operations were
+    /// trimmed.
+    pub(super) fn request_missing(&mut self, now: Duration, outbox: &mut Outbox) {
         let mut wants = Vec::new();
-        for (place, replica) in self.known.replicas.iter().filter(|it| it.0 != self.me) {
+        for (place, replica) in self.context.replicas.iter().filter(|it| it.0 != self.me) {
             if self.is_direct(place) {
                 wants.extend(replica.inflow.relay().map(|relay| (place, relay.clone(), false)));
                 continue;
@@ -312,22 +329,23 @@ impl State {
             let is_asked = replica.inflow.again_at().is_some_and(|at| at > now);
             if let Some((best, _)) = best
                 && !is_asked
-                && replica.inflow.short_of() <= replica.seen
+                && replica.inflow.trimmed_to() <= replica.seen
             {
                 wants.push((place, best.clone(), true));
             }
         }
         for (place, relay, is_wanted) in wants {
-            let Some(replica) = self.known.replicas.get_mut(place) else { continue };
+            let Some(replica) = self.context.replicas.get_mut(place) else { continue };
             replica.inflow.ask(now, is_wanted.then(|| relay.clone()));
-            let (id, seen) = (replica.id.clone(), replica.seen);
+            let id = replica.id.clone();
+            let seen = replica.seen;
             let want = Want { replica: id, is_wanted, seen };
             Self::send(&relay, WANT, Need::Required, &encode(&want), outbox);
         }
-        self.begin_copy(now, outbox);
+        self.begin_sync(now, outbox);
     }
 
-    /// Another replica wants the operations of a third one.
+    /// Handles a request to relay the operations of a third replica.
     pub(super) fn on_want(
         &mut self,
         from: &NodeInstance,
@@ -335,11 +353,11 @@ impl State {
         outbox: &mut Outbox,
     ) -> Option<()> {
         let (want, _) = message.read::<Want>()?;
-        let place = self.known.replicas.place(&want.replica)?;
+        let place = self.context.replicas.place(&want.replica)?;
         if place == self.me {
             return Some(());
         }
-        let Some(replica) = self.known.replicas.get_mut(place) else { return Some(()) };
+        let Some(replica) = self.context.replicas.get_mut(place) else { return Some(()) };
         if !want.is_wanted {
             replica.readers.remove(from);
         } else if want.seen >= replica.log.floor {
@@ -351,7 +369,7 @@ impl State {
         Some(())
     }
 
-    /// The node that was asked has forgotten these operations.
+    /// Handles a relay's answer that it has trimmed the requested operations.
     pub(super) fn on_short(
         &mut self,
         now: Duration,
@@ -360,25 +378,27 @@ impl State {
         outbox: &mut Outbox,
     ) -> Option<()> {
         let (short, _) = message.read::<Short>()?;
-        let place = self.known.replicas.place(&short.replica)?;
-        let Some(replica) = self.known.replicas.get_mut(place) else { return Some(()) };
+        let place = self.context.replicas.place(&short.replica)?;
+        let Some(replica) = self.context.replicas.get_mut(place) else { return Some(()) };
         if replica.inflow.relay() == Some(from) {
             replica.inflow.on_short(from, short.floor);
-            self.review(now, outbox);
+            self.request_missing(now, outbox);
         }
         Some(())
     }
 }
 
-/// The operations, with what is written under their keys; `None` if one is malformed.
+/// Decodes the operations and their writes. Returns `None` if one is malformed.
 fn read_ops<'a>(
     head: &Ops,
     items: &[(OpItem<'a>, MoreItem)],
     named: &Named,
 ) -> Option<Vec<Received<'a>>> {
-    let (mut ops, mut number) = (Vec::with_capacity(items.len()), head.from);
-    // Most removals of a message name the same numbers.
-    let (mut numbers, mut vector) = (&[][..], Arc::default());
+    let mut ops = Vec::with_capacity(items.len());
+    let mut number = head.from;
+    // Most removals in a message carry the same vector, so reuse the previous one.
+    let mut numbers = &[][..];
+    let mut vector = Arc::default();
     for (item, more) in items {
         number = number.checked_add(item.step).filter(|number| *number <= head.to)?;
         let gone = if more.is_of_all { Dot::ALL } else { named.dot(item.gone)? };
