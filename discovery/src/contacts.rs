@@ -1,8 +1,8 @@
-//! Keeps the sessions that names, groups and caches need, where nodes know each other by gossip and connect on first
-//! use.
+//! Maintains the sessions that names, groups and caches need in a gossip cluster, where nodes otherwise connect on
+//! first use.
 //!
-//! A node that shares facts connects with all other members, since each of them may look for these facts. A node
-//! without names, members or caches of its own adds no session.
+//! A node that shares facts connects to all other members, since any of them may look those facts up. A node without
+//! names, group members or caches of its own adds no session.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -12,13 +12,14 @@ use starlings_replication::Services;
 use starlings_runtime::{ChildSpec, Cx, NodeInstance, Timeout, actor, spec};
 use starlings_transport::{Transport, reconnect};
 
-/// How often the members are compared with the sessions. A name registered meanwhile shows elsewhere that much later.
-const LOOK_INTERVAL: Duration = Duration::from_secs(1);
+/// How often the member list is compared with the followed nodes. A name that is registered in between can take this
+/// long to appear on other nodes.
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Looks until members are followed once more, which the transport may have given up. Count.
-const LOOKS_AGAIN: u32 = 60;
+/// Number of polls after which all members are followed again, since the transport may have given up on some.
+const REFOLLOW_POLLS: u32 = 60;
 
-/// The actor, to stand under the supervisor of the node's own services.
+/// Returns the actor's child spec, for the supervisor of the node's own services.
 #[must_use]
 pub fn contacts(transport: Arc<Transport>) -> ChildSpec {
     spec::<Contacts>(transport).id("contacts")
@@ -29,43 +30,43 @@ pub fn contacts(transport: Arc<Transport>) -> ChildSpec {
 struct Contacts {
     transport: Arc<Transport>,
     followed: BTreeSet<NodeInstance>,
-    looks: u32,
+    polls: u32,
     timeout: Option<Timeout>,
 }
 
-/// It is time to look again.
+/// Timer message: the next poll is due.
 #[derive(Debug)]
 struct Elapsed;
 
 #[actor(crate = starlings_runtime)]
 impl Contacts {
     fn init(transport: Arc<Transport>, cx: &mut Cx<Self>) -> Self {
-        let mut contacts = Self { transport, followed: BTreeSet::new(), looks: 0, timeout: None };
-        contacts.look(cx);
+        let mut contacts = Self { transport, followed: BTreeSet::new(), polls: 0, timeout: None };
+        contacts.poll(cx);
         contacts
     }
 
     #[info]
     fn elapsed(&mut self, _elapsed: Elapsed, cx: &mut Cx<Self>) {
-        self.look(cx);
+        self.poll(cx);
     }
 }
 
 impl Contacts {
-    fn look(&mut self, cx: &Cx<Self>) {
+    fn poll(&mut self, cx: &Cx<Self>) {
         let shares = Services::of(cx.node()).are_shared();
         let members = if shares { self.transport.members() } else { Vec::new() };
         let members: BTreeMap<_, _> = members.into_iter().collect();
-        // First: a later life of the same node may be among the new ones.
+        // Unfollow first, because the new members may include a later incarnation of the same node.
         for member in self.followed.iter().filter(|member| !members.contains_key(member)) {
             self.transport.unfollow(&member.node);
         }
-        self.looks = (self.looks + 1) % LOOKS_AGAIN;
-        let is_due = |member| self.looks == 0 || !self.followed.contains(member);
+        self.polls = (self.polls + 1) % REFOLLOW_POLLS;
+        let is_due = |member| self.polls == 0 || !self.followed.contains(member);
         for (member, address) in members.iter().filter(|(member, _)| is_due(member)) {
             self.transport.follow(member.node.clone(), Some(address.clone()), reconnect());
         }
         self.followed = members.into_keys().collect();
-        self.timeout = Some(cx.timeout(LOOK_INTERVAL, Elapsed));
+        self.timeout = Some(cx.timeout(POLL_INTERVAL, Elapsed));
     }
 }

@@ -1,4 +1,4 @@
-//! Asks the strategies, and connects with the nodes that they find.
+//! Polls the discovery strategies, and connects to the nodes that they find.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -15,7 +15,7 @@ use tokio::time::Instant;
 use crate::proto::places::{Input, Output, Place, State};
 use crate::strategy::{DiscoveryError, LocalNode, Strategy};
 
-/// How long a strategy may look. After it, the look has failed.
+/// Timeout of one poll of a strategy.
 const LOOK_MAX: Duration = Duration::from_secs(10);
 
 /// The discovery of one node.
@@ -24,13 +24,13 @@ pub struct Discovery {
     transport: Arc<Transport>,
     here: LocalNode,
     strategies: Vec<Arc<dyn Strategy>>,
-    /// How each is written in a config.
+    /// Each strategy as it is written in a configuration.
     urls: Vec<String>,
     /// The delays before a node is dialled again.
     backoff: Backoff,
     start: Instant,
     state: Mutex<State>,
-    /// Follows `state`, but only after the transport has been told about the nodes that were found.
+    /// Mirrors `state`, but is updated only after the transport has been told about the nodes that were found.
     is_settled: AtomicBool,
 }
 
@@ -49,7 +49,7 @@ pub struct StrategyStatus {
 }
 
 impl Discovery {
-    /// Nothing is looked for before the actor of [`Discovery::child`] runs.
+    /// Creates the discovery state. No strategy is polled until the actor of [`Discovery::child`] runs.
     #[must_use]
     pub fn new(
         here: LocalNode,
@@ -71,19 +71,19 @@ impl Discovery {
         })
     }
 
-    /// The actor that looks, to stand under the supervisor of the node's own services.
+    /// Returns the child spec of the polling actor, for the supervisor of the node's own services.
     #[must_use]
     pub fn child(self: &Arc<Self>) -> ChildSpec {
         spec::<Finder>(Arc::clone(self)).id("discovery")
     }
 
-    /// Whether each strategy has looked, and each place that was found was tried.
+    /// Whether every strategy has been polled, and every address that was found has been tried.
     #[must_use]
     pub fn is_settled(&self) -> bool {
         self.is_settled.load(Ordering::Acquire)
     }
 
-    /// What each strategy knows.
+    /// Returns the status of each strategy.
     #[must_use]
     pub fn report(&self) -> Vec<StrategyStatus> {
         let (state, now) = (self.state.lock(), self.start.elapsed());
@@ -104,20 +104,29 @@ impl Discovery {
     }
 }
 
-/// It is time to go on.
+/// Timer message: the state machine's deadline has passed.
 #[derive(Debug)]
 struct Elapsed;
 
-/// What a strategy has found, why some of it does not count, and how long after it is asked again.
-type Looked = Result<(Vec<Place>, Option<String>, Duration), DiscoveryError>;
+/// The outcome of a successful poll.
+#[derive(Debug)]
+struct Polled {
+    places: Vec<Place>,
+    /// The reason, if some of the reported addresses were rejected.
+    refused: Option<String>,
+    /// The delay until the next poll.
+    again_after: Duration,
+}
 
-/// Does what the state decides. Its tasks end with it; the next one begins anew.
+type PollResult = Result<Polled, DiscoveryError>;
+
+/// Drives the state machine. Its tasks stop with it, and a restarted instance begins with a fresh state.
 #[derive(Debug)]
 struct Finder {
     discovery: Arc<Discovery>,
-    looks: BTreeMap<TaskRef, usize>,
-    asks: BTreeMap<TaskRef, String>,
-    /// The seeds that gossip was given last.
+    polls: BTreeMap<TaskRef, usize>,
+    probes: BTreeMap<TaskRef, String>,
+    /// The addresses that had been found when gossip was last given seeds.
     joined: BTreeSet<String>,
     timeout: Option<Timeout>,
 }
@@ -127,29 +136,29 @@ impl Finder {
     fn init(discovery: Arc<Discovery>, cx: &mut Cx<Self>) -> Self {
         let state = State::new(cx.node().name().clone(), discovery.strategies.len());
         *discovery.state.lock() = state;
-        let (looks, asks, joined) = Default::default();
-        let mut finder = Self { discovery, looks, asks, joined, timeout: None };
+        let (polls, probes, joined) = Default::default();
+        let mut finder = Self { discovery, polls, probes, joined, timeout: None };
         cx.monitor_nodes();
         finder.handle(Input::Elapsed, cx);
         finder
     }
 
     #[info]
-    fn looked(&mut self, done: TaskDone<Looked>, cx: &mut Cx<Self>) {
-        let Some(strategy) = self.looks.remove(&done.task) else { return };
+    fn looked(&mut self, done: TaskDone<PollResult>, cx: &mut Cx<Self>) {
+        let Some(strategy) = self.polls.remove(&done.task) else { return };
         let input = match done.result {
-            Ok(Ok((places, refused, again_after))) => {
+            Ok(Ok(Polled { places, refused, again_after })) => {
                 Input::Found { strategy, places, refused, again_after }
             }
             Ok(Err(error)) => Input::Failed { strategy, why: error.0 },
             Err(reason) => Input::Failed { strategy, why: reason.to_string() },
         };
         if let Input::Failed { why, .. } | Input::Found { refused: Some(why), .. } = &input {
-            let is_news = {
+            let is_new_error = {
                 let state = self.discovery.state.lock();
                 state.sources().get(strategy).is_some_and(|it| it.error.as_ref() != Some(why))
             };
-            if is_news {
+            if is_new_error {
                 let strategy = self.discovery.urls.get(strategy);
                 tracing::warn!(node = %cx.node().name(), strategy, why,
                     "a discovery strategy failed and will be retried; existing sessions are not affected");
@@ -163,7 +172,7 @@ impl Finder {
 
     #[info]
     fn answered(&mut self, done: TaskDone<Result<NodeId, String>>, cx: &mut Cx<Self>) {
-        let Some(address) = self.asks.remove(&done.task) else { return };
+        let Some(address) = self.probes.remove(&done.task) else { return };
         let node = done.result.map_err(|reason| reason.to_string()).flatten();
         if let Err(why) = &node {
             tracing::debug!(node = %cx.node().name(), address, why, "no node answered at a discovered address");
@@ -191,7 +200,8 @@ impl Finder {
 impl Finder {
     fn handle(&mut self, input: Input, cx: &mut Cx<Self>) {
         let discovery = Arc::clone(&self.discovery);
-        let (now, mut outbox) = (discovery.start.elapsed(), Vec::new());
+        let now = discovery.start.elapsed();
+        let mut outbox = Vec::new();
         let deadline = {
             let mut state = discovery.state.lock();
             state.handle(now, input, &mut outbox);
@@ -199,12 +209,12 @@ impl Finder {
         };
         for output in outbox {
             match output {
-                Output::Look(strategy) => self.look(strategy, cx),
+                Output::Look(strategy) => self.poll(strategy, cx),
                 Output::Ask(address) => {
                     let asked = discovery.transport.identify(address.clone());
-                    self.asks.insert(cx.task(asked), address);
+                    self.probes.insert(cx.task(asked), address);
                 }
-                // Gossip connects with nodes when they are used.
+                // With gossip, nodes connect on first use.
                 Output::Follow(..) if discovery.transport.has_gossip() => {}
                 Output::Follow(node, address) => {
                     tracing::info!(node = %cx.node().name(), peer = %node, address, "discovery found a node");
@@ -216,7 +226,7 @@ impl Finder {
         self.timeout = deadline.map(|deadline| cx.timeout(deadline.saturating_sub(now), Elapsed));
     }
 
-    /// With gossip, it is enough to reach one member: it gets what is new as seeds.
+    /// Passes newly found addresses to gossip as seeds, since reaching one member is enough to join.
     fn join(&mut self) {
         let found: BTreeSet<_> = {
             let state = self.discovery.state.lock();
@@ -224,7 +234,7 @@ impl Finder {
             places.map(|place| place.address.clone()).collect()
         };
         let transport = &self.discovery.transport;
-        // Gossip keeps some seeds only. A node that meets no member may need others.
+        // Gossip keeps a limited number of seeds, so a node that has met no member offers all addresses again.
         let is_alone = transport.members().is_empty();
         let new = found.iter().filter(|place| is_alone || !self.joined.contains(*place));
         let new: Vec<_> = new.cloned().collect();
@@ -234,12 +244,12 @@ impl Finder {
         self.joined = found;
     }
 
-    fn look(&mut self, strategy: usize, cx: &mut Cx<Self>) {
+    fn poll(&mut self, strategy: usize, cx: &mut Cx<Self>) {
         let Some(used) = self.discovery.strategies.get(strategy).cloned() else { return };
         let transport = Arc::clone(&self.discovery.transport);
         let here = self.discovery.here.clone();
-        // All code of a strategy runs in the task, which may panic.
-        let look = async move {
+        // Strategy code may panic, so all of it runs inside the task.
+        let poll = async move {
             let found = tokio::time::timeout(LOOK_MAX, used.look(&here)).await;
             let mut found = found.map_err(|_| {
                 DiscoveryError(format!("the discovery strategy did not answer within {LOOK_MAX:?}"))
@@ -252,8 +262,8 @@ impl Finder {
                 }
                 checked.is_ok()
             });
-            Looked::Ok((found, refused, used.interval()))
+            PollResult::Ok(Polled { places: found, refused, again_after: used.interval() })
         };
-        self.looks.insert(cx.task(look), strategy);
+        self.polls.insert(cx.task(poll), strategy);
     }
 }

@@ -1,5 +1,4 @@
-//! What the fuzz targets of `fuzz/` need of this crate, beside its public items. Exists only with
-//! `--cfg starlings_fuzz`.
+//! Private parts of this crate that the fuzz targets in `fuzz/` need. Compiled only with `--cfg starlings_fuzz`.
 
 use std::time::Duration;
 
@@ -18,20 +17,20 @@ pub struct Mesh {
 }
 
 impl Mesh {
-    /// A node that can be dialled.
+    /// Creates a node that can be dialled.
     #[must_use]
     pub fn new(me: &NodeId) -> Self {
         let state = State::new(me.clone(), Some("h:1".to_owned()));
         Self { me: me.clone(), state, now: Duration::ZERO }
     }
 
-    /// A session with a peer is up, or down.
+    /// Reports that the session with a peer went up or down.
     pub fn change(&mut self, peer: &NodeInstance, is_up: bool) {
         let peer = peer.clone();
         self.handle(if is_up { Input::Up(peer) } else { Input::Down(peer) });
     }
 
-    /// A peer sends bytes. Returns whether they are messages.
+    /// Handles bytes from a peer. Returns whether they decode as messages.
     pub fn receive(&mut self, from: &NodeInstance, bytes: &[u8]) -> bool {
         let Some(messages) = read(bytes) else { return false };
         for message in messages {
@@ -64,7 +63,7 @@ impl Mesh {
     }
 }
 
-/// Messages of a mesh, of each kind.
+/// Returns encoded sample messages of the mesh protocol.
 #[must_use]
 pub fn mesh_messages(known: &NodeInstance) -> Vec<Vec<u8>> {
     let address = "h:2".to_owned();

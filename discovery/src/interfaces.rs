@@ -3,9 +3,10 @@
 use std::io;
 use std::net::{IpAddr, Ipv4Addr};
 
-/// The addresses of IPv4 and the numbers of the interfaces with IPv6, as multicast groups are joined on them.
+/// Returns the IPv4 addresses and the indexes of the IPv6 interfaces, which are needed to join multicast groups.
 pub(crate) fn interfaces() -> io::Result<(Vec<Ipv4Addr>, Vec<u32>)> {
-    let (mut v4, mut v6) = (Vec::new(), Vec::new());
+    let mut v4 = Vec::new();
+    let mut v6 = Vec::new();
     for interface in if_addrs::get_if_addrs()? {
         match interface.ip() {
             IpAddr::V4(ip) => v4.push(ip),
@@ -17,7 +18,7 @@ pub(crate) fn interfaces() -> io::Result<(Vec<Ipv4Addr>, Vec<u32>)> {
     Ok((v4, v6))
 }
 
-/// Whether an interface of this machine has this address. `true` if the system does not say.
+/// Whether an interface of this machine has this address. Returns `true` if the interfaces cannot be listed.
 #[must_use]
 pub fn is_local(ip: IpAddr) -> bool {
     let ip = ip.to_canonical();

@@ -1,18 +1,18 @@
 //! How nodes find each other.
 //!
 //! ```text
-//!   strategies      where nodes may be: a list, the DNS, the network, Kubernetes, or the program's own
+//!   strategies      where nodes may be: a list, DNS, multicast, Kubernetes, or a custom source
 //!       │ places
-//!   proto::places   who is asked for its name, and connected with, and when
+//!   proto::places   decides which addresses to probe and which nodes to connect to, and when
 //!       │
-//!     finder        the actor that does so, through the transport's address book
+//!     finder        the actor that carries this out, through the transport's address book
 //!
-//!     mapper        the names of a machine: two of its nodes serve them all
+//!     mapper        the port mapper: two nodes of a machine serve the names of all its nodes
 //!     mesh          connects the peers of a node with each other
-//!     contacts      with gossip, connects a node with those that its facts are for
+//!     contacts      with gossip, connects a node to the members that need its facts
 //! ```
 //!
-//! A strategy only says where nodes may be. The transport dials them, and keeps them connected.
+//! A strategy only reports where nodes may be. The transport dials them, and keeps them connected.
 
 pub mod proto;
 
@@ -39,7 +39,7 @@ pub use strategy::{
 #[cfg(feature = "kubernetes")]
 pub use strategy::{Kubernetes, Rancher};
 
-// The earlier names.
+// Aliases for backward compatibility.
 #[doc(hidden)]
 pub use {
     DiscoveryError as LookError, LocalNode as Here, NamedNode as Named, StrategyStatus as Looking,

@@ -2,16 +2,16 @@
 //!
 //! ```text
 //!   first node     binds the well-known port, and serves the names of all
-//!   second node    does the same at the reserve, the port below it
-//!   all nodes      register at both, and keep the connections: they end with the node
+//!   second node    does the same at the reserve port, one below
+//!   all nodes      register at both, and hold the connections open until they exit
 //!   anybody        asks both for all names
 //! ```
 //!
-//! When a node that serves ends, the others race for its port, and register with the one that gets it. When it hangs,
-//! the names are still served by the other one. So nothing is forgotten, and there is no process beside the nodes.
+//! When a serving node exits, the others race for its port and register with the winner. When a serving node hangs, the
+//! other server still answers. No registration is lost, and no separate daemon is needed.
 //!
-//! Any process of the machine can serve names, and register them. Invariant: a node dials only where a node with its
-//! cookie has said to listen. Each name has a proof of that, and of several lives of a node the latest counts.
+//! Any process on the machine can serve or register names. Invariant: a node dials only addresses that were announced
+//! by a node with the same cookie. Each entry carries a proof of this, and the latest incarnation of a node wins.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -39,52 +39,52 @@ pub use wire::{NAMES_PURPOSE, NamedNode};
 /// The port of the port mapper, which lists the nodes that run on a machine.
 pub const NAMES_PORT: u16 = 4368;
 
-/// How long anything between two processes of a machine may take.
+/// Timeout of any exchange between two processes of a machine.
 const ANSWER_MAX: Duration = Duration::from_secs(1);
 
-/// How long a node that one server has named is looked for at the other one. A server that runs answers in less.
+/// How long to wait for the second server once the first has listed the wanted node. A healthy server is faster.
 const REST_MAX: Duration = Duration::from_millis(50);
 
-/// How long all nodes of a machine take at most to register with a new server.
+/// Longest time that the nodes of a machine need to register with a new server.
 const REGISTERED_MAX: Duration = Duration::from_millis(300);
 
-/// How long a node that has no server waits before it tries to be one; doubles up to [`RETRY_MAX`] if that fails too.
+/// How long a node without a server waits before it tries to become one. Doubles on each failure, up to [`RETRY_MAX`].
 const RETRY_MIN: Duration = Duration::from_millis(5);
 
-/// Longest time between two tries.
+/// Longest delay between two attempts.
 const RETRY_MAX: Duration = Duration::from_secs(1);
 
-/// Nodes of the machine that the log has as strangers. Count. Any process can make up names, and fill the log.
-const STRANGERS_MAX: usize = 64;
+/// Most unauthenticated nodes that are logged. Without a limit, any process could fill the log with made-up names.
+const WARNED_MAX: usize = 64;
 
-/// The part that one node takes in it.
+/// One node's role in the port mapper, as a client and possibly as a server.
 #[derive(Debug)]
 pub struct Mapper {
-    first: Point,
-    reserve: Point,
-    /// Whether this node serves at the first port: then another one does at the reserve.
+    first: Endpoint,
+    reserve: Endpoint,
+    /// Whether this node serves the first port. If so, it leaves the reserve port to another node.
     serves_first: watch::Sender<bool>,
     cluster: [u8; 16],
     seal: Seal,
     node: NodeInstance,
-    /// Where it listens. Without one, it only asks for others.
+    /// The node's listening address. A node without one only looks up other nodes.
     address: Option<String>,
-    /// Nodes that the log has as strangers.
-    strangers: Mutex<BTreeSet<NodeId>>,
+    /// Nodes that a warning has already been logged for.
+    warned: Mutex<BTreeSet<NodeId>>,
     names_max: usize,
 }
 
-/// A place where names are served.
+/// One of the two addresses at which names are served.
 #[derive(Debug)]
-struct Point {
+struct Endpoint {
     place: SocketAddr,
-    /// What this node serves there, if it does.
+    /// The server, if this node runs it.
     served: Mutex<Option<Arc<Server>>>,
-    /// Since when its name is registered there.
+    /// When this node's name was registered at this address.
     known_since: Mutex<Option<Instant>>,
 }
 
-impl Point {
+impl Endpoint {
     fn new(place: SocketAddr) -> Self {
         let (served, known_since) = Default::default();
         Self { place, served, known_since }
@@ -104,12 +104,12 @@ impl Point {
 }
 
 impl Mapper {
-    /// Where the names of this machine are served, unless a program says otherwise.
+    /// The default address of the port mapper.
     pub const PLACE: SocketAddr =
         SocketAddr::new(std::net::IpAddr::V4(Ipv4Addr::LOCALHOST), NAMES_PORT);
 
-    /// The part of a node that listens at `address`, or that does not have others find it. `cluster` tells nodes with
-    /// other cookies apart, and `seal` is the cluster's, for [`NAMES_PURPOSE`].
+    /// Creates the mapper of a node that listens at `address`. With `None`, other nodes cannot find it. `cluster`
+    /// distinguishes nodes with different cookies, and `seal` is the cluster's seal for [`NAMES_PURPOSE`].
     #[must_use]
     pub fn new(
         place: SocketAddr,
@@ -118,20 +118,20 @@ impl Mapper {
         address: Option<String>,
     ) -> Arc<Self> {
         Arc::new(Self {
-            first: Point::new(place),
-            reserve: Point::new(reserve(place)),
+            first: Endpoint::new(place),
+            reserve: Endpoint::new(reserve(place)),
             serves_first: watch::Sender::new(false),
             cluster,
             seal,
             node: node.clone(),
             address,
-            strangers: Mutex::default(),
+            warned: Mutex::default(),
             names_max: names_max(),
         })
     }
 
-    /// The actor that takes part, to stand under the supervisor of the node's own services; `None` if the node has no
-    /// address.
+    /// Returns the child spec of the registering actor, for the supervisor of the node's own services, or `None` if the
+    /// node has no address.
     #[must_use]
     pub fn child(self: &Arc<Self>) -> Option<ChildSpec> {
         self.address.as_ref()?;
@@ -140,17 +140,17 @@ impl Mapper {
     }
 
     fn me(&self) -> Option<Entry> {
-        let (cluster, node) = (self.cluster, self.node.node.to_string());
+        let cluster = self.cluster;
+        let node = self.node.node.to_string();
         let named = NamedNode { cluster, node, address: self.address.clone()? };
         Some(Entry::sealed(named, self.node.incarnation, &self.seal))
     }
 
-    /// What both places have. One that does not answer counts for nothing, and is not waited for if the other one has
-    /// the wanted node.
+    /// Returns the entries of both servers, ignoring a server that does not answer. Once one server has listed the
+    /// wanted node, the other is awaited only briefly.
     async fn entries(&self, wanted: Option<&NodeId>) -> io::Result<Vec<Entry>> {
-        let first = std::pin::pin!(self.first.entries());
-        let reserve = std::pin::pin!(self.reserve.entries());
-        let (mut first, mut reserve) = (first, reserve);
+        let mut first = std::pin::pin!(self.first.entries());
+        let mut reserve = std::pin::pin!(self.reserve.entries());
         let (one, other) = tokio::select! {
             one = &mut first => (one, reserve),
             one = &mut reserve => (one, first),
@@ -167,7 +167,7 @@ impl Mapper {
         }
     }
 
-    /// The addresses that nodes of this cluster have sealed, of the latest life of each.
+    /// Returns the address of the latest incarnation of each node that is authenticated as part of this cluster.
     fn proven(&self, entries: &[Entry]) -> BTreeMap<NodeId, String> {
         let proven = entries.iter().filter_map(|entry| {
             let node = entry.named.node.parse::<NodeId>().ok()?;
@@ -178,14 +178,14 @@ impl Mapper {
         proven.into_iter().map(|(_, node, address)| (node, address)).collect()
     }
 
-    /// The address of a node of this machine. After another node has taken over the names, it gives all the time to
-    /// register.
+    /// Looks up the address of a node on this machine. After a change of server, it waits until all nodes have had time
+    /// to register again.
     async fn find(self: Arc<Self>, node: NodeId) -> Option<String> {
         loop {
             let entries = self.settled_entries(Some(&node)).await.ok()?;
             let found = self.proven(&entries).remove(&node);
-            let is_early = |point: &Point| {
-                point.known_since.lock().is_some_and(|at| at.elapsed() < REGISTERED_MAX)
+            let is_early = |endpoint: &Endpoint| {
+                endpoint.known_since.lock().is_some_and(|at| at.elapsed() < REGISTERED_MAX)
             };
             if found.is_some() || !(is_early(&self.first) || is_early(&self.reserve)) {
                 return found;
@@ -194,10 +194,11 @@ impl Mapper {
         }
     }
 
-    /// What is served, once this node's own name is registered: of two nodes that start together, one finds the other.
+    /// Returns the entries once this node is itself registered, so that of two nodes that start together, at least one
+    /// finds the other.
     async fn settled_entries(&self, wanted: Option<&NodeId>) -> io::Result<Vec<Entry>> {
         let end = Instant::now() + ANSWER_MAX;
-        let is_known = |point: &Point| point.known_since.lock().is_some();
+        let is_known = |endpoint: &Endpoint| endpoint.known_since.lock().is_some();
         loop {
             let is_over = Instant::now() > end;
             if self.address.is_none() || is_known(&self.first) || is_known(&self.reserve) || is_over
@@ -211,25 +212,24 @@ impl Mapper {
         }
     }
 
-    /// The nodes of this cluster on this machine, and their addresses. The log has the other nodes of the machine, each
-    /// once.
-    pub(crate) async fn look(&self) -> io::Result<BTreeMap<NodeId, String>> {
+    /// Returns the nodes of this cluster on this machine, with their addresses. Other nodes are logged, once each.
+    pub(crate) async fn local_nodes(&self) -> io::Result<BTreeMap<NodeId, String>> {
         let entries = self.settled_entries(None).await?;
         let proven = self.proven(&entries);
         for entry in &entries {
             let Ok(peer) = entry.named.node.parse::<NodeId>() else { continue };
-            let mut strangers = self.strangers.lock();
-            let is_full = strangers.len() >= STRANGERS_MAX;
-            if !proven.contains_key(&peer) && !is_full && strangers.insert(peer.clone()) {
-                tracing::warn!(node = %self.node.node, %peer, why = self.doubt(entry),
+            let mut warned = self.warned.lock();
+            let is_full = warned.len() >= WARNED_MAX;
+            if !proven.contains_key(&peer) && !is_full && warned.insert(peer.clone()) {
+                tracing::warn!(node = %self.node.node, %peer, why = self.rejection_reason(entry),
                     "ignoring a node on this machine that cannot be authenticated");
             }
         }
         Ok(proven)
     }
 
-    /// Why this node does not dial where an entry leads that its cluster has not sealed.
-    fn doubt(&self, entry: &Entry) -> &'static str {
+    /// Explains why an unauthenticated entry is not dialled.
+    fn rejection_reason(&self, entry: &Entry) -> &'static str {
         if entry.named.cluster == self.cluster {
             "its port mapper entry is not authenticated with this node's cookie: if that node runs a release before 0.1.2, connect to it by address"
         } else {
@@ -242,26 +242,29 @@ impl Mapper {
         let same = entries.iter().find(|entry| entry.named.node == node.as_str())?;
         Some(format!(
             "a process on this machine is registered under that node name, but {}",
-            self.doubt(same)
+            self.rejection_reason(same)
         ))
     }
 
     async fn drive(self: Arc<Self>) {
         if let Some(me) = self.me() {
-            tokio::join!(self.take_part(&self.first, &me), self.take_part(&self.reserve, &me));
+            tokio::join!(
+                self.drive_endpoint(&self.first, &me),
+                self.drive_endpoint(&self.reserve, &me)
+            );
         }
     }
 
-    /// Serves the names of all at a place, or has another node serve the name of this one. Goes on for ever.
-    async fn take_part(&self, point: &Point, me: &Entry) {
-        let is_reserve = std::ptr::eq(point, &self.reserve);
+    /// Serves all names at an endpoint, or registers with the node that does. Never returns.
+    async fn drive_endpoint(&self, endpoint: &Endpoint, me: &Entry) {
+        let is_reserve = std::ptr::eq(endpoint, &self.reserve);
         let mut pause = RETRY_MIN;
         loop {
             let start = Instant::now();
-            if let Err(error) = self.serve_or_register(point, is_reserve, me).await {
-                tracing::debug!(%error, place = %point.place, "cannot reach the port mapper");
+            if let Err(error) = self.serve_or_register(endpoint, is_reserve, me).await {
+                tracing::debug!(%error, place = %endpoint.place, "cannot reach the port mapper");
             }
-            *point.known_since.lock() = None;
+            *endpoint.known_since.lock() = None;
             pause = if start.elapsed() > RETRY_MAX { RETRY_MIN } else { RETRY_MAX.min(2 * pause) };
             sleep(pause).await;
         }
@@ -269,40 +272,40 @@ impl Mapper {
 
     async fn serve_or_register(
         &self,
-        point: &Point,
+        endpoint: &Endpoint,
         is_reserve: bool,
         me: &Entry,
     ) -> io::Result<()> {
         if !is_reserve && self.reserve.is_served_here() {
-            // Whoever takes the first port gives up the reserve: better one that has none.
+            // A node that takes the first port must give up the reserve, so let a node without a port win.
             sleep(REGISTERED_MAX).await;
         }
         let mut serves_first = self.serves_first.subscribe();
         if !(is_reserve && *serves_first.borrow())
-            && let Ok(listener) = TcpListener::bind(point.place).await
+            && let Ok(listener) = TcpListener::bind(endpoint.place).await
         {
             let server = Server::new(me.clone(), self.seal.clone());
-            let _serving = Serving::begin(self, point, is_reserve, &server);
+            let _serving = ServingGuard::begin(self, endpoint, is_reserve, &server);
             tokio::select! {
                 () = server.serve(&listener, self.names_max) => {}
                 _ = serves_first.wait_for(|serves| is_reserve && *serves) => {}
             }
             return Ok(());
         }
-        self.register(point, me).await
+        self.register(endpoint, me).await
     }
 
-    /// Has another node serve the name of this one, until one of them ends.
-    async fn register(&self, point: &Point, me: &Entry) -> io::Result<()> {
-        let mut asked = ask(point.place, &Request::Announce(me.clone())).await;
+    /// Registers with another node's server, and returns when the connection closes.
+    async fn register(&self, endpoint: &Endpoint, me: &Entry) -> io::Result<()> {
+        let mut asked = ask(endpoint.place, &Request::Announce(me.clone())).await;
         if is_of_first_release(&asked) {
-            asked = ask(point.place, &Request::Register(me.named.clone())).await;
+            asked = ask(endpoint.place, &Request::Register(me.named.clone())).await;
         }
         match asked? {
             (Answer::Registered, mut stream) => {
-                *point.known_since.lock() = Some(Instant::now());
-                self.note_namesake(point).await;
-                // The connection ends with the node that serves.
+                *endpoint.known_since.lock() = Some(Instant::now());
+                self.warn_of_duplicate_name(endpoint).await;
+                // The connection closes when the serving node exits.
                 let _ = stream.read_u8().await;
                 Ok(())
             }
@@ -312,43 +315,48 @@ impl Mapper {
         }
     }
 
-    /// Of two processes with one name, the one that was started later is found, and the one that registers last says
-    /// so.
-    async fn note_namesake(&self, point: &Point) {
-        let entries = point.entries().await.unwrap_or_default();
+    /// Warns if another process has this node's name. Lookups find the process that started later, and the process that
+    /// registers last logs the warning.
+    async fn warn_of_duplicate_name(&self, endpoint: &Endpoint) {
+        let entries = endpoint.entries().await.unwrap_or_default();
         let node = &self.node.node;
-        let is_namesake = |entry: &Entry| {
-            let life = entry.proven(&self.seal);
+        let is_duplicate = |entry: &Entry| {
+            let incarnation = entry.proven(&self.seal);
             entry.named.node == node.as_str()
-                && life.is_some_and(|life| life != self.node.incarnation)
+                && incarnation.is_some_and(|incarnation| incarnation != self.node.incarnation)
         };
-        if entries.iter().any(is_namesake) && self.strangers.lock().insert(node.clone()) {
+        if entries.iter().any(is_duplicate) && self.warned.lock().insert(node.clone()) {
             tracing::warn!(%node, "another process on this machine has the name of this node: give each process a unique node name");
         }
     }
 }
 
-/// The service of names at one place, until it is dropped.
-struct Serving<'a> {
+/// Marks an endpoint as served by this node until the guard is dropped.
+struct ServingGuard<'a> {
     mapper: &'a Mapper,
-    point: &'a Point,
+    endpoint: &'a Endpoint,
     is_reserve: bool,
 }
 
-impl<'a> Serving<'a> {
-    fn begin(mapper: &'a Mapper, point: &'a Point, is_reserve: bool, server: &Arc<Server>) -> Self {
-        *point.served.lock() = Some(Arc::clone(server));
-        *point.known_since.lock() = Some(Instant::now());
+impl<'a> ServingGuard<'a> {
+    fn begin(
+        mapper: &'a Mapper,
+        endpoint: &'a Endpoint,
+        is_reserve: bool,
+        server: &Arc<Server>,
+    ) -> Self {
+        *endpoint.served.lock() = Some(Arc::clone(server));
+        *endpoint.known_since.lock() = Some(Instant::now());
         if !is_reserve {
             mapper.serves_first.send_replace(true);
         }
-        Self { mapper, point, is_reserve }
+        Self { mapper, endpoint, is_reserve }
     }
 }
 
-impl Drop for Serving<'_> {
+impl Drop for ServingGuard<'_> {
     fn drop(&mut self) {
-        *self.point.served.lock() = None;
+        *self.endpoint.served.lock() = None;
         if !self.is_reserve {
             self.mapper.serves_first.send_replace(false);
         }
@@ -373,7 +381,7 @@ impl Locate for Locator {
     }
 }
 
-/// Where names are served beside `place`. Not above it: the port 4369 is that of Erlang's `epmd`.
+/// Returns the reserve address, one port below `place`. The port above the default, 4369, belongs to Erlang's `epmd`.
 const fn reserve(mut place: SocketAddr) -> SocketAddr {
     place.set_port(place.port().wrapping_sub(1));
     place
@@ -411,7 +419,7 @@ async fn entries_at(place: SocketAddr) -> io::Result<Vec<Entry>> {
     }
 }
 
-/// The answer to a request, and its connection.
+/// Sends a request, and returns the answer with the open connection.
 async fn ask(place: SocketAddr, request: &Request) -> io::Result<(Answer, TcpStream)> {
     let asked = async {
         let mut stream = TcpStream::connect(place).await?;
@@ -421,13 +429,13 @@ async fn ask(place: SocketAddr, request: &Request) -> io::Result<(Answer, TcpStr
     timeout(ANSWER_MAX, asked).await?
 }
 
-/// A node of the first release that serves names closes the connection at a request that it does not know.
+/// Whether the server seems to run the first release, which closes the connection on an unknown request.
 fn is_of_first_release<T>(asked: &io::Result<T>) -> bool {
     let kinds = [io::ErrorKind::UnexpectedEof, io::ErrorKind::ConnectionReset];
     asked.as_ref().is_err_and(|error| kinds.contains(&error.kind()))
 }
 
-/// Runs the part of one node.
+/// The actor that drives a node's [`Mapper`].
 #[derive(Debug)]
 struct Registrar;
 

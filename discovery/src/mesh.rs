@@ -1,7 +1,7 @@
 //! Connects the peers of this node with each other, and this node with their peers.
 //!
-//! `proto::mesh` decides which messages are sent. It follows sessions, and not the directory of services: a
-//! session may be lost before the peer has said what it runs, and is then made again.
+//! `proto::mesh` decides which messages are sent. The mesh tracks sessions instead of the service directory, because a
+//! session may be lost before the peer has announced its services, and must then be re-established.
 
 use std::net::SocketAddr;
 use std::sync::{Arc, Weak};
@@ -19,21 +19,21 @@ use crate::proto::mesh::{Input, Output, State};
 /// The local name of the server, the same on all nodes.
 const MESH: &str = "starlings.mesh";
 
-/// Stay connected with a node, or do not.
+/// An effect of the mesh that is not a message.
 #[derive(Debug)]
-pub(crate) enum Wish {
+pub(crate) enum MeshEvent {
     Follow {
         node: NodeId,
         address: Option<String>,
     },
     Unfollow(NodeId),
-    /// Others are told that this node is here.
+    /// Other nodes are told to dial this node at this address.
     SeenAt(SocketAddr),
 }
 
 type Mesh = Driver<State, Dialler>;
 
-/// The server of the mesh, to stand under the supervisor of the node's own services.
+/// Returns the child spec of the mesh server, for the supervisor of the node's own services.
 #[must_use]
 pub fn mesh(node: &Node, transport: Arc<Transport>, advertise: Option<String>) -> ChildSpec {
     let address = advertise.or_else(|| transport.told_address());
@@ -41,18 +41,21 @@ pub fn mesh(node: &Node, transport: Arc<Transport>, advertise: Option<String>) -
     let port = all.map(|all| all.port());
     let state = State::new(node.name().clone(), address).at_any(port);
     let mesh = Driver::new(node, MESH.to_owned(), 1, state, Dialler(Arc::clone(&transport)));
-    node.follow(Arc::new(Following(Arc::downgrade(&mesh), Arc::downgrade(&transport))));
+    node.follow(Arc::new(NodeListener {
+        mesh: Arc::downgrade(&mesh),
+        transport: Arc::downgrade(&transport),
+    }));
     child("mesh", move |_| Arc::clone(&mesh) as Arc<dyn Service>)
 }
 
 impl Machine for State {
-    type Event = Wish;
+    type Event = MeshEvent;
 
     fn handle(
         &mut self,
         now: Duration,
         input: kit::Input<'_>,
-        outbox: &mut Vec<kit::Output<Wish>>,
+        outbox: &mut Vec<kit::Output<MeshEvent>>,
     ) {
         match input {
             kit::Input::Received { from, message } => match Message::read(&message) {
@@ -62,7 +65,7 @@ impl Machine for State {
                 None => outbox.extend(kit::Output::unknown(from, &message)),
             },
             kit::Input::Elapsed => step(self, now, Input::Elapsed, outbox),
-            // What is refused is asked for again.
+            // A refused message is recovered by the periodic requests.
             kit::Input::Refused(_)
             | kit::Input::Up { .. }
             | kit::Input::Down(_)
@@ -76,28 +79,28 @@ impl Machine for State {
     }
 }
 
-fn step(state: &mut State, now: Duration, input: Input, outbox: &mut Vec<kit::Output<Wish>>) {
+fn step(state: &mut State, now: Duration, input: Input, outbox: &mut Vec<kit::Output<MeshEvent>>) {
     let mut outputs = Vec::new();
     state.handle(now, input, &mut outputs);
     outbox.extend(outputs.into_iter().map(|output| match output {
         Output::Send { to, message } => kit::Output::Send { to: vec![to], bytes: message.encode() },
-        Output::Follow { node, address } => kit::Output::Event(Wish::Follow { node, address }),
-        Output::Unfollow(node) => kit::Output::Event(Wish::Unfollow(node)),
-        Output::SeenAt(address) => kit::Output::Event(Wish::SeenAt(address)),
+        Output::Follow { node, address } => kit::Output::Event(MeshEvent::Follow { node, address }),
+        Output::Unfollow(node) => kit::Output::Event(MeshEvent::Unfollow(node)),
+        Output::SeenAt(address) => kit::Output::Event(MeshEvent::SeenAt(address)),
     }));
 }
 
-/// Has the transport dial.
+/// Passes the mesh's decisions on to the transport.
 #[derive(Debug)]
 struct Dialler(Arc<Transport>);
 
 impl Effects<State> for Dialler {
-    fn on_event(&self, node: &Node, _: &mut State, wish: Wish) {
-        match wish {
-            Wish::Follow { node, address } => self.0.follow(node, address, reconnect()),
-            Wish::Unfollow(node) => self.0.unfollow(&node),
-            Wish::SeenAt(address) if is_local(address.ip()) => {}
-            Wish::SeenAt(address) => {
+    fn on_event(&self, node: &Node, _: &mut State, event: MeshEvent) {
+        match event {
+            MeshEvent::Follow { node, address } => self.0.follow(node, address, reconnect()),
+            MeshEvent::Unfollow(node) => self.0.unfollow(&node),
+            MeshEvent::SeenAt(address) if is_local(address.ip()) => {}
+            MeshEvent::SeenAt(address) => {
                 tracing::warn!(node = %node.name(), %address,
                     "peers see this node at an address that does not belong to this machine, as happens behind NAT: if they cannot connect to that address, call `advertise` on the node builder");
             }
@@ -105,10 +108,14 @@ impl Effects<State> for Dialler {
     }
 }
 
-/// The node keeps this for as long as it runs, and the mesh keeps the node.
-struct Following(Weak<Mesh>, Weak<Transport>);
+/// Feeds node events to the mesh. The references are weak, because the node holds this listener for as long as it runs,
+/// and the mesh holds the node.
+struct NodeListener {
+    mesh: Weak<Mesh>,
+    transport: Weak<Transport>,
+}
 
-impl Follower for Following {
+impl Follower for NodeListener {
     fn on_node(&self, event: &NodeEvent) {
         let input = match event {
             NodeEvent::Up { peer, hidden: false } => Input::Up(peer.clone()),
@@ -116,12 +123,12 @@ impl Follower for Following {
             NodeEvent::Up { .. } | NodeEvent::Down { .. } => return,
         };
         let seen = if let Input::Up(peer) = &input {
-            let host = self.1.upgrade().and_then(|transport| transport.host_of(&peer.node));
+            let host = self.transport.upgrade().and_then(|transport| transport.host_of(&peer.node));
             host.map(|host| (peer.clone(), host))
         } else {
             None
         };
-        if let Some(mesh) = self.0.upgrade() {
+        if let Some(mesh) = self.mesh.upgrade() {
             mesh.apply(|state, now, outbox| {
                 step(state, now, input, outbox);
                 if let Some((peer, host)) = seen {

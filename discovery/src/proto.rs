@@ -1,4 +1,4 @@
-//! The decisions of discovery: pure, so that the whole of them is simulated.
+//! The state machines of discovery. They are pure, so they can be simulated completely.
 
 pub(crate) mod mesh;
 pub mod places;

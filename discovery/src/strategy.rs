@@ -1,4 +1,4 @@
-//! Where nodes may be: one strategy for each way to find out.
+//! Discovery strategies, each of which is one way to find the addresses of nodes.
 
 use std::fmt;
 use std::path::Path;
@@ -35,10 +35,10 @@ pub use multicast::{Multicast, PURPOSE};
 pub use rancher::Rancher;
 pub use url::{UrlError, parse};
 
-/// How often strategies are asked. As often as `libcluster` polls.
+/// The default polling interval, the same as that of `libcluster`.
 const INTERVAL: Duration = Duration::from_secs(5);
 
-/// The same for what costs no more than a file or a message of this machine.
+/// The polling interval of strategies that only read a file or exchange a message on this machine.
 const INTERVAL_LOCAL: Duration = Duration::from_secs(1);
 
 /// The local node, on whose behalf a discovery strategy looks for peers.
@@ -54,7 +54,7 @@ pub struct LocalNode {
 }
 
 impl LocalNode {
-    /// `seal` is the cluster's, for [`PURPOSE`].
+    /// `seal` must be the cluster's seal for [`PURPOSE`].
     #[doc(hidden)]
     #[must_use]
     pub const fn new(
@@ -96,7 +96,7 @@ impl DiscoveryError {
     }
 }
 
-/// A file as text, without white space around it.
+/// Reads a text file, and trims surrounding white space.
 async fn read(path: &Path) -> Result<String, DiscoveryError> {
     let failed = |error: &dyn fmt::Display| DiscoveryError(format!("{}: {error}", path.display()));
     let bytes = tokio::fs::read(path).await.map_err(|error| failed(&error))?;

@@ -1,7 +1,7 @@
-//! The names that one node serves for all nodes of its machine.
+//! The port mapper's server, which one node runs for all nodes of its machine.
 //!
-//! Anybody may register anything: those who ask check the proofs. Connections give way to new ones as handshakes do,
-//! see [`starlings_transport::arrivals`], but for those that have proven a name.
+//! Anybody may register anything, because clients verify the proofs. Old connections are evicted for new ones in the
+//! same way as handshakes (see [`starlings_transport::arrivals`]), unless they have proven a name.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -21,51 +21,51 @@ use tokio::time::{sleep, timeout};
 use super::ANSWER_MAX;
 use super::wire::{Answer, Entry, NamedNode, REQUEST_BYTES_MAX, Request, receive, send};
 
-/// Names that are served. Count. Each holds a connection, so a process that may have few descriptors serves less: see
+/// Most names that are served. Each holds a connection, so a process with a low file descriptor limit serves fewer: see
 /// [`names_max`].
 const NAMES_MAX: usize = 4096;
 
-/// Descriptors that a process may have where the system does not say. Count. The usual soft limit.
-const DESCRIPTORS: usize = 1024;
+/// The file descriptor limit that is assumed if the system reports none. This is the usual soft limit.
+const DESCRIPTORS_DEFAULT: usize = 1024;
 
-/// Lists that are sent at once. Count. Each has 1.8 MB at most, and is held for as long as its reader is slow.
+/// Most lists that are sent concurrently. Each is up to 1.8 MB, and stays in memory until its reader has taken it.
 const LISTS_MAX: usize = 32;
 
-/// The pause after the system could not accept a connection, for want of descriptors for instance.
+/// The pause after `accept` fails, for example because the process is out of file descriptors.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
 
-/// As many names as take a quarter of the descriptors of this process: the rest is for its sessions and files.
+/// Limits the names to a quarter of the process's file descriptors, leaving the rest for sessions and files.
 pub(super) fn names_max() -> usize {
     let limits = std::fs::read_to_string("/proc/self/limits").unwrap_or_default();
     let soft = limits.lines().find_map(|line| line.strip_prefix("Max open files"));
     let soft = soft.and_then(|limits| limits.split_whitespace().next()?.parse().ok());
-    NAMES_MAX.min(soft.unwrap_or(DESCRIPTORS) / 4)
+    NAMES_MAX.min(soft.unwrap_or(DESCRIPTORS_DEFAULT) / 4)
 }
 
-/// The names, by the connections that hold them.
+/// The registered names, keyed by a number for each connection.
 #[derive(Debug)]
 pub(super) struct Server {
     seal: Seal,
-    names: Mutex<BTreeMap<u64, Held>>,
+    names: Mutex<BTreeMap<u64, Registration>>,
     lists: Semaphore,
 }
 
 #[derive(Debug)]
-struct Held {
+struct Registration {
     entry: Entry,
-    /// The life of a node of this cluster that has proven it.
+    /// The node's incarnation, if the entry is authenticated as part of this cluster.
     proven: Option<Incarnation>,
 }
 
 impl Server {
-    /// Serves the name of its own node, and knows those of its cluster by this seal.
+    /// Creates a server that lists its own node, and authenticates entries with `seal`.
     pub(super) fn new(me: Entry, seal: Seal) -> Arc<Self> {
-        let me = Held { proven: me.proven(&seal), entry: me };
+        let me = Registration { proven: me.proven(&seal), entry: me };
         let names = Mutex::new([(0, me)].into());
         Arc::new(Self { seal, names, lists: Semaphore::new(LISTS_MAX) })
     }
 
-    /// Serves at most this many others. Goes on for ever.
+    /// Serves up to `names_max` other nodes. Never returns.
     pub(super) async fn serve(self: &Arc<Self>, listener: &TcpListener, names_max: usize) {
         let mut connections = Arrivals::new(names_max);
         loop {
@@ -76,7 +76,7 @@ impl Server {
                     Ok((stream, from)) => {
                         let server = Arc::clone(self);
                         connections.spawn(&from.to_string(), |place| async move {
-                            server.attend(stream, &place).await.is_ok()
+                            server.handle_connection(stream, &place).await.is_ok()
                         });
                     }
                     Err(error) => {
@@ -90,7 +90,7 @@ impl Server {
         }
     }
 
-    async fn attend(&self, mut stream: TcpStream, place: &Place) -> io::Result<()> {
+    async fn handle_connection(&self, mut stream: TcpStream, place: &Place) -> io::Result<()> {
         let request = timeout(ANSWER_MAX, receive(&mut stream, REQUEST_BYTES_MAX)).await??;
         let entry = match request {
             Request::Register(named) => Entry { named, proof: None },
@@ -107,7 +107,7 @@ impl Server {
             return timeout(ANSWER_MAX, send(&mut stream, &Answer::Taken)).await?;
         };
         timeout(ANSWER_MAX, send(&mut stream, &Answer::Registered)).await??;
-        // Nothing more comes but the end.
+        // The client sends nothing more, so this waits for the connection to close.
         stream.read_u8().await.map(drop)
     }
 
@@ -119,46 +119,53 @@ impl Server {
         timeout(ANSWER_MAX, listed).await?
     }
 
-    /// `None` if a node that proves nothing wants a name that another process has.
-    fn register(&self, entry: Entry, place: &Place) -> Option<Registered<'_>> {
-        let (proven, mut names) = (entry.proven(&self.seal), self.names.lock());
-        let mut same = names.values().filter(|held| held.entry.named.node == entry.named.node);
-        if entry.proof.is_none() && same.any(|held| held.entry.named.cluster == entry.named.cluster)
+    /// Returns `None` if an entry without a proof asks for a name that another process holds.
+    fn register(&self, entry: Entry, place: &Place) -> Option<RegistrationGuard<'_>> {
+        let proven = entry.proven(&self.seal);
+        let mut names = self.names.lock();
+        let mut same =
+            names.values().filter(|registration| registration.entry.named.node == entry.named.node);
+        if entry.proof.is_none()
+            && same.any(|registration| registration.entry.named.cluster == entry.named.cluster)
         {
             return None;
         }
-        // One for each name: who plays proofs back cannot take all places.
-        if proven.is_some() && !same.any(|held| held.proven.is_some()) {
+        // Protect only one connection for each name, so that replayed proofs cannot occupy every slot.
+        if proven.is_some() && !same.any(|registration| registration.proven.is_some()) {
             place.prove();
         }
         let number = names.last_key_value().map_or(0, |(last, _)| last + 1);
-        names.insert(number, Held { entry, proven });
-        Some(Registered(self, number))
+        names.insert(number, Registration { entry, proven });
+        Some(RegistrationGuard(self, number))
     }
 
     pub(super) fn entries(&self) -> Vec<Entry> {
-        self.names.lock().values().map(|held| held.entry.clone()).collect()
+        self.names.lock().values().map(|registration| registration.entry.clone()).collect()
     }
 
-    /// For nodes of the first release, which check nothing: of several with one name the likeliest.
+    /// Lists the names for nodes of the first release, which verify nothing. Among duplicates, it picks the most
+    /// credible entry.
     fn named(&self) -> Vec<NamedNode> {
-        let (names, mut likeliest) = (self.names.lock(), BTreeMap::new());
-        for held in names.values() {
-            let NamedNode { cluster, node, .. } = &held.entry.named;
-            let likelihood = |held: &Held| (held.proven, held.entry.proof.is_some());
-            let known = likeliest.entry((cluster, node)).or_insert(held);
-            if likelihood(held) > likelihood(known) {
-                *known = held;
+        let names = self.names.lock();
+        let mut likeliest = BTreeMap::new();
+        for registration in names.values() {
+            let NamedNode { cluster, node, .. } = &registration.entry.named;
+            let likelihood = |registration: &Registration| {
+                (registration.proven, registration.entry.proof.is_some())
+            };
+            let known = likeliest.entry((cluster, node)).or_insert(registration);
+            if likelihood(registration) > likelihood(known) {
+                *known = registration;
             }
         }
-        likeliest.into_values().map(|held| held.entry.named.clone()).collect()
+        likeliest.into_values().map(|registration| registration.entry.named.clone()).collect()
     }
 }
 
-/// Ends a registration.
-struct Registered<'a>(&'a Server, u64);
+/// Removes a registration when dropped.
+struct RegistrationGuard<'a>(&'a Server, u64);
 
-impl Drop for Registered<'_> {
+impl Drop for RegistrationGuard<'_> {
     fn drop(&mut self) {
         self.0.names.lock().remove(&self.1);
     }

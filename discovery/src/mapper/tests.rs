@@ -90,7 +90,8 @@ async fn the_later_process_has_the_name() {
     let first = start(mapper(place, 1, "a"));
     until_names(place, &["a:1"]).await;
     let later = Mapper::new(place, cluster(1), &node("a", 2), Some("later:1".to_owned()));
-    let (second, other) = (start(later), start(mapper(place, 2, "a")));
+    let second = start(later);
+    let other = start(mapper(place, 2, "a"));
     until_names(place, &["a:1", "later:1"]).await;
     asks(place).finds("a", "later:1").await;
     second.abort();
@@ -122,7 +123,8 @@ async fn a_name_without_the_cookie_leads_nowhere() {
     let _plain = register(place, Request::Register(named(1))).await;
     let entry = Entry::sealed(named(1), Incarnation(u64::MAX), &cluster(2).1);
     let _sealed = register(place, Request::Announce(entry)).await;
-    let (asks, b) = (asks(place), node("b", 1).node);
+    let asks = asks(place);
+    let b = node("b", 1).node;
     assert_eq!(asks.locate(&b).unwrap().await, None);
     let why = asks.explain(&b).await.unwrap();
     assert!(why.contains("before 0.1.2"), "{why}");
@@ -153,7 +155,9 @@ async fn a_server_that_hangs_hides_nobody() {
     for (name, address) in [("a", "a:1"), ("b", "b:1"), ("c", "c:1")] {
         asks.finds(name, address).await;
     }
-    nodes.iter().for_each(|node| node.abort());
+    for node in &nodes {
+        node.abort();
+    }
 }
 
 /// Goal: strangers that hold all places keep no node of the cluster out, and take none away that has proven itself.
@@ -168,7 +172,8 @@ async fn a_node_gets_in_when_strangers_hold_all_places() {
         async move { server.serve(&listener, 8).await }
     });
     let stranger = |number: u32| {
-        let (node, address) = (format!("{number}@h"), "x:1".to_owned());
+        let node = format!("{number}@h");
+        let address = "x:1".to_owned();
         register(place, Request::Register(NamedNode { cluster: [9; 16], node, address }))
     };
     let known = mapper(place, 1, "b").me().unwrap();
@@ -214,7 +219,9 @@ async fn a_server_of_the_first_release_is_used() {
     until_names(place, &["a:1", "b:1"]).await;
     asks(place).finds("a", "a:1").await;
     asks(place).finds("b", "b:1").await;
-    nodes.iter().for_each(|node| node.abort());
+    for node in &nodes {
+        node.abort();
+    }
     serving.abort();
 }
 

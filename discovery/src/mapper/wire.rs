@@ -1,4 +1,4 @@
-//! What nodes and the port mapper say to each other: four bytes, a length of four bytes, and a message.
+//! The port mapper's wire format: four magic bytes, a four-byte length, and the message.
 
 use std::io;
 
@@ -9,20 +9,20 @@ use starlings_transport::{Seal, TAG_BYTES};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 
-/// What every message begins with: another program at the port is not taken for a mapper. The last byte is the
-/// version.
+/// The prefix of every message, so that another program on the port is not mistaken for a mapper. The last byte is the
+/// protocol version.
 const MAGIC: [u8; 4] = *b"STN\x01";
 
-/// Longest answer. Bytes. 4096 names of the longest kind have 1.8 MB.
+/// Largest answer, in bytes. 4096 names of maximum length take 1.8 MB.
 pub(super) const ANSWER_BYTES_MAX: u32 = 2 << 20;
 
-/// Longest request. Bytes. One name of the longest kind has less than half of it.
+/// Largest request, in bytes. A name of maximum length takes less than half of this.
 pub(super) const REQUEST_BYTES_MAX: u32 = 1024;
 
-/// Longest address that is served. Bytes. An IPv6 address with port and interface has half of it.
+/// Longest address that is served, in bytes. An IPv6 address with port and interface takes half of this.
 const ADDRESS_BYTES_MAX: usize = 128;
 
-/// What the names are sealed for.
+/// The domain separator of the seal that authenticates port mapper entries.
 pub const NAMES_PURPOSE: &str = "starlings names 1 ";
 
 /// A node that a port mapper lists.
@@ -40,7 +40,7 @@ pub struct NamedNode {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Entry {
     pub(super) named: NamedNode,
-    /// `None`: of a node of the first release.
+    /// `None` for a node of the first release.
     pub(super) proof: Option<Proof>,
 }
 
@@ -59,7 +59,7 @@ impl Entry {
         Self { named, proof: Some(Proof { incarnation, tag }) }
     }
 
-    /// The life of the node that has sealed this; `None` if no node of the cluster has.
+    /// Returns the incarnation that sealed this entry, or `None` if no node of the cluster did.
     pub(super) fn proven(&self, seal: &Seal) -> Option<Incarnation> {
         let Proof { incarnation, tag } = self.proof?;
         let mut sealed = covered(&self.named, incarnation);
@@ -74,24 +74,24 @@ impl Entry {
 }
 
 fn covered(NamedNode { node, address, .. }: &NamedNode, incarnation: Incarnation) -> Vec<u8> {
-    // Texts and numbers can always be encoded.
+    // Encoding strings and numbers cannot fail.
     postcard::to_allocvec(&(node, address, incarnation)).unwrap_or_default()
 }
 
-/// What a node asks. New variants go last.
+/// A request to the port mapper. New variants go last.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) enum Request {
-    /// Serve this name until the connection ends. Nodes of the first release say it, and are told it.
+    /// Serve this name until the connection closes. Used by and with nodes of the first release.
     Register(NamedNode),
-    /// Give all names, without proofs.
+    /// List all names, without proofs.
     List,
-    /// As `Register`, with a proof.
+    /// Like `Register`, but with a proof.
     Announce(Entry),
-    /// Give all names, with their proofs.
+    /// List all names, with their proofs.
     ListProven,
 }
 
-/// What it is answered. New variants go last.
+/// The port mapper's response. New variants go last.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) enum Answer {
     Registered,

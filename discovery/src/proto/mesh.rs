@@ -8,18 +8,24 @@
 //! ```
 //!
 //! Of two peers that a node has met, it tells the later one the address of the earlier. If only the later one
-//! can be dialled, it tells the earlier one instead. So a node that joins learns all addresses in one
-//! message, usually no other node gets a message, and each pair has one dial.
-//! This is the usual case, and makes a mesh fast. A second rule makes it complete: from time to time, each
-//! node asks one of its peers, in turn, for everything that it knows. That makes up for whatever was lost.
-//! And if one end of a pair cannot dial the other, the other end tries too.
-//! A node [follows](Output::Follow) its peers and the nodes that it has heard of: it dials them until it
-//! reaches them, and again when their session is lost. It follows a peer from the start of the session, which
-//! may be lost before the peer has sent anything. A peer that sends nothing for [`MEET_MAX`] is in no mesh,
-//! and is not followed any more.
-//! Invariant: once nothing is lost any more, two nodes that are connected with a third one become connected,
-//! unless neither can dial the other, or their last session was ended by hand.
-//! What this does not do: recognize nodes that want to be alone. Hidden nodes never get here.
+//! When a node has met two peers, it sends the later one the address of the earlier one. If only the later one can be
+//! dialled, it tells the earlier one instead. A joining node therefore learns all addresses in one message, usually no
+//! other node gets a message, and each pair needs one dial.
+//!
+//! That rule makes the mesh form quickly. A second rule makes it complete: each node periodically asks one of its
+//! peers, round-robin, for everything that the peer knows. This repairs lost messages, and if one end of a pair cannot
+//! dial the other, the other end tries too.
+//!
+//! A node [follows](Output::Follow) its peers and the nodes that it has heard of: it dials them until it reaches them,
+//! and again when their session is lost. It follows a peer from the start of the session, which may be lost before the
+//! peer has sent anything. A peer that sends nothing for [`MEET_MAX`] is assumed not to take part in a mesh, and is
+//! unfollowed.
+//!
+//! Invariant: once no more messages are lost, two nodes that are connected to a third become connected, unless neither
+//! can dial the other, or their last session was closed manually.
+//!
+//! This module does not recognize nodes that want to stay out of the mesh. Hidden nodes never reach it.
+//!
 //! Source: the meshing of visible nodes by Erlang's `global`, in which every node tells every other; and the
 //! anti-entropy of "Epidemic algorithms for replicated database maintenance" (Demers et al., 1987).
 
@@ -36,30 +42,29 @@ pub(crate) mod wire;
 
 use wire::{Known, Message};
 
-/// Nodes in one [`Message::Know`]. Count. Further nodes follow in other messages; those above it in one
-/// message are ignored. With the longest names and addresses, a message has 130 KB.
+/// Most nodes in one [`Message::Know`]. A sender splits longer lists, and a receiver ignores the excess. With the
+/// longest names and addresses, a message takes 130 KB.
 pub(crate) const KNOWN_MAX: usize = 256;
 
-/// Longest address that is accepted from another node. Bytes. As with gossip.
+/// Longest address that is accepted from another node, in bytes. Gossip has the same limit.
 pub(crate) const ADDRESS_BYTES_MAX: usize = 255;
 
-/// How long after a peer has come or gone this node asks a peer for everything that it knows. It asks again
-/// after twice as long each time, up to [`ASK_MAX`].
+/// The delay from a peer connecting or disconnecting to the next anti-entropy request. The delay then doubles each
+/// time, up to [`ASK_MAX`].
 pub(crate) const ASK_MIN: Duration = Duration::from_secs(1);
 
-/// How often a node at rest asks one of its peers for everything that it knows. That costs some 40 bytes for
-/// each node of the cluster, each way.
+/// The interval of anti-entropy requests in a stable cluster. Each costs about 40 bytes per node of the cluster, in
+/// each direction.
 pub(crate) const ASK_MAX: Duration = Duration::from_secs(60);
 
-/// How long a session may last until the peer has sent its address. A peer that has not is taken to be in no
-/// mesh. Longer than the usual silent period, after which the session of a peer that hangs is lost. A later
-/// address still counts.
+/// How long a peer has to send its address before it is assumed not to take part in a mesh. This is longer than the
+/// usual silent period, after which a hung peer loses its session. An address that arrives later is still accepted.
 pub(crate) const MEET_MAX: Duration = Duration::from_secs(60);
 
-/// Hosts at which this node was seen that are output. Count. More than a machine has interfaces.
+/// Most distinct hosts that are reported as [`Output::SeenAt`]. This is more than a machine has interfaces.
 const SEEN_MAX: usize = 16;
 
-/// What happens to a node.
+/// An input of the state machine.
 #[derive(Debug, Clone)]
 pub(crate) enum Input {
     /// A session with a visible node is up, or was up already when the events were first read.
@@ -68,7 +73,7 @@ pub(crate) enum Input {
     Down(NodeInstance),
     /// A node sent a message.
     Received { from: NodeInstance, message: Message },
-    /// The session with a node leads to this host.
+    /// The remote end of the session with a peer is at this host.
     Sees { peer: NodeInstance, host: IpAddr },
     /// The deadline has passed.
     Elapsed,
@@ -83,7 +88,7 @@ pub(crate) enum Output {
     Follow { node: NodeId, address: Option<String> },
     /// Do not stay connected with this node, unless the program wants that.
     Unfollow(NodeId),
-    /// This node has said that it can be dialled here, because a peer sees it there.
+    /// A peer sees this node at this address, so this node announces it as its own.
     SeenAt(SocketAddr),
 }
 
@@ -93,10 +98,10 @@ pub(crate) struct State {
     me: NodeId,
     /// The address at which others can dial this node, if there is one.
     address: Option<String>,
-    /// The port, if it listens on all interfaces of its host and advertises no address. Each peer then says at which
-    /// host it sees this node.
+    /// The listening port, if this node listens on all interfaces and advertises no address. Each peer then reports the
+    /// host at which it sees this node.
     any_port: Option<u16>,
-    /// Those hosts, as far as they were output.
+    /// The reported hosts that have already been output.
     seen_at: BTreeSet<IpAddr>,
     /// Visible peers with a session that is up. Bounded by the nodes that know the cookie.
     peers: BTreeMap<NodeId, Peer>,
@@ -110,31 +115,33 @@ pub(crate) struct State {
 struct Peer {
     instance: NodeInstance,
     met: Met,
-    /// The host at which it sees this node.
+    /// The host at which the peer sees this node.
     sees_at: Option<IpAddr>,
-    /// The address that it was told.
+    /// The address of this node that was last sent to the peer.
     told: Option<String>,
 }
 
 #[derive(Debug)]
 enum Met {
-    /// It has sent no address yet; the session is up since then.
+    /// The peer has sent no address yet. Holds the time at which the session came up.
     NotYet(Duration),
     At(Option<String>),
-    /// It is in no mesh.
+    /// The peer does not take part in a mesh.
     Never,
 }
 
 impl State {
     pub(crate) fn new(me: NodeId, address: Option<String>) -> Self {
-        // Each node begins with the peer behind its own name, so that not all ask the same one.
-        let (peers, asked) = (BTreeMap::new(), me.clone());
+        // Each node starts with the peer that follows its own name, so that they do not all ask the same peer.
+        let peers = BTreeMap::new();
+        let asked = me.clone();
         let (any_port, seen_at) = Default::default();
-        let (ask_at, ask_pause) = (Duration::MAX, ASK_MIN);
+        let ask_at = Duration::MAX;
+        let ask_pause = ASK_MIN;
         Self { me, address, any_port, seen_at, peers, asked, ask_at, ask_pause }
     }
 
-    /// The same for a node that listens on this port of all interfaces.
+    /// Sets the port of a node that listens on all interfaces.
     pub(crate) fn at_any(mut self, port: Option<u16>) -> Self {
         self.any_port = port;
         self
@@ -158,8 +165,8 @@ impl State {
                 if !self.is_connected(&peer) {
                     let met = Met::NotYet(now);
                     let (sees_at, told) = Default::default();
-                    let it = Peer { instance: peer.clone(), met, sees_at, told };
-                    self.peers.insert(peer.node.clone(), it);
+                    let entry = Peer { instance: peer.clone(), met, sees_at, told };
+                    self.peers.insert(peer.node.clone(), entry);
                     outbox.push(Output::Follow { node: peer.node.clone(), address: None });
                     outbox.push(self.meet(peer, false));
                 }
@@ -168,7 +175,7 @@ impl State {
                 if self.is_connected(&peer) {
                     self.ask_soon(now);
                     self.peers.remove(&peer.node);
-                    self.tell_address(outbox);
+                    self.announce_address(outbox);
                 }
             }
             Input::Received { from, .. } if !self.is_connected(&from) => {}
@@ -178,10 +185,10 @@ impl State {
             }
             Input::Received { message: Message::Know(known), .. } => {
                 let known = known.into_iter().take(KNOWN_MAX);
-                let news = known.filter(|known| self.is_news(known));
-                let follow = |Known { node, address }| {
-                    let (node, address) = (node.node, Some(address));
-                    Output::Follow { node, address }
+                let news = known.filter(|known| self.is_worth_dialling(known));
+                let follow = |Known { node, address }| Output::Follow {
+                    node: node.node,
+                    address: Some(address),
                 };
                 outbox.extend(news.map(follow));
             }
@@ -197,8 +204,8 @@ impl State {
         }
     }
 
-    /// A peer sees this node at a host. A link-local address of IPv6 leads there only with the name of an interface,
-    /// which differs from host to host.
+    /// Records the host at which a peer sees this node. IPv6 link-local addresses are ignored, because they need an
+    /// interface name, which differs from host to host.
     fn on_seen(&mut self, from: &NodeInstance, host: IpAddr, outbox: &mut Vec<Output>) {
         let Some(port) = self.any_port else { return };
         if matches!(host, IpAddr::V6(host) if host.is_unicast_link_local()) {
@@ -210,12 +217,12 @@ impl State {
         if self.seen_at.len() < SEEN_MAX && self.seen_at.insert(host) {
             outbox.push(Output::SeenAt(SocketAddr::new(host, port)));
         }
-        self.tell_address(outbox);
+        self.announce_address(outbox);
     }
 
-    /// Where a peer is told to dial this node: where it sees it. So each address goes only to those from whom it leads
-    /// here, and ends with their sessions. A peer on the same host, which sees a loopback address, is told what another
-    /// one sees: it tells others.
+    /// Returns the address of this node to send to a peer, which is the address at which that peer sees it. Each
+    /// address thus goes only to peers for which it works, and is forgotten with their sessions. A peer on the same
+    /// host sees a loopback address, which it must not pass on, so it gets the address that another peer sees.
     fn address_for(&self, peer: &Peer) -> Option<String> {
         let Some(port) = self.any_port else { return self.address.clone() };
         let leads_here = |host: &IpAddr| !host.is_loopback();
@@ -224,8 +231,9 @@ impl State {
         Some(SocketAddr::new(host, port).to_string())
     }
 
-    /// Tells each peer whose address for this node has changed. No address is worse than an old one.
-    fn tell_address(&mut self, outbox: &mut Vec<Output>) {
+    /// Sends this node's address to each peer for which it has changed. A stale address is better than none, so an
+    /// address is never withdrawn.
+    fn announce_address(&mut self, outbox: &mut Vec<Output>) {
         let is_changed = |peer: &&Peer| {
             let address = self.address_for(peer);
             address.is_some() && address != peer.told
@@ -240,9 +248,8 @@ impl State {
         self.peers.get(&peer.node).is_some_and(|known| known.instance == *peer)
     }
 
-    /// Whether it is worth dialling this node: now, or once the session with an earlier incarnation of it is
-    /// lost.
-    fn is_news(&self, Known { node, address }: &Known) -> bool {
+    /// Whether a node is worth dialling, either now or once the session with its earlier incarnation is lost.
+    fn is_worth_dialling(&self, Known { node, address }: &Known) -> bool {
         let peer = self.peers.get(&node.node);
         node.node != self.me
             && address.len() <= ADDRESS_BYTES_MAX
@@ -260,7 +267,8 @@ impl State {
             outbox.push(self.meet(from.clone(), false));
         }
         outbox.push(Output::Follow { node: from.node.clone(), address: address.clone() });
-        let (mut others, mut not_dialled) = (Vec::new(), Vec::new());
+        let mut others = Vec::new();
+        let mut not_dialled = Vec::new();
         for peer in self.peers.values().filter(|peer| peer.instance != from) {
             match &peer.met {
                 Met::At(Some(address)) => {
@@ -276,8 +284,8 @@ impl State {
             others = rest;
         }
         if let Some(address) = &address {
-            let it = Known { node: from.clone(), address: address.clone() };
-            outbox.extend(not_dialled.into_iter().map(|to| know(to, vec![it.clone()])));
+            let entry = Known { node: from.clone(), address: address.clone() };
+            outbox.extend(not_dialled.into_iter().map(|to| know(to, vec![entry.clone()])));
         }
         if let Some(peer) = self.peers.get_mut(&from.node) {
             peer.met = Met::At(address);

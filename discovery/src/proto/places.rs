@@ -1,11 +1,12 @@
-//! The places that strategies have found: who is there, and whom to connect with.
+//! Tracks the addresses (places) that strategies have found, and decides which nodes to connect to.
 //!
-//! Each place is asked which node it is, with a bound on how many are asked at once, and more and more
-//! seldom while nobody answers. A node that has left in order is let alone for a while: it may still be found for as
-//! long as it takes to end. Nobody is ever disconnected.
+//! Each address is probed for the name of its node. The number of concurrent probes is limited, and an address that
+//! does not answer is retried with backoff. A node that shut down gracefully is not dialled for a while, because
+//! strategies may still find it until it has exited. No node is ever disconnected.
 //!
-//! A place is asked also if its strategy has named the node. That name may be wrong, or its node not there; a node that
-//! is followed is dialled for minutes, whatever the strategy says next, and only the answer tells who is there instead.
+//! An address is probed even if its strategy named the node, since the name may be wrong or the node absent. A followed
+//! node is dialled for minutes, whatever the strategy reports next, and only the probe reveals which node is really
+//! there.
 
 use core::net::{IpAddr, SocketAddr};
 use std::collections::{BTreeMap, BTreeSet};
@@ -13,22 +14,22 @@ use std::time::Duration;
 
 use starlings_runtime::NodeId;
 
-/// Places that are asked at once. Count.
-const ASKED_MAX: usize = 16;
+/// Most addresses that are probed concurrently.
+const PROBES_MAX: usize = 16;
 
-/// Places that a strategy may find. Count. Further ones do not count.
+/// Most addresses that one strategy may report. Further ones are ignored.
 pub const PLACES_MAX: usize = 4096;
 
-/// How long after a failure a strategy, or a place, is asked again; doubles up to [`RETRY_MAX`].
+/// The delay before a failed poll or probe is retried. Doubles up to [`RETRY_MAX`].
 const RETRY_MIN: Duration = Duration::from_secs(1);
 
-/// Shortest time between two looks.
+/// Shortest delay between two polls.
 const AGAIN_MIN: Duration = Duration::from_millis(10);
 
-/// Longest time between two tries.
+/// Longest delay between two attempts.
 const RETRY_MAX: Duration = Duration::from_secs(30);
 
-/// How long a node is let alone that has left in order.
+/// How long a node is not dialled after it has shut down gracefully.
 const LEFT_WAIT: Duration = Duration::from_secs(30);
 
 /// An address at which a discovery strategy expects a node.
@@ -48,51 +49,51 @@ impl Place {
     }
 }
 
-/// What happens.
+/// An input of the state machine.
 #[derive(Debug, Clone)]
 pub enum Input {
-    /// A strategy has an answer, and wants to be asked again after a while.
+    /// A poll of a strategy succeeded.
     Found {
         /// The index of the strategy.
         strategy: usize,
-        /// All places that it knows.
+        /// All addresses that the strategy knows.
         places: Vec<Place>,
-        /// Why some that it named are no places.
+        /// The reason, if some of the reported addresses were rejected.
         refused: Option<String>,
-        /// The time until its next look.
+        /// The delay until the next poll.
         again_after: Duration,
     },
-    /// A strategy could not find out. What it knew stays.
+    /// A poll of a strategy failed. Its previous results are kept.
     Failed {
         /// The index of the strategy.
         strategy: usize,
-        /// The error of the look, for the operator.
+        /// The error, for the operator.
         why: String,
     },
-    /// The node at a place has said its name, or nobody has.
+    /// A probe finished, with or without an answer.
     Answered {
-        /// The address that was asked.
+        /// The address that was probed.
         address: String,
-        /// The name that came back, which only a session proves.
+        /// The name in the answer. It is unauthenticated until a session is established.
         node: Option<NodeId>,
     },
     /// There is a session with a node.
     Up(NodeId),
-    /// There is none any more.
+    /// The session with a node has closed.
     Down {
         /// The peer of the session.
         node: NodeId,
-        /// Whether it has left.
+        /// Whether the node shut down gracefully.
         is_in_order: bool,
     },
     /// Time has passed.
     Elapsed,
 }
 
-/// What is to be done.
+/// An action for the driver.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Output {
-    /// Ask a strategy.
+    /// Poll the strategy with this index.
     Look(usize),
     /// Ask which node is at an address.
     Ask(String),
@@ -100,26 +101,26 @@ pub enum Output {
     Follow(NodeId, String),
 }
 
-/// What is known of a strategy.
+/// The state of one strategy.
 #[derive(Debug, Clone, Default)]
 pub struct Source {
     /// The places of its last answer.
     pub places: BTreeSet<Place>,
-    /// Why the last look failed, or what of the answer does not count.
+    /// Why the last poll failed, or why part of its result was ignored.
     pub error: Option<String>,
-    /// When it looks again; `None` while it looks.
+    /// When the next poll is due, or `None` while a poll is in progress.
     pub next: Option<Duration>,
     failures: u32,
-    has_looked: bool,
+    has_polled: bool,
 }
 
-/// What is known of an address.
+/// The probing state of one address.
 #[derive(Debug, Clone, Default)]
-struct Spot {
-    /// The node that was there last.
+struct Target {
+    /// The node that was last seen at the address.
     node: Option<NodeId>,
-    is_asked: bool,
-    /// Whether it was tried once.
+    is_probing: bool,
+    /// Whether at least one probe has finished.
     is_tried: bool,
     failures: u32,
     next: Duration,
@@ -130,49 +131,49 @@ struct Spot {
 pub struct State {
     me: NodeId,
     sources: Vec<Source>,
-    spots: BTreeMap<String, Spot>,
+    targets: BTreeMap<String, Target>,
     up: BTreeSet<NodeId>,
-    /// Until when nodes that have left are let alone.
+    /// Nodes that shut down gracefully, with the time until which they are not dialled.
     left: BTreeMap<NodeId, Duration>,
 }
 
-/// The time until the next try.
-fn pause(failures: u32) -> Duration {
+/// Returns the backoff delay after this many failures.
+fn backoff(failures: u32) -> Duration {
     RETRY_MAX.min(RETRY_MIN * 2_u32.saturating_pow(failures.min(16).saturating_sub(1)))
 }
 
 impl State {
-    /// Nothing is found yet.
+    /// Creates a state in which nothing has been found yet.
     #[must_use]
     pub fn new(me: NodeId, strategies: usize) -> Self {
         let source = Source { next: Some(Duration::ZERO), ..Source::default() };
-        let (spots, up, left) = Default::default();
-        Self { me, sources: vec![source; strategies], spots, up, left }
+        let (targets, up, left) = Default::default();
+        Self { me, sources: vec![source; strategies], targets, up, left }
     }
 
-    /// What each strategy knows.
+    /// Returns the state of each strategy.
     #[must_use]
     pub fn sources(&self) -> &[Source] {
         &self.sources
     }
 
-    /// The node that was at an address last.
+    /// Returns the node that was last seen at an address.
     #[must_use]
     pub fn node_at(&self, address: &str) -> Option<&NodeId> {
-        self.spots.get(address)?.node.as_ref()
+        self.targets.get(address)?.node.as_ref()
     }
 
-    /// Whether each strategy has looked, and each place was tried.
+    /// Whether every strategy has been polled, and every address has been tried.
     #[must_use]
     pub fn is_settled(&self) -> bool {
-        self.sources.iter().all(|source| source.has_looked)
+        self.sources.iter().all(|source| source.has_polled)
             && self
-                .spots
+                .targets
                 .values()
-                .all(|spot| spot.is_tried || !(spot.is_asked || self.is_open(spot)))
+                .all(|target| target.is_tried || !(target.is_probing || self.needs_probe(target)))
     }
 
-    /// Handles what happens.
+    /// Handles one input.
     pub fn handle(&mut self, now: Duration, input: Input, outbox: &mut Vec<Output>) {
         match input {
             Input::Found { strategy, places, refused, again_after } => {
@@ -181,8 +182,9 @@ impl State {
             Input::Failed { strategy, why } => {
                 if let Some(source) = self.sources.get_mut(strategy) {
                     source.failures += 1;
-                    source.next = Some(now + pause(source.failures));
-                    (source.error, source.has_looked) = (Some(why), true);
+                    source.next = Some(now + backoff(source.failures));
+                    source.error = Some(why);
+                    source.has_polled = true;
                 }
             }
             Input::Answered { address, node } => self.on_answer(now, &address, node, outbox),
@@ -193,26 +195,26 @@ impl State {
             Input::Down { node, is_in_order } => self.on_down(now, node, is_in_order),
             Input::Elapsed => {}
         }
-        self.go_on(now, outbox);
+        self.start_due(now, outbox);
     }
 
     /// When [`Input::Elapsed`] is due.
     #[must_use]
     pub fn deadline(&self) -> Option<Duration> {
-        let has_room = self.asked() < ASKED_MAX;
-        let spots = self.spots.values().filter(|spot| has_room && self.is_open(spot));
+        let has_room = self.probes_in_flight() < PROBES_MAX;
+        let targets = self.targets.values().filter(|target| has_room && self.needs_probe(target));
         let sources = self.sources.iter().filter_map(|source| source.next);
-        sources.chain(spots.map(|spot| spot.next)).min()
+        sources.chain(targets.map(|target| target.next)).min()
     }
 
-    fn asked(&self) -> usize {
-        self.spots.values().filter(|spot| spot.is_asked).count()
+    fn probes_in_flight(&self) -> usize {
+        self.targets.values().filter(|target| target.is_probing).count()
     }
 
-    /// Whether it is worth asking who is there.
-    fn is_open(&self, spot: &Spot) -> bool {
+    /// Whether an address has no probe in progress, and belongs to neither this node nor a connected one.
+    fn needs_probe(&self, target: &Target) -> bool {
         let is_here = |node: &NodeId| *node == self.me || self.up.contains(node);
-        !spot.is_asked && !spot.node.as_ref().is_some_and(is_here)
+        !target.is_probing && !target.node.as_ref().is_some_and(is_here)
     }
 
     fn on_found(
@@ -232,7 +234,8 @@ impl State {
             )
         };
         source.error = refused.or_else(|| (found > PLACES_MAX).then(why));
-        (source.failures, source.has_looked) = (0, true);
+        source.failures = 0;
+        source.has_polled = true;
         source.next = Some(now + again_after.max(AGAIN_MIN));
         source.places = places.into_iter().collect();
         let known: BTreeMap<_, _> = self.sources.iter().flat_map(|source| &source.places).fold(
@@ -243,10 +246,10 @@ impl State {
                 known
             },
         );
-        self.spots.retain(|address, spot| spot.is_asked || known.contains_key(address));
+        self.targets.retain(|address, target| target.is_probing || known.contains_key(address));
         for (address, node) in known {
-            let spot = || Spot { node: node.cloned(), next: now, ..Spot::default() };
-            self.spots.entry(address.clone()).or_insert_with(spot);
+            let target = || Target { node: node.cloned(), next: now, ..Target::default() };
+            self.targets.entry(address.clone()).or_insert_with(target);
         }
     }
 
@@ -257,17 +260,18 @@ impl State {
         node: Option<NodeId>,
         outbox: &mut Vec<Output>,
     ) {
-        let Some(spot) = self.spots.get_mut(address) else { return };
-        (spot.is_asked, spot.is_tried) = (false, true);
+        let Some(target) = self.targets.get_mut(address) else { return };
+        target.is_probing = false;
+        target.is_tried = true;
         let Some(node) = node else {
-            spot.failures += 1;
-            spot.next = now + pause(spot.failures);
+            target.failures += 1;
+            target.next = now + backoff(target.failures);
             return;
         };
-        spot.node = Some(node.clone());
+        target.node = Some(node.clone());
         let is_left = self.left.get(&node).is_some_and(|until| now < *until);
-        spot.failures = 0;
-        spot.next = now + RETRY_MAX;
+        target.failures = 0;
+        target.next = now + RETRY_MAX;
         if node != self.me && !is_left && !self.up.contains(&node) {
             outbox.push(Output::Follow(node, address.to_owned()));
         }
@@ -276,9 +280,12 @@ impl State {
     fn on_down(&mut self, now: Duration, node: NodeId, is_in_order: bool) {
         self.up.remove(&node);
         let wait = if is_in_order { LEFT_WAIT } else { RETRY_MIN };
-        for spot in self.spots.values_mut().filter(|spot| spot.node.as_ref() == Some(&node)) {
-            // Another node may be there next.
-            (spot.node, spot.failures, spot.next) = (None, 0, now + wait);
+        for target in self.targets.values_mut().filter(|target| target.node.as_ref() == Some(&node))
+        {
+            // A different node may take over the address.
+            target.node = None;
+            target.failures = 0;
+            target.next = now + wait;
         }
         self.left.retain(|_, until| now < *until);
         if is_in_order {
@@ -286,20 +293,23 @@ impl State {
         }
     }
 
-    /// Asks the strategies and places that are due.
-    fn go_on(&mut self, now: Duration, outbox: &mut Vec<Output>) {
+    /// Starts the polls and probes that are due.
+    fn start_due(&mut self, now: Duration, outbox: &mut Vec<Output>) {
         for (strategy, source) in self.sources.iter_mut().enumerate() {
             if source.next.is_some_and(|next| next <= now) {
                 source.next = None;
                 outbox.push(Output::Look(strategy));
             }
         }
-        let room = ASKED_MAX.saturating_sub(self.asked());
-        let due = self.spots.iter().filter(|(_, spot)| spot.next <= now && self.is_open(spot));
+        let room = PROBES_MAX.saturating_sub(self.probes_in_flight());
+        let due = self
+            .targets
+            .iter()
+            .filter(|(_, target)| target.next <= now && self.needs_probe(target));
         let due: Vec<_> = due.map(|(address, _)| address.clone()).take(room).collect();
         for address in due {
-            if let Some(spot) = self.spots.get_mut(&address) {
-                spot.is_asked = true;
+            if let Some(target) = self.targets.get_mut(&address) {
+                target.is_probing = true;
                 outbox.push(Output::Ask(address));
             }
         }

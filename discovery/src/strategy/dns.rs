@@ -1,4 +1,4 @@
-//! The nodes behind a name of the DNS.
+//! Discovers the nodes behind a DNS name.
 
 use starlings_runtime::BoxFuture;
 

@@ -1,4 +1,4 @@
-//! The nodes of a list or a file.
+//! Discovers nodes from a list or a file.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -38,7 +38,7 @@ impl Hosts {
                 "`hosts:` must be followed by a list of addresses or the path of a file".to_owned()
             );
         }
-        // Shells replace it at the start of a word only.
+        // Shells expand `~` only at the start of a word, so not after `hosts:`.
         if let (Some(path), Some(home)) = (text.strip_prefix("~/"), std::env::home_dir()) {
             return Ok(Self::file(home.join(path)));
         }
@@ -78,7 +78,7 @@ impl Strategy for Hosts {
                 Source::List(text) => words(&text).map(place).collect(),
                 Source::File(path) => {
                     let text = read(&path).await?;
-                    // A wrong name is no address either, and is reported as such. The others count.
+                    // An entry with an invalid name is reported as an invalid address. The other entries are used.
                     let wrong = |word: &str| Place { address: word.to_owned(), node: None };
                     Ok(words(&text)
                         .map(|word| place(word).unwrap_or_else(|_| wrong(word)))

@@ -1,4 +1,5 @@
-//! GET requests over HTTP/1.1 and a connection each, to the API server of Kubernetes and the metadata service of Rancher.
+//! A minimal HTTP/1.1 client, with one connection per GET request, for the Kubernetes API server and Rancher's metadata
+//! service.
 
 use std::error::Error;
 use std::sync::Arc;
@@ -19,11 +20,11 @@ use tokio_rustls::TlsConnector;
 
 use super::DiscoveryError;
 
-/// Longest answer, or line of it. Bytes. 500 pods have some 10 MB.
+/// Largest response, or line of a streamed response, in bytes. A list of 500 pods takes about 10 MB.
 const BYTES_MAX: usize = 64 << 20;
 
-/// Longest part of a refusal that is reported. Characters.
-const REFUSAL_MAX: usize = 300;
+/// Most characters of an error response that are reported.
+const ERROR_CHARS_MAX: usize = 300;
 
 /// Where requests go.
 #[derive(Debug, Clone)]
@@ -33,28 +34,28 @@ pub(super) struct Server {
     pub(super) tls: Option<Arc<ClientConfig>>,
 }
 
-/// An answer whose body is still on its way.
+/// A response whose body is still arriving.
 #[derive(Debug)]
 pub(super) struct Answer {
     body: Incoming,
-    /// What of the body was read, and not yet returned.
+    /// Bytes of the body that have been read but not yet returned.
     read: Vec<u8>,
-    /// How much of it is known to have no end of a line.
+    /// Length of the prefix of the buffer that is known to contain no newline.
     searched: usize,
-    /// Runs the connection, and ends with this.
+    /// The task that drives the connection. It is aborted when the response is dropped.
     _connection: JoinSet<()>,
 }
 
 impl Server {
-    /// Gives what is at a path; an error if the status is not 200.
+    /// Sends a GET request for a path. Fails if the status is not 200.
     pub(super) async fn ask(
         &self,
         path: &str,
         token: Option<&str>,
     ) -> Result<Answer, DiscoveryError> {
         let failed = |error: &dyn std::fmt::Display| DiscoveryError(format!("{self}: {error}"));
-        let place = (&*self.host, self.port);
-        let stream = TcpStream::connect(place).await.map_err(|error| failed(&error))?;
+        let address = (&*self.host, self.port);
+        let stream = TcpStream::connect(address).await.map_err(|error| failed(&error))?;
         let Some(tls) = &self.tls else { return self.ask_over(stream, path, token).await };
         let name = ServerName::try_from(self.host.clone()).map_err(|error| failed(&error))?;
         let connector = TlsConnector::from(Arc::clone(tls));
@@ -73,10 +74,10 @@ impl Server {
             handshake(TokioIo::new(stream)).await.map_err(|error| failed(&causes(&error)))?;
         let mut running = JoinSet::new();
         running.spawn(async move {
-            // Its error is that of the request or of the body.
+            // A connection error also surfaces through the request or the body.
             let _ = connection.await;
         });
-        let mut request = Request::get(path).header(HOST, self.place());
+        let mut request = Request::get(path).header(HOST, self.authority());
         request = request.header(ACCEPT, "application/json");
         if let Some(token) = token {
             request = request.header(AUTHORIZATION, format!("Bearer {token}"));
@@ -84,18 +85,19 @@ impl Server {
         let request = request.body(Empty::<Bytes>::new()).map_err(|error| failed(&error))?;
         let answer = requests.send_request(request).await;
         let answer = answer.map_err(|error| failed(&causes(&error)))?;
-        let (status, body) = (answer.status(), answer.into_body());
+        let status = answer.status();
+        let body = answer.into_body();
         let answer = Answer { body, read: Vec::new(), searched: 0, _connection: running };
         if status == StatusCode::OK {
             return Ok(answer);
         }
         let text = answer.whole().await.unwrap_or_default();
         let text = String::from_utf8_lossy(&text);
-        let why: String = refusal(&text).chars().take(REFUSAL_MAX).collect();
+        let why: String = error_message(&text).chars().take(ERROR_CHARS_MAX).collect();
         Err(failed(&format!("{status}: {why}")))
     }
 
-    fn place(&self) -> String {
+    fn authority(&self) -> String {
         let Self { host, port, .. } = self;
         if host.contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") }
     }
@@ -103,18 +105,18 @@ impl Server {
 
 impl std::fmt::Display for Server {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str(&self.place())
+        f.write_str(&self.authority())
     }
 }
 
-/// An error of `hyper`, which does not say itself what caused it.
+/// Formats a `hyper` error with its sources, which its `Display` omits.
 fn causes(error: &hyper::Error) -> String {
     let all = std::iter::successors(Some(error as &dyn Error), |&error| error.source());
     all.map(ToString::to_string).collect::<Vec<_>>().join(": ")
 }
 
-/// The message of a refusal, if it is JSON that has one.
-fn refusal(text: &str) -> String {
+/// Returns the `message` field of a JSON error response, or else the whole text.
+fn error_message(text: &str) -> String {
     #[derive(serde::Deserialize)]
     struct Refusal {
         message: String,
@@ -124,7 +126,7 @@ fn refusal(text: &str) -> String {
 }
 
 impl Answer {
-    /// The next line, without its end; `None` after the last one.
+    /// Returns the next line without its newline, or `None` after the last one.
     ///
     /// # Cancel safety
     /// Nothing is lost if the future is dropped.
@@ -140,7 +142,7 @@ impl Answer {
                 return Ok(Some(line));
             }
             self.searched = self.read.len();
-            if !self.more().await? {
+            if !self.read_more().await? {
                 return Ok(None);
             }
         }
@@ -148,7 +150,7 @@ impl Answer {
 
     /// The whole body.
     pub(super) async fn whole(mut self) -> Result<Vec<u8>, DiscoveryError> {
-        while self.more().await? {}
+        while self.read_more().await? {}
         Ok(self.read)
     }
 
@@ -158,7 +160,7 @@ impl Answer {
             .map_err(|error| DiscoveryError(format!("cannot parse the response: {error}")))
     }
 
-    async fn more(&mut self) -> Result<bool, DiscoveryError> {
+    async fn read_more(&mut self) -> Result<bool, DiscoveryError> {
         let Some(frame) = self.body.frame().await else { return Ok(false) };
         if let Ok(data) = frame.map_err(|error| DiscoveryError(causes(&error)))?.into_data() {
             if self.read.len() + data.len() > BYTES_MAX {

@@ -1,4 +1,4 @@
-//! The pods of a service or of a selector, by the API server of Kubernetes.
+//! Discovers the pods of a service or label selector through the Kubernetes API server.
 //!
 //! ```text
 //!   list ── all objects, and their version ──▶ watch ── each change after that version ──▶ places
@@ -6,10 +6,11 @@
 //!    └── the version is too old, or it fails ────┘
 //! ```
 //!
-//! A look lasts until something changes, and the watch outlives it. Where watching fails and listing does not, the
-//! objects are listed every 5 s.
+//! A poll lasts until something changes, and the watch stays open between polls. If watching fails but listing works,
+//! the objects are listed every 5 s.
 //!
-//! Pods that are not ready count: nodes find each other before they are. Pods that end do not.
+//! Pods that are not ready are included, because nodes find each other before they become ready. Terminating pods are
+//! excluded.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -32,22 +33,22 @@ use objects::{List, Objects};
 
 mod objects;
 
-/// Where pods have their token, the authority of the API server, and their namespace.
+/// The service account directory, which holds the pod's token, the API server's CA certificate and the namespace.
 const ACCOUNT: &str = "/var/run/secrets/kubernetes.io/serviceaccount";
 
-/// Objects that are listed at once.
+/// Page size of a list request.
 const PAGE: usize = 500;
 
-/// How long a look waits for changes. It is shorter than the longest look.
+/// How long a poll waits for changes. This is shorter than the timeout of a poll.
 const ROUND: Duration = Duration::from_secs(8);
 
-/// How long a look gathers further changes after the first one. Many pods often come at once.
-const GATHER: Duration = Duration::from_millis(100);
+/// How long a poll collects further changes after the first, since pods often start in batches.
+const BATCH_WINDOW: Duration = Duration::from_millis(100);
 
-/// How long the API server is asked to watch. If it has not ended the watch by then, the connection is dead.
+/// The timeout of a watch on the API server. If the server has not closed the watch by then, the connection is dead.
 const WATCH: Duration = Duration::from_secs(60);
 
-/// A watch that ends sooner has failed.
+/// A watch that closes sooner than this has failed.
 const WATCH_MIN: Duration = Duration::from_secs(5);
 
 /// Discovers nodes in pods through the Kubernetes API server. The pods need permission to `list` and `watch` the
@@ -57,8 +58,8 @@ const WATCH_MIN: Duration = Duration::from_secs(5);
 #[derive(Debug)]
 pub struct Kubernetes {
     query: Query,
-    followed: Arc<Mutex<Option<Followed>>>,
-    /// Whether changes are seen at once.
+    watch_state: Arc<Mutex<Option<WatchState>>>,
+    /// Whether a watch reports changes immediately.
     is_watching: Arc<AtomicBool>,
 }
 
@@ -71,7 +72,7 @@ struct Query {
     server: Option<(String, u16)>,
 }
 
-/// What is asked for.
+/// The resource to query.
 #[derive(Debug, Clone, PartialEq, Eq)]
 enum Kind {
     /// The endpoint slices of a service.
@@ -80,9 +81,9 @@ enum Kind {
     Pods(String),
 }
 
-/// What was listed, and is watched.
+/// The listed objects, and the watch that keeps them up to date.
 #[derive(Debug)]
-struct Followed {
+struct WatchState {
     objects: Objects,
     watch: Option<(Answer, Instant)>,
 }
@@ -102,7 +103,7 @@ impl Kubernetes {
     fn new(kind: Kind) -> Self {
         let (port, namespace, server) = Default::default();
         let query = Query { kind, port, namespace, account: ACCOUNT.into(), server };
-        Self { query, followed: Arc::default(), is_watching: Arc::default() }
+        Self { query, watch_state: Arc::default(), is_watching: Arc::default() }
     }
 
     /// Sets the port on which the nodes listen.
@@ -170,37 +171,39 @@ impl Kubernetes {
 }
 
 impl Query {
-    /// The places after the next change, or after a while. `is_watching` says whether the next change is seen at once.
+    /// Returns the addresses after the next change or a timeout. Sets `is_watching` if a watch will report the next
+    /// change.
     async fn look(
         &self,
-        followed: &mut Option<Followed>,
+        watch_state: &mut Option<WatchState>,
         is_watching: &AtomicBool,
     ) -> Result<Vec<Place>, DiscoveryError> {
-        let is_first = followed.is_none();
-        if let Some(known) = followed {
+        let is_first = watch_state.is_none();
+        if let Some(known) = watch_state {
             let Err(error) = self.watch(known).await else {
                 is_watching.store(true, Ordering::Relaxed);
                 return known.objects.places(self.port);
             };
             tracing::debug!(why = %error, "cannot watch the pods; polling instead");
-            // The next look begins with the list, if there is no time left for it now.
-            *followed = None;
+            // If this poll times out while listing, the next poll starts with a list.
+            *watch_state = None;
         }
         is_watching.store(is_first, Ordering::Relaxed);
         let objects = self.list().await?;
-        let known = followed.insert(Followed { objects, watch: None });
+        let known = watch_state.insert(WatchState { objects, watch: None });
         known.objects.places(self.port)
     }
 
     async fn list(&self) -> Result<Objects, DiscoveryError> {
-        let (mut objects, mut page) = (Objects::default(), String::new());
+        let mut objects = Objects::default();
+        let mut page = String::new();
         loop {
             let list: List = self.ask(&format!("&limit={PAGE}{page}")).await?.json().await?;
             let Some(next) = objects.extend(list) else { break };
             page = format!("&continue={}", encode(&next));
         }
         match &self.kind {
-            // Even one without pods has a slice.
+            // Even a service without pods has an endpoint slice.
             Kind::Service(name) if objects.is_empty() => {
                 Err(DiscoveryError(format!("there is no service {name:?}, or it selects no pods")))
             }
@@ -208,8 +211,8 @@ impl Query {
         }
     }
 
-    /// Waits for changes, for a while.
-    async fn watch(&self, known: &mut Followed) -> Result<(), DiscoveryError> {
+    /// Waits for changes until the round is over.
+    async fn watch(&self, known: &mut WatchState) -> Result<(), DiscoveryError> {
         let mut end = Instant::now() + ROUND;
         let (answer, since) = match &mut known.watch {
             Some(watch) => watch,
@@ -233,7 +236,7 @@ impl Query {
             let ended = match timeout_at(end, answer.line()).await {
                 Ok(Ok(Some(line))) => {
                     if known.objects.apply(&line)? {
-                        end = end.min(Instant::now() + GATHER);
+                        end = end.min(Instant::now() + BATCH_WINDOW);
                     }
                     continue;
                 }
@@ -264,12 +267,14 @@ impl Query {
             }
             Kind::Pods(selector) => ("api/v1", "pods", selector.clone()),
         };
-        let (namespace, selector) = (encode(&namespace), encode(&selector));
+        let namespace = encode(&namespace);
+        let selector = encode(&selector);
         let path = format!("/{api}/namespaces/{namespace}/{kind}?labelSelector={selector}{query}");
-        // The token is replaced every hour, and the authority may be.
-        let (token, authority) = (read("token").await?, read("ca.crt").await?);
-        let (host, port) = self.server.clone().map_or_else(told_server, Ok)?;
-        let server = Server { host, port, tls: Some(Arc::new(trusting(&authority)?)) };
+        // Read both on every request: the token rotates every hour, and the CA certificate may rotate too.
+        let token = read("token").await?;
+        let authority = read("ca.crt").await?;
+        let (host, port) = self.server.clone().map_or_else(server_from_env, Ok)?;
+        let server = Server { host, port, tls: Some(Arc::new(tls_config(&authority)?)) };
         server.ask(&path, Some(&token)).await
     }
 }
@@ -284,9 +289,10 @@ impl Strategy for Kubernetes {
     }
 
     fn look(&self, _: &LocalNode) -> BoxFuture<'static, Result<Vec<Place>, DiscoveryError>> {
-        let (query, followed) = (self.query.clone(), Arc::clone(&self.followed));
+        let query = self.query.clone();
+        let watch_state = Arc::clone(&self.watch_state);
         let is_watching = Arc::clone(&self.is_watching);
-        Box::pin(async move { query.look(&mut *followed.lock().await, &is_watching).await })
+        Box::pin(async move { query.look(&mut *watch_state.lock().await, &is_watching).await })
     }
 
     /// No delay while a watch is active, because each poll waits until something changes.
@@ -295,8 +301,8 @@ impl Strategy for Kubernetes {
     }
 }
 
-/// Where pods are told that the API server is.
-fn told_server() -> Result<(String, u16), DiscoveryError> {
+/// Reads the address of the API server from the pod's environment.
+fn server_from_env() -> Result<(String, u16), DiscoveryError> {
     let variable = |name: &str| {
         std::env::var(name).map_err(|_| {
             DiscoveryError(format!("{name} is not set: `kubernetes:` works only inside a pod"))
@@ -309,8 +315,8 @@ fn told_server() -> Result<(String, u16), DiscoveryError> {
     Ok((variable("KUBERNETES_SERVICE_HOST")?, port))
 }
 
-/// Trusts servers with certificates of these authorities, as PEM.
-fn trusting(authorities: &str) -> Result<ClientConfig, DiscoveryError> {
+/// Returns a TLS configuration that trusts these PEM-encoded CA certificates.
+fn tls_config(authorities: &str) -> Result<ClientConfig, DiscoveryError> {
     let mut roots = RootCertStore::empty();
     for authority in CertificateDer::pem_slice_iter(authorities.as_bytes()) {
         roots.add(authority.map_err(DiscoveryError::of)?).map_err(DiscoveryError::of)?;
@@ -331,7 +337,7 @@ fn provider() -> Arc<CryptoProvider> {
     Arc::new(ring::default_provider())
 }
 
-/// A text as a part of a path or a query.
+/// Percent-encodes text for a path or a query.
 fn encode(text: &str) -> String {
     let mut encoded = String::with_capacity(text.len());
     for byte in text.bytes() {

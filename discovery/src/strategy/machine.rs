@@ -1,4 +1,4 @@
-//! The nodes of this machine, by its port mapper.
+//! Discovers the nodes of this machine through its port mapper.
 
 use std::time::Duration;
 
@@ -21,7 +21,7 @@ impl Strategy for Machine {
         Box::pin(async move {
             let mapper =
                 mapper.ok_or_else(|| DiscoveryError("`machine:` needs the port mapper, which is off: check `port_mapper` and STARLINGS_NAMES".to_owned()))?;
-            let named = mapper.look().await.map_err(DiscoveryError::of)?;
+            let named = mapper.local_nodes().await.map_err(DiscoveryError::of)?;
             let place = |(node, address): (NodeId, String)| Place { address, node: Some(node) };
             Ok(named.into_iter().map(place).collect())
         })

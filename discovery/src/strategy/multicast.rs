@@ -1,12 +1,12 @@
-//! Nodes of one network that tell each other where they listen, by datagrams to a group.
+//! Discovery by UDP multicast, in which the nodes of one network announce their addresses to each other.
 //!
 //! ```text
 //!   a, new         ── Here{a, asks} ──▶ group, on each interface
 //!   b, c           ── Here ──────────▶ group          at once, and then every two seconds
 //! ```
 //!
-//! A datagram is read only if its tag proves the cookie. One that is played back has an old number, and counts for
-//! nothing. Who is at an address is proven by the handshake.
+//! A datagram is accepted only if its tag proves knowledge of the cookie. A replayed datagram has an old sequence
+//! number and is ignored. The handshake later proves which node is at an address.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -26,43 +26,43 @@ use super::{DiscoveryError, LocalNode, Strategy};
 use crate::interfaces::interfaces;
 use crate::proto::places::{PLACES_MAX, Place};
 
-/// What the datagrams are sealed for.
+/// The domain separator of the seal that authenticates multicast datagrams.
 pub const PURPOSE: &str = "starlings multicast 1 ";
 
-/// The group, unless a program names another one: of those that are free for use within an organization.
+/// The default IPv4 group, from the organization-local scope.
 const GROUP: SocketAddrV4 = SocketAddrV4::new(Ipv4Addr::new(239, 192, 83, 84), 4367);
 
-/// The group of IPv6: on one link.
+/// The IPv6 group, which has link-local scope.
 const GROUP_6: Ipv6Addr = Ipv6Addr::new(0xff12, 0, 0, 0, 0, 0, 0x5354, 0x4c47);
 
-/// Longest datagram. Bytes. Two names and an address have less than 600.
+/// Largest datagram, in bytes. Two names and an address take less than 600.
 const DATAGRAM_BYTES_MAX: usize = 1024;
 
-/// How long the first look waits for answers.
+/// How long the first poll waits for answers.
 const ANSWERS_WAIT: Duration = Duration::from_millis(300);
 
-/// How often a node says where it is.
+/// How often a node announces its address.
 const ROUND: Duration = Duration::from_secs(2);
 
-/// What is heard this soon after news is reported with it: a node says on each interface where it is.
-const GATHER: Duration = Duration::from_millis(20);
+/// How long a poll continues after it hears of a new node, since that node announces itself on each interface.
+const BATCH_WINDOW: Duration = Duration::from_millis(20);
 
-/// How long a node counts that says nothing more.
+/// How long a silent node stays in the results.
 const SILENCE_MAX: Duration = Duration::from_secs(15);
 
-/// Shortest time between two answers, whoever asks.
+/// Shortest interval between two answers, regardless of who asks.
 const ANSWER_PAUSE: Duration = Duration::from_millis(50);
 
 /// Uses UDP multicast to discover the nodes on the local network that have the same cookie.
 #[derive(Debug)]
 pub struct Multicast {
     group: SocketAddrV4,
-    listening: Arc<Mutex<Option<Listening>>>,
+    listener: Arc<Mutex<Option<Listener>>>,
 }
 
 impl Default for Multicast {
     fn default() -> Self {
-        Self { group: GROUP, listening: Arc::default() }
+        Self { group: GROUP, listener: Arc::default() }
     }
 }
 
@@ -95,15 +95,17 @@ impl Strategy for Multicast {
     }
 
     fn look(&self, here: &LocalNode) -> BoxFuture<'static, Result<Vec<Place>, DiscoveryError>> {
-        let (group, listening, here) = (self.group, Arc::clone(&self.listening), here.clone());
+        let group = self.group;
+        let listener = Arc::clone(&self.listener);
+        let here = here.clone();
         Box::pin(async move {
-            let mut listening = listening.lock().await;
-            if listening.is_none() {
-                let opened = Listening::open(group);
-                *listening = Some(opened.map_err(|error| DiscoveryError(error.to_string()))?);
+            let mut listener = listener.lock().await;
+            if listener.is_none() {
+                let opened = Listener::open(group);
+                *listener = Some(opened.map_err(|error| DiscoveryError(error.to_string()))?);
             }
-            match listening.as_mut() {
-                Some(listening) => Ok(listening.round(&here).await),
+            match listener.as_mut() {
+                Some(listener) => Ok(listener.round(&here).await),
                 None => Ok(Vec::new()),
             }
         })
@@ -115,19 +117,19 @@ impl Strategy for Multicast {
     }
 }
 
-/// What a node says.
+/// A node's announcement.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 struct Said {
     node: NodeInstance,
-    /// Grows with each datagram of this life.
+    /// A sequence number that increases with each datagram of this incarnation.
     number: u64,
-    /// Where it listens, if it does.
+    /// The node's listening address, if it has one.
     address: Option<String>,
-    /// Whether the others are to say the same at once.
+    /// Whether the receivers should announce themselves immediately.
     asks: bool,
 }
 
-/// What is known of another node.
+/// The latest announcement of another node.
 #[derive(Debug)]
 struct Heard {
     incarnation: Incarnation,
@@ -136,13 +138,13 @@ struct Heard {
     at: Instant,
 }
 
-/// The sockets, and who was heard.
+/// The sockets, and the nodes that have been heard.
 #[derive(Debug)]
-struct Listening {
+struct Listener {
     v4: (UdpSocket, Vec<Ipv4Addr>),
     v6: Option<(UdpSocket, Vec<u32>)>,
-    /// Linux lets a socket join on 20 interfaces (`igmp_max_memberships`), and gives it the datagrams of all on
-    /// which any socket has joined. These hold the further ones, and are never read.
+    /// Extra sockets that only hold group memberships, and are never read. Linux lets one socket join on 20 interfaces
+    /// (`igmp_max_memberships`), but delivers datagrams from every interface on which any socket has joined.
     holders: Vec<Socket>,
     group: SocketAddrV4,
     heard: BTreeMap<NodeId, Heard>,
@@ -150,11 +152,11 @@ struct Listening {
     answered: Option<Instant>,
 }
 
-/// A socket that several nodes of a machine can have at once.
+/// Opens a socket whose port several nodes of a machine can share.
 fn socket(domain: Domain, place: SocketAddr) -> io::Result<UdpSocket> {
     let socket = Socket::new(domain, Type::DGRAM, Some(Protocol::UDP))?;
     socket.set_reuse_address(true)?;
-    // These systems let two sockets have one port of all addresses only so.
+    // These systems need `SO_REUSEPORT` for two sockets to bind the same port on the wildcard address.
     #[cfg(any(
         target_vendor = "apple",
         target_os = "dragonfly",
@@ -171,7 +173,7 @@ fn socket(domain: Domain, place: SocketAddr) -> io::Result<UdpSocket> {
     UdpSocket::from_std(socket.into())
 }
 
-impl Listening {
+impl Listener {
     fn open(group: SocketAddrV4) -> io::Result<Self> {
         let any = SocketAddr::new(Ipv4Addr::UNSPECIFIED.into(), group.port());
         let v4 = (socket(Domain::IPV4, any)?, Vec::new());
@@ -179,21 +181,24 @@ impl Listening {
         let any = SocketAddr::new(Ipv6Addr::UNSPECIFIED.into(), group.port());
         let v6 = socket(Domain::IPV6, any).ok().map(|socket| (socket, Vec::new()));
         let (holders, heard, number, answered) = Default::default();
-        let mut listening = Self { v4, v6, holders, group, heard, number, answered };
-        listening.join()?;
-        Ok(listening)
+        let mut listener = Self { v4, v6, holders, group, heard, number, answered };
+        listener.join()?;
+        Ok(listener)
     }
 
-    /// Joins the groups on the interfaces that there are now.
+    /// Joins the groups on the interfaces that currently exist.
     fn join(&mut self) -> io::Result<()> {
         let (v4, v6) = interfaces()?;
-        let (socket, group, mut holders) = (&self.v4.0, self.group.ip(), Vec::new());
+        let socket = &self.v4.0;
+        let group = self.group.ip();
+        let mut holders = Vec::new();
         let join = |ip: &Ipv4Addr| {
             is_joined(socket.join_multicast_v4(*group, *ip))
                 || hold(&mut holders, group, ip).is_ok()
         };
         self.v4.1 = v4.into_iter().filter(join).collect();
-        // New ones, since an interface that is gone keeps its place in a socket. The old ones hold until here.
+        // Replace the sockets, since a vanished interface still uses up one of a socket's memberships. The old sockets
+        // keep their memberships until this point.
         self.holders = holders;
         if let Some((socket, joined)) = &mut self.v6 {
             let join = |at: &u32| is_joined(socket.join_multicast_v6(&GROUP_6, *at));
@@ -207,7 +212,7 @@ impl Listening {
         Ok(())
     }
 
-    /// Says where this node is, and listens for a while.
+    /// Announces this node, and listens for one round.
     async fn round(&mut self, here: &LocalNode) -> Vec<Place> {
         let is_first = self.number == 0;
         if !is_first {
@@ -215,9 +220,9 @@ impl Listening {
             let _ = self.join();
         }
         let mut end = Instant::now() + if is_first { ANSWERS_WAIT } else { ROUND };
-        self.say(here, is_first).await;
-        let (mut buffer, mut other) =
-            (vec![0; DATAGRAM_BYTES_MAX + 1], vec![0; DATAGRAM_BYTES_MAX + 1]);
+        self.announce(here, is_first).await;
+        let mut buffer = vec![0; DATAGRAM_BYTES_MAX + 1];
+        let mut other = vec![0; DATAGRAM_BYTES_MAX + 1];
         loop {
             let received = tokio::select! {
                 () = sleep_until(end) => break,
@@ -231,13 +236,13 @@ impl Listening {
             let Ok((bytes, from)) = received else { break };
             let Some(said) = read(&here.seal, bytes) else { continue };
             let asks = said.asks;
-            let is_news = self.hear(&here.node.node, said, from);
+            let is_new = self.on_announcement(&here.node.node, said, from);
             if asks && self.answered.is_none_or(|at| at.elapsed() > ANSWER_PAUSE) {
                 self.answered = Some(Instant::now());
-                self.say(here, false).await;
+                self.announce(here, false).await;
             }
-            if is_news && !is_first {
-                end = end.min(Instant::now() + GATHER);
+            if is_new && !is_first {
+                end = end.min(Instant::now() + BATCH_WINDOW);
             }
         }
         self.heard.retain(|_, heard| heard.at.elapsed() < SILENCE_MAX);
@@ -247,21 +252,24 @@ impl Listening {
         self.heard.iter().filter_map(place).collect()
     }
 
-    /// Says where this node is, on each interface. By IPv4 last, so that this address counts where both are heard.
-    async fn say(&mut self, here: &LocalNode, asks: bool) {
-        let is_here = here.address.as_ref().and_then(|address| address.parse::<SocketAddr>().ok());
-        // Nobody else can use such an address.
-        let only_here = is_here.is_some_and(|address| address.ip().is_loopback());
-        let mut say = || {
+    /// Announces this node on each interface. IPv4 goes last, so that its address wins where both are heard.
+    async fn announce(&mut self, here: &LocalNode, asks: bool) {
+        let socket_address =
+            here.address.as_ref().and_then(|address| address.parse::<SocketAddr>().ok());
+        // A loopback address is of no use to other machines.
+        let is_loopback = socket_address.is_some_and(|address| address.ip().is_loopback());
+        let mut next_datagram = || {
             self.number += 1;
-            let (node, address) = (here.node.clone(), here.address.clone());
+            let node = here.node.clone();
+            let address = here.address.clone();
             let said = Said { node, number: self.number, address, asks };
             let mut bytes = postcard::to_allocvec(&said).unwrap_or_default();
             here.seal.seal(&mut bytes);
             bytes
         };
-        let (first, second) = (say(), say());
-        if let Some((socket, interfaces)) = self.v6.as_ref().filter(|_| !only_here) {
+        let first = next_datagram();
+        let second = next_datagram();
+        if let Some((socket, interfaces)) = self.v6.as_ref().filter(|_| !is_loopback) {
             for at in interfaces {
                 if SockRef::from(socket).set_multicast_if_v6(*at).is_ok() {
                     let _ = socket.send_to(&first, (GROUP_6, self.group.port())).await;
@@ -269,28 +277,32 @@ impl Listening {
             }
         }
         let (socket, interfaces) = &self.v4;
-        for ip in interfaces.iter().filter(|ip| !only_here || ip.is_loopback()) {
+        for ip in interfaces.iter().filter(|ip| !is_loopback || ip.is_loopback()) {
             if SockRef::from(socket).set_multicast_if_v4(ip).is_ok() {
                 let _ = socket.send_to(&second, self.group).await;
             }
         }
     }
 
-    /// Notes what another node says; whether that is news. Its address is none: it may have one for each interface.
-    fn hear(&mut self, me: &NodeId, said: Said, from: SocketAddr) -> bool {
+    /// Records an announcement, and returns whether the node or its incarnation is new. A changed address does not
+    /// count as new, since a node may have one for each interface.
+    fn on_announcement(&mut self, me: &NodeId, said: Said, from: SocketAddr) -> bool {
         let Said { node: NodeInstance { node, incarnation }, number, address, .. } = said;
         let known = self.heard.get(&node);
         let is_old = known.is_some_and(|it| (incarnation, number) <= (it.incarnation, it.number));
         if node == *me || is_old || known.is_none() && self.heard.len() >= PLACES_MAX {
             return false;
         }
-        let address = match address.map(|address| seen(address, from)) {
-            Some(None) => return false,
-            address => address.flatten(),
+        let address = match address {
+            Some(address) => {
+                let Some(address) = resolve_wildcard(address, from) else { return false };
+                Some(address)
+            }
+            None => None,
         };
-        let is_news = known.is_none_or(|it| it.incarnation != incarnation);
+        let is_new = known.is_none_or(|it| it.incarnation != incarnation);
         self.heard.insert(node, Heard { incarnation, number, address, at: Instant::now() });
-        is_news
+        is_new
     }
 }
 
@@ -298,7 +310,7 @@ fn is_joined(joined: io::Result<()>) -> bool {
     joined.map_or_else(|error| error.kind() == io::ErrorKind::AddrInUse, |()| true)
 }
 
-/// Joins a group on an interface by the last of these sockets, or by a further one.
+/// Joins a group on an interface with the last of these sockets, or with a new socket if that fails.
 fn hold(holders: &mut Vec<Socket>, group: &Ipv4Addr, interface: &Ipv4Addr) -> io::Result<()> {
     if !holders.last().is_some_and(|last| is_joined(last.join_multicast_v4(group, interface))) {
         let further = Socket::new(Domain::IPV4, Type::DGRAM, Some(Protocol::UDP))?;
@@ -308,9 +320,9 @@ fn hold(holders: &mut Vec<Socket>, group: &Ipv4Addr, interface: &Ipv4Addr) -> io
     Ok(())
 }
 
-/// The address of a node that listens on all interfaces is its port at the host that its datagram came from; `None` if
-/// it does not listen there.
-fn seen(address: String, mut from: SocketAddr) -> Option<String> {
+/// Replaces a wildcard host with the host that the datagram came from. Returns `None` if the node does not listen on
+/// that address family.
+fn resolve_wildcard(address: String, mut from: SocketAddr) -> Option<String> {
     match address.parse::<SocketAddr>() {
         Ok(any) if any.ip().is_unspecified() => {
             from.set_port(any.port());
@@ -324,7 +336,7 @@ fn read(seal: &Seal, bytes: &[u8]) -> Option<Said> {
     postcard::from_bytes(seal.open(bytes)?).ok()
 }
 
-/// A datagram and its sender. Waits for ever without a socket.
+/// Receives a datagram and its sender's address. Never completes if there is no socket.
 async fn receive(socket: Option<&UdpSocket>, buffer: &mut [u8]) -> io::Result<(usize, SocketAddr)> {
     match socket {
         Some(socket) => socket.recv_from(buffer).await,
@@ -352,7 +364,7 @@ mod tests {
         Multicast::new(SocketAddrV4::new(*GROUP.ip(), free.port())).unwrap()
     }
 
-    /// Goal: nodes with one cookie find each other within a second, and others are strangers.
+    /// Goal: nodes with the same cookie find each other within a second, and ignore other nodes.
     #[tokio::test]
     async fn nodes_with_one_cookie_hear_each_other() {
         let group = group();
@@ -361,7 +373,8 @@ mod tests {
             node: Some(format!("{name}@h").parse().unwrap()),
         };
         let [a, b, stranger] = [(); 3].map(|()| Multicast::new(group.group).unwrap());
-        let (one, other) = (here("a", b"secret"), here("bb", b"secret"));
+        let one = here("a", b"secret");
+        let other = here("bb", b"secret");
         assert_eq!(a.look(&one).await, Ok(Vec::new()));
         let finds = async |by: &Multicast, here: &LocalNode, found: &str| {
             while by.look(here).await != Ok(vec![place(found)]) {}
@@ -373,11 +386,12 @@ mod tests {
         assert_eq!((first, second), (Ok(vec![place("bb")]), Ok(Vec::new())));
     }
 
-    /// Goal: what is cut, changed, from another cluster or played back counts for nothing.
+    /// Goal: a datagram that is truncated, altered, replayed or from another cluster is ignored.
     #[tokio::test]
     async fn datagrams_that_prove_nothing_are_dropped() {
-        let mut listening = Listening::open(group().group).unwrap();
-        let (me, from) = ("a@h".parse().unwrap(), "10.0.0.2:4367".parse().unwrap());
+        let mut listener = Listener::open(group().group).unwrap();
+        let me = "a@h".parse().unwrap();
+        let from = "10.0.0.2:4367".parse().unwrap();
         let other = here("bb", b"secret");
         let said = |number, address: &str| {
             let address = Some(address.to_owned());
@@ -393,12 +407,19 @@ mod tests {
             assert_eq!(read(&other.seal, &changed), None);
         }
         assert_eq!(read(&here("bb", b"other").seal, &sealed), None);
-        assert!(listening.hear(&me, said(5, "0.0.0.0:7"), from));
-        assert_eq!(listening.heard[&other.node.node].address.as_deref(), Some("10.0.0.2:7"));
-        assert!(!listening.hear(&me, said(4, "h:1"), from), "played back");
-        assert!(!listening.hear(&me, said(6, "0.0.0.0:7"), "[fe80::1]:1".parse().unwrap()));
-        assert!(!listening.hear(&other.node.node, said(7, "h:1"), from), "its own");
-        assert!(!listening.hear(&me, said(8, "[::]:7"), "[fe80::1]:1".parse().unwrap()), "by IPv6");
-        assert_eq!(listening.heard[&other.node.node].address.as_deref(), Some("[fe80::1]:7"));
+        assert!(listener.on_announcement(&me, said(5, "0.0.0.0:7"), from));
+        assert_eq!(listener.heard[&other.node.node].address.as_deref(), Some("10.0.0.2:7"));
+        assert!(!listener.on_announcement(&me, said(4, "h:1"), from), "played back");
+        assert!(!listener.on_announcement(
+            &me,
+            said(6, "0.0.0.0:7"),
+            "[fe80::1]:1".parse().unwrap()
+        ));
+        assert!(!listener.on_announcement(&other.node.node, said(7, "h:1"), from), "its own");
+        assert!(
+            !listener.on_announcement(&me, said(8, "[::]:7"), "[fe80::1]:1".parse().unwrap()),
+            "by IPv6"
+        );
+        assert_eq!(listener.heard[&other.node.node].address.as_deref(), Some("[fe80::1]:7"));
     }
 }

@@ -1,4 +1,4 @@
-//! The containers of a service, by the metadata service of Rancher.
+//! Discovers the containers of a service through Rancher's metadata service.
 
 use std::net::IpAddr;
 
@@ -10,7 +10,7 @@ use super::url::{options, with_port};
 use super::{DiscoveryError, LocalNode, Strategy};
 use crate::proto::places::Place;
 
-/// Where the metadata service is.
+/// The default address of the metadata service.
 const SERVER: (&str, u16) = ("rancher-metadata", 80);
 
 /// Discovers the nodes in the containers of this container's Rancher service.
@@ -68,7 +68,7 @@ impl Strategy for Rancher {
         Box::pin(async move {
             let server = Server { host, port: at, tls: None };
             let service: Service = server.ask("/latest/self/service", None).await?.json().await?;
-            // A container that starts has no address yet.
+            // A container that is still starting has no address yet.
             let ip = |it: Container| it.primary_ip.or_else(|| it.ips?.into_iter().flatten().next());
             let found = service.containers.into_iter().filter_map(ip);
             Ok(found.map(|ip| Place::at(ip, port)).collect())

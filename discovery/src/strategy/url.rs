@@ -1,4 +1,4 @@
-//! Strategies as they are written in a config.
+//! Parses discovery strategies from configuration strings.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -53,7 +53,7 @@ fn shared(strategy: impl Strategy) -> Arc<dyn Strategy> {
     Arc::new(strategy)
 }
 
-/// Names with a port, and nothing else, are resolved by the system.
+/// A plain `name:port` goes to the system resolver. Anything else needs a direct query.
 fn dns(text: &str) -> Parsed {
     if let Ok(dns) = Dns::parse(text) {
         return Ok(shared(dns));
@@ -84,7 +84,7 @@ fn kubernetes(_: &str) -> Parsed {
 #[cfg(not(feature = "kubernetes"))]
 use kubernetes as rancher;
 
-/// The text before `?`, and the options behind it: `a=1&b=2`.
+/// Splits the text at `?`, and parses the options after it, such as `a=1&b=2`.
 #[cfg_attr(
     not(any(feature = "dns", feature = "kubernetes")),
     expect(dead_code, reason = "the strategies of these features have options")
@@ -108,7 +108,7 @@ pub(super) fn options<'a>(
     Ok((text, options))
 }
 
-/// The host before the last colon, without the brackets of IPv6, and the port behind it.
+/// Splits `host:port` at the last colon, and strips the brackets of an IPv6 address.
 pub(super) fn with_port(text: &str) -> Result<(&str, u16), String> {
     let (host, port) = text.rsplit_once(':').ok_or("the port is missing")?;
     let port = port.parse().ok().filter(|port| *port != 0);

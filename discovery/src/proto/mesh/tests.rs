@@ -92,7 +92,9 @@ fn told(said: Vec<Output>) -> Vec<(usize, String)> {
 #[test]
 fn a_node_learns_where_it_is_seen() {
     let mut state = State::new(instance(0, 1).node, None).at_any(Some(7));
-    (1..4).for_each(|peer| _ = run(&mut state, Input::Up(instance(peer, 1))));
+    for peer in 1..4 {
+        _ = run(&mut state, Input::Up(instance(peer, 1)));
+    }
     let all = |address: &str| (1..4).map(|peer| (peer, address.to_owned())).collect::<Vec<_>>();
     assert_eq!(seen(&mut state, 1, "127.0.0.1"), [(1, "127.0.0.1:7".to_owned())]);
     assert_eq!(seen(&mut state, 1, "fe80::1"), []);
@@ -140,7 +142,8 @@ fn who_cannot_be_dialled_is_told_of_who_comes_later() {
 #[test]
 fn peers_are_asked_in_turn_and_ever_more_rarely_until_one_comes_or_goes() {
     let mut state = met(&[(1, true), (2, true)]);
-    let (mut now, mut pause) = (ASK_MIN, ASK_MIN);
+    let mut now = ASK_MIN;
+    let mut pause = ASK_MIN;
     for index in [1, 2, 1, 2, 1, 2, 1, 2] {
         assert_eq!(state.deadline(), Some(now));
         assert_eq!(run_at(now - Duration::from_millis(1), &mut state, Input::Elapsed), []);
@@ -269,7 +272,8 @@ fn golden_bytes_of_messages() {
 // promise: node.mesh
 #[test]
 fn nodes_that_are_connected_at_all_end_up_connected_each_with_each() {
-    let (mut by_hand, mut sessions) = (0, 0);
+    let mut by_hand = 0;
+    let mut sessions = 0;
     for seed in 0..400 {
         let mut world = World::new(seed);
         for index in 1..world.nodes.len() {
@@ -326,7 +330,9 @@ fn who_was_connected_before_a_partition_is_connected_after_it() {
     let mut lost = 0;
     for seed in 0..300 {
         let mut world = World::new(seed);
-        (1..world.nodes.len()).for_each(|index| world.connect(0, index));
+        for index in 1..world.nodes.len() {
+            world.connect(0, index);
+        }
         world.settle();
         let before = world.connected();
         world.split();
@@ -353,7 +359,8 @@ fn a_mesh_heals_but_for_those_that_were_disconnected_by_hand() {
     for seed in 0..400 {
         let mut world = World::new(seed);
         for _ in 0..40 {
-            let (a, b) = (world.any(), world.any());
+            let a = world.any();
+            let b = world.any();
             match world.random.random_range(0..16) {
                 0..=5 => world.connect(a, b),
                 6..=8 => world.cut(a, b),

@@ -150,7 +150,8 @@ fn all_who_are_there_are_found() {
 #[test]
 fn a_place_without_a_node_is_asked_ever_more_seldom() {
     let mut state = State::new(id(0), 1);
-    let (mut asked, mut now) = (0, Duration::ZERO);
+    let mut asked = 0;
+    let mut now = Duration::ZERO;
     while now < 600 * SECOND {
         let mut outbox = Vec::new();
         state.handle(now, Input::Elapsed, &mut outbox);
@@ -185,6 +186,6 @@ fn ten_thousand_places_are_too_many() {
         Input::Found { strategy: 0, places, refused: None, again_after: SECOND },
         &mut outbox,
     );
-    assert_eq!((outbox.len(), state.sources()[0].places.len()), (ASKED_MAX, PLACES_MAX));
+    assert_eq!((outbox.len(), state.sources()[0].places.len()), (PROBES_MAX, PLACES_MAX));
     assert!(state.sources()[0].error.as_ref().unwrap().contains("10000"));
 }

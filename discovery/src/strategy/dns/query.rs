@@ -1,4 +1,4 @@
-//! Queries to DNS servers, for SRV records and their ports, and for servers that the system does not ask.
+//! Direct DNS queries, for SRV records and for servers that the system resolver does not use.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -17,11 +17,11 @@ use crate::proto::places::{PLACES_MAX, Place};
 use crate::strategy::url::{options, with_port};
 use crate::strategy::{DiscoveryError, INTERVAL, LocalNode, Strategy};
 
-/// How long a server may take for an answer. It is asked a second time after that.
+/// Timeout of a query, after which it is retried once.
 const ANSWER_MAX: Duration = Duration::from_secs(2);
 
-/// The time between two queries is how long the records are valid, within these bounds. Those of Consul are not to be
-/// kept at all, which does not ask for more queries.
+/// The interval between queries is the TTL of the records, clamped to these bounds. Consul's records have a TTL of
+/// zero, which is not taken as a request for more frequent queries.
 const AGAIN_MIN: Duration = Duration::from_secs(1);
 const AGAIN_MAX: Duration = Duration::from_secs(30);
 
@@ -38,12 +38,12 @@ pub struct DnsQuery {
 #[derive(Debug, Clone)]
 struct Question {
     name: String,
-    /// SRV records have one.
+    /// `None` for SRV records, which carry their own port.
     port: Option<u16>,
     server: Option<SocketAddr>,
 }
 
-/// Places, and until when they are valid.
+/// The addresses that were found, and when they expire.
 type Found = (Vec<Place>, Instant);
 
 impl DnsQuery {
@@ -90,15 +90,19 @@ impl Question {
         let mut builder = match self.server {
             None => TokioResolver::builder_tokio().map_err(DiscoveryError::of)?,
             Some(at) => {
-                // Consul leaves records out over UDP, and does not say so.
+                // Over UDP, Consul drops records without marking the response as truncated.
                 let mut server = NameServerConfig::tcp(at.ip());
-                server.connections.iter_mut().for_each(|connection| connection.port = at.port());
+                for connection in &mut server.connections {
+                    connection.port = at.port();
+                }
                 let config = ResolverConfig::from_name_servers(vec![server]);
                 Resolver::builder_with_config(config, TokioRuntimeProvider::default())
             }
         };
         let options = builder.options_mut();
-        (options.cache_size, options.timeout, options.attempts) = (0, ANSWER_MAX, 1);
+        options.cache_size = 0;
+        options.timeout = ANSWER_MAX;
+        options.attempts = 1;
         if self.server.is_some() {
             options.use_hosts_file = ResolveHosts::Never;
         }
@@ -116,21 +120,23 @@ impl Question {
     async fn services(&self, resolver: &TokioResolver) -> Result<Found, DiscoveryError> {
         let found = resolver.srv_lookup(&*self.name).await.map_err(DiscoveryError::of)?;
         let hosts_file = tokio::fs::read_to_string("/etc/hosts").await.unwrap_or_default();
-        let (mut places, mut asked) = (Vec::new(), JoinSet::new());
+        let mut places = Vec::new();
+        let mut asked = JoinSet::new();
         for record in found.answers().iter().take(PLACES_MAX) {
             let RData::SRV(service) = &record.data else { continue };
-            let (host, port) = (service.target.to_ascii(), service.port);
+            let host = service.target.to_ascii();
+            let port = service.port;
             let host = host.trim_end_matches('.').to_owned();
-            // The root stands for a service that is decidedly not available.
+            // The root as a target means that the service is explicitly unavailable.
             if host.is_empty() {
                 continue;
             }
             if self.server.is_none() {
-                // The name stays, for certificates.
+                // Keep the host name, since certificates are checked against it.
                 let dot = if is_absolute(&host, &hosts_file) { "." } else { "" };
                 places.push(Place { address: format!("{host}{dot}:{port}"), node: None });
             } else {
-                // The system may not know the name.
+                // Resolve the host at the same server, since the system resolver may not know it.
                 let resolver = resolver.clone();
                 asked.spawn(async move {
                     let found = addresses(&resolver, &host, port).await;
@@ -138,7 +144,8 @@ impl Question {
                 });
             }
         }
-        let (mut valid_until, mut failed) = (Instant::from_std(found.valid_until()), Vec::new());
+        let mut valid_until = Instant::from_std(found.valid_until());
+        let mut failed = Vec::new();
         while let Some(answer) = asked.join_next().await {
             match answer.map_err(DiscoveryError::of)? {
                 Ok((found, until)) => {
@@ -153,14 +160,14 @@ impl Question {
         {
             return Err(error);
         }
-        // The system may know the others.
+        // Leave the unresolved hosts to the system resolver.
         places.extend(failed.into_iter().map(|(address, _)| Place { address, node: None }));
         Ok((places, valid_until))
     }
 }
 
-/// Whether the target of a record keeps its last dot, without which the system may try its search domains first. A
-/// single label needs those, and with the dot a name is not found in the file of hosts.
+/// Whether the target of a record keeps its trailing dot, without which the system may try its search domains first. A
+/// single label needs those domains, and a name with the dot is not found in the hosts file.
 fn is_absolute(host: &str, hosts_file: &str) -> bool {
     host.contains('.') && !hosts_file.split_whitespace().any(|name| name.eq_ignore_ascii_case(host))
 }
@@ -184,7 +191,8 @@ impl Strategy for DnsQuery {
     }
 
     fn look(&self, _: &LocalNode) -> BoxFuture<'static, Result<Vec<Place>, DiscoveryError>> {
-        let (question, again_after) = (self.question.clone(), Arc::clone(&self.again_after));
+        let question = self.question.clone();
+        let again_after = Arc::clone(&self.again_after);
         Box::pin(async move {
             let (places, valid_until) = question.ask().await?;
             let valid = valid_until.saturating_duration_since(Instant::now());

@@ -1,4 +1,4 @@
-//! Pods and endpoint slices as the API server gives them, and the places that they name.
+//! Pods and endpoint slices as the API server returns them, and the addresses that they contain.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -7,14 +7,14 @@ use serde::Deserialize;
 use crate::proto::places::Place;
 use crate::strategy::DiscoveryError;
 
-/// The name of the port of nodes, where a service has several.
+/// The name of the port on which nodes listen, if a service has several.
 const PORT_NAME: &str = "starlings";
 
 /// A page of a list.
 #[derive(Debug, Deserialize)]
 pub(super) struct List {
     metadata: ListMetadata,
-    /// `null` stands for none.
+    /// The server may send `null` for an empty list.
     items: Option<Vec<Object>>,
 }
 
@@ -35,7 +35,7 @@ enum Event {
     Deleted(Object),
     /// Nothing has changed up to a version.
     Bookmark(Bookmark),
-    /// The watch ends.
+    /// The watch has failed.
     Error(Reason),
 }
 
@@ -43,10 +43,10 @@ enum Event {
 #[derive(Debug, Deserialize)]
 struct Object {
     metadata: Metadata,
-    // Of pods.
+    // Only in pods.
     #[serde(default)]
     status: Status,
-    // Of endpoint slices.
+    // Only in endpoint slices.
     endpoints: Option<Vec<Endpoint>>,
     ports: Option<Vec<Port>>,
 }
@@ -111,12 +111,12 @@ pub(super) struct Objects {
 }
 
 impl Objects {
-    /// Up to which change they are complete.
+    /// The resource version up to which all changes have been applied.
     pub(super) fn version(&self) -> &str {
         &self.version
     }
 
-    /// Adds a page, and gives how to ask for the next one.
+    /// Adds a page, and returns the continuation token if there is another.
     pub(super) fn extend(&mut self, list: List) -> Option<String> {
         let List { metadata: ListMetadata { resource_version, r#continue }, items } = list;
         self.version = resource_version;
@@ -126,7 +126,7 @@ impl Objects {
         (!r#continue.is_empty()).then_some(r#continue)
     }
 
-    /// Notes what a line of a watch says; whether the places may have changed.
+    /// Applies one line of a watch. Returns whether the addresses may have changed.
     pub(super) fn apply(&mut self, line: &[u8]) -> Result<bool, DiscoveryError> {
         let event = serde_json::from_slice(line).map_err(|error| {
             DiscoveryError(format!("cannot parse a Kubernetes watch event: {error}"))
@@ -148,25 +148,26 @@ impl Objects {
             return Ok(self.objects.remove(&name).is_some());
         }
         let hosts = object.hosts();
-        let is_news = self.objects.get(&name) != Some(&hosts);
+        let has_changed = self.objects.get(&name) != Some(&hosts);
         self.objects.insert(name, hosts);
-        Ok(is_news)
+        Ok(has_changed)
     }
 
     pub(super) fn is_empty(&self) -> bool {
         self.objects.is_empty()
     }
 
-    /// Where nodes are, if they listen on this port or on that of the service.
+    /// Returns the addresses of the nodes, at `port` or else at the service's port.
     pub(super) fn places(&self, port: Option<u16>) -> Result<Vec<Place>, DiscoveryError> {
-        let (mut places, mut failed) = (Vec::new(), None);
+        let mut places = Vec::new();
+        let mut failed = None;
         for object in self.objects.values().filter(|object| !object.hosts.is_empty()) {
             match port.map_or_else(|| object.port(), Ok) {
                 Ok(port) => places.extend(object.hosts.iter().map(|host| {
                     let ip = host.parse().map(|ip| Place::at(ip, port));
                     ip.unwrap_or_else(|_| Place { address: format!("{host}:{port}"), node: None })
                 })),
-                // While a deployment gives the pods a port, some have none.
+                // During a rollout that adds the port, some pods do not have it yet.
                 Err(error) => failed = Some(error),
             }
         }
@@ -189,7 +190,7 @@ impl Object {
 }
 
 impl Hosts {
-    /// The only port over TCP, or the one that is named `starlings`.
+    /// Returns the TCP port that is named `starlings`, or else the only TCP port.
     fn port(&self) -> Result<u16, DiscoveryError> {
         let is_tcp = |port: &&Port| port.protocol.as_ref().is_none_or(|it| it == "TCP");
         let all: Vec<_> = self.ports.iter().filter(is_tcp).collect();

@@ -80,7 +80,8 @@ impl Api {
             port,
         });
         api.replace_token("first");
-        let (serving, acceptor) = (Arc::downgrade(&api), TlsAcceptor::from(Arc::new(config)));
+        let serving = Arc::downgrade(&api);
+        let acceptor = TlsAcceptor::from(Arc::new(config));
         tokio::spawn(async move {
             while let (Ok((stream, _)), Some(api)) = (listener.accept().await, serving.upgrade()) {
                 let acceptor = acceptor.clone();
@@ -104,7 +105,8 @@ impl Api {
     }
 
     fn strategy(&self, what: &str) -> Arc<dyn Strategy> {
-        let (account, port) = (self.account.path().display(), self.port);
+        let account = self.account.path().display();
+        let port = self.port;
         parse(&format!("kubernetes:{what}?account={account}&server=127.0.0.1:{port}")).unwrap()
     }
 
@@ -156,8 +158,8 @@ impl Api {
             return std::future::pending().await;
         }
         to.write_all(b"HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n").await?;
-        let (mut seen, mut changed) =
-            (options["resourceVersion"].parse::<usize>().unwrap(), self.changed.subscribe());
+        let mut seen = options["resourceVersion"].parse::<usize>().unwrap();
+        let mut changed = self.changed.subscribe();
         loop {
             let lines = {
                 let held = self.held.lock();

@@ -130,7 +130,8 @@ impl World {
             // The dialler knows the address of the other node from then on.
             let is_dialled = self.nodes[b].reach == Reach::Dialled;
             let (from, to) = if is_dialled { (a, b) } else { (b, a) };
-            let (node, address) = (self.nodes[to].instance.node.clone(), &self.nodes[to].address);
+            let node = self.nodes[to].instance.node.clone();
+            let address = &self.nodes[to].address;
             let address = address.clone().unwrap();
             self.nodes[from].book.give(&node, address);
             self.meet(a, b);
@@ -221,7 +222,9 @@ impl World {
     }
 
     pub(super) fn heal(&mut self) {
-        self.nodes.iter_mut().for_each(|node| node.side = false);
+        for node in &mut self.nodes {
+            node.side = false;
+        }
     }
 
     /// The server of a node dies with the messages in its mailbox, and its successor takes over the state.
@@ -238,7 +241,9 @@ impl World {
         for peer in peers.into_iter().filter(|peer| !up.contains(peer)) {
             self.handle(index, Input::Down(peer));
         }
-        up.into_iter().for_each(|peer| self.handle(index, Input::Up(peer)));
+        for peer in up {
+            self.handle(index, Input::Up(peer));
+        }
     }
 
     fn handle(&mut self, at: usize, input: Input) {
