@@ -92,11 +92,11 @@ pub struct GroupLagged {
     pub members: Vec<(Key, AnyPid)>,
 }
 
-/// What surrounds the groups of a scope.
+/// Applies the events of one scope's state machine: it updates the lookup table and notifies subscribers.
 #[derive(Debug)]
 struct GroupsEffects {
     scope: String,
-    /// The groups that have members, for readers.
+    /// The non-empty groups. Lookups read this table without locking the state machine.
     table: DashMap<Key, Arc<Group>, foldhash::fast::RandomState>,
 }
 
@@ -119,14 +119,14 @@ impl Effects<State> for GroupsEffects {
                     let event =
                         GroupEvent { monitor, group: group.clone(), change, pid: pid.clone() };
                     let subscriber = state.subscriber(monitor);
-                    let is_taken = subscriber.is_some_and(|pid| node.offer(pid, event));
-                    if !is_taken {
+                    let is_delivered = subscriber.is_some_and(|pid| node.offer(pid, event));
+                    if !is_delivered {
                         state.lag(monitor);
                     }
                 }
             }
             Event::Lagging(monitors) => {
-                // First, since a snapshot of a large scope takes long.
+                // Check for mailbox room first, since a snapshot of a large scope is expensive.
                 let has_room = |monitor: &MonitorId| {
                     state.subscriber(*monitor).is_some_and(|pid| node.has_room(pid))
                 };
@@ -164,19 +164,19 @@ impl Groups {
         Self::in_scope(node, scope)
     }
 
-    /// What `node.groups_in(scope)` gives.
+    /// Implements `node.groups_in(scope)`.
     #[doc(hidden)]
     #[must_use]
     pub fn in_scope(node: &Node, scope: &str) -> Self {
         Self(GroupsEffects::scope(node, scope))
     }
 
-    /// The groups of a scope, if the node has ever asked for them.
+    /// Returns the groups of a scope, if the node has ever used that scope.
     fn find(node: &Node, scope: &str) -> Option<Self> {
         GroupsEffects::find(node, scope).map(Self)
     }
 
-    /// Takes local actors that are about to end out of the groups of all scopes: see [`State::retire`].
+    /// Removes local actors that are about to exit from the groups of all scopes: see [`State::retire`].
     #[doc(hidden)]
     pub fn retire(node: &Node, ends: &dyn Fn(&AnyPid) -> bool) {
         for driver in GroupsEffects::scopes(node) {
@@ -229,14 +229,17 @@ impl Groups {
         pids: &[P],
         metadata: Metadata,
     ) -> Result<(), GroupsError> {
-        let (group, node) = (Key::new(group)?, self.0.node());
+        let group = Key::new(group)?;
+        let node = self.0.node();
         self.check_open()?;
         let pids: Vec<_> = pids.iter().map(|pid| node.bind(pid.as_ref())).collect();
         if pids.iter().any(|pid| !pid.is_local()) {
             return Err(GroupError::NotLocal.into());
         }
-        // First: so the end of a member takes the join back before anybody gets its `Down`.
-        pids.iter().for_each(|pid| self.0.follow(pid));
+        // Follow before joining, so that a member's exit undoes the join before anyone receives its `Down`.
+        for pid in &pids {
+            self.0.follow(pid);
+        }
         self.0.apply(|state, _, outbox| {
             if !pids.iter().all(|pid| node.is_alive(pid)) {
                 return Err(GroupsError::NoProc);
@@ -251,7 +254,8 @@ impl Groups {
     /// # Errors
     /// Any [`GroupsError`]; nothing is changed.
     pub fn leave(&self, group: &str, pid: &impl AsRef<AnyPid>) -> Result<(), GroupsError> {
-        let (group, pid) = (Key::new(group)?, self.0.node().bind(pid.as_ref()));
+        let group = Key::new(group)?;
+        let pid = self.0.node().bind(pid.as_ref());
         Ok(self.0.apply(|state, _, outbox| state.leave(&group, &pid, outbox))?)
     }
 
@@ -373,7 +377,7 @@ impl Groups {
         let members = self.members_as::<A>(group).into_iter();
         let sent: Vec<(Pid<A>, PendingCall<R>)> =
             members.map(|pid| (pid.clone(), call(&pid).send())).collect();
-        // The group may be empty.
+        // Consume the task's budget even if the group is empty.
         consume_budget().await;
         let mut answers = Vec::with_capacity(sent.len());
         for (pid, answer) in sent {
@@ -396,10 +400,8 @@ impl Groups {
         if !self.0.node().is_alive(&subscriber) || !subscriber.is_local() {
             return Err(GroupsError::NoProc);
         }
-        let begin = |state: &mut State, outbox: &mut Outbox| {
-            state.monitor(group, subscriber.clone(), outbox)
-        };
-        let monitored = self.0.apply(|state, _, outbox| begin(state, outbox))?;
+        let monitored =
+            self.0.apply(|state, _, outbox| state.monitor(group, subscriber.clone(), outbox))?;
         self.0.follow(&subscriber);
         Ok(monitored)
     }
@@ -418,9 +420,9 @@ impl<'a> IntoIterator for &'a Members {
     }
 }
 
-/// Visits the scope, the key and the members of all groups that a node knows, in no order.
+/// Visits the scope, key and members of every group that a node knows, in no particular order.
 #[expect(clippy::disallowed_methods, reason = "a report sorts, and need not be of one moment")]
-pub(crate) fn each(node: &Node, mut visit: impl FnMut(&str, &str, Members)) {
+pub(crate) fn visit_all(node: &Node, mut visit: impl FnMut(&str, &str, Members)) {
     for driver in GroupsEffects::scopes(node) {
         let GroupsEffects { scope, table } = driver.effects();
         let groups: Vec<_> = table.iter().map(|it| (it.key().clone(), Arc::clone(&it))).collect();

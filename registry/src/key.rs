@@ -1,4 +1,4 @@
-//! What groups and names are called, and the bytes that a name may carry.
+//! The keys of groups and names, and the metadata that they may carry.
 
 use std::borrow::Borrow;
 use std::fmt;
@@ -49,12 +49,12 @@ impl Key {
         if text.is_empty() { Err(KeyError::Empty) } else { check(text.len(), KEY_BYTES_MAX) }
     }
 
-    /// Less than every key, to begin a range. No key is empty.
+    /// Returns the empty key, which sorts before every valid key, as the start of a range.
     pub(crate) fn least() -> Self {
         Self::of("")
     }
 
-    /// A key of the registry's own.
+    /// Creates an internal key, without validation.
     pub(crate) fn of(text: &str) -> Self {
         Self(text.into())
     }

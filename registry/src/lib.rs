@@ -1,7 +1,7 @@
 //! Process groups and cluster names.
 //!
-//! [`proto`] decides: pure state machines for groups and for names, both on the facts that nodes share by
-//! [`starlings_replication`]. `groups` and `names` are the handles; `key` has keys and metadata.
+//! [`proto`] has the pure state machines for groups and names. Both are built on the facts that nodes share through
+//! [`starlings_replication`]. `groups` and `names` have the handles, and `key` has keys and metadata.
 
 mod groups;
 mod key;
@@ -22,7 +22,7 @@ pub use reports::add_reports;
 pub use starlings_replication::proto::facts::{FACTS_BYTES_MAX, FACTS_MAX, TooManyFacts};
 pub use starlings_runtime::OnConflict;
 
-// The earlier names.
+// Aliases for backward compatibility.
 #[doc(hidden)]
 pub use {Claim as Claiming, TooManyFacts as Full};
 

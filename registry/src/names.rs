@@ -1,4 +1,4 @@
-//! Cluster names, eventually consistent: one pid under one name, on all nodes, available in every partition.
+//! Eventually consistent cluster names: each name maps to one pid on all nodes, and stays available in every partition.
 //! Sources: OTP `global`, `syn`.
 //!
 //! ```text
@@ -8,7 +8,7 @@
 //!   a table of owners ◀── effects ──▶ losers of conflicts
 //! ```
 
-mod claiming;
+mod claim;
 mod conflict;
 mod handoff;
 mod locator;
@@ -32,7 +32,7 @@ use tokio::task::coop::consume_budget;
 
 use crate::key::{Key, KeyError, Metadata};
 use crate::proto::names::{BACKLOGS_SINCE, Event, NameError, Outbox, State};
-pub use claiming::Claim;
+pub use claim::Claim;
 use conflict::Policy;
 pub use conflict::{NameConflict, RESOLVE_MAX};
 use handoff::Successors;
@@ -92,13 +92,13 @@ pub enum NamesError {
     NoScope(String),
 }
 
-/// What surrounds the names of a scope.
+/// Applies the events of one scope's state machine: it updates the lookup table and resolves conflicts.
 #[derive(Debug)]
 struct NamesEffects {
     scope: String,
-    /// The owners, for readers, and the nodes from which this one knows them.
+    /// The lookup table: each name's owner, and the node from which this node learned of it.
     owners: DashMap<Key, (AnyPid, Arc<Home>), foldhash::fast::RandomState>,
-    /// For the names of this node that do not have the default policy.
+    /// The conflict policies of local names, where they differ from the default.
     policies: Mutex<BTreeMap<Key, Policy>>,
     watchers: Watchers,
     successors: Successors,
@@ -121,12 +121,12 @@ impl Effects<State> for NamesEffects {
         match event {
             Event::Changed { name, owner: Some((pid, home)) } => {
                 self.owners.insert(name.clone(), (node.bind(&pid), home));
-                self.watchers.tell(&name);
+                self.watchers.notify(&name);
                 self.changes.notify(locator::route_of(name.as_str()));
             }
             Event::Changed { name, owner: None } => {
                 self.owners.remove(&name);
-                self.watchers.tell(&name);
+                self.watchers.notify(&name);
                 self.changes.notify(locator::route_of(name.as_str()));
                 self.policies.lock().remove(&name);
             }
@@ -145,7 +145,7 @@ impl Effects<State> for NamesEffects {
     }
 
     fn on_handled(&self, node: &Node, state: &mut State) {
-        self.successors.take_news(node, state);
+        self.successors.handle_news(node, state);
     }
 
     fn answer(
@@ -178,7 +178,7 @@ impl Names {
         Self::in_scope(node, scope)
     }
 
-    /// What `node.names_in(scope)` gives.
+    /// Implements `node.names_in(scope)`.
     #[doc(hidden)]
     #[must_use]
     pub fn in_scope(node: &Node, scope: &str) -> Self {
@@ -353,7 +353,8 @@ impl Names {
     /// Returns the owner of a name together with the name's metadata, read atomically.
     #[must_use]
     pub fn lookup(&self, name: &str) -> Option<(AnyPid, Metadata)> {
-        let (name, bind) = (Key::new(name).ok()?, |pid: &AnyPid| self.0.node().bind(pid));
+        let name = Key::new(name).ok()?;
+        let bind = |pid: &AnyPid| self.0.node().bind(pid);
         self.0.read(|state| {
             state.whereis(&name).map(|owner| (bind(&owner.pid), owner.claim.metadata.clone()))
         })
@@ -376,7 +377,7 @@ impl Names {
         self.list()
     }
 
-    /// Gives a name to a local actor.
+    /// Registers a name for a local actor.
     fn put(
         &self,
         name: &Key,
@@ -385,11 +386,12 @@ impl Names {
         policy: Policy,
         takes_over: bool,
     ) -> Result<(), NamesError> {
-        let (node, effects) = (self.0.node(), self.0.effects());
+        let node = self.0.node();
+        let effects = self.0.effects();
         self.0.check_open().map_err(|Closed| NamesError::NoScope(effects.scope.clone()))?;
         let pid = node.bind(pid);
         if pid.is_local() {
-            // First: so its end takes the name back before anybody gets its `Down`.
+            // Follow before registering, so that the actor's exit frees the name before anyone receives its `Down`.
             self.0.follow(&pid);
         }
         self.0.apply(|state, now, outbox| {
@@ -407,9 +409,9 @@ impl Names {
     }
 }
 
-/// Visits the scope, the name and the owner of all cluster names that a node knows, in no order.
+/// Visits the scope, name and owner of every cluster name that a node knows, in no particular order.
 #[expect(clippy::disallowed_methods, reason = "a report sorts, and need not be of one moment")]
-pub(crate) fn each(node: &Node, mut visit: impl FnMut(&str, &str, &AnyPid)) {
+pub(crate) fn visit_all(node: &Node, mut visit: impl FnMut(&str, &str, &AnyPid)) {
     for driver in NamesEffects::scopes(node) {
         let NamesEffects { scope, owners, .. } = driver.effects();
         for entry in owners.iter().filter(|entry| !entry.1.is_gone()) {

@@ -1,8 +1,8 @@
-//! The decisions of the registries: pure, so that the whole of them is simulated.
+//! The state machines of the registries. They are pure, so they can be simulated completely.
 //!
-//! Both services publish facts about the actors of their node, by [`starlings_replication::proto::facts`].
+//! Both services publish facts about their node's actors through [`starlings_replication::proto::facts`].
 
-mod ended;
+mod exited;
 pub mod groups;
 pub mod names;
 
@@ -11,7 +11,7 @@ use crate::key::Key;
 /// The key of a fact: the serial of the actor that it is about, and the group or name.
 pub type FactKey = (u64, Key);
 
-/// The keys of all facts about one actor.
-fn about(serial: u64) -> std::ops::Range<FactKey> {
+/// Returns the range of the keys of all facts about one actor.
+fn keys_of_actor(serial: u64) -> std::ops::Range<FactKey> {
     (serial, Key::least())..(serial.saturating_add(1), Key::least())
 }

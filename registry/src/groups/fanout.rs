@@ -1,6 +1,7 @@
-//! Casts to all members of a group: one message for each node, which delivers it to its own members.
+//! Broadcasts to a group: one message goes to each node, which delivers it to its own members.
 //!
-//! This is a service of its own. A burst of casts fills its mailbox, and holds up neither joins nor registrations.
+//! This is a separate service, so that a burst of casts fills only its mailbox and delays neither joins nor
+//! registrations.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -18,7 +19,7 @@ use crate::key::Key;
 /// The local name of the service.
 const FANOUT: &str = "starlings.fanout";
 
-/// The number of its message.
+/// The message number of a broadcast.
 const CAST: u32 = 1;
 
 /// An encoded cast to a group.
@@ -38,7 +39,7 @@ impl Cast<'_> {
             return Ok(());
         }
         let body = (self.scope, self.group, self.method, Bytes::new(self.payload));
-        // The check comes last, where earlier builds skip it.
+        // The check goes last, where earlier builds ignore it.
         let body = (body, Bytes::new(self.check.0));
         cast(node, &to.node, FANOUT, Batch::of(CAST, Need::Required, &body))
     }
@@ -52,7 +53,7 @@ impl Cast<'_> {
     }
 }
 
-/// The server that takes casts to groups of this node, to stand under the supervisor of the node's own services.
+/// Returns the child spec of the server that receives broadcasts, for the supervisor of the node's own services.
 #[must_use]
 pub fn fanout() -> ChildSpec {
     child("fanout", |node| {
@@ -61,11 +62,11 @@ pub fn fanout() -> ChildSpec {
     })
 }
 
-/// Reads casts.
+/// The state machine that decodes incoming casts.
 #[derive(Debug)]
 struct Receiver;
 
-/// A cast that came in.
+/// A cast from another node.
 #[derive(Debug, Deserialize)]
 struct Received {
     scope: String,
@@ -92,14 +93,13 @@ impl Machine for Receiver {
 
     fn handle(&mut self, _: Duration, input: Input<'_>, outbox: &mut Vec<Output<Received>>) {
         if let Input::Received { from, message } = input {
-            let cast = (message.number == CAST).then(|| Received::read(&message));
-            outbox.extend(match cast {
-                None => Output::unknown(from, &message),
-                Some(None) => {
-                    Some(Output::refusal(from, &message, "the cast to a group is malformed"))
-                }
-                Some(Some(cast)) => Some(Output::Event(cast)),
-            });
+            if message.number != CAST {
+                outbox.extend(Output::unknown(from, &message));
+            } else if let Some(cast) = Received::read(&message) {
+                outbox.push(Output::Event(cast));
+            } else {
+                outbox.push(Output::refusal(from, &message, "the cast to a group is malformed"));
+            }
         }
     }
 

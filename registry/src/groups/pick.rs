@@ -33,11 +33,11 @@ impl Groups {
         let members = group.members();
         let turn = if let Pick::ByKey(_) = pick { 0 } else { group.next_turn() };
         let among = |members: &Members| match pick {
-            Pick::Random => any_of(members, turn),
+            Pick::Random => random_member(members, turn),
             Pick::InTurn => members.get(turn % members.len().max(1)),
             Pick::Nearest => {
                 let local = members.on(self.0.node().instance());
-                any_of(if local.is_empty() { members } else { &local }, turn)
+                random_member(if local.is_empty() { members } else { &local }, turn)
             }
             Pick::ByKey(key) => members.iter().max_by_key(|pid| weight(key, pid)),
         };
@@ -53,15 +53,15 @@ impl Groups {
     }
 }
 
-/// A member at random: the hash of a count is as good, and needs no generator.
-fn any_of(members: &Members, turn: usize) -> Option<AnyPid> {
+/// Picks a pseudo-random member by hashing a counter, which avoids the need for a generator.
+fn random_member(members: &Members, turn: usize) -> Option<AnyPid> {
     let random = xxh3_64(&turn.to_le_bytes());
-    let place = random.checked_rem(members.len() as u64)?;
-    members.get(usize::try_from(place).ok()?)
+    let index = random.checked_rem(members.len() as u64)?;
+    members.get(usize::try_from(index).ok()?)
 }
 
-/// How much a member wants a key. Source: "A name-based mapping scheme for rendezvous" (Thaler and Ravishankar,
-/// 1996).
+/// The rendezvous hashing weight of a member for a key. Source: "A name-based mapping scheme for rendezvous" (Thaler
+/// and Ravishankar, 1996).
 fn weight(key: &str, pid: &AnyPid) -> u64 {
     let mut hash = Xxh3::new();
     hash.update(key.as_bytes());

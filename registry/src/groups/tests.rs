@@ -53,7 +53,9 @@ fn look(groups: &Groups, monitor: MonitorId) {
 // promise: group.monitor
 #[tokio::test]
 async fn a_full_subscriber_is_made_no_snapshot() {
-    let (node, begun, end) = (node(), Arc::new(Notify::new()), Arc::new(Notify::new()));
+    let node = node();
+    let begun = Arc::new(Notify::new());
+    let end = Arc::new(Notify::new());
     let groups = Groups::in_scope(&node, "test");
     groups.0.set_open(true);
     let slow = node.spawn::<Slow>(()).await.unwrap();

@@ -25,13 +25,13 @@ pub struct NameConflict {
 
 type Resolve = dyn Fn(AnyPid, NameConflict) -> BoxFuture<'static, bool> + Send + Sync;
 
-/// What happens to the actor of this node that has a name, should it lose it.
+/// What happens to a local actor if it loses its name in a conflict.
 #[derive(Clone, Default)]
 pub(super) enum Policy {
     #[default]
     Exit,
     Notify,
-    /// The program says whether the actor ends.
+    /// A user function decides whether the actor exits.
     Resolve(Arc<Resolve>),
 }
 
@@ -51,7 +51,7 @@ impl Policy {
         let resolve = Arc::new(resolve);
         Self::Resolve(Arc::new(move |loser, conflict| {
             let resolve = Arc::clone(&resolve);
-            // Called within the future, so that a panic of the program is one of its task.
+            // Call it inside the future, so that a panic in user code happens in the future's task.
             Box::pin(async move { resolve(loser, conflict).await })
         }))
     }
@@ -60,8 +60,8 @@ impl Policy {
         matches!(self, Self::Exit)
     }
 
-    /// Whether the loser is notified, for a policy that can be sent to another node.
-    pub(super) fn travels(&self) -> Result<bool, NamesError> {
+    /// Encodes the policy for another node as whether the loser is notified. A function cannot be sent.
+    pub(super) fn notifies_on_wire(&self) -> Result<bool, NamesError> {
         match self {
             Self::Exit => Ok(false),
             Self::Notify => Ok(true),
@@ -69,7 +69,7 @@ impl Policy {
         }
     }
 
-    /// Carries it out, beside whatever calls this.
+    /// Applies the policy to the loser, without blocking the caller.
     pub(super) fn apply(self, node: &Node, name: Key, loser: AnyPid, winner: AnyPid) {
         tracing::warn!(name = %Plain(&name), %loser, %winner, "name conflict lost: two actors had registered the same cluster name, and the actor logged as `winner` keeps the name");
         let why = format_args!("{winner} had registered the same name, and won the conflict");
@@ -83,12 +83,12 @@ impl Policy {
             Self::Resolve(resolve) => {
                 let host = node.clone();
                 node.run(async move {
-                    // In a task of its own: a panic of the program ends only that.
+                    // Use a separate task, so that a panic in user code aborts only that task.
                     let resolving = resolve(loser.clone(), conflict);
                     let mut resolving = host.run(resolving);
-                    let ends = tokio::time::timeout(RESOLVE_MAX, &mut resolving).await;
+                    let should_exit = tokio::time::timeout(RESOLVE_MAX, &mut resolving).await;
                     resolving.abort();
-                    if !matches!(ends, Ok(Ok(false))) {
+                    if !matches!(should_exit, Ok(Ok(false))) {
                         host.exit_within(&loser, reason, RESOLVE_MAX);
                     }
                 });

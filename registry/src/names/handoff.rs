@@ -1,4 +1,4 @@
-//! Values that the owners of a name hand on: from the actor that ends to the names, and from there to its successor.
+//! State handoff between the owners of a name: from the exiting actor to the registry, and from there to its successor.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -16,27 +16,29 @@ use super::{Names, NamesError, candidates};
 use crate::key::{Key, Metadata};
 use crate::proto::names::{News, State, Value};
 
-/// How long `init` waits for a node that has values for it, and sends nothing. 3 s: a batch that was lost is sent again
-/// after 1 s, and `init` has 5 s by default. A value that comes later is an event.
+/// How long `init` waits for a node that has values for it but sends nothing. The limit is 3 s, because a lost batch is
+/// resent after 1 s, and `init` has 5 s by default. A value that arrives later is delivered as an event.
 const VALUES_WAIT_MAX: Duration = Duration::from_secs(3);
 
-/// The handoffs of the living actors that were started with a name, by name and serial.
+/// The handoffs of the running actors that were started with a name, keyed by name and serial.
 #[derive(Debug, Default)]
 pub(super) struct Successors(Mutex<BTreeMap<(Key, u64), Arc<Handoff>>>);
 
 impl Successors {
-    /// Acts on what has happened to values.
-    pub(super) fn take_news(&self, node: &Node, state: &mut State) {
+    /// Handles the state machine's pending [`News`] about handoff values.
+    pub(super) fn handle_news(&self, node: &Node, state: &mut State) {
         let mut all = state.take_news();
         while !all.is_empty() {
             for news in all {
                 match news {
-                    News::Values(name) => self.serve(node, state, name),
+                    News::Values(name) => self.deliver_values(node, state, name),
                     News::Metadata(_) => {}
                     News::Dropped { name, count, why } => log_dropped(node, &name, count, why),
                     News::DeadLetters { name, backlog, reason } => {
                         let to = Recipient { kind: None, name: name.as_str() };
-                        backlog.iter().for_each(|it| node.drop_backlog(to, &it.encoded, &reason));
+                        for value in &backlog {
+                            node.drop_backlog(to, &value.encoded, &reason);
+                        }
                     }
                 }
             }
@@ -44,35 +46,40 @@ impl Successors {
         }
     }
 
-    /// An actor has lost its name in a conflict.
+    /// Records that an actor has lost its name in a conflict.
     pub(super) fn note_superseded(&self, name: &Key, loser: &AnyPid) {
-        self.0.lock().get(&(name.clone(), loser.serial())).inspect(|it| it.note_superseded());
+        if let Some(handoff) = self.0.lock().get(&(name.clone(), loser.serial())) {
+            handoff.note_superseded();
+        }
     }
 
-    /// Gives the values for a name to its owner, if that is one of these actors.
-    fn serve(&self, node: &Node, state: &mut State, name: Key) {
+    /// Delivers the values for a name to its owner, if the owner is one of these actors.
+    fn deliver_values(&self, node: &Node, state: &mut State, name: Key) {
         let Some(owner) = state.whereis(&name).filter(|owner| owner.pid.is_local()) else { return };
         let actor = (name, owner.pid.serial());
         let Some(handoff) = self.0.lock().get(&actor).cloned() else {
-            // An owner that has just exited has no handoff either, but its backlog waits for the next one.
+            // An owner that has just exited has no handoff either, but then the backlog waits for the next owner.
             if node.is_alive(&owner.pid) {
                 let why = "that actor has registered the name after it started";
                 state.drop_backlog(&actor.0, DeadLetterReason::CannotHandOff(why.to_owned()));
             }
             return;
         };
-        state.take_values(&actor.0).into_iter().for_each(|value| handoff.give(value.encoded));
+        for value in state.take_values(&actor.0) {
+            handoff.give(value.encoded);
+        }
     }
 }
 
-/// Logs that values are lost.
+/// Logs that handoff values were lost.
 #[doc(hidden)]
 pub fn log_dropped(node: &Node, name: &Key, count: usize, why: &str) {
     tracing::warn!(node = %node.name(), name = %Plain(name), count, why, "an actor's handoff state was lost before a successor received it");
 }
 
 impl Names {
-    /// Gives a name to a local actor that is about to start, with what earlier owners have handed on.
+    /// Registers a name for a local actor that is about to start, and returns the handoff through which it receives the
+    /// state of earlier owners.
     ///
     /// # Errors
     /// As [`Names::register`].
@@ -83,20 +90,21 @@ impl Names {
         pid: &AnyPid,
         on_conflict: OnConflict,
     ) -> Result<Arc<Handoff>, NamesError> {
-        let (name, handoff) = (Key::new(name)?, Arc::<Handoff>::default());
+        let name = Key::new(name)?;
+        let handoff = Arc::<Handoff>::default();
         let actor = (name.clone(), pid.serial());
         self.0.effects().successors.0.lock().insert(actor.clone(), Arc::clone(&handoff));
-        // First: so its values are left before its name is taken back.
+        // Add this hook before registering, so that on exit the actor's values are stored before its name is freed.
         let names = self.clone();
-        self.0.node().at_end(pid, move || names.on_ended(&actor));
+        self.0.node().at_end(pid, move || names.on_exit(&actor));
         self.put(&name, pid, Metadata::EMPTY, on_conflict.into(), false)?;
         if self.0.read(|state| state.expected(&name).is_some()) {
-            handoff.wait_for(Box::pin(self.clone().arrived(name)));
+            handoff.wait_for(Box::pin(self.clone().wait_for_values(name)));
         }
         Ok(handoff)
     }
 
-    /// How many values are on this node.
+    /// Returns the number of handoff values on this node.
     #[doc(hidden)]
     #[must_use]
     pub fn count_values(&self) -> usize {
@@ -120,7 +128,7 @@ impl Names {
         })
     }
 
-    fn on_ended(&self, actor: &(Key, u64)) {
+    fn on_exit(&self, actor: &(Key, u64)) {
         let has_backlog = self.0.apply(|state, _, _| {
             let handoff = self.0.effects().successors.0.lock().remove(actor);
             let left = handoff.into_iter().flat_map(|handoff| handoff.take_left());
@@ -135,7 +143,7 @@ impl Names {
         }
     }
 
-    /// Drops the casts that an actor has left, unless its name gets another owner in time.
+    /// Drops the casts that an actor left behind, unless its name gets a new owner in time.
     async fn expire_backlog(self, (name, serial): (Key, u64)) {
         let is_successor = |owner: &AnyPid| !owner.is_local() || owner.serial() != serial;
         let successor = || self.whereis(name.as_str()).filter(is_successor);
@@ -145,7 +153,7 @@ impl Names {
         }
     }
 
-    async fn arrived(self, name: Key) {
+    async fn wait_for_values(self, name: Key) {
         let began = self.0.now();
         let is_late = |heard_at: Duration| began.max(heard_at) + VALUES_WAIT_MAX <= self.0.now();
         until_ready(|| self.0.read(|state| state.expected(&name)).is_none_or(is_late)).await;

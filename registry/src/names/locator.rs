@@ -13,7 +13,7 @@ use crate::key::Key;
 #[derive(Debug)]
 struct NameLocator(Names);
 
-/// The number under which changes of a name are announced.
+/// Returns the hash under which changes to a name are announced.
 pub(super) fn route_of(name: &str) -> u64 {
     FixedState::default().hash_one(name)
 }

@@ -1,4 +1,4 @@
-//! What a node asks another one to do with names: only the node of an actor changes the names of that actor.
+//! Requests about names to other nodes. They are needed because only an actor's own node changes that actor's names.
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
@@ -11,38 +11,39 @@ use super::{Names, NamesError};
 use crate::key::{Key, Metadata};
 use crate::proto::names::NameError;
 
-/// The number of a question, and of its answer.
+/// The message number of both the request and the response.
 const QUESTION: u32 = 1;
 
-/// A question to the node of an actor. New variants go last.
+/// A request to an actor's node. New variants go last.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(super) enum Question {
-    /// Give a name to an actor of yours.
+    /// Register a name for an actor on the receiving node.
     Register { name: Key, serial: u64, metadata: Metadata, notifies: bool, takes_over: bool },
-    /// Take a name from an actor of yours.
+    /// Free a name whose owner runs on the receiving node.
     Unregister { name: Key },
-    /// Replace the metadata of a name of yours.
+    /// Replace the metadata of a name whose owner runs on the receiving node.
     SetMetadata { name: Key, metadata: Metadata },
 }
 
-/// What came of it. New variants go last.
+/// The response to a request. New variants go last.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 enum Answer {
     Done,
-    /// The actor has ended.
+    /// The actor has exited.
     NoProc,
     NotRegistered,
     Taken(NodeInstance, u64),
-    /// Another node owns the name by now.
+    /// The name has moved to another node.
     OwnedElsewhere(NodeInstance, u64),
-    /// Any other error, in words.
+    /// Any other error, as text.
     Failed(String),
 }
 
 impl Names {
-    /// Asks the node of an actor.
+    /// Sends a request to an actor's node.
     pub(super) async fn ask(&self, of: &AnyPid, question: &Question) -> Result<(), NamesError> {
-        let (node, service) = (self.0.node(), starlings_replication::Service::name(&*self.0));
+        let node = self.0.node();
+        let service = starlings_replication::Service::name(&*self.0);
         let question = Batch::of(QUESTION, Need::Required, question);
         let answer: Bytes = ask(node, of.node(), service, question).await?;
         let messages = batch::read(&answer).unwrap_or_default();
@@ -68,7 +69,7 @@ impl Names {
     }
 }
 
-/// Answers a question of another node; with no bytes, if it is not known.
+/// Answers another node's request. The response to an unknown request is empty.
 pub(super) fn answer(names: &Names, question: &[u8]) -> Vec<u8> {
     let messages = batch::read(question).unwrap_or_default();
     let question = messages.first().filter(|message| message.number == QUESTION);
@@ -93,17 +94,17 @@ pub(super) fn answer(names: &Names, question: &[u8]) -> Vec<u8> {
             set.map_err(NamesError::from)
         }
     };
-    let place = |pid: &AnyPid| (pid.instance().clone(), pid.serial());
+    let pid_parts = |pid: &AnyPid| (pid.instance().clone(), pid.serial());
     let answer = match done {
         Ok(()) => Answer::Done,
         Err(NamesError::NoProc) => Answer::NoProc,
         Err(NamesError::Refused(NameError::NotRegistered)) => Answer::NotRegistered,
         Err(NamesError::Refused(NameError::Taken { owner })) => {
-            let (instance, serial) = place(&owner);
+            let (instance, serial) = pid_parts(&owner);
             Answer::Taken(instance, serial)
         }
         Err(NamesError::Refused(NameError::OwnedElsewhere { owner })) => {
-            let (instance, serial) = place(&owner);
+            let (instance, serial) = pid_parts(&owner);
             Answer::OwnedElsewhere(instance, serial)
         }
         Err(error) => Answer::Failed(error.to_string()),

@@ -1,7 +1,7 @@
-//! The candidates for a cluster name: the supervisors that have a child of that name.
+//! The candidates for a cluster singleton, which are the supervisors that declare a child with its name.
 //!
-//! They are the members of a group of the same name, in a scope that programs do not see. The metadata of a member is
-//! its standing. Their order, and whose turn it is, are the supervisors' matter.
+//! Candidates are members of a process group with the same name, in an internal scope. A member's metadata is its
+//! standing. The supervisors themselves decide the order of candidates, and which of them takes the name.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -48,7 +48,8 @@ impl Names {
     pub fn standbys(&self) -> Vec<Standbys> {
         let node = self.0.node();
         let of = |name: String| {
-            let (owner, weight) = (self.whereis(&name), Turns::weights(&name));
+            let owner = self.whereis(&name);
+            let weight = Turns::weights(&name);
             let mut next = candidates(node, &name);
             next.retain(|(pid, _)| owner.as_ref().is_none_or(|owner| owner.node() != pid.node()));
             next.sort_by_key(|(pid, standing)| Reverse(weight(pid, *standing)));
@@ -57,7 +58,7 @@ impl Names {
         Groups::in_scope(node, STANDBYS_SCOPE).list().into_iter().map(of).collect()
     }
 
-    /// Whether the last owner of a free name may still have it.
+    /// Whether the last owner of an apparently free name may still hold it.
     #[doc(hidden)]
     #[must_use]
     pub fn is_in_doubt(&self, name: &str, last: &NodeInstance) -> bool {
@@ -65,7 +66,7 @@ impl Names {
         self.0.apply(|state, now, _| state.is_in_doubt(now, last, all.iter().map(|(pid, _)| pid)))
     }
 
-    /// Makes a supervisor a candidate for a name; `None` if that is no name.
+    /// Makes a supervisor a candidate for a name. Returns `None` if the name is invalid.
     #[doc(hidden)]
     #[must_use]
     pub fn stand(
@@ -74,10 +75,12 @@ impl Names {
         supervisor: &AnyPid,
         on_change: Box<OnChange>,
     ) -> Option<Box<dyn Candidacy>> {
-        let (name, on_change) = (Key::new(name).ok()?, Arc::<OnChange>::from(on_change));
+        let name = Key::new(name).ok()?;
+        let on_change = Arc::<OnChange>::from(on_change);
         let watchers = &self.0.effects().watchers;
         watchers.0.lock().entry(name.clone()).or_default().push(Arc::clone(&on_change));
-        let (names, groups) = (self.clone(), Groups::in_scope(self.0.node(), STANDBYS_SCOPE));
+        let names = self.clone();
+        let groups = Groups::in_scope(self.0.node(), STANDBYS_SCOPE);
         let supervisor = supervisor.clone();
         Some(Box::new(Candidate { names, groups, name, supervisor, on_change, standing: None }))
     }
@@ -85,14 +88,16 @@ impl Names {
 
 type OnChange = dyn Fn() + Send + Sync;
 
-/// What the candidates of this node want called when a name changes its owner.
+/// The callbacks of local candidates, which are called when a name changes its owner.
 #[derive(Default)]
 pub(super) struct Watchers(Mutex<BTreeMap<Key, Vec<Arc<OnChange>>>>);
 
 impl Watchers {
-    pub(super) fn tell(&self, name: &Key) {
+    pub(super) fn notify(&self, name: &Key) {
         let watchers = self.0.lock().get(name).cloned();
-        watchers.into_iter().flatten().for_each(|on_change| on_change());
+        for on_change in watchers.into_iter().flatten() {
+            on_change();
+        }
     }
 }
 
@@ -102,12 +107,12 @@ struct Candidate {
     name: Key,
     supervisor: AnyPid,
     on_change: Arc<OnChange>,
-    /// `None` until it has joined.
+    /// `None` until the candidate has joined the group.
     standing: Option<u8>,
 }
 
 impl Candidate {
-    /// Takes back its join, if it has joined.
+    /// Undoes one join, if the candidate has joined.
     fn leave(&self) {
         if self.standing.is_some() {
             let _ = self.groups.leave(self.name.as_str(), &self.supervisor);
@@ -117,7 +122,7 @@ impl Candidate {
 
 impl Candidacy for Candidate {
     fn publish(&mut self, standing: u8) {
-        // A candidate that cannot join still takes its turn, but others do not wait for it.
+        // A candidate that fails to join can still take the name, but the others do not wait for it.
         if self.standing != Some(standing)
             && let Ok(metadata) = Metadata::new(&[standing])
             && self.groups.join_with(self.name.as_str(), &self.supervisor, metadata).is_ok()

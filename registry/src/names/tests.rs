@@ -39,7 +39,8 @@ fn node() -> Node {
 async fn a_loser_whose_function_hangs_ends_all_the_same() {
     let node = node();
     let loser = node.spawn::<Leader>(()).await.unwrap();
-    let (start, end) = (Instant::now(), node.monitor(&loser));
+    let start = Instant::now();
+    let end = node.monitor(&loser);
     let winner = AnyPid::unbound(instance("b@h"), 1);
     let policy = Policy::resolve(|_, _| pending());
     policy.apply(&node, Key::of("leader"), loser.any().clone(), winner);
@@ -49,7 +50,8 @@ async fn a_loser_whose_function_hangs_ends_all_the_same() {
 
 #[tokio::test(start_paused = true)]
 async fn a_call_to_a_name_without_an_owner_fails_in_the_end() {
-    let (node, start) = (node(), Instant::now());
+    let node = node();
+    let start = Instant::now();
     let nobody = node.names().via::<Leader>("leader");
     assert_eq!(nobody.call(Pid::leads).await, Err(CallError::NoProc));
     assert!(start.elapsed() >= OWNER_WAIT_MAX && start.elapsed() < 2 * OWNER_WAIT_MAX);

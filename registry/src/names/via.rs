@@ -1,4 +1,4 @@
-//! A name as an address.
+//! An address that follows a cluster name.
 
 use std::fmt;
 use std::marker::PhantomData;
@@ -9,7 +9,7 @@ use tokio::time::{Instant, timeout_at};
 
 use super::Names;
 
-/// How long a call waits for an actor that has the name, all in all. 5 s, as a call waits for its answer.
+/// Total time that a call waits for the name to have an owner. The limit is 5 s, like the default timeout of a call.
 pub(super) const OWNER_WAIT_MAX: Duration = Duration::from_secs(5);
 
 /// An address that sends each message to the current owner of a cluster name.
@@ -51,12 +51,12 @@ impl<A: Actor> Via<A> {
         &self,
         cast: impl FnOnce(&Pid<A>) -> Result<(), CastError>,
     ) -> Result<(), CastError> {
-        let nobody = || {
+        let placeholder = || {
             let node = self.names.0.node();
             let has_standby = self.names.has_standby(self.address.key());
             has_standby.then(|| node.pid(&AnyPid::unbound(node.instance().clone(), 0)))
         };
-        cast(&self.address.redirect(self.pid().or_else(nobody).ok_or(CastError::NoProc)?))
+        cast(&self.address.redirect(self.pid().or_else(placeholder).ok_or(CastError::NoProc)?))
     }
 
     /// Calls the name's current owner.
@@ -73,7 +73,8 @@ impl<A: Actor> Via<A> {
         &self,
         call: impl Fn(&Pid<A>) -> Call<A, R> + Send,
     ) -> Result<R, CallError> {
-        let (began, mut retry) = (Instant::now(), Retry::default());
+        let began = Instant::now();
+        let mut retry = Retry::default();
         let mut end = began + OWNER_WAIT_MAX;
         while Instant::now() < end {
             let pid = match self.address.pid_now::<A>(Need::Mailbox) {
@@ -88,7 +89,7 @@ impl<A: Actor> Via<A> {
                 end = Instant::now().min(began + call.time_limit()) + OWNER_WAIT_MAX;
             }
             match call.await {
-                // The call was not carried out.
+                // The call was not handled, so it is safe to retry.
                 Err(CallError::NoProc) => {}
                 answer => return answer,
             }

@@ -1,11 +1,11 @@
-//! Process groups of one scope, after OTP's `pg`.
+//! The process groups of one scope, modelled on OTP's `pg`.
 //!
-//! A node publishes (own actor, group) with the metadata of the member as a fact; the members of a group are the
-//! actors of all facts of all connected nodes. Groups do not conflict, so the members are the union.
+//! For each local member, a node publishes a fact that maps (actor, group) to the member's metadata. Memberships cannot
+//! conflict, so a group's members are the union over the facts of all connected nodes.
 //!
-//! Readers look at each [`Group`] while this changes it.
+//! Readers access each [`Group`] concurrently while the state machine changes it.
 //!
-//! Invariant: each monitor's snapshot with its later events gives exactly [`State::members`].
+//! Invariant: a monitor's snapshot, with its later events applied, equals [`State::members`].
 
 mod members;
 mod serials;
@@ -22,30 +22,30 @@ use starlings_replication::proto::subscriptions::{Subscriptions, TooMany};
 use starlings_replication::proto::{Input, Machine, Output};
 use starlings_runtime::{AnyPid, NodeInstance};
 
-use super::ended::Ended;
-use super::{FactKey, about};
+use super::exited::Exited;
+use super::{FactKey, keys_of_actor};
 use crate::key::{Key, Metadata};
 pub use members::Members;
 
-/// What happens to groups.
+/// An event of the state machine.
 #[derive(Debug, Clone)]
 pub enum Event {
-    /// A group has members: here they can be read.
+    /// A group has gained its first member. Readers find its members in the [`Group`].
     Opened(Key, Arc<Group>),
-    /// A group has no members any more, and does not exist.
+    /// A group has lost its last member, and no longer exists.
     Closed(Key),
-    /// A change that somebody follows.
+    /// A change in a monitored group.
     Changed {
         /// The group whose members have changed.
         group: Key,
         /// The actor that has joined or left.
         pid: AnyPid,
-        /// What it did.
+        /// Whether it joined or left.
         change: Change,
-        /// The monitors that are to get it.
+        /// The monitors to notify.
         monitors: Vec<MonitorId>,
     },
-    /// Look whether the subscribers of these monitors have room again.
+    /// The driver should check whether the subscribers of these monitors have mailbox room again.
     Lagging(Vec<MonitorId>),
 }
 
@@ -71,7 +71,7 @@ pub struct TooManyMonitors;
 /// Members of groups at one moment.
 pub type Snapshot = Vec<(Key, AnyPid)>;
 
-/// Where sends and events go.
+/// Collects the messages and events that the state machine outputs.
 pub type Outbox = Vec<Output<Event>>;
 
 /// Why joining or leaving a group failed. Nothing was changed.
@@ -91,13 +91,13 @@ pub enum GroupError {
     Full(#[from] TooManyFacts),
 }
 
-/// A group that has members, for readers.
+/// A non-empty group, shared with readers.
 #[derive(Debug, Default)]
 pub struct Group {
     members: RwLock<Members>,
-    /// How often a member was picked in turn.
+    /// The counter behind round-robin and random picks.
     turns: AtomicUsize,
-    /// The members as a list, as they were last asked for.
+    /// The cached list of members, with the snapshot that it was built from.
     list: Mutex<Option<(Members, Arc<[AnyPid]>)>>,
 }
 
@@ -108,7 +108,7 @@ impl Group {
         self.members.read().clone()
     }
 
-    /// The same as a list, which is made anew after a change.
+    /// Returns the members as a list, which is cached until they change.
     #[must_use]
     pub fn list(&self) -> Arc<[AnyPid]> {
         let members = self.members();
@@ -116,14 +116,14 @@ impl Group {
         match &*list {
             Some((earlier, list)) if members.is_unchanged_since(earlier) => Arc::clone(list),
             Some(_) | None => {
-                let made: Arc<[AnyPid]> = members.iter().collect();
-                *list = Some((members, Arc::clone(&made)));
-                made
+                let new: Arc<[AnyPid]> = members.iter().collect();
+                *list = Some((members, Arc::clone(&new)));
+                new
             }
         }
     }
 
-    /// A number that is greater by one each time.
+    /// Returns the counter's value, and increments it.
     pub(crate) fn next_turn(&self) -> usize {
         self.turns.fetch_add(1, Ordering::Relaxed)
     }
@@ -135,26 +135,26 @@ pub struct State {
     facts: Facts<FactKey, Metadata>,
     /// No group is empty.
     groups: BTreeMap<Key, Arc<Group>>,
-    /// How often local members have joined, if more than once.
+    /// The join counts of local members that have joined more than once.
     joins: BTreeMap<FactKey, u32>,
-    ended: Ended,
+    exited: Exited,
     monitors: Subscriptions<Key>,
-    /// The serials of the living actors that [`State::retire`] has taken out of a group.
+    /// The serials of the running actors that [`State::retire`] has removed from a group.
     retired: BTreeSet<u64>,
 }
 
 impl State {
-    /// A scope without groups. `me` is any pid of this node.
+    /// Creates a scope without groups. `me` is any pid of this node.
     #[must_use]
     pub fn new(me: AnyPid) -> Self {
-        let (groups, joins, ended, monitors) = Default::default();
+        let (groups, joins, exited, monitors) = Default::default();
         let facts = Facts::new(me);
-        Self { facts, groups, joins, ended, monitors, retired: BTreeSet::new() }
+        Self { facts, groups, joins, exited, monitors, retired: BTreeSet::new() }
     }
 
-    /// Makes `pid` a member, or counts one join more. The last metadata counts.
+    /// Adds `pid` to a group, or increments its join count. The latest metadata wins.
     ///
-    /// The caller sees to it that `pid` is alive, and that its end comes as an input.
+    /// The caller must ensure that `pid` is alive, and that its exit is passed in as an input.
     ///
     /// # Errors
     /// `NotLocal` and `Full`; nothing is changed.
@@ -177,7 +177,7 @@ impl State {
         Ok(())
     }
 
-    /// Takes one join back; after the last one `pid` is no member.
+    /// Undoes one join. After the last one, `pid` is no longer a member.
     ///
     /// # Errors
     /// `NotLocal` and `NotJoined`; nothing is changed.
@@ -204,17 +204,17 @@ impl State {
         Ok(())
     }
 
-    /// Takes the members of this node that are about to end out of each group that has others. The other groups keep
-    /// theirs: work that is under way may need them. Such a member can still leave, without an error.
+    /// Removes the local members that are about to exit from each group that has other members. A group without other
+    /// members keeps them, since work in progress may need them. A removed member can still leave without an error.
     pub fn retire(&mut self, ends: &dyn Fn(&AnyPid) -> bool, outbox: &mut Outbox) {
         let mut has_others = BTreeMap::new();
-        let goes = |(serial, group): &&FactKey| {
-            let look = || self.members(group).iter().any(|pid| !ends(&pid));
+        let is_retiring = |(serial, group): &&FactKey| {
+            let any_stays = || self.members(group).iter().any(|pid| !ends(&pid));
             ends(&self.facts.me().pid(*serial))
-                && *has_others.entry(group.clone()).or_insert_with(look)
+                && *has_others.entry(group.clone()).or_insert_with(any_stays)
         };
         let facts = self.facts.own().range(..).map(|(fact, _)| fact);
-        for fact in facts.filter(goes).cloned().collect::<Vec<_>>() {
+        for fact in facts.filter(is_retiring).cloned().collect::<Vec<_>>() {
             self.retired.insert(fact.0);
             self.withdraw(fact, outbox);
         }
@@ -232,8 +232,8 @@ impl State {
         groups.filter(|(_, group)| !group.members.read().is_empty()).map(|(key, _)| key)
     }
 
-    /// Begins to watch a group, or all of them, and returns who is a member of what at this moment. Every later
-    /// change, and no earlier one, is an event for the monitor.
+    /// Starts monitoring one group or all groups, and returns the current memberships. The monitor gets an event for
+    /// every later change, and for no earlier one.
     ///
     /// # Errors
     /// [`TooManyMonitors`]; nothing is watched.
@@ -243,13 +243,13 @@ impl State {
         subscriber: AnyPid,
         outbox: &mut Outbox,
     ) -> Result<(MonitorId, Snapshot), TooManyMonitors> {
-        // Before: what is told of lost members is no news for this monitor.
+        // Take the snapshot first: it may report lost members, and the new monitor must not get those events.
         let snapshot = self.snapshot(group.as_ref(), outbox);
         let number = self.monitors.add(group, subscriber).map_err(|TooMany| TooManyMonitors)?;
         Ok((MonitorId(number), snapshot))
     }
 
-    /// Ends a monitor; `false` if there is none. No later event names it.
+    /// Cancels a monitor, so that no later event names it. Returns `false` if it does not exist.
     pub fn demonitor(&mut self, MonitorId(number): MonitorId) -> bool {
         self.monitors.remove(number)
     }
@@ -260,7 +260,7 @@ impl State {
         self.monitors.get(number).map(|subscription| &subscription.subscriber)
     }
 
-    /// The subscriber did not take an event: it gets no more until it has room for a snapshot.
+    /// Records that the subscriber missed an event. It gets no more until it has room for a snapshot.
     pub fn lag(&mut self, MonitorId(number): MonitorId) {
         self.monitors.lag(number);
     }
@@ -276,12 +276,12 @@ impl State {
         Some((subscription.subscriber, snapshot))
     }
 
-    /// The subscriber took the snapshot, and gets events again.
+    /// Records that the subscriber received the snapshot, and resumes its events.
     pub fn catch_up(&mut self, MonitorId(number): MonitorId) {
         self.monitors.catch_up(number);
     }
 
-    /// The facts below the groups, for tests and inspection.
+    /// The underlying facts, for tests and inspection.
     #[must_use]
     pub const fn facts(&self) -> &Facts<FactKey, Metadata> {
         &self.facts
@@ -309,36 +309,40 @@ impl State {
         snapshot
     }
 
-    /// Takes a fact of this node back.
+    /// Withdraws a fact of this node.
     fn withdraw(&mut self, fact: FactKey, outbox: &mut Outbox) {
         self.joins.remove(&fact);
-        // Removals are never too many.
+        // A removal cannot exceed the limit on facts.
         let _ = self.facts.put(fact.clone(), None);
         self.remove(&Arc::clone(self.facts.me()), fact, outbox);
     }
 
-    fn on_ended(&mut self, pid: &AnyPid, outbox: &mut Outbox) {
+    fn on_exit(&mut self, pid: &AnyPid, outbox: &mut Outbox) {
         self.monitors.forget(pid);
         if self.check_local(pid).is_ok() {
             self.retired.remove(&pid.serial());
-            let facts = self.facts.own().range(about(pid.serial()));
+            let facts = self.facts.own().range(keys_of_actor(pid.serial()));
             let facts: Vec<_> = facts.map(|(fact, _)| fact.clone()).collect();
-            facts.into_iter().for_each(|fact| self.withdraw(fact, outbox));
+            for fact in facts {
+                self.withdraw(fact, outbox);
+            }
             return;
         }
-        // Also if its node is not known yet: its facts may be on their way.
-        self.ended.insert(pid);
+        // Remember the exit even if the actor's node is not known yet, since its facts may be in flight.
+        self.exited.insert(pid);
         if let Some(home) = self.facts.home(pid.instance()).cloned() {
-            let facts = self.facts.keys_of(pid.instance(), about(pid.serial()));
+            let facts = self.facts.keys_of(pid.instance(), keys_of_actor(pid.serial()));
             let facts: Vec<_> = facts.cloned().collect();
-            facts.into_iter().for_each(|fact| self.remove(&home, fact, outbox));
+            for fact in facts {
+                self.remove(&home, fact, outbox);
+            }
         }
     }
 
     fn on_changed(&mut self, changed: Changed<FactKey, Metadata>, outbox: &mut Outbox) {
         let Changed { home, key: fact, value } = changed;
         match value {
-            Some(_) if self.ended.has(home.instance(), fact.0) => {}
+            Some(_) if self.exited.contains(home.instance(), fact.0) => {}
             Some(metadata) => self.add(&home, fact, metadata, outbox),
             None => self.remove(&home, fact, outbox),
         }
@@ -357,17 +361,17 @@ impl State {
             found = self.groups.get(&group);
         }
         let insert = |found: &Group| found.members.write().insert(home, serial, metadata);
-        let is_news = match found {
+        let is_new = match found {
             Some(found) => insert(found),
             None => {
-                let made = Arc::<Group>::default();
-                insert(&made);
-                self.groups.insert(group.clone(), Arc::clone(&made));
-                outbox.push(Output::Event(Event::Opened(group.clone(), made)));
+                let new = Arc::<Group>::default();
+                insert(&new);
+                self.groups.insert(group.clone(), Arc::clone(&new));
+                outbox.push(Output::Event(Event::Opened(group.clone(), new)));
                 true
             }
         };
-        if is_news {
+        if is_new {
             self.report(group, home.pid(serial), Change::Joined, outbox);
         }
     }
@@ -378,25 +382,27 @@ impl State {
         };
         let is_removed = found.members.write().remove(home, serial);
         if is_removed {
-            self.close_if_over(&group, outbox);
+            self.close_if_empty(&group, outbox);
             self.report(group, home.pid(serial), Change::Left, outbox);
         }
     }
 
-    /// Removes the members of lost nodes from one group. The other groups follow in slices.
+    /// Removes the members on lost nodes from one group. The other groups are cleaned up later, in slices.
     fn remove_lost(&mut self, group: &Key, outbox: &mut Outbox) {
         let Some(found) = self.groups.get(group) else {
             return;
         };
         let lost = found.members.write().take_lost();
         if !lost.is_empty() {
-            self.close_if_over(group, outbox);
-            lost.into_iter().for_each(|pid| self.report(group.clone(), pid, Change::Left, outbox));
+            self.close_if_empty(group, outbox);
+            for pid in lost {
+                self.report(group.clone(), pid, Change::Left, outbox);
+            }
         }
     }
 
-    fn close_if_over(&mut self, group: &Key, outbox: &mut Outbox) {
-        if self.groups.get(group).is_some_and(|found| found.members.read().is_over()) {
+    fn close_if_empty(&mut self, group: &Key, outbox: &mut Outbox) {
+        if self.groups.get(group).is_some_and(|found| found.members.read().has_no_parts()) {
             self.groups.remove(group);
             outbox.push(Output::Event(Event::Closed(group.clone())));
         }
@@ -410,7 +416,7 @@ impl State {
         }
     }
 
-    fn look_for_room(&mut self, now: Duration, outbox: &mut Outbox) {
+    fn poll_lagging(&mut self, now: Duration, outbox: &mut Outbox) {
         if let Some(lagging) = self.monitors.lagging(now) {
             let lagging = lagging.into_iter().map(MonitorId).collect();
             outbox.push(Output::Event(Event::Lagging(lagging)));
@@ -425,8 +431,8 @@ impl Machine for State {
 
     fn handle(&mut self, now: Duration, input: Input<'_>, outbox: &mut Outbox) {
         match &input {
-            Input::Ended(pid) => self.on_ended(pid, outbox),
-            Input::Elapsed => self.look_for_room(now, outbox),
+            Input::Ended(pid) => self.on_exit(pid, outbox),
+            Input::Elapsed => self.poll_lagging(now, outbox),
             Input::Up { .. }
             | Input::Down(_)
             | Input::Received { .. }

@@ -1,25 +1,25 @@
-//! Eventually consistent names of one scope: available in every partition, one owner in the end.
+//! The eventually consistent names of one scope. Names are available in every partition, and converge on one owner.
 //!
-//! A node publishes (own actor, name) with a [`Claim`] as a fact. Claims of several nodes for one name meet when
-//! two nodes registered it without knowing of each other. The greatest claim wins: the one that has stood longest,
-//! by [levels](seniority); of these the latest by a Lamport counter; of these the greater pid. A node that sees
-//! its own claim beaten withdraws it and reports that once.
+//! For each local name, a node publishes a fact that maps (actor, name) to a [`Claim`]. Claims conflict when two nodes
+//! registered a name without knowing of each other. The greatest claim wins: claims are compared first by age, in
+//! [levels](seniority), where the oldest wins; then by Lamport counter, where the latest wins; and then by pid. A node
+//! that sees its own claim beaten withdraws it, and reports that once.
 //!
-//! Two nodes may see a third one, and not each other. If claims to a name stand against each other for
-//! [`RELAY_AFTER`], each node that sees them publishes what it sees; so the loser learns of the winner.
+//! Two nodes may both be connected to a third, but not to each other. If a conflict lasts for [`RELAY_AFTER`], each
+//! node that sees it relays the claims, so that the loser learns of the winner.
 //!
-//! Two more machines publish their facts beside the claims, so that other nodes see all in one order: `handoffs`
-//! carries what the owners of a name hand on, and `sightings` asks other nodes whether they see a lost one.
+//! Two more state machines publish their facts together with the claims, so that other nodes see them all in one order.
+//! `handoffs` transfers state between the owners of a name, and `reachability` asks other nodes whether they can still
+//! reach a lost node.
 //!
-//! Invariants: what [`State::whereis`] returns depends on nothing but the set of facts and the actors known to have
-//! ended; a claim of this node is published only while no greater one is known; of two claims, never both lose to
-//! each other.
+//! Invariants: the result of [`State::whereis`] depends only on the set of facts and the actors known to have exited; a
+//! claim of this node is published only while no greater one is known; and two claims never both lose to each other.
 
 mod claims;
 mod handoffs;
 mod publishers;
+mod reachability;
 pub mod seniority;
-mod sightings;
 mod succession;
 mod wire;
 
@@ -32,46 +32,47 @@ use starlings_replication::proto::facts::{Changed, Facts, Home, TooManyFacts};
 use starlings_replication::proto::{Input, Machine, Output};
 use starlings_runtime::{AnyPid, NodeInstance};
 
-use super::ended::Ended;
-use super::{FactKey, about};
+use super::exited::Exited;
+use super::{FactKey, keys_of_actor};
 use crate::key::{Key, Metadata};
 pub use claims::Owner;
 use claims::{Claims, Source};
 use handoffs::Handoffs;
 pub use handoffs::{BACKLOGS_SINCE, HANDING_ON_SINCE};
+use reachability::Reachability;
 use seniority::{Marks, Seniority};
-use sightings::Sightings;
 pub use succession::News;
 pub use wire::{Claim, Fact, MovedFrom, Seen, Value};
 use wire::{LEFT_BY, MARKS_OF, MISSED_BY, SEEN_BY, SIGHTED_BY};
 
-/// How long claims stand against each other until the nodes that see them publish that. Nodes that see each other
-/// settle it within milliseconds.
+/// How long a conflict lasts before the nodes that see it relay its claims. Directly connected nodes resolve a conflict
+/// within milliseconds.
 pub const RELAY_AFTER: Duration = Duration::from_secs(2);
 
-/// How far the order of a claim may be above all that this node knows. 2^40: more than a cluster registers in its
-/// life. A claim beyond it is a fault, and is ignored, so that the orders cannot be used up.
+/// How far a claim's order may exceed the greatest that this node knows. 2^40 is more registrations than a cluster ever
+/// makes. A claim beyond that is faulty and is ignored, so that the counter cannot be exhausted.
 const ORDER_JUMP_MAX: u64 = 1 << 40;
 
-/// Claims to one name that a node publishes as seen, the greatest first, and that others take from it. Count. The
-/// losers only have to learn of the greatest; the others stand by in case that its actor ends.
+/// Most claims to one name that a node relays, greatest first, or accepts from a relay. The losers need only the
+/// greatest; the others are fallbacks in case its actor exits.
 const SEEN_MAX: usize = 16;
 
-/// Nodes of which a takeover says that it has moved the name from their claims: the latest. Count. A name would have to
-/// be moved so often before the first owner hears of it.
+/// Most nodes that a takeover lists in `moved_from`, keeping the latest. To exceed this, a name would have to move this
+/// many times before the first owner hears of it.
 const MOVED_MAX: usize = 16;
 
 impl Claim {
-    /// Whether the name was moved from a claim, and both are not in conflict.
+    /// Whether this claim deliberately took the name from `other`, in which case the two are not in conflict.
     fn has_moved(&self, other: &Owner) -> bool {
-        let (node, order) = (other.pid.instance(), other.claim.order);
-        let is_it =
+        let node = other.pid.instance();
+        let order = other.claim.order;
+        let is_other =
             |(of, serial): &(NodeInstance, u64)| of == node && *serial == other.pid.serial();
-        self.replaces.as_deref().is_some_and(is_it)
+        self.replaces.as_deref().is_some_and(is_other)
             || self.moved_from.iter().any(|(of, up_to)| of == node && order <= *up_to)
     }
 
-    /// Without what no node of this build sends.
+    /// Discards a `moved_from` list that is longer than any node of this build sends.
     fn bounded(mut self) -> Self {
         if self.moved_from.len() > MOVED_MAX {
             self.moved_from = MovedFrom::default();
@@ -80,18 +81,18 @@ impl Claim {
     }
 }
 
-/// What happens to names.
+/// An event of the state machine.
 #[derive(Debug, Clone)]
 pub enum Event {
-    /// Another actor has a name, or nobody.
+    /// A name has a new owner, or none.
     Changed {
         /// The name whose owner has changed.
         name: Key,
-        /// The actor, and the node from which this one knows it: with that node, the owner is gone.
+        /// The owner, and the node from which this node learned of it. If that node is lost, so is the owner.
         owner: Option<(AnyPid, Arc<Home>)>,
     },
-    /// An actor of this node has lost its name to one that had registered it elsewhere at the same time. Reported
-    /// once, by the loser's node alone, after the [`Event::Changed`].
+    /// A local actor has lost its name to an actor that registered it concurrently on another node. Only the loser's
+    /// node reports this, once, after the [`Event::Changed`].
     Conflict {
         /// The name that both had registered.
         name: Key,
@@ -111,7 +112,7 @@ pub enum Event {
     },
 }
 
-/// Where sends and events go.
+/// Collects the messages and events that the state machine outputs.
 pub type Outbox = Vec<Output<Event>>;
 
 /// Why a name was not registered or unregistered. Nothing was changed.
@@ -153,47 +154,47 @@ pub struct State {
     /// The greatest order seen in any claim.
     order: u64,
     seniority: Seniority,
-    /// The marks of other nodes.
+    /// The seniority marks that other nodes have published.
     marks: BTreeMap<NodeInstance, Marks>,
-    ended: Ended,
-    /// The names with claims of several nodes, and since when.
+    exited: Exited,
+    /// The names that several nodes claim, with the time at which each conflict began.
     contested: BTreeMap<Key, Duration>,
-    /// The names of which this node publishes what it sees.
+    /// The names whose claims this node relays.
     relayed: BTreeSet<Key>,
-    /// The names of which other nodes have published what they see.
-    heard_of: BTreeSet<Key>,
+    /// The names whose claims other nodes have relayed to this one.
+    relayed_by_others: BTreeSet<Key>,
     handoffs: Handoffs,
-    sightings: Sightings,
+    reachability: Reachability,
     news: Vec<News>,
 }
 
 impl State {
-    /// A scope without names. `me` is any pid of this node.
+    /// Creates a scope without names. `me` is any pid of this node.
     #[must_use]
     pub fn new(me: AnyPid) -> Self {
-        let (names, seniority, marks, ended) = Default::default();
-        let (contested, relayed, heard_of) = Default::default();
+        let (names, seniority, marks, exited) = Default::default();
+        let (contested, relayed, relayed_by_others) = Default::default();
         let facts = Facts::new(me);
-        let (handoffs, sightings, news) = Default::default();
+        let (handoffs, reachability, news) = Default::default();
         Self {
             facts,
             names,
             order: 0,
             seniority,
             marks,
-            ended,
+            exited,
             contested,
             relayed,
-            heard_of,
+            relayed_by_others,
             handoffs,
-            sightings,
+            reachability,
             news,
         }
     }
 
-    /// Gives `name` to `pid`, if nobody is seen to have it. Seen here from now on.
+    /// Registers `name` for `pid`, unless an owner is known. The name is visible on this node immediately.
     ///
-    /// The caller sees to it that `pid` is alive, and that its end comes as an input.
+    /// The caller must ensure that `pid` is alive, and that its exit is passed in as an input.
     ///
     /// # Errors
     /// `NotLocal`, `Taken`, `Full`.
@@ -212,7 +213,7 @@ impl State {
         self.claim(now, name, pid, metadata, None, outbox)
     }
 
-    /// Gives `name` to `pid` whoever has it. The actor that had it is not in conflict: its node reports
+    /// Registers `name` for `pid`, even if it has an owner. This is not a conflict: the previous owner's node reports
     /// [`Event::Moved`].
     ///
     /// # Errors
@@ -241,7 +242,7 @@ impl State {
         metadata: Metadata,
         outbox: &mut Outbox,
     ) -> Result<(), NameError> {
-        let owner = self.own(name)?.clone();
+        let owner = self.local_owner(name)?.clone();
         let claim = Claim { metadata, ..owner.claim };
         let fact = (owner.pid.serial(), name.clone());
         self.facts.put(fact, Some(Fact::Claim(claim.clone())))?;
@@ -251,7 +252,7 @@ impl State {
         Ok(())
     }
 
-    /// Takes a name from a pid of this node.
+    /// Frees a name whose owner is local.
     ///
     /// # Errors
     /// `NotRegistered`, `OwnedElsewhere`.
@@ -261,7 +262,7 @@ impl State {
         name: &Key,
         outbox: &mut Outbox,
     ) -> Result<(), NameError> {
-        let serial = self.own(name)?.pid.serial();
+        let serial = self.local_owner(name)?.pid.serial();
         self.withdraw(now, &(serial, name.clone()), outbox);
         Ok(())
     }
@@ -279,10 +280,10 @@ impl State {
 
     /// The names that an actor of this node has claimed.
     pub fn names_of(&self, pid: &AnyPid) -> impl Iterator<Item = &Key> {
-        self.facts.own().range(about(pid.serial())).map(|((_, name), _)| name)
+        self.facts.own().range(keys_of_actor(pid.serial())).map(|((_, name), _)| name)
     }
 
-    /// The facts below the names, for tests and inspection.
+    /// The underlying facts, for tests and inspection.
     #[must_use]
     pub const fn facts(&self) -> &Facts<FactKey, Fact> {
         &self.facts
@@ -296,8 +297,8 @@ impl State {
         if pid.instance() == self.me() { Ok(()) } else { Err(NameError::NotLocal) }
     }
 
-    /// The owner of a name, if it is of this node.
-    fn own(&self, name: &Key) -> Result<&Owner, NameError> {
+    /// Returns the owner of a name, or fails unless the owner is local.
+    fn local_owner(&self, name: &Key) -> Result<&Owner, NameError> {
         let owner = self.whereis(name).ok_or(NameError::NotRegistered)?;
         if owner.pid.instance() == self.me() {
             Ok(owner)
@@ -306,7 +307,7 @@ impl State {
         }
     }
 
-    /// Publishes a claim greater than all that were seen.
+    /// Publishes a claim whose order is greater than any seen so far.
     fn claim(
         &mut self,
         now: Duration,
@@ -319,11 +320,11 @@ impl State {
         let known = replaced.as_ref().and_then(|_| self.names.get(&name));
         let moved_from = known.map(Claims::to_move_from).unwrap_or_default();
         let is_same = replaced.as_ref().is_some_and(|before| before.pid == *pid);
-        // The successor inherits how long the name was held, and a little more: what it replaces may reach its next
-        // level before it hears of this.
-        let more = u8::from(!is_same);
+        // The successor inherits the replaced claim's level plus one, because that claim may reach its next level
+        // before its node hears of the takeover.
+        let level_bonus = u8::from(!is_same);
         let level_min =
-            replaced.as_ref().map_or(0, |before| self.level(before).saturating_add(more));
+            replaced.as_ref().map_or(0, |before| self.level(before).saturating_add(level_bonus));
         let replaces = replaced.filter(|_| !is_same);
         let replaces = replaces.map(|before| (before.pid.instance().clone(), before.pid.serial()));
         let order = self.order + 1;
@@ -332,12 +333,13 @@ impl State {
         self.facts.put((pid.serial(), name.clone()), Some(Fact::Claim(claim.clone())))?;
         self.order = order;
         self.seniority.insert(now, order);
-        let (mut before, me) = (None, Source::Direct(Arc::clone(self.facts.me())));
+        let mut before = None;
+        let me = Source::Direct(Arc::clone(self.facts.me()));
         self.change(now, &name, outbox, |claims| {
-            before = claims.take_of(pid.instance());
+            before = claims.take_claim_of(pid.instance());
             claims.insert(Owner::new(me, pid.clone(), claim));
         });
-        // After the new claim, so that no node sees the name free in between.
+        // Withdraw the old claim after publishing the new one, so that no node sees the name free in between.
         if let Some(before) = before {
             self.seniority.remove(before.claim.order);
             if before.pid != *pid {
@@ -347,25 +349,27 @@ impl State {
         Ok(())
     }
 
-    /// Takes a claim of this node back.
+    /// Withdraws a claim of this node.
     fn withdraw(&mut self, now: Duration, fact: &FactKey, outbox: &mut Outbox) {
         if let Some(Fact::Claim(claim)) = self.facts.own().get(fact) {
             self.seniority.remove(claim.order);
         }
-        // Removals are never too many.
+        // A removal cannot exceed the limit on facts.
         let _ = self.facts.put(fact.clone(), None);
         let pid = self.facts.me().pid(fact.0);
         self.change(now, &fact.1, outbox, |claims| claims.remove(&pid));
     }
 
-    fn on_ended(&mut self, now: Duration, pid: &AnyPid, outbox: &mut Outbox) {
+    fn on_exit(&mut self, now: Duration, pid: &AnyPid, outbox: &mut Outbox) {
         if self.check_local(pid).is_ok() {
-            let facts = self.facts.own().range(about(pid.serial()));
+            let facts = self.facts.own().range(keys_of_actor(pid.serial()));
             let facts: Vec<_> = facts.map(|(fact, _)| fact.clone()).collect();
-            facts.iter().for_each(|fact| self.withdraw(now, fact, outbox));
+            for fact in &facts {
+                self.withdraw(now, fact, outbox);
+            }
         } else {
-            self.ended.insert(pid);
-            let facts = self.facts.keys_of(pid.instance(), about(pid.serial()));
+            self.exited.insert(pid);
+            let facts = self.facts.keys_of(pid.instance(), keys_of_actor(pid.serial()));
             let names: Vec<_> = facts.map(|(_, name)| name.clone()).collect();
             for name in names {
                 self.change(now, &name, outbox, |claims| claims.remove(pid));
@@ -378,31 +382,32 @@ impl State {
         match (serial, value) {
             (MARKS_OF, Some(Fact::Marks(marks))) => {
                 self.marks.insert(home.instance().clone(), marks.bounded());
-                self.look_again(now, outbox);
+                self.rerank_conflicts(now, outbox);
             }
             (MARKS_OF, _) => {}
             (LEFT_BY, fact) => {
                 self.handoffs.note_left(&home, &name, fact.is_some());
                 self.news.push(News::Values(name));
             }
-            (MISSED_BY, fact) => self.sightings.on_missed(&mut self.facts, &home, &name, fact),
-            (SIGHTED_BY, fact) => self.sightings.on_sighted(&home, &name, fact.is_some()),
+            (MISSED_BY, fact) => self.reachability.on_missed(&mut self.facts, &home, &name, fact),
+            (SIGHTED_BY, fact) => self.reachability.on_sighted(&home, &name, fact.is_some()),
             (SEEN_BY, value) => {
                 let seen = if let Some(Fact::Seen(seen)) = value { seen } else { Vec::new() };
                 self.on_seen(now, &home, &name, seen, outbox);
             }
             (serial, Some(Fact::Claim(claim))) => {
-                let is_fault = claim.order.saturating_sub(self.order) > ORDER_JUMP_MAX;
-                if !is_fault && !self.ended.has(home.instance(), serial) {
+                let is_faulty = claim.order.saturating_sub(self.order) > ORDER_JUMP_MAX;
+                if !is_faulty && !self.exited.contains(home.instance(), serial) {
                     self.order = self.order.max(claim.order);
                     let source = Source::Direct(Arc::clone(&home));
                     let owner = Owner::new(source, home.pid(serial), claim.bounded());
-                    let mut is_anew = false;
+                    let mut is_update = false;
                     self.change(now, &name, outbox, |claims| {
-                        is_anew = claims.shown().is_some_and(|shown| shown.pid == owner.pid);
+                        is_update =
+                            claims.last_winner().is_some_and(|winner| winner.pid == owner.pid);
                         claims.insert(owner);
                     });
-                    self.news.extend(is_anew.then_some(News::Metadata(name)));
+                    self.news.extend(is_update.then_some(News::Metadata(name)));
                 }
             }
             (serial, _) => {
@@ -412,7 +417,7 @@ impl State {
         }
     }
 
-    /// Another node has published what it sees of a name.
+    /// Handles the claims to a name that another node has relayed.
     fn on_seen(
         &mut self,
         now: Duration,
@@ -421,7 +426,7 @@ impl State {
         seen: Vec<Seen>,
         outbox: &mut Outbox,
     ) {
-        self.heard_of.insert(name.clone());
+        self.relayed_by_others.insert(name.clone());
         let me = self.me().clone();
         self.change(now, name, outbox, |claims| {
             claims.forget_seen(by);
@@ -433,16 +438,16 @@ impl State {
         });
     }
 
-    /// Compares all claims again that stand against each other: levels, or the connected nodes, have changed.
-    fn look_again(&mut self, now: Duration, outbox: &mut Outbox) {
-        let names = self.contested.keys().chain(&self.relayed).chain(&self.heard_of);
+    /// Re-ranks all conflicting claims, after levels or the set of connected nodes have changed.
+    fn rerank_conflicts(&mut self, now: Duration, outbox: &mut Outbox) {
+        let names = self.contested.keys().chain(&self.relayed).chain(&self.relayed_by_others);
         let names: BTreeSet<Key> = names.cloned().collect();
         for name in names {
             self.change(now, &name, outbox, |_| {});
         }
     }
 
-    /// How long a claim has stood, as far as this node knows.
+    /// Returns a claim's seniority level, as far as this node knows it.
     #[must_use]
     pub fn level(&self, owner: &Owner) -> u8 {
         let node = owner.pid.instance();
@@ -452,7 +457,7 @@ impl State {
         level.max(owner.claim.level_min)
     }
 
-    /// Changes the claims to a name, and does everything that follows from it.
+    /// Edits the claims to a name, re-ranks them, and acts on a change of owner.
     fn change(
         &mut self,
         now: Duration,
@@ -461,9 +466,10 @@ impl State {
         edit: impl FnOnce(&mut Claims),
     ) {
         let mut claims = self.names.get_mut(name).map(std::mem::take).unwrap_or_default();
-        let before = claims.shown().map(|owner| (owner.pid.clone(), Arc::clone(owner.home())));
+        let before =
+            claims.last_winner().map(|owner| (owner.pid.clone(), Arc::clone(owner.home())));
         edit(&mut claims);
-        // What a third node says of a node that is connected is older than what that node says.
+        // A relayed claim is ignored if its own node is connected, since that node's facts are more recent.
         let is_counted = |owner: &Owner| match &owner.source {
             Source::Direct(home) => !home.is_gone(),
             Source::Seen(by) => !by.is_gone() && self.facts.home(owner.pid.instance()).is_none(),
@@ -479,9 +485,9 @@ impl State {
             outbox.push(Output::Event(Event::Changed { name: name.clone(), owner: after }));
         }
         let beaten = claims.beaten(self.me()).cloned();
-        self.note_contest(now, name, &claims);
+        self.track_conflict(now, name, &claims);
         match self.names.get_mut(name) {
-            Some(place) if !claims.is_empty() => *place = claims,
+            Some(slot) if !claims.is_empty() => *slot = claims,
             Some(_) => drop(self.names.remove(name)),
             None if claims.is_empty() => {}
             None => drop(self.names.insert(name.clone(), claims)),
@@ -501,7 +507,9 @@ impl State {
         };
         self.withdraw(now, &(own.pid.serial(), name.clone()), outbox);
         let is_moved = winner.claim.has_moved(own);
-        let (name, loser, winner) = (name.clone(), own.pid.clone(), winner.pid);
+        let name = name.clone();
+        let loser = own.pid.clone();
+        let winner = winner.pid;
         outbox.push(Output::Event(if is_moved {
             Event::Moved { name, from: loser, to: winner }
         } else {
@@ -509,15 +517,15 @@ impl State {
         }));
     }
 
-    /// Keeps what this node publishes about claims that stand against each other.
-    fn note_contest(&mut self, now: Duration, name: &Key, claims: &Claims) {
+    /// Tracks whether a name is in conflict, and updates the claims that this node relays for it.
+    fn track_conflict(&mut self, now: Duration, name: &Key, claims: &Claims) {
         if claims.are_of_several_nodes() {
             self.contested.entry(name.clone()).or_insert(now);
         } else if !self.contested.is_empty() {
             self.contested.remove(name);
         }
-        if !claims.has_seen() && !self.heard_of.is_empty() {
-            self.heard_of.remove(name);
+        if !claims.has_seen() && !self.relayed_by_others.is_empty() {
+            self.relayed_by_others.remove(name);
         }
         if self.relayed.contains(name) {
             let seen = |owner: &Owner| Seen {
@@ -525,11 +533,11 @@ impl State {
                 serial: owner.pid.serial(),
                 claim: Claim { level_min: self.level(owner), ..owner.claim.clone() },
             };
-            // Whoever gets this knows this node's own claims.
+            // Receivers already know this node's own claims.
             let of_others = claims.direct().filter(|owner| owner.pid.instance() != self.me());
             let seen: Vec<_> = of_others.take(SEEN_MAX).map(seen).collect();
             let is_over = seen.is_empty();
-            // A node that owns too many facts tells the others nothing of this name.
+            // A node that has reached its limit on facts relays nothing for this name.
             let fact = (!is_over).then_some(Fact::Seen(seen));
             let _ = self.facts.put((SEEN_BY, name.clone()), fact);
             if is_over {
@@ -541,7 +549,7 @@ impl State {
     fn on_elapsed(&mut self, now: Duration, outbox: &mut Outbox) {
         if let Some(marks) = self.seniority.advance(now).cloned() {
             let _ = self.facts.put((MARKS_OF, Key::of("marks")), Some(Fact::Marks(marks)));
-            self.look_again(now, outbox);
+            self.rerank_conflicts(now, outbox);
         }
         let is_due = |(_, since): &(&Key, &Duration)| **since + RELAY_AFTER <= now;
         let due = self.contested.iter().filter(is_due).map(|(name, _)| name.clone());
@@ -563,14 +571,14 @@ impl Machine for State {
             return;
         }
         let changes = self.facts.changes(now, &input, outbox);
-        self.sightings.handle(now, &mut self.facts, &input);
+        self.reachability.handle(now, &mut self.facts, &input);
         match &input {
-            Input::Ended(pid) => self.on_ended(now, pid, outbox),
+            Input::Ended(pid) => self.on_exit(now, pid, outbox),
             Input::Elapsed => self.on_elapsed(now, outbox),
-            Input::Up { .. } => self.look_again(now, outbox),
+            Input::Up { .. } => self.rerank_conflicts(now, outbox),
             Input::Down(peer) => {
                 self.marks.remove(peer);
-                self.look_again(now, outbox);
+                self.rerank_conflicts(now, outbox);
             }
             Input::Received { .. } | Input::Refused(_) | Input::Leaving => {}
         }
@@ -583,7 +591,11 @@ impl Machine for State {
         let not_relayed = |(name, _): &(&Key, &Duration)| !self.relayed.contains(*name);
         let relays = self.contested.iter().filter(not_relayed).map(|(_, at)| *at + RELAY_AFTER);
         let others = self.facts.deadline().into_iter().chain(self.seniority.deadline());
-        relays.chain(others).chain(self.handoffs.deadline()).chain(self.sightings.deadline()).min()
+        relays
+            .chain(others)
+            .chain(self.handoffs.deadline())
+            .chain(self.reachability.deadline())
+            .min()
     }
 
     fn on_open(&mut self) {

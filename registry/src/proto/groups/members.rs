@@ -14,7 +14,7 @@ use crate::key::Metadata;
 /// whatever the size of the group.
 #[derive(Clone, Default)]
 pub struct Members {
-    /// By node; a node that was lost may still be there.
+    /// One part for each node, sorted by node. The part of a lost node may not have been removed yet.
     parts: Arc<Vec<Part>>,
 }
 
@@ -23,7 +23,7 @@ pub struct Members {
 struct Part {
     home: Arc<Home>,
     serials: Serials,
-    /// Of the members that have any.
+    /// The metadata of the members whose metadata is not empty.
     metadata: Arc<BTreeMap<u64, Metadata>>,
 }
 
@@ -81,7 +81,7 @@ impl Members {
         Self { parts: Arc::new(parts.collect()) }
     }
 
-    /// The members on nodes that do not drain.
+    /// Returns the members on nodes that are not draining.
     pub(crate) fn staying(&self) -> Self {
         let parts = self.parts().filter(|part| !part.home.pid(0).is_on_leaving_node());
         Self { parts: Arc::new(parts.cloned().collect()) }
@@ -103,7 +103,7 @@ impl Members {
         self.parts.iter().filter(|part| !part.home.is_gone())
     }
 
-    /// Whether these are the same members as those of an earlier look, which is cheap to find out.
+    /// Checks cheaply whether the members are the same as in an earlier snapshot.
     pub(crate) fn is_unchanged_since(&self, earlier: &Self) -> bool {
         Arc::ptr_eq(&self.parts, &earlier.parts) && !self.has_lost()
     }
@@ -113,27 +113,27 @@ impl Members {
         self.parts.iter().any(|part| part.home.is_gone())
     }
 
-    /// The same for an earlier session with this node.
+    /// Whether members from an earlier session with this node are still to be removed.
     pub(super) fn has_lost_of(&self, node: &NodeInstance) -> bool {
         self.parts.iter().any(|part| part.home.is_gone() && part.home.instance() == node)
     }
 
-    /// Whether nobody is left, not even of a lost node.
-    pub(super) fn is_over(&self) -> bool {
+    /// Whether no members are left, not even on a lost node.
+    pub(super) fn has_no_parts(&self) -> bool {
         self.parts.is_empty()
     }
 
-    /// Adds a member, or changes its metadata; `false` if it was a member already.
+    /// Adds a member, or changes its metadata. Returns `false` if it was already a member.
     pub(super) fn insert(&mut self, home: &Arc<Home>, serial: u64, metadata: Metadata) -> bool {
         let parts = Arc::make_mut(&mut self.parts);
-        let place = parts.iter().position(|part| Arc::ptr_eq(&part.home, home));
-        let place = place.unwrap_or_else(|| {
-            let place = parts.partition_point(|part| part.home.instance() < home.instance());
+        let index = parts.iter().position(|part| Arc::ptr_eq(&part.home, home));
+        let index = index.unwrap_or_else(|| {
+            let index = parts.partition_point(|part| part.home.instance() < home.instance());
             let (serials, metadata) = Default::default();
-            parts.insert(place, Part { home: Arc::clone(home), serials, metadata });
-            place
+            parts.insert(index, Part { home: Arc::clone(home), serials, metadata });
+            index
         });
-        let Some(part) = parts.get_mut(place) else {
+        let Some(part) = parts.get_mut(index) else {
             return false;
         };
         if metadata != Metadata::EMPTY {
@@ -144,26 +144,26 @@ impl Members {
         part.serials.insert(serial)
     }
 
-    /// Removes a member; `false` if it is none.
+    /// Removes a member. Returns `false` if it was not a member.
     pub(super) fn remove(&mut self, home: &Arc<Home>, serial: u64) -> bool {
         let has = |part: &Part| Arc::ptr_eq(&part.home, home) && part.serials.contains(serial);
-        let Some(place) = self.parts.iter().position(has) else {
+        let Some(index) = self.parts.iter().position(has) else {
             return false;
         };
         let parts = Arc::make_mut(&mut self.parts);
-        if let Some(part) = parts.get_mut(place) {
+        if let Some(part) = parts.get_mut(index) {
             part.serials.remove(serial);
             if part.metadata.contains_key(&serial) {
                 Arc::make_mut(&mut part.metadata).remove(&serial);
             }
             if part.serials.len() == 0 {
-                parts.remove(place);
+                parts.remove(index);
             }
         }
         true
     }
 
-    /// Removes the members of lost nodes, and gives them.
+    /// Removes and returns the members on lost nodes.
     pub(super) fn take_lost(&mut self) -> Vec<AnyPid> {
         let mut lost = Vec::new();
         if self.has_lost() {

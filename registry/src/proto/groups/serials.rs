@@ -1,16 +1,16 @@
-//! A sorted set of serials that is cheap to copy, and cheap to change while copies of it are read.
+//! A sorted copy-on-write set of serials, which is cheap to clone and cheap to change while clones are being read.
 //!
-//! The serials stand in chunks. A change copies the chunk that it is about, and the list of chunks, only if a copy
-//! of the set still uses them.
+//! The serials are stored in chunks. A change copies the affected chunk and the list of chunks, but only if a clone
+//! still shares them.
 
 use std::sync::Arc;
 
-/// Serials in one chunk. Count. 512: a chunk is copied in 100 ns, and 100,000 serials have some 300 chunks.
+/// Most serials in one chunk. A chunk of 512 is copied in 100 ns, and 100,000 serials take about 300 chunks.
 const CHUNK_LEN: usize = 512;
 
 #[derive(Debug, Clone, Default)]
 pub(super) struct Serials {
-    /// None is empty, and each begins above the end of the one before.
+    /// No chunk is empty, and each begins above the end of the previous one.
     chunks: Arc<Vec<Arc<Vec<u64>>>>,
     len: usize,
 }
@@ -20,11 +20,11 @@ impl Serials {
         self.len
     }
 
-    /// Adds a serial; `false` if it is there.
+    /// Adds a serial. Returns `false` if it was already present.
     pub(super) fn insert(&mut self, serial: u64) -> bool {
-        let place = self.place_of(serial);
+        let index = self.chunk_index(serial);
         let chunks = Arc::make_mut(&mut self.chunks);
-        let Some(chunk) = chunks.get_mut(place) else {
+        let Some(chunk) = chunks.get_mut(index) else {
             chunks.push(Arc::new(vec![serial]));
             self.len += 1;
             return true;
@@ -37,32 +37,32 @@ impl Serials {
         if chunk.len() < CHUNK_LEN {
             chunk.insert(at, serial);
         } else if at == chunk.len() {
-            // New actors have the greatest serials: their chunks stay full.
-            chunks.insert(place + 1, Arc::new(vec![serial]));
+            // New actors have the greatest serials, so start a new chunk and leave this one full.
+            chunks.insert(index + 1, Arc::new(vec![serial]));
         } else {
             let mut upper = chunk.split_off(CHUNK_LEN / 2);
             match at.checked_sub(CHUNK_LEN / 2) {
                 Some(at) => upper.insert(at, serial),
                 None => chunk.insert(at, serial),
             }
-            chunks.insert(place + 1, Arc::new(upper));
+            chunks.insert(index + 1, Arc::new(upper));
         }
         true
     }
 
-    /// Removes a serial; `false` if it is not there.
+    /// Removes a serial. Returns `false` if it was not present.
     pub(super) fn remove(&mut self, serial: u64) -> bool {
-        let place = self.place_of(serial);
-        let Some(at) = self.chunks.get(place).and_then(|chunk| chunk.binary_search(&serial).ok())
+        let index = self.chunk_index(serial);
+        let Some(at) = self.chunks.get(index).and_then(|chunk| chunk.binary_search(&serial).ok())
         else {
             return false;
         };
         let chunks = Arc::make_mut(&mut self.chunks);
-        if let Some(chunk) = chunks.get_mut(place) {
+        if let Some(chunk) = chunks.get_mut(index) {
             let chunk = Arc::make_mut(chunk);
             chunk.remove(at);
             if chunk.is_empty() {
-                chunks.remove(place);
+                chunks.remove(index);
             }
         }
         self.len -= 1;
@@ -70,7 +70,7 @@ impl Serials {
     }
 
     pub(super) fn contains(&self, serial: u64) -> bool {
-        let chunk = self.chunks.get(self.place_of(serial));
+        let chunk = self.chunks.get(self.chunk_index(serial));
         chunk.is_some_and(|chunk| chunk.binary_search(&serial).is_ok())
     }
 
@@ -78,19 +78,19 @@ impl Serials {
         self.chunks.iter().flat_map(|chunk| chunk.iter()).copied()
     }
 
-    /// The serial at a place in the order.
-    pub(super) fn get(&self, mut place: usize) -> Option<u64> {
+    /// Returns the serial at an index, in sorted order.
+    pub(super) fn get(&self, mut index: usize) -> Option<u64> {
         for chunk in self.chunks.iter() {
-            match chunk.get(place) {
+            match chunk.get(index) {
                 Some(serial) => return Some(*serial),
-                None => place -= chunk.len(),
+                None => index -= chunk.len(),
             }
         }
         None
     }
 
-    /// The chunk in which a serial stands, or would stand: the last one that begins at or below it.
-    fn place_of(&self, serial: u64) -> usize {
+    /// Returns the index of the chunk that holds a serial or would hold it: the last that begins at or below it.
+    fn chunk_index(&self, serial: u64) -> usize {
         let begins = |chunk: &Arc<Vec<u64>>| chunk.first().is_some_and(|first| *first <= serial);
         self.chunks.partition_point(begins).saturating_sub(1)
     }
@@ -102,11 +102,13 @@ mod tests {
 
     use super::*;
 
-    /// Goal: it is a sorted set, also while copies of it live, which stay as they were.
+    /// Goal: it behaves as a sorted set, and changes do not affect existing clones.
     #[test]
     fn serials_are_a_sorted_set() {
-        let (mut serials, mut model) = (Serials::default(), BTreeSet::new());
-        let (mut number, mut copies) = (1_u64, Vec::new());
+        let mut serials = Serials::default();
+        let mut model = BTreeSet::new();
+        let mut number = 1_u64;
+        let mut copies = Vec::new();
         for round in 0..20_000 {
             number = number
                 .wrapping_mul(6_364_136_223_846_793_005)
@@ -128,8 +130,8 @@ mod tests {
         copies.push((serials, model));
         for (serials, model) in copies {
             assert!(serials.iter().eq(model.iter().copied()));
-            for place in [0, model.len() / 2, model.len()] {
-                assert_eq!(serials.get(place), model.iter().copied().nth(place));
+            for index in [0, model.len() / 2, model.len()] {
+                assert_eq!(serials.get(index), model.iter().copied().nth(index));
             }
         }
     }
@@ -137,7 +139,9 @@ mod tests {
     #[test]
     fn chunks_of_growing_serials_stay_full() {
         let mut serials = Serials::default();
-        (0..10 * CHUNK_LEN as u64).for_each(|serial| assert!(serials.insert(serial)));
+        for serial in 0..10 * CHUNK_LEN as u64 {
+            assert!(serials.insert(serial));
+        }
         assert_eq!(serials.chunks.len(), 10);
     }
 }

@@ -51,7 +51,8 @@ fn monitor(groups: &mut State, group: Option<&str>) -> (MonitorId, Vec<(Key, Any
 // promise: group.join
 #[test]
 fn two_joins_need_two_leaves_and_show_once() {
-    let (mut groups, mut outbox) = (scope(), Vec::new());
+    let mut groups = scope();
+    let mut outbox = Vec::new();
     monitor(&mut groups, None);
     join(&mut groups, "g", &pid(1), &mut outbox);
     join(&mut groups, "g", &pid(1), &mut outbox);
@@ -67,8 +68,11 @@ fn two_joins_need_two_leaves_and_show_once() {
 
 #[test]
 fn three_joins_need_three_leaves() {
-    let (mut groups, mut outbox) = (scope(), Vec::new());
-    (0..3).for_each(|_| join(&mut groups, "g", &pid(1), &mut outbox));
+    let mut groups = scope();
+    let mut outbox = Vec::new();
+    for _ in 0..3 {
+        join(&mut groups, "g", &pid(1), &mut outbox);
+    }
     for left in [1, 1, 0] {
         groups.leave(&key("g"), &pid(1), &mut outbox).unwrap();
         assert_eq!(members(&groups, "g").len(), left);
@@ -77,7 +81,8 @@ fn three_joins_need_three_leaves() {
 
 #[test]
 fn only_pids_of_this_life_join_and_leave() {
-    let (mut groups, mut outbox) = (scope(), Vec::new());
+    let mut groups = scope();
+    let mut outbox = Vec::new();
     let foreign = pid_of("b", 1);
     let joined = groups.join(key("g"), &foreign, Metadata::EMPTY, &mut outbox);
     assert_eq!(joined, Err(GroupError::NotLocal));
@@ -89,8 +94,11 @@ fn only_pids_of_this_life_join_and_leave() {
 // promise: group.death
 #[test]
 fn a_death_leaves_all_groups_whatever_the_joins() {
-    let (mut groups, mut outbox) = (scope(), Vec::new());
-    ["g", "g", "h"].iter().for_each(|group| join(&mut groups, group, &pid(1), &mut outbox));
+    let mut groups = scope();
+    let mut outbox = Vec::new();
+    for group in &["g", "g", "h"] {
+        join(&mut groups, group, &pid(1), &mut outbox);
+    }
     join(&mut groups, "g", &pid(2), &mut outbox);
     groups.handle(NOW, Input::Ended(&pid(1)), &mut outbox);
     assert_eq!(groups.groups().collect::<Vec<_>>(), [&key("g")]);
@@ -100,7 +108,8 @@ fn a_death_leaves_all_groups_whatever_the_joins() {
 // promise: group.monitor
 #[test]
 fn a_monitor_hears_what_comes_after_its_snapshot() {
-    let (mut groups, mut outbox) = (scope(), Vec::new());
+    let mut groups = scope();
+    let mut outbox = Vec::new();
     join(&mut groups, "g", &pid(1), &mut outbox);
     let (id, snapshot) = monitor(&mut groups, Some("g"));
     let (_, all) = monitor(&mut groups, None);
@@ -118,7 +127,8 @@ fn a_monitor_hears_what_comes_after_its_snapshot() {
 /// Goal: a subscriber that is too slow gets no events until it has taken a new snapshot.
 #[test]
 fn a_monitor_that_lags_is_offered_a_snapshot() {
-    let (mut groups, mut outbox) = (scope(), Vec::new());
+    let mut groups = scope();
+    let mut outbox = Vec::new();
     let (id, _) = monitor(&mut groups, Some("g"));
     groups.lag(id);
     join(&mut groups, "g", &pid(1), &mut outbox);
@@ -148,7 +158,8 @@ fn monitors_are_bounded() {
 // promise: group.metadata
 #[test]
 fn metadata_goes_with_its_member() {
-    let (mut groups, mut outbox) = (scope(), Vec::new());
+    let mut groups = scope();
+    let mut outbox = Vec::new();
     let metadata = |text: &[u8]| Metadata::new(text).unwrap();
     groups.join(key("g"), &pid(1), metadata(b"eu"), &mut outbox).unwrap();
     join(&mut groups, "g", &pid(2), &mut outbox);

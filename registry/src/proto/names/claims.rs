@@ -12,20 +12,20 @@ use super::{Claim, MOVED_MAX, MovedFrom};
 /// An actor that claims a name.
 #[derive(Debug, Clone)]
 pub struct Owner {
-    /// The actor, of this node or another one.
+    /// The actor, which may be local or remote.
     pub pid: AnyPid,
-    /// What decides between it and others that claim the name.
+    /// The claim, which ranks the actor against other claimants.
     pub claim: Claim,
-    /// How this node knows of it.
+    /// How this node learned of the claim.
     pub(super) source: Source,
 }
 
-/// How a node knows of a claim.
+/// How a node learned of a claim.
 #[derive(Debug, Clone)]
 pub(super) enum Source {
     /// From the actor's node.
     Direct(Arc<Home>),
-    /// From a node that sees the actor's node.
+    /// Relayed by a node that is connected to the actor's node.
     Seen(Arc<Home>),
 }
 
@@ -34,7 +34,7 @@ impl Owner {
         Self { pid, claim, source }
     }
 
-    /// The node from which this one knows of the claim.
+    /// The node from which this node learned of the claim.
     pub(super) const fn home(&self) -> &Arc<Home> {
         match &self.source {
             Source::Direct(home) | Source::Seen(home) => home,
@@ -46,11 +46,11 @@ impl Owner {
     }
 }
 
-/// The claims to one name: the greatest first, then those that it beats. Seldom more than one.
+/// The claims to one name, greatest first. There is seldom more than one.
 #[derive(Debug, Default)]
 pub(super) struct Claims {
     all: Vec<Owner>,
-    /// How many count. Those behind are of a lost node, or are known better from elsewhere.
+    /// How many of the first claims are valid. The rest came from a lost node, or are superseded by direct facts.
     counted: usize,
 }
 
@@ -59,8 +59,8 @@ impl Claims {
         self.all.iter().take(self.counted).find(|owner| !owner.home().is_gone())
     }
 
-    /// The claim that was the greatest at the last change, whatever has become of its node.
-    pub(super) fn shown(&self) -> Option<&Owner> {
+    /// Returns the claim that was greatest at the last change, even if its node has since been lost.
+    pub(super) fn last_winner(&self) -> Option<&Owner> {
         self.all.first().filter(|_| self.counted > 0)
     }
 
@@ -68,7 +68,7 @@ impl Claims {
         self.all.is_empty()
     }
 
-    /// Adds a claim, in place of an earlier one of the same actor from the same source.
+    /// Adds a claim, replacing an earlier one by the same actor from the same source.
     pub(super) fn insert(&mut self, owner: Owner) {
         let is_same = |other: &Owner| {
             other.pid == owner.pid
@@ -79,7 +79,7 @@ impl Claims {
             Some(other) => *other = owner,
             None => {
                 if self.all.is_empty() {
-                    // Most names have one claim for ever.
+                    // Most names only ever have one claim.
                     self.all.reserve_exact(1);
                 }
                 self.all.push(owner);
@@ -92,26 +92,26 @@ impl Claims {
         self.all.retain(|owner| owner.pid != *pid);
     }
 
-    /// Removes the claim of an actor that its node has published in one session.
+    /// Removes an actor's claim that its node published in the session `home`.
     pub(super) fn remove_from(&mut self, home: &Arc<Home>, pid: &AnyPid) {
-        let is_it = |owner: &Owner| {
+        let is_match = |owner: &Owner| {
             owner.pid == *pid && owner.is_direct() && Arc::ptr_eq(owner.home(), home)
         };
-        self.all.retain(|owner| !is_it(owner));
+        self.all.retain(|owner| !is_match(owner));
     }
 
-    /// Removes what a node had published of others.
+    /// Removes the claims that a node had relayed.
     pub(super) fn forget_seen(&mut self, by: &Arc<Home>) {
         self.all.retain(|owner| owner.is_direct() || !Arc::ptr_eq(owner.home(), by));
     }
 
-    /// Takes the claim of a node.
-    pub(super) fn take_of(&mut self, node: &NodeInstance) -> Option<Owner> {
+    /// Removes and returns the direct claim of a node.
+    pub(super) fn take_claim_of(&mut self, node: &NodeInstance) -> Option<Owner> {
         let is_of = |owner: &Owner| owner.is_direct() && owner.pid.instance() == node;
-        self.all.iter().position(is_of).map(|place| self.all.remove(place))
+        self.all.iter().position(is_of).map(|index| self.all.remove(index))
     }
 
-    /// What a claim that takes the name on purpose moves it from: all that are known.
+    /// Returns the `moved_from` list for a deliberate takeover, which covers all known claims.
     pub(super) fn to_move_from(&self) -> MovedFrom {
         let mut all = BTreeMap::new();
         for Owner { pid, claim, .. } in &self.all {
@@ -127,7 +127,7 @@ impl Claims {
         latest.into()
     }
 
-    /// Puts the greatest claim first, of those that count.
+    /// Sorts the claims: valid ones first, and the greatest first among those.
     pub(super) fn sort(
         &mut self,
         is_counted: impl Fn(&Owner) -> bool,
@@ -136,21 +136,21 @@ impl Claims {
         self.all.retain(|owner| !owner.home().is_gone());
         if self.all.len() > 1 {
             self.all.sort_by(|a, b| {
-                let place = |owner| (is_counted(owner), rank(owner));
-                place(b).cmp(&place(a)).then_with(|| b.pid.cmp(&a.pid))
+                let sort_key = |owner| (is_counted(owner), rank(owner));
+                sort_key(b).cmp(&sort_key(a)).then_with(|| b.pid.cmp(&a.pid))
             });
         }
         self.counted = self.all.iter().take_while(|owner| is_counted(owner)).count();
     }
 
-    /// The claim of this node, if another one is greater.
+    /// Returns this node's claim, if another node's claim is greater.
     pub(super) fn beaten(&self, me: &NodeInstance) -> Option<&Owner> {
         let behind = self.all.iter().take(self.counted).skip(1);
         let mut own = behind.filter(|owner| owner.pid.instance() == me);
         own.next().filter(|_| self.owner().is_some_and(|owner| owner.pid.instance() != me))
     }
 
-    /// The claims that this node knows from their own nodes.
+    /// Returns the valid claims that came directly from their own nodes.
     pub(super) fn direct(&self) -> impl Iterator<Item = &Owner> {
         self.all.iter().take(self.counted).filter(|owner| owner.is_direct())
     }

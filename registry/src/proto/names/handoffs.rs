@@ -1,7 +1,7 @@
-//! The values that wait on this node for the owner of a name, and their way there.
+//! Handoff values that wait on this node for the owner of a name, and their transfer to the owner's node.
 //!
 //! ```text
-//!   a, whose actor has ended            b, a standby
+//!   a, whose actor exited               b, a standby
 //!   ── Left; the claim is gone ──────▶  takes the name, and waits
 //!   ◀──────────────────────── Claim ──
 //!   ── Values{7} ────────────────────▶
@@ -9,14 +9,14 @@
 //!   ── Left is gone ─────────────────▶  starts the actor
 //! ```
 //!
-//! A node takes all values that it is sent, and sends them on if it sees the owner elsewhere. One batch at a time is
-//! on its way to each node.
+//! A node accepts all values that it is sent, and forwards them if it sees the owner elsewhere. At most one batch is in
+//! flight to each node.
 //!
 //! Invariant: a value is on some node until an owner takes it there.
-//! - **Loss.** A batch is sent again until its number is acknowledged.
-//! - **Duplication.** A node takes no batch whose number is not above the last one of that sender.
-//! - **A lost receiver.** Its batch stays its own until the name has another owner. Only then may a value come twice.
-//!   A backlog is dropped instead, because a cast must not be handled twice.
+//! - **Loss.** A batch is resent until its number is acknowledged.
+//! - **Duplication.** A node ignores a batch whose number is not above the last one from that sender.
+//! - **A lost receiver.** Its batch stays assigned to it until the name has another owner. Only then can a value be
+//!   delivered twice. A backlog is dropped instead, because a cast must not be handled twice.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -31,39 +31,39 @@ use super::publishers::Publishers;
 use super::wire::{ACK, VALUES, Value, Values};
 use crate::key::Key;
 
-/// The first version of the service that takes values.
+/// The first version of the service that accepts handoff values.
 pub const HANDING_ON_SINCE: u32 = 2;
 
 /// The first version of the service that takes backlogs: the casts that an exiting actor has not begun. Nodes of this
 /// version also take back casts that reach a closed mailbox.
 pub const BACKLOGS_SINCE: u32 = 3;
 
-/// Most that waits on one node in one scope. Bytes; beyond it, the values of the name that has waited longest are dropped.
-/// 1 GiB: values for names that nobody takes again would add up for ever.
+/// Most bytes that wait on one node in one scope. Beyond this, the values of the name that has waited longest are
+/// dropped. Without a limit, values for names that are never claimed again would accumulate for ever.
 const WAITING_BYTES_MAX: usize = 1024 << 20;
 
-/// Size of a batch, above which nothing is added. Bytes. 2 MiB: so much moves in a round trip, and the facts of the
-/// scope wait behind it, for 170 ms in a network of 100 Mbit/s.
+/// A batch stops growing once it has this many bytes. 2 MiB is the amount that moves per round trip, and the scope's
+/// facts queue behind it, for 170 ms at 100 Mbit/s.
 const BATCH_BYTES: usize = 2 << 20;
 
-/// What a value weighs beside its bytes.
+/// The overhead in bytes that is counted for each value.
 const VALUE_BYTES: usize = 128;
 
-/// Time after which an unacknowledged batch is sent again, and one that was refused. Each try doubles it, up to
-/// [`RETRY_MAX`].
+/// The initial delays before resending a batch that is unacknowledged, or that was refused. Each attempt doubles the
+/// delay, up to [`RETRY_MAX`].
 const RETRY_MIN: Duration = Duration::from_secs(1);
 const REFUSED_MIN: Duration = Duration::from_millis(20);
 const RETRY_MAX: Duration = Duration::from_secs(8);
 
-/// How long a node delays its acknowledgement of values that it has to send on. 250 ms: the owner is to see that they
-/// are here before it sees that they have gone from their sender.
+/// How long a node delays acknowledging values that it must forward. The owner has to learn that the values are here
+/// before it learns that they have left their sender.
 const ACK_WAIT: Duration = Duration::from_millis(250);
 
-/// Senders whose last number is remembered. Count; beyond it, the one that has been silent longest is forgotten.
+/// Most senders whose last batch number is remembered. Beyond this, the longest-silent sender is forgotten.
 const SENDERS_MAX: usize = 4096;
 
 impl Value {
-    /// What a value counts as where values are bounded. Bytes.
+    /// Returns the size in bytes that a value counts for towards limits.
     #[must_use]
     pub const fn weigh(key: &str, encoded: &Encoded) -> usize {
         key.len() + encoded.bytes.len() + VALUE_BYTES
@@ -78,11 +78,11 @@ impl Value {
 #[derive(Debug)]
 struct ValueQueue {
     values: VecDeque<Value>,
-    /// The node that is to get them.
+    /// The node to which they will be sent.
     to: Option<NodeInstance>,
     /// Its key in `Handoffs::ages`.
     age: u64,
-    /// Whether some have come from another node.
+    /// Whether any of the values came from another node.
     is_received: bool,
 }
 
@@ -97,23 +97,23 @@ struct InFlight {
 #[derive(Debug, Default)]
 pub(super) struct Handoffs {
     queues: BTreeMap<Key, ValueQueue>,
-    /// The names of the queues, the oldest first, and what all queues weigh.
+    /// The names of the queues, oldest first. The next field is the total size of all queues.
     ages: BTreeMap<u64, Key>,
     bytes: usize,
-    /// The connected nodes that take values, with the queues that are for them.
+    /// The connected nodes that accept values, each with the names of the queues that are routed to it.
     peers: BTreeMap<NodeInstance, BTreeSet<Key>>,
     /// The connected nodes that run a version before [`BACKLOGS_SINCE`].
     pub(super) earlier_peers: BTreeSet<NodeInstance>,
     in_flight: BTreeMap<NodeInstance, InFlight>,
-    /// The last number that was given to a queue or a batch.
+    /// The last number that was assigned to a queue or a batch.
     number: u64,
     acknowledged: u64,
-    /// The last batch of each sender, and when it came.
+    /// The number and arrival time of each sender's last batch.
     senders: BTreeMap<NodeInstance, (u64, Duration)>,
-    /// When the last batch of each sender is acknowledged.
-    owed: BTreeMap<NodeInstance, Duration>,
+    /// When the acknowledgement of each sender's last batch is due.
+    acks_due: BTreeMap<NodeInstance, Duration>,
     /// The other nodes on which values wait.
-    left: Publishers,
+    holders: Publishers,
     is_leaving: bool,
 }
 
@@ -123,7 +123,7 @@ impl Handoffs {
         self.queues.is_empty() && self.in_flight.is_empty()
     }
 
-    /// Whether values for a name wait here, or are not acknowledged yet.
+    /// Whether values for a name are queued here or unacknowledged.
     pub(super) fn has(&self, name: &Key) -> bool {
         self.queues.contains_key(name) || self.is_in_flight(name)
     }
@@ -132,7 +132,7 @@ impl Handoffs {
         self.in_flight.values().any(|batch| batch.values.by_name.contains_key(name))
     }
 
-    /// The names for which that is so; some come twice.
+    /// Returns the names that have queued or unacknowledged values, possibly with duplicates.
     pub(super) fn names(&self) -> impl Iterator<Item = &Key> {
         let sent = self.in_flight.values().flat_map(|batch| batch.values.by_name.keys());
         sent.chain(self.queues.keys())
@@ -167,28 +167,29 @@ impl Handoffs {
         backlog
     }
 
-    /// The same for those that were sent, and are not acknowledged.
+    /// Takes the chunks of casts for a name that were sent but not acknowledged.
     pub(super) fn take_unacknowledged_backlog(&mut self, name: &Key) -> Vec<Value> {
         let sent =
             self.in_flight.values_mut().filter_map(|batch| batch.values.by_name.get_mut(name));
         sent.flat_map(|values| values.extract_if(.., |value| value.encoded.is_backlog())).collect()
     }
 
-    /// How many values wait here, or are not acknowledged yet.
+    /// Returns the number of values that are queued or unacknowledged.
     pub(super) fn count(&self) -> usize {
         let sent = self.in_flight.values().flat_map(|batch| batch.values.by_name.values());
         sent.map(Vec::len).chain(self.queues.values().map(|queue| queue.values.len())).sum()
     }
 
-    /// The name whose values have to go, since too much waits.
+    /// Returns the name whose values must be dropped, if the queues exceed their size limit.
     pub(super) fn oldest_over_limit(&self) -> Option<Key> {
         self.ages.values().next().filter(|_| self.bytes > WAITING_BYTES_MAX).cloned()
     }
 
-    /// Takes the first values of a name, until they weigh so much.
+    /// Takes values from the front of a name's queue until they add up to at least `bytes_min`.
     fn take_some(&mut self, name: &Key, bytes_min: usize) -> Vec<Value> {
         let Some(queue) = self.queues.get_mut(name) else { return Vec::new() };
-        let (mut values, mut bytes) = (Vec::new(), 0);
+        let mut values = Vec::new();
+        let mut bytes = 0;
         while bytes < bytes_min
             && let Some(value) = queue.values.pop_front()
         {
@@ -205,16 +206,17 @@ impl Handoffs {
     }
 }
 
-/// Values on their way out.
+/// Sending values.
 impl Handoffs {
     pub(super) fn on_up(&mut self, peer: &NodeInstance) {
         self.peers.entry(peer.clone()).or_default();
         if let Some(batch) = self.in_flight.get_mut(peer) {
-            (batch.retry_at, batch.tries) = (Duration::ZERO, 0);
+            batch.retry_at = Duration::ZERO;
+            batch.tries = 0;
         }
     }
 
-    /// Gives the names whose values were on their way to that node.
+    /// Returns the names whose values were in flight to the lost node.
     pub(super) fn on_down(&mut self, peer: &NodeInstance) -> Vec<Key> {
         for name in self.peers.remove(peer).into_iter().flatten() {
             self.set_receiver(&name, None);
@@ -223,17 +225,17 @@ impl Handoffs {
         batch.flat_map(|batch| batch.values.by_name.keys().cloned()).collect()
     }
 
-    /// The incarnations of a node that take values.
+    /// Returns the connected incarnations of a node that accept values.
     pub(super) fn incarnations_of(&self, node: &NodeId) -> Vec<NodeInstance> {
-        self.peers.keys().filter(|life| life.node == *node).cloned().collect()
+        self.peers.keys().filter(|incarnation| incarnation.node == *node).cloned().collect()
     }
 
     pub(super) fn takes_values(&self, peer: &NodeInstance) -> bool {
         self.peers.contains_key(peer)
     }
 
-    /// Sets the node over which the owner of a name is reached; it may be this one. Returns the backlog that was on its way
-    /// to a lost node, which may have handled it.
+    /// Sets the node through which the owner of a name is reached, which may be this node. Returns the backlog that was
+    /// in flight to a lost node, which may have handled it.
     pub(super) fn route(&mut self, name: &Key, to: Option<&NodeInstance>) -> Vec<Value> {
         let mut recalled = Vec::new();
         self.in_flight.retain(|peer, batch| {
@@ -259,11 +261,11 @@ impl Handoffs {
         }
     }
 
-    /// The batches and acknowledgements that are due.
+    /// Returns the batches and acknowledgements that are due.
     pub(super) fn sends(&mut self, now: Duration) -> Vec<(NodeInstance, Bytes)> {
-        let owed = self.owed.extract_if(.., |_, at| *at <= now);
-        let acks = owed.filter_map(|(to, _)| {
-            // A sender that was lost sends its batch again.
+        let acks_due = self.acks_due.extract_if(.., |_, at| *at <= now);
+        let acks = acks_due.filter_map(|(to, _)| {
+            // A lost sender needs no acknowledgement, since it resends its batch when it is back.
             let (number, _) = self.senders.get(&to).filter(|_| self.peers.contains_key(&to))?;
             Some((to, Batch::of(ACK, Need::Required, number)))
         });
@@ -275,7 +277,7 @@ impl Handoffs {
         let due: Vec<_> = due.cloned().collect();
         let send = |peer: NodeInstance| {
             let mut batch = self.in_flight.remove(&peer).unwrap_or_else(|| self.next_batch(&peer));
-            batch.retry_at = now + pause(RETRY_MIN, batch.tries);
+            batch.retry_at = now + backoff(RETRY_MIN, batch.tries);
             batch.tries += 1;
             let bytes = Batch::of(VALUES, Need::Required, &batch.values);
             self.in_flight.insert(peer.clone(), batch);
@@ -285,9 +287,10 @@ impl Handoffs {
         sends
     }
 
-    /// The next batch for a node.
+    /// Builds the next batch for a node.
     fn next_batch(&mut self, peer: &NodeInstance) -> InFlight {
-        let (mut by_name, mut bytes) = (BTreeMap::new(), 0);
+        let mut by_name = BTreeMap::new();
+        let mut bytes = 0;
         while bytes < BATCH_BYTES
             && let Some(name) = self.peers.get(peer).and_then(BTreeSet::first).cloned()
         {
@@ -305,11 +308,11 @@ impl Handoffs {
 
     pub(super) fn on_refused(&mut self, now: Duration, peer: &NodeInstance) {
         if let Some(batch) = self.in_flight.get_mut(peer) {
-            batch.retry_at = batch.retry_at.min(now + pause(REFUSED_MIN, batch.tries));
+            batch.retry_at = batch.retry_at.min(now + backoff(REFUSED_MIN, batch.tries));
         }
     }
 
-    /// Gives the names whose values have arrived.
+    /// Handles an acknowledgement, and returns the names whose values have arrived.
     pub(super) fn on_ack(&mut self, from: &NodeInstance, number: u64) -> Vec<Key> {
         if self.in_flight.get(from).is_none_or(|batch| batch.values.number != number) {
             return Vec::new();
@@ -319,13 +322,14 @@ impl Handoffs {
         batch.flat_map(|batch| batch.values.by_name.into_keys()).collect()
     }
 
-    /// How many batches have arrived.
+    /// Returns how many batches have been acknowledged.
     pub(super) const fn acknowledged(&self) -> u64 {
         self.acknowledged
     }
 
-    /// Whether a connected node is still to get values, or an acknowledgement. Values that were received wait for an owner: they
-    /// may have come after the shutdown has waited for successors, and their sender has dropped them.
+    /// Whether values or an acknowledgement still have to be sent to a connected node. Received values count even while
+    /// they have no owner: they may have arrived after the shutdown waited for successors, and their sender has dropped
+    /// its copy.
     pub(super) fn is_sending(&self) -> bool {
         self.deadline().is_some()
             || !self.peers.is_empty() && self.queues.values().any(|queue| queue.is_received)
@@ -333,7 +337,7 @@ impl Handoffs {
 
     pub(super) fn deadline(&self) -> Option<Duration> {
         let peers = self.peers.keys().take_while(|_| !self.is_empty());
-        peers.filter_map(|peer| self.due_at(peer)).chain(self.owed.values().copied()).min()
+        peers.filter_map(|peer| self.due_at(peer)).chain(self.acks_due.values().copied()).min()
     }
 
     fn due_at(&self, peer: &NodeInstance) -> Option<Duration> {
@@ -343,14 +347,14 @@ impl Handoffs {
     }
 }
 
-/// Values on their way in.
+/// Receiving values.
 impl Handoffs {
-    /// A node that leaves takes no values: they stay with their sender.
+    /// A node that is leaving accepts no values, so they stay with their sender.
     pub(super) const fn set_leaving(&mut self, is_leaving: bool) {
         self.is_leaving = is_leaving;
     }
 
-    /// Gives the values of a batch, unless they have come before.
+    /// Returns the values of a batch, unless it is a duplicate or this node is leaving.
     pub(super) fn on_values(
         &mut self,
         now: Duration,
@@ -359,14 +363,14 @@ impl Handoffs {
         is_own: impl Fn(&Key) -> bool,
     ) -> BTreeMap<Key, Vec<Value>> {
         if self.senders.get(from).is_some_and(|(last, _)| number <= *last) {
-            self.owed.entry(from.clone()).or_insert(now);
+            self.acks_due.entry(from.clone()).or_insert(now);
             return BTreeMap::new();
         }
         if self.is_leaving {
             return BTreeMap::new();
         }
         let wait = if by_name.keys().all(is_own) { Duration::ZERO } else { ACK_WAIT };
-        self.owed.insert(from.clone(), now + wait);
+        self.acks_due.insert(from.clone(), now + wait);
         self.senders.insert(from.clone(), (number, now));
         if self.senders.len() > SENDERS_MAX {
             let silent = self.senders.iter().min_by_key(|(_, (_, at))| *at);
@@ -381,15 +385,16 @@ impl Handoffs {
     }
 
     pub(super) fn note_left(&mut self, on: &Arc<Home>, name: &Key, has_values: bool) {
-        self.left.set(name, on, has_values);
+        self.holders.set(name, on, has_values);
     }
 
-    /// When the last batch came from a node on which values for a name wait, or zero; `None` if there is no such node.
+    /// Returns when the last batch arrived from any node that holds values for a name, or zero if none has arrived.
+    /// Returns `None` if no node holds values.
     ///
-    /// An unacknowledged batch counts too: the name may have come back here, and its values follow it.
+    /// An unacknowledged batch counts too, because the name may have returned to this node, and its values will follow.
     pub(super) fn expected(&self, name: &Key) -> Option<Duration> {
         let heard_at = |node| self.senders.get(node).map_or(Duration::ZERO, |(_, at)| *at);
-        self.left
+        self.holders
             .of(name)
             .map(heard_at)
             .max()
@@ -397,8 +402,8 @@ impl Handoffs {
     }
 }
 
-fn pause(least: Duration, tries: u32) -> Duration {
-    RETRY_MAX.min(least * 2_u32.saturating_pow(tries.min(16)))
+fn backoff(initial: Duration, tries: u32) -> Duration {
+    RETRY_MAX.min(initial * 2_u32.saturating_pow(tries.min(16)))
 }
 
 #[cfg(test)]

@@ -8,12 +8,12 @@ use starlings_runtime::NodeInstance;
 
 use crate::key::Key;
 
-/// The nodes by key.
+/// The publishing nodes of each key.
 #[derive(Debug, Default)]
 pub(super) struct Publishers(BTreeMap<Key, Vec<Arc<Home>>>);
 
 impl Publishers {
-    /// Notes that a node publishes the fact, or does not any more.
+    /// Records whether a node publishes the fact.
     pub(super) fn set(&mut self, key: &Key, home: &Arc<Home>, publishes: bool) {
         let homes = self.0.entry(key.clone()).or_default();
         homes.retain(|other| !Arc::ptr_eq(other, home));
@@ -23,7 +23,7 @@ impl Publishers {
         }
     }
 
-    /// The connected nodes that publish it.
+    /// Returns the connected nodes that publish the fact.
     pub(super) fn of(&self, key: &Key) -> impl Iterator<Item = &NodeInstance> {
         let homes = self.0.get(key).into_iter().flatten();
         homes.filter(|home| !home.is_gone()).map(|home| home.instance())

@@ -1,24 +1,24 @@
-//! How long names have been held, in steps that all nodes see alike.
+//! The age of claims, in discrete levels that all nodes see alike.
 //!
-//! No clock is compared between nodes. A node measures on its own clock how long its claims have stood, and
-//! publishes a mark for each level: all claims up to this order have stood for so long. Marks only grow. So what a
-//! node knows of another one's claims is never above what they have, and of two nodes that see each other's
-//! claims, never both find their own beaten.
+//! Clocks are never compared between nodes. A node measures the age of its claims on its own clock, and publishes a
+//! mark for each level, meaning that all its claims up to that order have reached the level. Marks only grow, so a node
+//! never overestimates another node's claims. Two nodes that see each other's claims therefore never both conclude that
+//! they have lost.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 pub use super::wire::Marks;
 
-/// How long a claim stands until it has level 1; each further level takes twice as long. 5 s: a node that has just
-/// started or joined has level 0.
+/// The age at which a claim reaches level 1. Each further level takes twice as long. With 5 s, the claims of a node
+/// that has just started or joined have level 0.
 pub const LEVEL_MIN: Duration = Duration::from_secs(5);
 
 /// Number of levels. The last one is reached after 45 hours.
 const LEVELS: usize = 16;
 
-/// Shortest time between two looks: claims that were made together reach a level together.
-const LOOK_MIN: Duration = Duration::from_secs(1);
+/// Shortest interval between two updates of the marks, so that claims made together reach a level together.
+const UPDATE_INTERVAL_MIN: Duration = Duration::from_secs(1);
 
 impl Marks {
     /// The level of a claim.
@@ -28,20 +28,20 @@ impl Marks {
         u8::try_from(level).unwrap_or(u8::MAX)
     }
 
-    /// The levels that there are, of those that another node has sent.
+    /// Discards levels beyond the last, in marks from another node.
     pub(super) fn bounded(mut self) -> Self {
         self.0.truncate(LEVELS);
         self
     }
 }
 
-/// The claims of this node.
+/// The ages of this node's claims.
 #[derive(Debug, Default)]
 pub(super) struct Seniority {
-    /// By order, since when a claim stands. Both grow together.
+    /// When each claim was made, keyed by order. Order and time increase together.
     since: BTreeMap<u64, Duration>,
     marks: Marks,
-    looked_at: Option<Duration>,
+    updated_at: Option<Duration>,
 }
 
 impl Seniority {
@@ -63,18 +63,18 @@ impl Seniority {
             Some(*since + age(level))
         };
         let next = (0..LEVELS).filter_map(next).min()?;
-        Some(self.looked_at.map_or(next, |at| next.max(at + LOOK_MIN)))
+        Some(self.updated_at.map_or(next, |at| next.max(at + UPDATE_INTERVAL_MIN)))
     }
 
-    /// Gives the marks if they have changed.
+    /// Updates the marks if that is due, and then returns them.
     pub(super) fn advance(&mut self, now: Duration) -> Option<&Marks> {
         if self.deadline().is_none_or(|deadline| now < deadline) {
             return None;
         }
-        self.looked_at = Some(now);
+        self.updated_at = Some(now);
         for level in 0..LEVELS {
-            let behind = self.since.range(self.mark(level) + 1..);
-            let old = behind.take_while(|(_, since)| **since + age(level) <= now).last();
+            let unmarked = self.since.range(self.mark(level) + 1..);
+            let old = unmarked.take_while(|(_, since)| **since + age(level) <= now).last();
             if let Some((order, _)) = old {
                 let order = *order;
                 if self.marks.0.len() <= level {
@@ -118,13 +118,15 @@ mod tests {
     #[test]
     fn claims_made_together_cost_one_look() {
         let mut claims = Seniority::default();
-        (1..=1000).for_each(|order| claims.insert(Duration::from_micros(order), order));
-        let mut looks = 0;
+        for order in 1..=1000 {
+            claims.insert(Duration::from_micros(order), order);
+        }
+        let mut updates = 0;
         while let Some(at) = claims.deadline().filter(|at| *at < Duration::from_secs(9)) {
             claims.advance(at);
-            looks += 1;
+            updates += 1;
         }
-        assert!(looks <= 2, "{looks}");
+        assert!(updates <= 2, "{updates}");
         assert_eq!(claims.marks().level(1000), 1);
     }
 }

@@ -1,4 +1,5 @@
-//! What the successor of an owner needs of the names: its values, and whether it is gone.
+//! What a successor needs from the registry: the previous owner's handoff values, and whether that owner is really
+//! gone.
 
 use std::time::Duration;
 
@@ -10,17 +11,17 @@ use super::wire::{ACK, VALUES, Value};
 use super::{Claims, Fact, LEFT_BY, Outbox, State};
 use crate::key::Key;
 
-/// What has happened beside the [events](super::Event) about owners.
+/// Notifications other than the [events](super::Event) about owners.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum News {
-    /// Values for a name have come, here or to another node, or have gone.
+    /// Values for a name have arrived or left, on this node or another.
     Values(Key),
-    /// A name has kept its owner, and may have other metadata.
+    /// A name has kept its owner, but its metadata may have changed.
     Metadata(Key),
     /// Values were dropped.
     Dropped {
-        /// For which name they were.
+        /// The name that they were meant for.
         name: Key,
         /// The number of values that are lost.
         count: usize,
@@ -29,7 +30,7 @@ pub enum News {
     },
     /// Casts that were handed off cannot be delivered.
     DeadLetters {
-        /// For which name they were.
+        /// The name that they were meant for.
         name: Key,
         /// The chunks that hold them.
         backlog: Vec<Value>,
@@ -39,8 +40,8 @@ pub enum News {
 }
 
 impl State {
-    /// Leaves values for the owner of a name, or for the next one. The caller withdraws its claim after this, so that
-    /// no node sees the name free and nothing left.
+    /// Stores values for the current or next owner of a name. The caller must withdraw its claim only afterwards, so
+    /// that no node sees the name free without seeing the values.
     pub fn hand_on(&mut self, name: &Key, values: Vec<Value>) {
         self.hand_on_unbounded(name, values);
         while let Some(oldest) = self.handoffs.oldest_over_limit() {
@@ -48,13 +49,13 @@ impl State {
         }
     }
 
-    /// The same for values that have a bound of their own: none are dropped for them.
+    /// Like [`State::hand_on`], for values that are bounded elsewhere. No values are dropped to make room.
     pub fn hand_on_unbounded(&mut self, name: &Key, values: Vec<Value>) {
         self.handoffs.add(name, values);
         self.route_values(name);
     }
 
-    /// How many values are on this node.
+    /// Returns the number of values on this node.
     #[must_use]
     pub fn count_values(&self) -> usize {
         self.handoffs.count()
@@ -78,7 +79,7 @@ impl State {
         }
     }
 
-    /// Drops all casts that wait on this node, which shuts down.
+    /// Drops all casts that wait on this node, because it is shutting down.
     pub fn drop_backlogs(&mut self) {
         for name in self.handoffs.names().cloned().collect::<Vec<_>>() {
             self.drop_backlog(&name, DeadLetterReason::Shutdown);
@@ -97,7 +98,7 @@ impl State {
         !self.handoffs.earlier_peers.is_empty()
     }
 
-    /// The names whose values are on this node; some come twice.
+    /// Returns the names that have values on this node, possibly with duplicates.
     pub fn names_with_values(&self) -> impl Iterator<Item = &Key> {
         self.handoffs.names()
     }
@@ -108,17 +109,17 @@ impl State {
         self.handoffs.has(name)
     }
 
-    /// Whether values for a name wait on other nodes, or are on their way there; if so, when any values came last from
-    /// one of these, or zero.
+    /// If values for a name are on other nodes or in flight to them, returns when a batch last arrived from one of
+    /// those nodes, or zero if none has.
     #[must_use]
     pub fn expected(&self, name: &Key) -> Option<Duration> {
         self.handoffs.expected(name)
     }
 
-    /// Whether the last owner of a free name may still have it: its node is lost and one of the other candidates sees
-    /// it, or that node is back and its claims are on their way.
+    /// Whether the last owner of an apparently free name may still hold it. That is so if its node is lost but another
+    /// candidate can reach it, or if its node has reconnected and its claims have not arrived yet.
     ///
-    /// The first call about a lost node asks the others, and their answers take a round trip.
+    /// The first call about a lost node queries the other nodes, whose answers take a round trip.
     pub fn is_in_doubt<'a>(
         &mut self,
         now: Duration,
@@ -131,15 +132,15 @@ impl State {
         let others: Vec<_> =
             candidates.map(AnyPid::instance).filter(|it| *it != self.me()).collect();
         !others.is_empty()
-            && self.sightings.ask(now, &mut self.facts, last).any(|by| others.contains(&by))
+            && self.reachability.ask(now, &mut self.facts, last).any(|by| others.contains(&by))
     }
 
-    /// Takes what has happened since the last call.
+    /// Takes the notifications that have accumulated since the last call.
     pub fn take_news(&mut self) -> Vec<News> {
         std::mem::take(&mut self.news)
     }
 
-    /// Sends the values for a name on their way to its owner, if there is one.
+    /// Routes the values for a name to its owner, if it has one.
     pub(super) fn route_values(&mut self, name: &Key) {
         if !self.handoffs.has(name) {
             return;
@@ -162,7 +163,7 @@ impl State {
         self.news.push(News::Values(name.clone()));
     }
 
-    /// Handles an input for the values; `true` if it is a message that is for them alone.
+    /// Passes an input to the handoffs. Returns `true` if it is a handoff message, which needs no further handling.
     pub(super) fn on_handoff(
         &mut self,
         now: Duration,
@@ -171,11 +172,14 @@ impl State {
     ) -> bool {
         match input {
             Input::Up { home, version } => {
-                // As for the facts, the latest life of a node counts.
+                // As with facts, only the latest incarnation of a node counts.
                 let incarnations = self.handoffs.incarnations_of(home.node());
-                if incarnations.iter().all(|life| life <= home.instance()) {
-                    let earlier = incarnations.iter().filter(|life| *life < home.instance());
-                    earlier.for_each(|life| self.on_peer_down(life));
+                if incarnations.iter().all(|incarnation| incarnation <= home.instance()) {
+                    let earlier =
+                        incarnations.iter().filter(|incarnation| *incarnation < home.instance());
+                    for incarnation in earlier {
+                        self.on_peer_down(incarnation);
+                    }
                     if *version >= HANDING_ON_SINCE {
                         self.handoffs.on_up(home.instance());
                     }
@@ -200,7 +204,8 @@ impl State {
                     ));
                     return true;
                 };
-                let (names, me) = (&self.names, self.facts.me().instance());
+                let names = &self.names;
+                let me = self.facts.me().instance();
                 let is_own = |name: &Key| {
                     names
                         .get(name)
@@ -230,7 +235,7 @@ impl State {
     fn on_peer_down(&mut self, peer: &NodeInstance) {
         self.handoffs.earlier_peers.remove(peer);
         for name in self.handoffs.on_down(peer) {
-            // The names of that node go later, and their values are routed then.
+            // Names owned through the lost node are removed later, and their values are rerouted then.
             if self.whereis(&name).is_some_and(|owner| owner.home().instance() != peer) {
                 self.route_values(&name);
             }
@@ -244,7 +249,7 @@ impl State {
     }
 
     fn publish_left(&mut self, name: &Key) {
-        // The successor of a node that owns too many facts does not wait, and gets the values as events.
+        // If this node has reached its limit on facts, the successor does not wait, and receives the values as events.
         let _ =
             self.facts.put((LEFT_BY, name.clone()), self.handoffs.has(name).then_some(Fact::Left));
     }

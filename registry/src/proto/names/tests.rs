@@ -76,8 +76,8 @@ fn talk(now: Duration, nodes: [&mut State; 2]) -> [Losses; 2] {
                 is_quiet = false;
                 for message in batch::read(&bytes).unwrap() {
                     let from_instance = homes[from].instance();
-                    let (input, mut outbox) =
-                        (Input::Received { from: from_instance, message }, Vec::new());
+                    let input = Input::Received { from: from_instance, message };
+                    let mut outbox = Vec::new();
                     nodes[1 - from].handle(now, input, &mut outbox);
                     note(&mut losses[1 - from], &outbox);
                 }
@@ -294,7 +294,8 @@ fn earlier_builds_read_claims_and_are_read() {
             EarlierFact::Seen(vec![earlier_seen.clone(), earlier_seen]),
         ),
     ] {
-        let (bytes, earlier_bytes) = (batch::encode(&fact), batch::encode(&earlier));
+        let bytes = batch::encode(&fact);
+        let earlier_bytes = batch::encode(&earlier);
         assert_eq!(batch::encode(&without), earlier_bytes, "most facts have not changed");
         let read = |bytes: &[u8]| postcard::take_from_bytes::<Fact>(bytes).unwrap().0;
         assert_eq!((read(&bytes), read(&earlier_bytes)), (fact, without));

@@ -1,7 +1,7 @@
-//! What the names of one scope send: facts, and the values that owners hand on. Its bytes are pinned by golden tests.
+//! The wire format of the names of one scope: facts and handoff values. Golden tests pin its bytes.
 //!
-//! An earlier build leaves out what stands behind the fields that it knows, and writes nothing there. A field that has its
-//! default takes no bytes, so most facts are the same bytes for all builds.
+//! An earlier build ignores any bytes after the fields that it knows, and writes none there. An appended field takes no
+//! bytes while it has its default value, so most facts have the same encoding in all builds.
 
 use std::collections::BTreeMap;
 
@@ -10,7 +10,7 @@ use starlings_runtime::{Encoded, NodeInstance};
 
 use crate::key::{Key, Metadata};
 
-/// The key of the fact that holds the marks of a node. No actor has this serial.
+/// The serial in the key of the fact that holds a node's marks. No actor has this serial.
 pub(super) const MARKS_OF: u64 = u64::MAX;
 
 /// The serials in the keys of [`Fact::Left`], [`Fact::Misses`] and [`Fact::Sees`]. No actor has them.
@@ -18,74 +18,74 @@ pub(super) const LEFT_BY: u64 = u64::MAX - 1;
 pub(super) const MISSED_BY: u64 = u64::MAX - 2;
 pub(super) const SIGHTED_BY: u64 = u64::MAX - 3;
 
-/// The serial in the keys of what a node sees. No actor has it.
+/// The serial in the keys of relayed claims ([`Fact::Seen`]). No actor has it.
 pub(super) const SEEN_BY: u64 = 0;
 
-/// The value of a fact. New variants go last; a node leaves out those that it does not know.
+/// The value of a fact. New variants go last; a node ignores those that it does not know.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Fact {
     /// An actor claims a name.
     Claim(Claim),
-    /// How long the claims of the node have stood.
+    /// The ages of the node's claims.
     Marks(Marks),
-    /// What claims to a name the node sees, since they stood against each other.
+    /// The claims to a name that the node relays because they are in conflict.
     Seen(#[serde(with = "seen")] Vec<Seen>),
-    /// Values for the owner of a name wait on the node.
+    /// The node holds handoff values for the owner of a name.
     Left,
-    /// The node has lost this one, and asks who sees it.
+    /// The publisher has lost this node, and asks who is still connected to it.
     Misses(NodeInstance),
-    /// The node is connected with one that another node misses.
+    /// The publisher is connected to a node that another node has lost.
     Sees,
 }
 
-/// The claims from which a name was moved: those of each node up to an order.
+/// The claims that a takeover supersedes: for each node, all claims up to an order.
 pub type MovedFrom = Box<[(NodeInstance, u64)]>;
 
 /// How an actor's claim compares with others. The pid is in the key of the fact.
 ///
-/// Its fields are frozen: their order and types are its bytes, which nodes of earlier builds read. A new field goes last,
-/// as `moved_from` does; in [`Fact::Seen`], where claims follow each other, it goes behind their list.
+/// Its fields are frozen, because their order and types define the encoding that earlier builds read. A new field goes
+/// last, as `moved_from` does. In [`Fact::Seen`], which holds a list of claims, it goes after the list.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Claim {
-    /// Greater than that of every claim which its node had seen when it was made.
+    /// A Lamport counter, greater than that of every claim that the node had seen when it made this one.
     pub order: u64,
-    /// The level that the claim has from the beginning: one above that of the claim which it replaces.
+    /// The claim's initial level, which is one above that of the claim that it replaces.
     pub level_min: u8,
     /// The node and serial of the actor whose name was taken on purpose, by `re_register`.
     pub replaces: Option<Box<(NodeInstance, u64)>>,
-    /// The owner's bytes.
+    /// The owner's metadata.
     pub metadata: Metadata,
-    /// Every claim that was seen when the name was taken on purpose, and those that these had moved it from. So the owner
-    /// of any of them is not in conflict, whichever of several moves it hears of first.
+    /// Every claim that was known at a deliberate takeover, and the claims that those had superseded. None of their
+    /// owners reports a conflict, whichever of several takeovers it hears of first.
     #[serde(with = "late")]
     pub moved_from: MovedFrom,
 }
 
-/// The claim of an actor, as another node sees it.
+/// An actor's claim, as relayed by another node.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Seen {
     /// The actor's node.
     pub node: NodeInstance,
     /// The actor's serial.
     pub serial: u64,
-    /// Its claim, with the level that it has reached as the least one.
+    /// The claim, with `level_min` set to the level that it has reached.
     pub claim: Claim,
 }
 
-/// For each level from 1 on, the greatest order of the claims that have it.
+/// For each level from 1 on, the greatest order among the claims that have reached it.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Marks(pub(super) Vec<u64>);
 
-/// The numbers of the messages, behind those of the feed.
+/// The message numbers, which follow those of the feed.
 pub(super) const VALUES: u32 = 3;
 pub(super) const ACK: u32 = 4;
 
-/// What a life has handed on. Its fields are sent.
+/// A handoff value that an actor instance left behind. Its fields are part of the wire format.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Value {
-    /// The key of its actor, if the name is that of a slot; else empty.
+    /// The actor's key if the name belongs to a shard (slot), and otherwise empty.
     pub key: String,
-    /// What the actor has left.
+    /// The encoded state or backlog.
     pub encoded: Encoded,
 }
 
@@ -96,11 +96,11 @@ pub(super) struct Values {
     pub(super) by_name: BTreeMap<Key, Vec<Value>>,
 }
 
-/// For each claim in a list, what it has moved the name from. The last field of a fact.
+/// The `moved_from` list of each claim in a [`Fact::Seen`]. It is the last field of the fact.
 #[derive(Debug, Serialize, Deserialize)]
 struct Late(#[serde(with = "late")] Vec<MovedFrom>);
 
-/// A field that an earlier build does not write.
+/// Serializes an appended field, which earlier builds do not write.
 mod late {
     use super::{Deserialize, Deserializer, Serialize, Serializer};
 
@@ -121,7 +121,7 @@ mod late {
     }
 }
 
-/// Claims of other nodes: as earlier builds write them, and then from which claims each had moved the name.
+/// Serializes relayed claims: first in the layout of earlier builds, followed by the `moved_from` list of each.
 mod seen {
     use super::{Claim, Deserialize, Deserializer, Late, Metadata, MovedFrom, NodeInstance, Seen};
     use super::{Serialize, Serializer};

@@ -51,7 +51,8 @@ fn facts_and_messages_stay_as_they_are() {
 
 #[test]
 fn the_oldest_values_are_dropped_when_too_many_wait() {
-    let (mut names, len) = (State::new(AnyPid::unbound(instance(0), 0)), WAITING_BYTES_MAX >> 20);
+    let mut names = State::new(AnyPid::unbound(instance(0), 0));
+    let len = WAITING_BYTES_MAX >> 20;
     let mebibyte = value(vec![0; (1 << 20) - VALUE_BYTES]);
     let mut hand_on = |name, values| {
         names.hand_on(&Key::of(name), values);

@@ -25,7 +25,8 @@ pub struct Claim {
 
 impl Claim {
     pub(super) fn new(names: Names, name: &str, pid: AnyPid) -> Self {
-        let (metadata, policy) = (Metadata::EMPTY, Policy::default());
+        let metadata = Metadata::EMPTY;
+        let policy = Policy::default();
         Self { names, name: name.to_owned(), pid, metadata, policy, takes_over: false }
     }
 
@@ -94,7 +95,7 @@ impl Claim {
         if pid.is_local() {
             return names.put(&name, &pid, metadata, policy, takes_over);
         }
-        let notifies = policy.travels()?;
+        let notifies = policy.notifies_on_wire()?;
         let serial = pid.serial();
         let question = Question::Register { name, serial, metadata, notifies, takes_over };
         names.ask(&pid, &question).await

@@ -1,4 +1,4 @@
-//! Whether other nodes see a node that this one has lost.
+//! Indirect reachability: whether other nodes are still connected to a node that this node has lost.
 //!
 //! ```text
 //!   b, has lost a                  c, is connected with a
@@ -6,7 +6,7 @@
 //!   ◀───────────────── Sees(a) ──  until c loses a too, or nobody misses a
 //! ```
 //!
-//! Nothing is published while no candidate waits for a name of a lost node.
+//! Nothing is published unless a candidate is waiting for a name that a lost node held.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -20,21 +20,21 @@ use super::publishers::Publishers;
 use super::{Fact, FactKey, MISSED_BY, SIGHTED_BY};
 use crate::key::Key;
 
-/// How long a node is missed after the last question about it. 5 s: candidates look at least once a second.
-const MISSED_FOR: Duration = Duration::from_secs(5);
+/// How long a query about a lost node stays published after it was last made. Candidates poll at least once a second.
+const QUERY_TTL: Duration = Duration::from_secs(5);
 
 type OwnFacts = Facts<FactKey, Fact>;
 
 #[derive(Debug, Default)]
-pub(super) struct Sightings {
-    /// The nodes that this one misses, and until when.
-    missed: BTreeMap<Key, Duration>,
-    missing: Publishers,
-    seeing: Publishers,
+pub(super) struct Reachability {
+    /// The lost nodes that this node is asking about, each with the time at which the query expires.
+    queries: BTreeMap<Key, Duration>,
+    askers: Publishers,
+    witnesses: Publishers,
 }
 
-impl Sightings {
-    /// The nodes that see a lost one. The first call asks them.
+impl Reachability {
+    /// Returns the nodes that are still connected to a lost node. The first call publishes the query.
     pub(super) fn ask(
         &mut self,
         now: Duration,
@@ -42,11 +42,11 @@ impl Sightings {
         lost: &NodeInstance,
     ) -> impl Iterator<Item = &NodeInstance> {
         let key = key_of(lost);
-        if self.missed.insert(key.clone(), now + MISSED_FOR).is_none() {
-            // A node that owns too many facts gets no answer.
+        if self.queries.insert(key.clone(), now + QUERY_TTL).is_none() {
+            // A node that has reached its limit on facts cannot ask, and gets no answer.
             let _ = facts.put((MISSED_BY, key.clone()), Some(Fact::Misses(lost.clone())));
         }
-        self.seeing.of(&key).collect::<Vec<_>>().into_iter()
+        self.witnesses.of(&key).collect::<Vec<_>>().into_iter()
     }
 
     pub(super) fn on_missed(
@@ -56,17 +56,17 @@ impl Sightings {
         key: &Key,
         fact: Option<Fact>,
     ) {
-        self.missing.set(key, by, fact.is_some());
+        self.askers.set(key, by, fact.is_some());
         if let Some(Fact::Misses(lost)) = fact {
             let sees = facts.home(&lost).is_some();
             self.answer(facts, &key_of(&lost), sees);
-        } else if self.missing.of(key).next().is_none() {
+        } else if self.askers.of(key).next().is_none() {
             self.answer(facts, key, false);
         }
     }
 
     pub(super) fn on_sighted(&mut self, by: &Arc<Home>, key: &Key, sees: bool) {
-        self.seeing.set(key, by, sees);
+        self.witnesses.set(key, by, sees);
     }
 
     pub(super) fn handle(&mut self, now: Duration, facts: &mut OwnFacts, input: &Input<'_>) {
@@ -74,7 +74,7 @@ impl Sightings {
             Input::Up { home, .. } => self.answer(facts, &key_of(home.instance()), true),
             Input::Down(peer) => self.answer(facts, &key_of(peer), false),
             Input::Elapsed => {
-                for (key, _) in self.missed.extract_if(.., |_, until| *until <= now) {
+                for (key, _) in self.queries.extract_if(.., |_, until| *until <= now) {
                     let _ = facts.put((MISSED_BY, key), None);
                 }
             }
@@ -83,16 +83,16 @@ impl Sightings {
     }
 
     pub(super) fn deadline(&self) -> Option<Duration> {
-        self.missed.values().min().copied()
+        self.queries.values().min().copied()
     }
 
     fn answer(&self, facts: &mut OwnFacts, key: &Key, sees: bool) {
-        let is_missed = self.missing.of(key).next().is_some();
+        let is_missed = self.askers.of(key).next().is_some();
         let _ = facts.put((SIGHTED_BY, key.clone()), (sees && is_missed).then_some(Fact::Sees));
     }
 }
 
-/// The name of a node has 255 bytes at most, so this is a key.
+/// A node name has at most 255 bytes, so the result is a valid key.
 fn key_of(node: &NodeInstance) -> Key {
     Key::of(&format!("{}#{}", node.node, node.incarnation.0))
 }
