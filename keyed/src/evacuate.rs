@@ -43,7 +43,9 @@ impl Evacuate for Node {
     }
 
     fn resume_keys(&self) {
-        own_hosts(self).iter().for_each(|(_, host)| drop(host.resume()));
+        for (_, host) in &own_hosts(self) {
+            drop(host.resume());
+        }
     }
 }
 

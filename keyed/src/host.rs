@@ -65,7 +65,7 @@ pub(crate) struct Found {
 /// Why a host does not do what it is asked for. Its variants are sent.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Refusal {
-    /// The shard is not open here. An earlier release also gives this while the actor starts or stops.
+    /// The shard is not open here. An earlier release also returns this while the actor starts or stops.
     Later,
     Full,
     Start(Failure),
@@ -124,7 +124,8 @@ impl Host {
         };
         let kind = kind_of(&rules.kind).ok_or_else(|| refused(&KeyedError::BadKind))?;
         rules.fault().map_or(Ok(()), |fault| Err(refused(&fault)))?;
-        let (node, me) = (cx.node().clone(), AnyPid::from(cx.pid()));
+        let node = cx.node().clone();
+        let me = AnyPid::from(cx.pid());
         let kept = node.open_cache(&format!("starlings.kept/{kind}")).await?;
         let (_, keys) = kept.watch("", &me)?;
         let service = service::of(&node);
@@ -276,7 +277,9 @@ impl Host {
 
     #[info]
     fn node_changed(&mut self, _: NodeEvent, cx: &mut Cx<Self>) {
-        (0..self.rules.shape.slots).for_each(|shard| self.recheck_awaited(shard, cx));
+        for shard in 0..self.rules.shape.slots {
+            self.recheck_awaited(shard, cx);
+        }
     }
 
     #[info]
@@ -288,7 +291,9 @@ impl Host {
     fn ticked(&mut self, _: Tick, cx: &mut Cx<Self>) {
         self.is_ticking = false;
         self.starts.window.tick(self.starts.has_queue());
-        self.leaving.iter_mut().for_each(|leaving| leaving.window.tick(true));
+        if let Some(leaving) = &mut self.leaving {
+            leaving.window.tick(true);
+        }
         self.check_stopping(cx.node());
         self.report_evacuation(cx);
         self.start_queued(cx);
@@ -312,7 +317,9 @@ impl Host {
 
     #[info]
     fn records_changed(&mut self, changed: RecordsChanged, cx: &mut Cx<Self>) {
-        changed.0.iter().for_each(|key| self.refresh_kept(key, cx));
+        for key in &changed.0 {
+            self.refresh_kept(key, cx);
+        }
     }
 
     #[info]

@@ -62,14 +62,16 @@ impl KeyLocator {
         key: &str,
         request: impl Fn(&Pid<Host>) -> F,
     ) -> Result<Answered<T>, RefError> {
-        let (routes, mut retry) = (self.routes()?, Retry::default());
+        let routes = self.routes()?;
+        let mut retry = Retry::default();
         loop {
             let changed = routes.next_change(key);
             let Owner::Open(shard) = routes.owner(self.actor, key)? else {
                 changed.await;
                 continue;
             };
-            let (host, asked_at) = (self.node.pid(&shard.host), Instant::now());
+            let host = self.node.pid(&shard.host);
+            let asked_at = Instant::now();
             match request(&host).await {
                 Ok(Ok(value)) => return Ok(Answered { value, shard, asked_at }),
                 Ok(Err(Refusal::Full)) => return Err(RefError::Full(shard.host.node().clone())),
@@ -101,7 +103,8 @@ impl KeyLocator {
     }
 
     async fn find(&self, key: &str, need: Need) -> Result<Location, RefError> {
-        let (routes, mut retry) = (self.routes()?, Retry::default());
+        let routes = self.routes()?;
+        let mut retry = Retry::default();
         let request = |host: &Pid<Host>| {
             if need == Need::Mailbox && host.any().is_on_node_that_returns_casts() {
                 host.open(key.to_owned())
@@ -112,14 +115,18 @@ impl KeyLocator {
         loop {
             let Answered { value: Found { serial, lease_ms }, shard, asked_at } =
                 self.ask(key, request).await?;
-            let (pid, lease) = (shard.host.sibling(serial), Duration::from_millis(lease_ms.into()));
-            let (pid, version) = (self.node.bind(&pid), shard.version.0);
+            let pid = shard.host.sibling(serial);
+            let lease = Duration::from_millis(lease_ms.into());
+            let pid = self.node.bind(&pid);
+            let version = shard.version.0;
             if pid.is_on_node_that_returns_casts() {
-                let (has_started, until) = (need == Need::Started, Some(Instant::now() + lease));
+                let has_started = need == Need::Started;
+                let until = Some(Instant::now() + lease);
                 return Ok(Location { pid, has_started, version, until });
             }
             // An earlier release drops a cast that comes too late, so the lease must not have ended, nor the shard closed.
-            let (owner, until) = (routes.owner(self.actor, key)?, asked_at + lease);
+            let owner = routes.owner(self.actor, key)?;
+            let until = asked_at + lease;
             if Instant::now() < until && matches!(owner, Owner::Open(it) if it.host == shard.host) {
                 return Ok(Location { pid, has_started: true, version, until: Some(until) });
             }
@@ -149,7 +156,8 @@ impl Locator for KeyLocator {
         if host.any().is_local() || !host.any().is_on_node_that_returns_casts() {
             return None;
         }
-        let (key, call) = (key.to_owned(), call()?);
+        let key = key.to_owned();
+        let call = call()?;
         HostRequest::new(&host, |reply| HostMessage::Relay { key, call, reply })
     }
 

@@ -367,7 +367,8 @@ impl State {
         act: impl FnOnce(&mut Shards, &mut Context<'_>),
     ) {
         let Some(Kind { candidates, shards }) = self.kinds.get_mut(kind) else { return };
-        let (names, is_alone) = (&mut self.names, self.peers == 0);
+        let names = &mut self.names;
+        let is_alone = self.peers == 0;
         let mut cx = Context { now, names, candidates, is_alone, changes, outbox };
         shards.take_if(|shards| {
             act(shards, &mut cx);
@@ -378,7 +379,8 @@ impl State {
     /// Looks at all names that have changed, until no more do.
     fn settle(&mut self, now: Duration, mut changes: names::Outbox, outbox: &mut Outbox) {
         loop {
-            let (outputs, news) = (std::mem::take(&mut changes), self.names.take_news());
+            let outputs = std::mem::take(&mut changes);
+            let news = self.names.take_news();
             if outputs.is_empty() && news.is_empty() {
                 return;
             }
@@ -485,7 +487,8 @@ impl Machine for State {
     }
 
     fn handle(&mut self, now: Duration, input: Input<'_>, outbox: &mut Outbox) {
-        let (mut changes, has_elapsed) = (Vec::new(), matches!(input, Input::Elapsed));
+        let mut changes = Vec::new();
+        let has_elapsed = matches!(input, Input::Elapsed);
         if has_elapsed {
             // First, so that the names send at once what comes of it.
             let is_due = |shards: &Shards| shards.deadline().is_some_and(|at| at <= now);

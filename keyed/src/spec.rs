@@ -12,7 +12,7 @@ use starlings_runtime::{
 use crate::host::Host;
 use crate::proto::{SHARDS_MAX, Shape};
 
-/// Shards of a kind by default. Count. 1,024: ten for each of 100 nodes.
+/// The default number of shards of a kind, which gives ten to each of 100 nodes.
 const SHARDS_DEFAULT: u16 = 1024;
 
 /// How long an actor gets no message before it ends, by default. Source: Akka's cluster sharding.
@@ -22,10 +22,10 @@ const IDLE_DEFAULT: Duration = Duration::from_secs(120);
 const IDLE_MIN: Duration = Duration::from_secs(1);
 const TIME_MAX: Duration = Duration::from_secs(100 * 365 * 24 * 60 * 60);
 
-/// Actors of a kind on one node by default. Count. 1 Mi: with small states, some 2 GiB.
+/// The default limit on the actors of a kind on one node. With small states, they take about 2 GiB.
 const ACTORS_DEFAULT: usize = 1 << 20;
 
-/// Most that the values of a kind's idle keys weigh on one node by default. Bytes.
+/// The default limit on the total size of the values of a kind's idle keys on one node, in bytes.
 const IDLE_BYTES_DEFAULT: usize = 256 << 20;
 
 /// How many actors of a kind start at a time on one node by default, and how many stop.

@@ -59,7 +59,8 @@ impl<A: Remote> ViaKey<A> {
         &self,
         call: impl Fn(&Pid<A>) -> Call<A, R> + Send,
     ) -> Result<R, KeyedError> {
-        let (mut deadline, mut retry) = (Deadline::default(), Retry::default());
+        let mut deadline = Deadline::default();
+        let mut retry = Retry::default();
         loop {
             let pid = self.started(&mut deadline).await?;
             match call(&pid).await {
@@ -85,7 +86,8 @@ impl<A: Remote> ViaKey<A> {
         &self,
         cast: impl Fn(&Pid<A>) -> Result<(), CastError> + Send,
     ) -> Result<(), KeyedError> {
-        let (mut deadline, mut retry) = (Deadline::default(), Retry::default());
+        let mut deadline = Deadline::default();
+        let mut retry = Retry::default();
         loop {
             consume_budget().await;
             let pid = match self.address.pid_for_casts_now() {
@@ -161,11 +163,12 @@ impl<A: Remote> ViaKey<A> {
         work: impl Future<Output = Result<T, RefError>>,
         deadline: &mut Deadline,
     ) -> Result<T, KeyedError> {
-        let (locator, key) = (self.kind.locator(), self.address.key());
+        let locator = self.kind.locator();
+        let key = self.address.key();
         consume_budget().await;
         locator.check_key(key)?;
-        let (mut work, mut unowned) =
-            (pin!(work), pin!(locator.is_unowned_for(key, OWNER_WAIT_MAX)));
+        let mut work = pin!(work);
+        let mut unowned = pin!(locator.is_unowned_for(key, OWNER_WAIT_MAX));
         let first = poll_fn(|task| match work.as_mut().poll(task) {
             Poll::Ready(outcome) => Poll::Ready(Some(outcome)),
             Poll::Pending => unowned.as_mut().poll(task).map(|()| None),

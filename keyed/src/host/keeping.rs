@@ -182,7 +182,9 @@ impl Host {
         let known: Vec<_> =
             (0..self.rules.shape.slots).flat_map(|it| self.table.kept(it)).collect();
         let cached = cached.iter().filter_map(|(key, _)| key_of_entry(key));
-        known.iter().map(|key| &**key).chain(cached).for_each(|key| self.refresh_kept(key, cx));
+        for key in known.iter().map(|key| &**key).chain(cached) {
+            self.refresh_kept(key, cx);
+        }
     }
 
     /// An entry was put into the cache or removed from it. The event may be older than a `keep` that was handled since.
@@ -325,11 +327,14 @@ impl Host {
             waiters.extend(next.waiters);
         }
         let written = store.write(self.kind.as_str(), in_flight.clone());
-        let (node, host) = (cx.node().clone(), AnyPid::from(cx.pid()));
+        let node = cx.node().clone();
+        let host = AnyPid::from(cx.pid());
         cx.task(async move {
             let is_committed = written.await;
             if is_committed {
-                waiters.into_iter().for_each(|waiter| _ = waiter.send(()));
+                for waiter in waiters {
+                    _ = waiter.send(());
+                }
             } else {
                 drop(waiters);
                 sleep(RETRY_PAUSE).await;

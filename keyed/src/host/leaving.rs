@@ -41,7 +41,8 @@ impl Host {
     /// Stops taking shards, and begins to close those that the host has.
     pub(super) fn leave(&mut self, cx: &Cx<Self>) {
         self.service.apply(|state, now, outbox| state.retire(now, &self.kind, outbox));
-        let (time, limit) = (2 * self.rules.shutdown, self.rules.concurrency);
+        let time = 2 * self.rules.shutdown;
+        let limit = self.rules.concurrency;
         let hurry_at = Instant::now() + cx.node().time_to_kill().map_or(time, |left| left / 2);
         let new = || Leaving { window: Window::new(limit), closing: BTreeMap::new(), hurry_at };
         let leaving = self.leaving.get_or_insert_with(new);
@@ -51,7 +52,8 @@ impl Host {
 
     /// Closes shards while the window has room.
     pub(super) fn close_shards(&mut self, cx: &Cx<Self>) {
-        let (kind, is_stopping) = (&self.kind, self.stop.is_some());
+        let kind = &self.kind;
+        let is_stopping = self.stop.is_some();
         while let Some(leaving) = &mut self.leaving
             && (leaving
                 .window
@@ -104,14 +106,17 @@ impl Host {
         if self.evacuations.is_empty() || self.leaving.is_some() {
             return;
         }
-        let (kind, shards) = (&self.kind, self.rules.shape.slots);
+        let kind = &self.kind;
+        let shards = self.rules.shape.slots;
         let has_failed =
             self.service.read(|state| state.is_active(kind) || !state.has_takers(kind));
         let is_empty = !has_failed
             && self.table.counts().actors == 0
             && self.service.read(|state| state.is_open_elsewhere(kind, shards));
         if is_empty || has_failed {
-            self.evacuations.drain(..).for_each(|done| done.send(is_empty));
+            for done in self.evacuations.drain(..) {
+                done.send(is_empty);
+            }
         }
         if has_failed {
             self.rejoin(cx);
@@ -122,7 +127,9 @@ impl Host {
     pub(super) fn rejoin(&mut self, cx: &Cx<Self>) {
         if self.stop.is_none() && !cx.node().is_leaving() {
             self.leaving = None;
-            self.evacuations.drain(..).for_each(|done| done.send(false));
+            for done in self.evacuations.drain(..) {
+                done.send(false);
+            }
             self.service.apply(|state, now, outbox| state.rejoin(now, &self.kind, outbox));
         }
     }

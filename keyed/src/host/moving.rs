@@ -78,7 +78,8 @@ impl Host {
     /// Gives up a shard that is drained.
     pub(super) fn release(&mut self, shard: Shard) {
         if self.table.stage(shard) == Stage::Draining {
-            let (values, shard) = (self.pack(shard), (&self.kind, shard));
+            let values = self.pack(shard);
+            let shard = (&self.kind, shard);
             self.service.apply(|state, now, outbox| state.drained(now, shard, values, outbox));
         }
     }
@@ -100,7 +101,9 @@ impl Host {
         for shard in 0..self.rules.shape.slots {
             let node = self.service.node().clone();
             let kill = |(key, stopping): (&Arc<str>, &mut Stopping)| {
-                stopping.instance.pid.iter().for_each(|pid| node.kill_hosted(pid));
+                if let Some(pid) = &stopping.instance.pid {
+                    node.kill_hosted(pid);
+                }
                 Arc::clone(key)
             };
             for key in self.table.all_stopping(shard).map(kill).collect::<Vec<_>>() {
@@ -119,7 +122,9 @@ impl Host {
     /// Shuts a shard, and takes all that goes with it: the notes first.
     fn pack(&mut self, shard: Shard) -> Vec<Value> {
         self.table.set_stage(shard, Stage::Closed);
-        let (me, within, now) = (self.service.node().instance(), self.note_time(), Instant::now());
+        let me = self.service.node().instance();
+        let within = self.note_time();
+        let now = Instant::now();
         let mut values = Vec::new();
         for (key, stopping) in self.table.all_stopping(shard) {
             if !std::mem::replace(&mut stopping.is_late, true) {
@@ -153,7 +158,8 @@ impl Host {
             return;
         }
         let all = self.service.apply(|state, _, _| state.take_values(&self.kind, shard));
-        let (mut notes, mut affected) = (Vec::new(), BTreeSet::new());
+        let mut notes = Vec::new();
+        let mut affected = BTreeSet::new();
         for value in all {
             match self.shard_of(&value.key) {
                 _ if value.key.is_empty() => notes.extend(Note::read(&value)),
@@ -177,8 +183,12 @@ impl Host {
                 affected.insert(key);
             }
         }
-        longest.map(|ms| cx.send_after(Duration::from_millis(ms.into()), NotesExpired(shard)));
-        affected.iter().for_each(|key| self.continue_key(shard, key, cx));
+        if let Some(ms) = longest {
+            cx.send_after(Duration::from_millis(ms.into()), NotesExpired(shard));
+        }
+        for key in &affected {
+            self.continue_key(shard, key, cx);
+        }
     }
 
     /// Starts the keys of a shard whose late instances can no longer be waited for.
@@ -195,7 +205,8 @@ impl Host {
 impl Awaited {
     /// Whether the late actor may still be running, on a node that is connected or may be about to reconnect.
     pub(super) fn may_be_running(&mut self, shard: Shard, cx: &Cx<Host>) -> bool {
-        let (node, now) = (cx.node(), Instant::now());
+        let node = cx.node();
+        let now = Instant::now();
         if self.on == *node.instance()
             || node.connected_instance(&self.on.node).as_ref() == Some(&self.on)
         {

@@ -91,7 +91,8 @@ pub(super) struct PauseOver {
 
 impl Starts {
     pub(super) fn new(limit: usize) -> Self {
-        let (running, queue) = (BTreeSet::new(), VecDeque::new());
+        let running = BTreeSet::new();
+        let queue = VecDeque::new();
         Self {
             window: Window::new(limit),
             running,
@@ -129,7 +130,7 @@ impl Host {
         Ok(current)
     }
 
-    /// Gives a sender the pid of a key.
+    /// Answers a sender's request for the pid of a key.
     pub(super) fn answer(&mut self, key: &str, need: Need, asker: Asker, cx: &Cx<Self>) {
         let idle = self.rules.idle;
         let current = match self.instance_for(key, cx) {
@@ -192,10 +193,14 @@ impl Host {
 
     fn create(&mut self, shard: Shard, key: Arc<str>, cx: &Cx<Self>) {
         self.starts.last_id += 1;
-        let (id, handoff) = (InstanceId(self.starts.last_id), Arc::<Handoff>::default());
+        let id = InstanceId(self.starts.last_id);
+        let handoff = Arc::<Handoff>::default();
         handoff.set_name(Arc::clone(&self.rules.kind), Arc::clone(&key));
-        self.table.take_values(shard, &key).into_iter().for_each(|value| handoff.give(value));
-        let (node, host) = (cx.node().clone(), AnyPid::from(cx.pid()));
+        for value in self.table.take_values(shard, &key) {
+            handoff.give(value);
+        }
+        let node = cx.node().clone();
+        let host = AnyPid::from(cx.pid());
         handoff.on_wait(Box::new(move || _ = node.notify(&host, Blocked(id))));
 
         let is_free = self.starts.has_room() && !self.starts.has_queue();
@@ -277,7 +282,8 @@ impl Host {
 
     pub(super) fn on_started(&mut self, Started { key, id, outcome }: Started, cx: &Cx<Self>) {
         self.leave_window(id, cx);
-        let (shard, idle) = (self.shard_of(&key), self.rules.idle);
+        let shard = self.shard_of(&key);
+        let idle = self.rules.idle;
         let is_open = self.table.stage(shard) == Stage::Open;
         let current = self.table.current(shard, &key).filter(|it| it.instance.id == id);
         match (current, outcome) {
@@ -294,7 +300,9 @@ impl Host {
                 let Some(current) = self.table.take_current(shard, &key) else { return };
                 self.collect(shard, &key, &current.instance);
                 let refusal = Refusal::Start(failure.clone());
-                current.askers.into_iter().for_each(|asker| asker.send(Err(refusal.clone())));
+                for asker in current.askers {
+                    asker.send(Err(refusal.clone()));
+                }
                 let pause =
                     Pause { after: id, failure: Some(failure), failures: current.failures + 1 };
                 self.pause(shard, key, pause, cx);
@@ -344,7 +352,8 @@ fn report_start(
     unawaited: Unawaited,
     cx: &Cx<Host>,
 ) -> OnStart {
-    let (node, host) = (cx.node().clone(), AnyPid::from(cx.pid()));
+    let node = cx.node().clone();
+    let host = AnyPid::from(cx.pid());
     Box::new(move |outcome| {
         let pid = outcome.as_ref().ok().copied();
         let outcome = outcome.map(|_| Instant::now());
@@ -352,8 +361,8 @@ fn report_start(
         node.notify_lazily(&host, started, &|| pid.is_none() || !unawaited.is(id));
         if let Some(pid) = pid {
             node.clone().at_end(pid, move || {
-                let (reason, has_taken_messages) =
-                    (handoff.exit_reason(), handoff.has_taken_messages());
+                let reason = handoff.exit_reason();
+                let has_taken_messages = handoff.has_taken_messages();
                 node.notify(&host, Exited { key, id, reason, has_taken_messages });
             });
         }

@@ -19,18 +19,23 @@ use crate::host::Refusal;
 use crate::proto::Shard;
 use crate::proto::window::TICK;
 
-/// The keys of all stopping instances, by the time at which the host looks at them next.
+/// The keys of all stopping instances, ordered by when the host next checks them.
 pub(super) type Checks = BTreeMap<(Instant, InstanceId), Arc<str>>;
 
 impl Host {
     /// Makes a current instance exit. Casts in the mailbox of one that was still waiting are collected at once.
     pub(super) fn stop(&mut self, shard: Shard, key: Arc<str>, current: Current, cx: &Cx<Self>) {
-        let (Current { instance, phase, askers, .. }, node) = (current, cx.node());
-        askers.into_iter().for_each(|asker| asker.send(Err(Refusal::Later)));
+        let Current { instance, phase, askers, .. } = current;
+        let node = cx.node();
+        for asker in askers {
+            asker.send(Err(Refusal::Later));
+        }
         if matches!(phase, Phase::Waiting { .. }) {
             return self.kill(shard, &key, &instance);
         }
-        instance.pid.iter().for_each(|pid| node.drain_hosted(pid));
+        if let Some(pid) = &instance.pid {
+            node.drain_hosted(pid);
+        }
         let since = Instant::now();
         let check_at = since + self.patience(node);
         self.checks.insert((check_at, instance.id), Arc::clone(&key));
@@ -60,13 +65,17 @@ impl Host {
     }
 
     pub(super) fn kill(&mut self, shard: Shard, key: &str, instance: &Instance) {
-        instance.pid.iter().for_each(|pid| self.service.node().kill_hosted(pid));
+        if let Some(pid) = &instance.pid {
+            self.service.node().kill_hosted(pid);
+        }
         self.collect(shard, key, instance);
     }
 
     /// Passes what an instance has left to the next one, or keeps it until there is one.
     pub(super) fn collect(&mut self, shard: Shard, key: &str, instance: &Instance) {
-        instance.handoff.take_left().into_iter().for_each(|it| self.table.give(shard, key, it));
+        for value in instance.handoff.take_left() {
+            self.table.give(shard, key, value);
+        }
     }
 
     pub(super) fn on_exited(&mut self, exited: Exited, cx: &Cx<Self>) {
@@ -127,7 +136,9 @@ impl Host {
     }
 
     fn check(&mut self, shard: Shard, key: Arc<str>, node: &Node) {
-        let (now, shutdown, patience) = (Instant::now(), self.rules.shutdown, self.patience(node));
+        let now = Instant::now();
+        let shutdown = self.rules.shutdown;
+        let patience = self.patience(node);
         let host_stopped_at = self.stop.as_ref().map(|stop| stop.asked_at);
         let Some(stopping) = self.table.stopping(shard, &key) else { return };
         let Instance { id, pid, handoff } = &stopping.instance;
@@ -142,11 +153,15 @@ impl Host {
         let is_awaited = node.is_leaving() && !node.is_closing() && handoff.owes_replies();
         if !stopping.is_overdue && !is_awaited {
             stopping.is_overdue = true;
-            pid.iter().for_each(|pid| node.stop(pid, ExitReason::Shutdown));
+            if let Some(pid) = &pid {
+                node.stop(pid, ExitReason::Shutdown);
+            }
             let why = "the actor stops after its current message, and its remaining messages go to its next instance";
             self.troubles.note(Trouble::Overrun, 1, (Some(&key), &why), node);
         } else if is_stuck && node.time_to_kill().is_none_or(|left| left <= shutdown) {
-            pid.iter().for_each(|pid| node.kill(pid));
+            if let Some(pid) = &pid {
+                node.kill(pid);
+            }
             let why = "its state is not handed off: raise `shutdown` if the actor needs more time";
             self.troubles.note(Trouble::Kill, 1, (Some(&key), &why), node);
         }

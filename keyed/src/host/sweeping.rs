@@ -11,13 +11,14 @@ use super::table::{Phase, Stage};
 use super::troubles::Trouble;
 use crate::proto::Shard;
 
-/// Rounds within the idle time. Count. An actor's last message is noticed a round late, and its end another one.
+/// Passivation rounds per idle period. An actor's last message is noticed a round late, and its exit comes another
+/// round late.
 const ROUNDS: u32 = 4;
 
-/// Longest round. 30 s: so often are kept keys tried for which there was no room.
+/// Longest round, and so the longest interval between attempts to start kept keys for which there was no room.
 const ROUND_MAX: Duration = Duration::from_secs(30);
 
-/// Steps of a round. Count. 32: with a million actors, a step keeps callers waiting for some milliseconds.
+/// Steps per round. With 32 steps and a million actors, one step delays callers by a few milliseconds.
 const STEPS: u16 = 32;
 
 /// The next step of a round is due.
@@ -46,18 +47,22 @@ impl Host {
     }
 
     fn sweep_shard(&mut self, shard: Shard, cx: &Cx<Self>) {
-        let (now, idle) = (Instant::now(), self.rules.idle);
+        let now = Instant::now();
+        let idle = self.rules.idle;
         let mut idle_keys = Vec::new();
         for (key, current, is_kept) in self.table.all_current(shard) {
             let Phase::Running(usage) = &mut current.phase else { continue };
             let handled = current.instance.handoff.handled_at_rest();
             if is_kept || handled != Some(usage.handled) {
-                (usage.used_at, usage.handled) = (now, handled.unwrap_or(u64::MAX));
+                usage.used_at = now;
+                usage.handled = handled.unwrap_or(u64::MAX);
             } else if usage.used_at + idle <= now {
                 idle_keys.push(Arc::clone(key));
             }
         }
         // Their leases have expired, so no sender needs to be told.
-        idle_keys.iter().for_each(|key| _ = self.passivate_key(shard, key, cx));
+        for key in &idle_keys {
+            _ = self.passivate_key(shard, key, cx);
+        }
     }
 }

@@ -102,7 +102,7 @@ pub(super) struct Usage {
 pub(super) struct Stopping {
     pub(super) instance: Instance,
     pub(super) since: Instant,
-    /// When the host looks at it next.
+    /// When the host next checks the instance.
     pub(super) check_at: Instant,
     /// Whether it has been told to stop after its current message.
     pub(super) is_overdue: bool,
@@ -149,7 +149,9 @@ impl Table {
     }
 
     pub(super) fn set_stage(&mut self, shard: Shard, stage: Stage) {
-        self.keys_mut(shard).into_iter().for_each(|keys| keys.stage = stage);
+        if let Some(keys) = self.keys_mut(shard) {
+            keys.stage = stage;
+        }
     }
 
     pub(super) fn count_open(&self) -> usize {
@@ -286,7 +288,9 @@ impl Table {
         }
         let all = self.take_values(shard, key).into_iter();
         let (backlog, others): (Vec<_>, Vec<_>) = all.partition(Encoded::is_backlog);
-        others.into_iter().for_each(|value| self.rest(shard, key.into(), value));
+        for value in others {
+            self.rest(shard, key.into(), value);
+        }
         backlog
     }
 
@@ -311,7 +315,8 @@ impl Table {
     /// Drops the oldest values until all weigh no more than `bytes_max`, but none that has rested for less than
     /// `rested_min`. Returns how many were dropped.
     pub(super) fn evict_values(&mut self, bytes_max: usize, rested_min: Duration) -> usize {
-        let (now, len) = (Instant::now(), self.counts.values);
+        let now = Instant::now();
+        let len = self.counts.values;
         while self.counts.value_bytes > bytes_max
             && len - self.counts.values < EVICTED_MAX
             && let Some((since, shard, key)) = self.ages.first().cloned()

@@ -13,7 +13,8 @@ pub(super) fn moves<'a>(counts: &BTreeMap<&'a NodeId, usize>) -> Vec<(&'a NodeId
     let mut nodes: Vec<_> = counts.iter().map(|(node, count)| (*node, *count)).collect();
     // Those that have most keep what does not divide.
     nodes.sort_by_key(|(_, count)| Reverse(*count));
-    let (total, len) = (counts.values().sum::<usize>(), nodes.len().max(1));
+    let total = counts.values().sum::<usize>();
+    let len = nodes.len().max(1);
     let share = |place: usize| total / len + usize::from(place < total % len);
     let nodes = || nodes.iter().enumerate().map(|(place, (node, has))| (*node, *has, share(place)));
     let givers = nodes().flat_map(|(node, has, share)| repeat_n(node, has.saturating_sub(share)));
@@ -37,7 +38,8 @@ mod tests {
                 *counts.get_mut(from).unwrap() -= 1;
                 *counts.get_mut(to).unwrap() += 1;
             }
-            let (least, most) = (counts.values().min().unwrap(), counts.values().max().unwrap());
+            let least = counts.values().min().unwrap();
+            let most = counts.values().max().unwrap();
             assert!(most - least <= 1, "{has:?}");
             let is_even = has.iter().max().unwrap() - has.iter().min().unwrap() <= 1;
             assert_eq!(moves.is_empty(), is_even, "{has:?}");

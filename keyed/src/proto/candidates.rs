@@ -78,7 +78,9 @@ impl Candidates {
     pub(super) fn view(&self) -> u64 {
         let mut hash = Xxh3::new();
         let staying = self.0.iter().filter(|(_, (_, offer))| offer.stays);
-        staying.for_each(|(name, _)| hash.update(name.as_str().as_bytes()));
+        for (name, _) in staying {
+            hash.update(name.as_str().as_bytes());
+        }
         hash.digest()
     }
 

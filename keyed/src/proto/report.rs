@@ -1,4 +1,4 @@
-//! The state of a kind, for people who look at it.
+//! The state of a kind, as reported to operators.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -71,7 +71,8 @@ pub enum Evening {
 
 pub(super) fn of(now: Duration, names: &names::State, name: &Key, kind: &Kind) -> KindInfo {
     let nodes = kind.candidates.hosts().map(|host| (host.node().clone(), 0)).collect();
-    let (moves, evening) = (Vec::new(), Evening::Even);
+    let moves = Vec::new();
+    let evening = Evening::Even;
     let mut info = KindInfo { name: name.as_str().to_owned(), nodes, free: 0, moves, evening };
     let shards = match kind.candidates.shape() {
         Some(Ok(shape)) => shape.slots,

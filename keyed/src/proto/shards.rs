@@ -37,8 +37,8 @@ const OPENING_MAX: Duration = Duration::from_secs(8);
 /// by then.
 const QUIET: Duration = Duration::from_secs(10);
 
-/// How long a host looks at another declaration of its kind before it gives way to it, or looks again. 1 s: until it
-/// knows how long that one has stood.
+/// How long a host waits after it sees a conflicting declaration of its kind, before it yields or checks again. It
+/// needs this time to learn how old that declaration is.
 const MISMATCH_CHECK_AFTER: Duration = Duration::from_secs(1);
 
 /// What the shards read and change beside themselves.
@@ -120,7 +120,9 @@ impl Shards {
             }
         };
         let all = (0..shape.slots).map(entry).collect();
-        let (status, timers, quiet_at) = (Status::Active, BTreeSet::new(), now + QUIET);
+        let status = Status::Active;
+        let timers = BTreeSet::new();
+        let quiet_at = now + QUIET;
         Self {
             kind,
             shape,
@@ -151,7 +153,7 @@ impl Shards {
         names.register(now, self.own_name(), &self.host, metadata(&offer), changes)
     }
 
-    /// Takes the first look at all shards. A node that is alone has no turn to wait for.
+    /// Checks all shards for the first time. A node that is alone has no turn to wait for.
     pub(super) fn begin(&mut self, cx: &mut Context<'_>) {
         for shard in 0..self.shape.slots {
             if cx.is_alone {
@@ -163,14 +165,17 @@ impl Shards {
 
     pub(super) fn withdraw(&mut self, cx: &mut Context<'_>) {
         if self.status == Status::Active {
-            (self.status, self.turns, self.count_at) = (Status::Withdrawn, Turns::default(), None);
+            self.status = Status::Withdrawn;
+            self.turns = Turns::default();
+            self.count_at = None;
             self.offer(cx);
         }
     }
 
     /// Like [`Shards::withdraw`], but the shards stay open until [`Shards::close_next`] closes them.
     pub(super) fn retire(&mut self, cx: &mut Context<'_>) {
-        (self.is_paced, self.is_evacuated) = (true, false);
+        self.is_paced = true;
+        self.is_evacuated = false;
         self.withdraw(cx);
     }
 
@@ -189,16 +194,25 @@ impl Shards {
         let next = (0..).zip(&self.all).find(|(_, entry)| is_held(entry)).map(|(shard, _)| shard);
         let next = next.filter(|_| may_close && self.status != Status::Active);
         self.is_paced = next.is_some();
-        next.inspect(|shard| self.close(cx, *shard, None))
+        if let Some(shard) = next {
+            self.close(cx, shard, None);
+        }
+        next
     }
 
     /// Undoes [`Shards::withdraw`].
     pub(super) fn rejoin(&mut self, cx: &mut Context<'_>) {
         if self.status == Status::Withdrawn {
-            (self.status, self.is_paced, self.is_evacuated) = (Status::Active, false, false);
-            (0..self.shape.slots).for_each(|shard| self.turns.enter(cx.now, shard));
+            self.status = Status::Active;
+            self.is_paced = false;
+            self.is_evacuated = false;
+            for shard in 0..self.shape.slots {
+                self.turns.enter(cx.now, shard);
+            }
             self.offer(cx);
-            (0..self.shape.slots).for_each(|shard| self.reconcile(cx, shard));
+            for shard in 0..self.shape.slots {
+                self.reconcile(cx, shard);
+            }
         }
     }
 
@@ -214,14 +228,20 @@ impl Shards {
     pub(super) fn stop(&mut self, cx: &mut Context<'_>) {
         self.withdraw(cx);
         self.status = Status::Stopping;
-        (0..self.shape.slots).for_each(|shard| self.close(cx, shard, None));
+        for shard in 0..self.shape.slots {
+            self.close(cx, shard, None);
+        }
     }
 
     pub(super) fn abandon(&mut self, cx: &mut Context<'_>, left: Vec<(Shard, Vec<Value>)>) {
         self.withdraw(cx);
         self.status = Status::Stopping;
-        left.into_iter().for_each(|(shard, values)| self.release(cx, shard, values));
-        (0..self.shape.slots).for_each(|shard| self.release(cx, shard, Vec::new()));
+        for (shard, values) in left {
+            self.release(cx, shard, values);
+        }
+        for shard in 0..self.shape.slots {
+            self.release(cx, shard, Vec::new());
+        }
     }
 
     /// Ends the candidacy of a host that stops and has no shards any more.
@@ -260,7 +280,9 @@ impl Shards {
             && !self.is_paced
             && cx.candidates.staying().next().is_some()
         {
-            (0..self.shape.slots).for_each(|shard| self.close(cx, shard, None));
+            for shard in 0..self.shape.slots {
+                self.close(cx, shard, None);
+            }
         }
         self.count_soon(cx.now);
     }
@@ -269,7 +291,9 @@ impl Shards {
         let now = cx.now;
         let expired: Vec<_> = self.timers.extract_if(..=(now, Shard::MAX), |_| true).collect();
         let due = expired.into_iter().map(|(_, shard)| shard).chain(self.turns.due(now));
-        due.for_each(|shard| self.reconcile(cx, shard));
+        for shard in due {
+            self.reconcile(cx, shard);
+        }
         if self.count_at.take_if(|at| *at <= now).is_some() {
             self.rebalance(cx);
         }
@@ -294,7 +318,8 @@ impl Shards {
     }
 
     fn offer(&self, cx: &mut Context<'_>) {
-        let (shape, stays) = (self.shape.clone(), self.status == Status::Active);
+        let shape = self.shape.clone();
+        let stays = self.status == Status::Active;
         let offer = metadata(&Offer { shape, stays, view: cx.candidates.view() });
         let _ = cx.names.set_metadata(cx.now, &self.own_name(), offer, cx.changes);
     }
@@ -359,7 +384,8 @@ impl Shards {
             entry.last = Some(owner.pid.instance().clone());
             entry.next = Mark::of(owner).and_then(|mark| mark.next);
         }
-        let (now, is_own) = (cx.now, owner.is_some_and(|owner| owner.pid == self.host));
+        let now = cx.now;
+        let is_own = owner.is_some_and(|owner| owner.pid == self.host);
         match entry.phase {
             Phase::Standby => {
                 let sight = if owner.is_some() { Sight::Taken } else { self.sight(cx, shard) };
@@ -395,7 +421,8 @@ impl Shards {
         let Some(Entry { name, last, next, .. }) = self.all.get(usize::from(shard)) else {
             return Sight::Taken;
         };
-        let (candidates, me) = (cx.candidates, self.host.instance());
+        let candidates = cx.candidates;
+        let me = self.host.instance();
         let last = last.as_ref().filter(|last| *last != me && self.status == Status::Active);
         if last.is_some_and(|last| cx.names.is_in_doubt(cx.now, last, candidates.staying()))
             || candidates.admit(&me.node, &self.shape).is_err()
@@ -415,8 +442,8 @@ impl Shards {
 
     fn claim(&mut self, cx: &mut Context<'_>, shard: Shard) {
         let Some(entry) = self.all.get_mut(usize::from(shard)) else { return };
-        let (name, mark) =
-            (entry.name.clone(), Mark { stage: Stage::Opening, edition: 0, next: None });
+        let name = entry.name.clone();
+        let mark = Mark { stage: Stage::Opening, edition: 0, next: None };
         if cx.names.register(cx.now, name, &self.host, metadata(&mark), cx.changes).is_ok() {
             entry.phase = Phase::Opening { since: cx.now };
             self.held += 1;
@@ -433,7 +460,8 @@ impl Shards {
             Phase::Open => {
                 let wait = if cx.names.has_earlier_peers() { CLOSING } else { Duration::ZERO };
                 let until = cx.now + wait;
-                (entry.phase, entry.next) = (Phase::Closing { until }, next);
+                entry.phase = Phase::Closing { until };
+                entry.next = next;
                 self.timers.insert((until, shard));
                 self.publish(cx, shard);
                 self.order(cx, Order::Shut(shard));

@@ -51,7 +51,9 @@ mod tests {
     fn limit_holds_while_instances_finish() {
         let mut window = Window::new(4);
         for _ in 0..100 {
-            (0..PATIENCE).for_each(|_| window.tick(true));
+            for _ in 0..PATIENCE {
+                window.tick(true);
+            }
             window.on_finished();
         }
         assert!(window.has_room(3) && !window.has_room(4));
@@ -60,7 +62,9 @@ mod tests {
     #[test]
     fn limit_doubles_without_progress_and_falls_back_when_the_queue_is_empty() {
         let mut window = Window::new(4);
-        (0..PATIENCE + 3).for_each(|_| window.tick(true));
+        for _ in 0..PATIENCE + 3 {
+            window.tick(true);
+        }
         assert!(window.has_room(31) && !window.has_room(32));
         window.tick(false);
         assert!(!window.has_room(4));

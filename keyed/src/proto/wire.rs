@@ -15,10 +15,10 @@ use xxhash_rust::xxh3::xxh3_64;
 
 use super::Shape;
 
-/// Longest name of a kind. Bytes. 128: with the name of a node it has to fit into a cluster name.
+/// Longest name of a kind, in bytes. Together with a node name, it must fit into a cluster name.
 pub const KIND_BYTES_MAX: usize = 128;
 
-/// Most shards of a kind. Count. Each is a name that all nodes hold.
+/// Most shards of a kind. Each shard is a name that all nodes hold.
 pub const SHARDS_MAX: u16 = 16_384;
 
 /// The number of a shard within its kind.

@@ -66,7 +66,8 @@ impl Shards {
     /// Offers the shards that this node has above its share. Nodes that see different candidates would count differently,
     /// and give each other the same shards forever, so they do nothing.
     pub(super) fn rebalance(&mut self, cx: &mut Context<'_>) {
-        let (candidates, me) = (cx.candidates, self.host.node().clone());
+        let candidates = cx.candidates;
+        let me = self.host.node().clone();
         if !candidates.see_each_other() || candidates.admit(&me, &self.shape).is_err() {
             return;
         }
