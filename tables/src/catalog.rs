@@ -15,14 +15,14 @@ pub(crate) const CATALOG: &str = "starlings.tables";
 pub(crate) const LOCKS: &str = "starlings.locks";
 pub(crate) const NAMES: &str = "starlings.names";
 
-/// By the kind and the name of an actor: the pid of the life that has taken its state over, and that state.
+/// Maps an actor's kind and name to its saved state, and to the pid of the instance that owns that state.
 pub(crate) const LIVES: &str = "starlings.lives";
 pub(crate) const STATES: &str = "starlings.states";
 
 /// By kind and key: the keyed actors that are kept running, each with the time of its `keep`.
 pub(crate) const KEPT: &str = "starlings.kept";
 
-/// Tables of the program. Count. Each snapshot begins with the list of all.
+/// Most tables that a program may have. Each snapshot begins with a list of all of them.
 pub(crate) const TABLES_MAX: usize = 4096;
 
 /// What is known of a table. Frozen: files have it.

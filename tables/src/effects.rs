@@ -78,7 +78,9 @@ impl Effects<State> for Shared {
             Event::Lost(number) => self.holders.on_lost(node, number),
             #[cfg(feature = "durable")]
             Event::Save(save) => {
-                self.file.iter().for_each(|file| file.begin(node, (*save).clone()));
+                if let Some(file) = &self.file {
+                    file.begin(node, (*save).clone());
+                }
             }
             #[cfg(not(feature = "durable"))]
             Event::Save(_) => {}

@@ -103,9 +103,9 @@ impl File {
     /// Has the actor make a save. Without an actor, its successor does.
     pub(crate) fn begin(&self, node: &Node, save: Save) {
         *self.due.lock() = Some(Arc::new(save));
-        node.whereis(WRITER).inspect(|writer| {
-            node.notify(writer, Due);
-        });
+        if let Some(writer) = node.whereis(WRITER) {
+            node.notify(&writer, Due);
+        }
     }
 
     /// Why the file takes nothing, if so.
@@ -133,7 +133,9 @@ impl File {
             return Err(why);
         }
         *database = Some(opened);
-        save.snapshot.iter().for_each(|snapshot| *rows = snapshot.rows.clone());
+        if let Some(snapshot) = &save.snapshot {
+            *rows = snapshot.rows.clone();
+        }
         Ok(())
     }
 }
@@ -143,7 +145,8 @@ fn read(
     node: &NodeId,
     is_alone: bool,
 ) -> Result<Option<Saved>, disc::Refusal> {
-    let (reading, unfit) = (database.begin_read()?, |why: String| disc::Refusal::Unfit(why.into()));
+    let reading = database.begin_read()?;
+    let unfit = |why: String| disc::Refusal::Unfit(why.into());
     if reading.list_tables()?.next().is_none() {
         return Ok(None);
     }
@@ -157,8 +160,8 @@ fn read(
             .value()
             .to_vec())
     };
-    let (name, format) =
-        (String::from_utf8(field("node")?)?, u32::from_le_bytes(field("format")?[..].try_into()?));
+    let name = String::from_utf8(field("node")?)?;
+    let format = u32::from_le_bytes(field("format")?[..].try_into()?);
     if format > FORMAT {
         return Err(unfit(format!(
             "the file has format {format}, but this build reads only formats up to {FORMAT}: use a newer release"
@@ -200,7 +203,8 @@ fn write(database: &Database, node: &NodeId, has: &Rows, save: &Save) -> Result<
     // With one phase, a last commit that is damaged after a kill counts as one that never was.
     writing.set_two_phase_commit(true);
     {
-        let (mut about, mut log) = (writing.open_table(ABOUT)?, writing.open_table(LOG)?);
+        let mut about = writing.open_table(ABOUT)?;
+        let mut log = writing.open_table(LOG)?;
         about.insert("node", node.as_str().as_bytes())?;
         about.insert("identity", &postcard::to_allocvec(&save.identity)?[..])?;
         log.retain_in(save.kept + 1.., |_, _| false)?;
@@ -211,7 +215,8 @@ fn write(database: &Database, node: &NodeId, has: &Rows, save: &Save) -> Result<
             about.insert("format", &FORMAT.to_le_bytes()[..])?;
             about.insert("head", &postcard::to_allocvec(head)?[..])?;
             log.retain_in(..=head.last.index, |_, _| false)?;
-            let (mut stored, mut outcome) = (writing.open_table(ROWS)?, Ok(()));
+            let mut stored = writing.open_table(ROWS)?;
+            let mut outcome = Ok(());
             rows.changes_since(has, |table, old, new| match (&outcome, old, new) {
                 (Ok(()), _, Some(row)) => {
                     outcome = stored.insert((table, row.key()), row.bytes()).map(drop);
@@ -267,7 +272,8 @@ impl Writer {
         let Some(save) = self.file.due.lock().clone() else { return };
         cx.node().platform().disk_latency().await;
         let failure = self.file.save(&save).err().map(|why| why.to_string());
-        let (node, path) = (cx.node().name(), self.file.path.display());
+        let node = cx.node().name();
+        let path = self.file.path.display();
         match (std::mem::replace(&mut *self.file.failure.lock(), failure.clone()), &failure) {
             (None, Some(why)) => {
                 tracing::error!(%node, %path, why, "the tables cannot be saved to their file; this node retries every second");

@@ -22,12 +22,12 @@ use crate::proto::tree::Item as _;
 use crate::table::{Table, Untyped};
 use crate::transaction::{Encoded, KEY_BYTES_MAX, Tx};
 
-/// Rows that one transaction puts into an index that is being built, or takes out of one. Count. A write to any of them
-/// meanwhile has it run again, without that row.
+/// Rows that one transaction adds to an index that is being built, or removes from one. A concurrent write to any of
+/// them makes the transaction run again, without that row.
 const BATCH: usize = 128;
 
-/// The rows that a node names as too long for an index. Count. `TooLarge` holds a `&'static str`, so each of these texts
-/// stays in memory until the process ends. Later errors name no row.
+/// Most rows that a node names in errors as too long for an index. `TooLarge` holds a `&'static str`, so each of these
+/// texts stays in memory until the process exits. Later errors name no row.
 const LONG_ROWS_MAX: usize = 256;
 
 /// A secondary index: it orders the rows of a table by a key that is computed from each value. Several rows may have
@@ -221,7 +221,8 @@ impl<I: TableKey, K: TableKey, V: Serialize + DeserializeOwned> Index<I, K, V> {
         impl DoubleEndedIterator<Item = Result<(K, V), TableError>> + use<I, K, V>,
         TableError,
     > {
-        let (view, table) = (self.table.raw.tables.view()?, self.table.clone());
+        let view = self.table.raw.tables.view()?;
+        let table = self.table.clone();
         self.check_built(view.rows.get(CATALOG, table.name().as_bytes()))?;
         let rows = view.rows.within(&self.rows, span);
         Ok(rows.filter_map(move |row| {
@@ -240,13 +241,15 @@ impl<I: TableKey, K: TableKey, V: Serialize + DeserializeOwned> Index<I, K, V> {
         TableError::IndexNotBuilt(self.name.to_string())
     }
 
-    /// Changes what the description of the table says: whether the index is built, if it is kept. Gives what it says then.
+    /// Updates the index's entry in the table's description, and returns the new value: whether the index is built, or
+    /// `None` if it is not maintained.
     fn mark(
         &self,
         tx: &mut Tx<'_>,
         change: impl Fn(Option<bool>) -> Option<bool>,
     ) -> Result<Option<bool>, TableError> {
-        let (described, keys) = (tx.described(&self.table.raw)?, I::kind());
+        let described = tx.described(&self.table.raw)?;
+        let keys = I::kind();
         let mut description = Description::read(described.as_ref(), &self.table.raw.keys)?;
         let before = description.indexes.extract_if(.., |index| index.name == &*self.name).last();
         let is_built = change(before.map(|index| index.is_built));

@@ -36,7 +36,9 @@ impl KeptSubscribers {
             }
             // The versions of two groups do not compare.
             _ => {
-                before.inspect(|before| self.report(node, &before.rows, &none));
+                if let Some(before) = before {
+                    self.report(node, &before.rows, &none);
+                }
                 self.report(node, &none, &view.rows);
             }
         }
@@ -61,7 +63,9 @@ impl KeptStore for KeptKeys {
     fn subscribe(&self, kind: &str, on_changed: OnKeptChanged) {
         let shared = self.0.shared();
         shared.kept.0.lock().insert(kind.to_owned(), on_changed);
-        shared.view.load_full().inspect(|view| shared.kept.on_view(self.0.node(), None, view));
+        if let Some(view) = shared.view.load_full() {
+            shared.kept.on_view(self.0.node(), None, &view);
+        }
     }
 
     fn kept_at(&self, kind: &str, key: &str) -> Option<u64> {
@@ -107,7 +111,8 @@ impl KeptStore for KeptKeys {
         kind: &str,
         changes: BTreeMap<Arc<str>, KeptChange>,
     ) -> BoxFuture<'static, bool> {
-        let (tables, kind) = (self.0.clone(), kind.to_owned());
+        let tables = self.0.clone();
+        let kind = kind.to_owned();
         Box::pin(async move {
             let table = KEPT.into();
             let written = tables.transaction(|tx| {

@@ -174,14 +174,17 @@ impl Lock {
     }
 
     fn end_after(&self, time: Duration) {
-        let (time, granted, tables) =
-            (time.min(FAR), Arc::downgrade(&self.0), &self.0.holder.tables);
+        let time = time.min(FAR);
+        let granted = Arc::downgrade(&self.0);
+        let tables = &self.0.holder.tables;
         self.0.until.store(micros(tables.driver().now() + time), Ordering::Release);
         self.0.alarm.set_on_platform(
             &tables.node().service_platform(),
             Some(Instant::now() + time),
             move || {
-                granted.upgrade().inspect(|granted| granted.holder.release(Hold::Lost));
+                if let Some(granted) = granted.upgrade() {
+                    granted.holder.release(Hold::Lost);
+                }
             },
         );
     }
@@ -284,7 +287,7 @@ impl Holders {
         }
     }
 
-    /// Gives the first key of what has ended.
+    /// Ends a hold, and returns its first key.
     fn end(&self, number: u64, hold: Hold) -> Option<String> {
         let (holder, key) = self.by_number.lock().remove(&number)?;
         holder.send_replace(hold);

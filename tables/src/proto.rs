@@ -78,11 +78,11 @@ pub const SESSION_TIME: Duration = Duration::from_secs(11);
 /// Sizes that simulations make small.
 #[derive(Debug, Clone, Copy)]
 pub struct Sizes {
-    /// Operations or rows in one message, unless a single transaction is larger. Bytes.
+    /// Most bytes of operations or rows in one message, unless a single transaction is larger.
     pub message_bytes: u64,
-    /// Applied entries that are kept for copies that lag; those that lag more get a snapshot. Bytes.
+    /// Bytes of applied entries that are kept for lagging replicas. A replica that lags further gets a snapshot.
     pub log_bytes: u64,
-    /// Entries after which the file gets a snapshot: it takes the rows that they have changed. Bytes.
+    /// Bytes of entries after which a snapshot is written to the file. It contains the rows that they changed.
     pub snapshot_after_bytes: u64,
 }
 

@@ -7,8 +7,8 @@ use crate::proto::keys::Span;
 use crate::proto::rows::Rows;
 use crate::proto::wire::Read;
 
-/// Rows and ranges that are compared one by one. Count. Of what a transaction reads beyond them, the whole table must be
-/// unchanged.
+/// Most rows and ranges that are compared individually. If a transaction reads more, the whole table of each further
+/// read must be unchanged.
 const COMPARED_MAX: usize = 10_000;
 
 #[derive(Default)]

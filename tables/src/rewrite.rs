@@ -14,13 +14,13 @@ use crate::table::{Table, TableStats};
 use crate::transaction::{Encoded, Tx};
 use crate::value::state_text;
 
-/// Rows that one transaction converts. Count. A write to any of them in the meantime makes it run again.
+/// Most rows that one transaction converts. A concurrent write to any of them makes it run again.
 const BATCH_ROWS_MAX: usize = 128;
 
-/// The size of the old rows after which a transaction takes no further row. Bytes. Other writes wait behind it.
+/// A transaction takes no further row once its old rows have this many bytes, since other writes wait behind it.
 const BATCH_BYTES_MAX: usize = 256 << 10;
 
-/// Rows that one transaction looks at. Count. This bounds how long it keeps its thread among rows that have names.
+/// Most rows that one transaction scans. This limits how long it occupies its thread on rows that are already named.
 const SCANNED_ROWS_MAX: usize = 4096;
 
 impl<K: TableKey, V: Serialize + DeserializeOwned> Table<K, V> {

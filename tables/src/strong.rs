@@ -34,12 +34,15 @@ impl Tables {
         pid: &AnyPid,
         wait: Duration,
     ) -> Result<Lock, TableError> {
-        let (node, pid) = (self.node().clone(), self.node().bind(pid));
+        let node = self.node().clone();
+        let pid = self.node().bind(pid);
         if !pid.is_local() || !node.is_alive(&pid) {
             return Err(TableError::NoProc);
         }
         let lock = self.locking(NAMES, vec![name.to_owned()], pid.clone()).timeout(wait).await?;
-        let (ended, kept, name) = (node.monitor(&pid), lock.clone(), name.to_owned());
+        let ended = node.monitor(&pid);
+        let kept = lock.clone();
+        let name = name.to_owned();
         self.driver().spawn(async move {
             tokio::select! {
                 biased;

@@ -127,7 +127,8 @@ impl Tables {
     pub async fn reset(&self, name: &str) -> Result<(), TableError> {
         check_name(name)?;
         let reset = self.transaction(|tx| {
-            let (catalog, key) = (CATALOG.into(), name.as_bytes().to_vec());
+            let catalog = CATALOG.into();
+            let key = name.as_bytes().to_vec();
             let row = tx.row(&catalog, key.clone());
             let Some(description) = Description::decode(row.as_ref())? else { return Ok(()) };
             if !description.indexes.is_empty()

@@ -45,7 +45,7 @@ pub const TRANSACTION_BYTES_MAX: usize = 4 << 20;
 /// Each replica takes about 20 ms to apply this many.
 pub const WRITES_MAX: usize = 10_000;
 
-/// How often a transaction runs before it is given up. Count. Between the later runs it waits, up to a second in all.
+/// Most times that a transaction runs before it fails. It waits between the later runs, for up to a second in total.
 const RUNS_MAX: u32 = 16;
 
 /// An encoded value.
@@ -72,7 +72,7 @@ pub struct Tx<'a> {
     writes: BTreeMap<(Arc<str>, Vec<u8>), Option<Encoded>>,
     /// The snapshot with these writes, once a range was read that has one of them.
     overlay: Option<Rows>,
-    /// The tables that it is the first to write to. Count.
+    /// The number of tables that this transaction is the first to write to.
     new_tables: usize,
     /// How many of them are of the program's tables and their indexes.
     written: usize,
@@ -103,7 +103,7 @@ impl Tables {
         Ok(self.run(body).await?.0)
     }
 
-    /// The same; also gives the holder of rows that it owns.
+    /// Like [`Self::transaction`], but also returns the holder of any rows that the transaction owns.
     pub(crate) async fn run<T>(
         &self,
         mut body: impl FnMut(&mut Tx<'_>) -> Result<T, TableError>,
@@ -131,7 +131,8 @@ impl Tables {
             };
             match body(&mut tx) {
                 Ok(value) if !tx.writes.is_empty() => {
-                    let (change, group) = (tx.encode()?, view.group);
+                    let change = tx.encode()?;
+                    let group = view.group;
                     let Tx { is_owned, kind, .. } = tx;
                     drop(tx);
                     drop(view);

@@ -47,15 +47,18 @@ impl Waiters {
         let lines = self.0.lock();
         for table in [LOCKS, NAMES].into_iter().filter(|_| !lines.is_empty()) {
             view.rows.changes_in(table, &before.rows, |row, _| {
-                let line = lines.get(&(table, row.key().to_vec()));
-                line.inspect(|(line, _)| line.changed.notify_waiters());
+                if let Some((line, _)) = lines.get(&(table, row.key().to_vec())) {
+                    line.changed.notify_waiters();
+                }
             });
         }
     }
 
     /// Wakes all lines: the rows have come or are withdrawn, or the node shuts down.
     pub(crate) fn wake_all(&self) {
-        self.0.lock().values().for_each(|(line, _)| line.changed.notify_waiters());
+        for (line, _) in self.0.lock().values() {
+            line.changed.notify_waiters();
+        }
     }
 }
 

@@ -19,11 +19,11 @@ use crate::proto::row::Row;
 use crate::proto::tree::Item as _;
 use crate::table::{Table, TableSnapshot, Untyped};
 
-/// Watches of one table on one node; further ones are refused. Count. Each searches the changes of each entry.
+/// Most watches of one table on one node; further ones are refused. Each watch searches the changes of every entry.
 const WATCHES_MAX: usize = 10_000;
 
-/// Rows in the events of one watch that its actor has not dropped. Bytes. Beyond them the watch ends. 64 MiB, as for the
-/// messages of other nodes in a mailbox.
+/// Most bytes of rows in the events of one watch that its actor has not dropped. Beyond this, the watch ends. A mailbox
+/// has the same limit for messages from other nodes.
 const BEHIND_BYTES_MAX: usize = 64 << 20;
 
 /// Identifies a watch of a table on its node.
@@ -97,8 +97,10 @@ impl<K: TableKey, V: Serialize + DeserializeOwned + 'static> Table<K, V> {
         keys: impl RangeBounds<K>,
         pid: &impl AsRef<AnyPid>,
     ) -> Result<(TableWatch, TableSnapshot<K, V>), TableError> {
-        let (tables, span) = (&self.raw.tables, Span::of(&keys));
-        let (node, pid) = (tables.node(), tables.node().bind(pid.as_ref()));
+        let tables = &self.raw.tables;
+        let span = Span::of(&keys);
+        let node = tables.node();
+        let pid = tables.node().bind(pid.as_ref());
         if !pid.is_local() || !node.is_alive(&pid) {
             return Err(TableError::NoProc);
         }
@@ -112,18 +114,21 @@ impl<K: TableKey, V: Serialize + DeserializeOwned + 'static> Table<K, V> {
         let watches = by_table.entry(Arc::clone(&self.raw.name)).or_default();
         TableError::check_size(counted::WATCHES, watches.len() + 1, WATCHES_MAX)?;
         *count += 1;
-        let (watch, table, to) =
-            (TableWatch { actor: pid.serial(), number: *count }, self.clone(), pid.clone());
+        let watch = TableWatch { actor: pid.serial(), number: *count };
+        let table = self.clone();
+        let to = pid.clone();
         let behind = Arc::new(AtomicUsize::new(0));
         let offer = move |row: &Row, is_removed, version| {
             let before = behind.fetch_add(row.bytes().len(), Ordering::Relaxed);
-            let (row, behind) = (row.clone(), Arc::clone(&behind));
+            let row = row.clone();
+            let behind = Arc::clone(&behind);
             let changed =
                 TableChanged { table: table.clone(), watch, version, row, is_removed, behind };
             before < BEHIND_BYTES_MAX && table.raw.tables.node().offer(&to, changed)
         };
         // The watch keeps the tables, and they it, until its actor has ended.
-        let (tables, is_first) = (tables.clone(), actors.insert(pid.clone()));
+        let tables = tables.clone();
+        let is_first = actors.insert(pid.clone());
         watches.insert(
             watch,
             Watch { pid: pid.clone(), table: Arc::clone(&self.raw), span, offer: Box::new(offer) },
@@ -168,7 +173,7 @@ impl Watches {
         watches.end_all(node);
     }
 
-    /// Shows readers the next rows, and watchers how they differ. Gives the rows before.
+    /// Publishes the next rows to readers, and their differences to watchers. Returns the previous rows.
     pub(crate) fn publish(
         &self,
         node: &Node,

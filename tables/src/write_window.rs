@@ -9,8 +9,8 @@ use crate::error::TableError;
 use crate::fair_queue::{FairQueue, Limits};
 use crate::proto::{REQUESTS_BYTES_MAX, REQUESTS_MAX, WAIT_MAX};
 
-/// The ordinary writes that a write of saved state may find before it in the queue, weighed as in the window. Bytes. A
-/// quarter of the window, which is enough to refill the room that one commit frees.
+/// Most bytes of ordinary writes that may be queued ahead of a write of saved state, measured as in the window. This is
+/// a quarter of the window, which is enough to refill the room that one commit frees.
 const PLACES_BYTES: usize = REQUESTS_BYTES_MAX / 4;
 
 /// Who waits for room.

@@ -75,8 +75,11 @@ mod tests {
 
     /// A replica that has heard the leader each second, and has served a read that was sent after 5 s.
     fn caught_up() -> (CatchUp, Option<Duration>) {
-        let (mut catch_up, fresh_as_of) = (CatchUp::new(secs(0)), Some(secs(5)));
-        (1..=10).for_each(|at| catch_up.on_leader_heard(secs(at), fresh_as_of));
+        let mut catch_up = CatchUp::new(secs(0));
+        let fresh_as_of = Some(secs(5));
+        for at in 1..=10 {
+            catch_up.on_leader_heard(secs(at), fresh_as_of);
+        }
         assert!(!catch_up.is_running(fresh_as_of));
         (catch_up, fresh_as_of)
     }

@@ -136,7 +136,8 @@ impl Client {
                 .map(|ticket| Event::Read { ticket, is_fresh: true }),
         );
         let renewed = self.reads.renewed(self.requests.session()).filter(|_| !self.is_leaving);
-        let (config, me) = (replica.log.config(), replica.log.me());
+        let config = replica.log.config();
+        let me = replica.log.me();
         let is_sole_voter = || config.members().all(|id| config.is_voter(id) == (id == me));
         let is_endless =
             self.is_alone || (self.trusts_sole_voter && config.is_voter(me) && is_sole_voter());
@@ -155,7 +156,7 @@ impl Client {
         );
     }
 
-    /// Sets the end of the lease. What was held when it ran out is lost, also if it is renewed after all.
+    /// Sets the end of the lease. Anything that was held when it expired is lost, even if the lease is renewed later.
     fn set_lease(&mut self, now: Duration, until: Duration, events: &mut Vec<Event>) {
         let until = if until <= now { Duration::ZERO } else { until };
         if !self.lease.is_zero() && self.lease.min(until) <= now {

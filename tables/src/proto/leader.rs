@@ -19,7 +19,7 @@ use super::replica::Replica;
 use super::wire::{Appended, Body, Entry, MemberId, Op};
 use super::{HEARTBEAT, SESSION_TIME, SILENCE_MAX, Sizes};
 
-/// Reads that wait for their round; further ones are dropped, and asked again. Count. A node asks once a second.
+/// Most reads that wait for their round. Further ones are dropped, and retried; a node asks once a second.
 const READS_MAX: usize = 1024;
 
 /// How long a copy that does not vote stays a member without answering. 1 min: it outlasts a restart.
@@ -239,7 +239,9 @@ impl LeaderState {
         while let Some(PendingRead { round, .. }) = self.reads.front() {
             if *round > self.round {
                 self.round += 1;
-                self.followers.values_mut().for_each(Progress::mark_due);
+                for follower in self.followers.values_mut() {
+                    follower.mark_due();
+                }
             }
             if !self.is_quorum(replica, |follower| follower.round >= *round) {
                 return;

@@ -26,7 +26,7 @@ impl LeaderChanges {
         Self { led_at: now, latest: None, changed_at: now, told: None }
     }
 
-    /// Takes the leader, or why there is none. Gives an event if that is new.
+    /// Records the leader, or why there is none. Returns an event if that has changed.
     pub(super) fn note(&mut self, now: Duration, leader: Result<NodeId, Cause>) -> Option<Event> {
         self.led_at = if leader.is_ok() { now } else { self.led_at };
         if self.latest.as_ref() != Some(&leader) {

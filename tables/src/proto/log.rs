@@ -61,7 +61,9 @@ impl Log {
             stable_index,
             has_unsaved_vote: false,
         };
-        entries.into_iter().for_each(|entry| log.push(entry));
+        for entry in entries {
+            log.push(entry);
+        }
         log
     }
 
@@ -259,8 +261,8 @@ impl Log {
         self.sync_with_core(|_| None, outgoing);
     }
 
-    /// Does to the entries what the core has done to its own, and passes on what it says about votes. `ops` gives the
-    /// entry of operations at an index.
+    /// Mirrors the Raft core's changes to its log in the entries, and passes on its messages about votes. `ops` returns
+    /// the entry of operations at an index.
     fn sync_with_core(
         &mut self,
         mut ops: impl FnMut(u64) -> Option<Entry>,

@@ -10,10 +10,10 @@ use starlings_runtime::{NodeId, NodeInstance};
 use super::wire::{Config, Group, Hello, HelloTail, Mark, MemberId, Position, Standing};
 use super::{Cause, Random};
 
-/// Most voters of a group. Count. Each write waits for a majority of them.
+/// Most voters of a Raft group. Each write waits for a quorum of them.
 pub const VOTERS_MAX: usize = 7;
 
-/// Most copies of a group, the voters among them; further nodes get none. Count. The leader sends each entry to each.
+/// Most replicas of a Raft group, including the voters; further nodes get none. The leader sends every entry to each.
 pub const COPIES_MAX: usize = 16;
 
 /// A new id for a memory of this node.
@@ -202,7 +202,7 @@ impl Membership {
         self.peers.entry(peer).or_default();
     }
 
-    /// Gives what the node had said.
+    /// Returns the lost node's last hello.
     pub(super) fn on_down(&mut self, peer: &NodeInstance) -> Option<Hello> {
         let hello = self.peers.remove(peer).flatten();
         self.tails.remove(peer);
@@ -210,7 +210,8 @@ impl Membership {
         hello
     }
 
-    /// Notes a hello. Gives what the node had said before, unless this one is late, or its sender not connected.
+    /// Records a hello, and returns the standing in the node's previous one, if any. Returns `None` if this hello is
+    /// out of date, or its sender is not connected.
     pub(super) fn on_hello(
         &mut self,
         from: &NodeInstance,
@@ -225,11 +226,9 @@ impl Membership {
         let before = known.replace(hello.clone()).map(|hello| hello.standing);
         let is_member =
             |id: &MemberId| config.is_some_and(|config| config.members().any(|it| it == *id));
-        hello
-            .marks
-            .iter()
-            .filter(|(id, _)| is_member(id))
-            .for_each(|(id, mark)| self.note_mark(*id, *mark));
+        for (id, mark) in hello.marks.iter().filter(|(id, _)| is_member(id)) {
+            self.note_mark(*id, *mark);
+        }
         self.marks.retain(|id, _| is_member(id));
         self.update_present();
         let has_member =
@@ -346,7 +345,7 @@ impl Membership {
         present.find(|(_, hello)| is_ahead(&hello.standing)).map(|(peer, _)| &peer.node)
     }
 
-    /// Whether each connected node of the list is a voter in its present life, if one of its name votes at all.
+    /// Whether the current incarnation of each connected, listed node is a voter, if any incarnation of that node is.
     pub(super) fn are_replacements_promoted(&self, config: &Config) -> bool {
         let waits = |(id, peer): (&MemberId, &NodeInstance)| {
             !config.is_voter(*id) && config.voters.iter().any(|voter| is_of(*voter, &peer.node))

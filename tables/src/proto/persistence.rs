@@ -13,7 +13,8 @@ use super::log::Outgoing;
 use super::store::Snapshot;
 use super::wire::{Body, Entry, Group, MemberId, Route};
 
-/// Messages that wait for a save; further ones are dropped, as the network might. Count. Windows bound their bytes.
+/// Most messages that wait for a save. Further ones are dropped, as the network might drop them. Windows limit their
+/// size.
 const WAITING_MAX: usize = 1024;
 
 /// Who a member is. Frozen: files have it.

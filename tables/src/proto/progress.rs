@@ -9,7 +9,7 @@ use super::snapshot_transfer::SnapshotSender;
 use super::wire::{Append, Appended, Body, Echo};
 use super::{SILENCE_MAX, Sizes};
 
-/// Messages of entries that may be on their way to one follower. Count. They fill half of a lane.
+/// Most messages of entries that are in flight to one follower. They fill half of a lane.
 const WINDOW: u64 = 8;
 
 #[derive(Debug)]

@@ -10,7 +10,7 @@ use starlings_replication::proto::batch::{self, Batch, Message, Need};
 
 use super::wire::{Op, Sessions};
 
-/// Operations that wait. Bytes. Further ones are dropped, and their nodes send them again.
+/// Most bytes of queued operations. Further ones are dropped, and their nodes send them again.
 const QUEUED_BYTES_MAX: usize = 16 << 20;
 
 /// Operations with the same key have the effect of one.
@@ -50,7 +50,9 @@ impl ProposalQueue {
             len if len == all => ops.clone(),
             _ => {
                 let mut batch = Batch::default();
-                new.iter().for_each(|op| batch.push(op.number, Need::Required, op.body));
+                for op in &new {
+                    batch.push(op.number, Need::Required, op.body);
+                }
                 batch.into_bytes()
             }
         };

@@ -10,7 +10,7 @@ use std::time::Duration;
 use super::wire::Body;
 use super::{HEARTBEAT, WAIT_MAX};
 
-/// Questions whose answers are waited for. Count. A later one serves the callers of one that is dropped.
+/// Most questions that await an answer. If one is dropped, a later one serves its callers.
 const QUESTIONS_MAX: usize = 8;
 
 #[derive(Debug)]
@@ -59,7 +59,7 @@ impl Reads {
         self.renewed.filter(|(renewed, _)| Some(*renewed) == session).map(|(_, at)| at)
     }
 
-    /// Gives the ticket of a read.
+    /// Starts a read, and returns its ticket.
     pub(super) fn ask(&mut self, now: Duration) -> u64 {
         let is_unasked = self.questions.back().is_none_or(|it| it.ticket < self.tickets);
         let is_recent = |(_, at): &(u64, Duration)| now + WAIT_MAX < *at + Duration::from_millis(1);
@@ -89,7 +89,7 @@ impl Reads {
         }
     }
 
-    /// Gives the last ticket that is served by a copy which has applied this entry, if any waits.
+    /// Returns the last waiting ticket that a replica can serve once it has applied this entry, if there is one.
     pub(super) fn observe(&mut self, applied: u64) -> Option<u64> {
         let at =
             self.questions.iter().rposition(|it| it.index.is_some_and(|index| index <= applied))?;
@@ -99,7 +99,7 @@ impl Reads {
         self.take(|ticket, _| ticket <= question.ticket)
     }
 
-    /// Gives the last ticket whose time is over, if any.
+    /// Returns the last ticket that has timed out, if any.
     pub(super) fn on_elapsed(&mut self, now: Duration) -> Option<u64> {
         self.take(|_, deadline| deadline <= now)
     }

@@ -79,7 +79,7 @@ impl Replica {
         self.log.propose(entry);
     }
 
-    /// Takes the entries of a leader, and gives the answer if one is wanted.
+    /// Handles a leader's entries, and returns the answer if one is wanted.
     pub(super) fn on_append(
         &mut self,
         from: MemberId,
@@ -123,7 +123,7 @@ impl Replica {
         Ok(echo.map(|echo| Appended { term, last, commit, has_fitted, echo }))
     }
 
-    /// Takes a piece of the leader's snapshot, and gives how many it has.
+    /// Handles a chunk of the leader's snapshot, and returns how many consecutive chunks have arrived.
     pub(super) fn on_piece(&mut self, piece: &Piece) -> Option<u64> {
         let (count, whole) = self.incoming_snapshot.take(piece)?;
         let is_news =

@@ -13,18 +13,18 @@ use starlings_replication::proto::batch::{Batch, MESSAGES_MAX};
 use super::wire::{MemberId, Op, Outcome, Request, Session, Sessions};
 use super::{HEARTBEAT, Random, Sizes, WAIT_MAX};
 
-/// Writes of one node that wait for their outcome. Count. Further writers wait for room.
+/// Most writes of one node that await their outcome. Further writers wait for room.
 pub(crate) const REQUESTS_MAX: usize = 1024;
 
 /// Their bytes, with the same effect.
 pub(crate) const REQUESTS_BYTES_MAX: usize = 16 << 20;
 
-/// How far the number of a request that is sent may be above that of the oldest one. Count. It bounds the outcomes that
-/// the store keeps of one session.
+/// How far the number of a sent request may exceed that of the oldest one. This limits the outcomes that the store
+/// keeps for one session.
 const AHEAD_MAX: u64 = 1 << 14;
 
-/// What a slow link carries in a heartbeat. Bytes. Requests are not sent again while they may still be on such a link:
-/// renewals would wait behind the copies.
+/// The bytes that a slow link carries in one heartbeat interval. Requests are not resent while they may still be on
+/// such a link, because renewals would queue behind the duplicates.
 const SLOW_LINK_BYTES: usize = 128 << 10;
 
 /// What the caller of a write learns.
@@ -111,7 +111,7 @@ impl Requests {
         self.pending.is_empty()
     }
 
-    /// Takes a write, and gives its number; `None` if too many wait.
+    /// Queues a write, and returns its number, or `None` if too many are waiting.
     pub(super) fn write(&mut self, now: Duration, change: Bytes, is_owned: bool) -> Option<u64> {
         let has_room = self.pending.len() - self.releases < REQUESTS_MAX
             && self.bytes + change.len() <= REQUESTS_BYTES_MAX;
@@ -149,7 +149,7 @@ impl Requests {
         self.control_sent_at = None;
     }
 
-    /// Takes the outcomes that the store has. Gives whether the session has ended.
+    /// Collects the outcomes from the store. Returns whether the session has ended.
     pub(super) fn observe(
         &mut self,
         sessions: &Sessions,

@@ -61,7 +61,7 @@ impl Rows {
         self.table(table)?.rows.get(key)
     }
 
-    /// Puts a row, or removes it, by the entry at `index`. Gives the row that had its key.
+    /// Puts or removes a row on behalf of the entry at `index`. Returns the row that previously had the key.
     pub fn set(&mut self, index: u64, name: &str, key: &[u8], row: Option<Row>) -> Option<Row> {
         let table = self.written(index, name)?;
         table.bytes += row.as_ref().map_or(0, |row| row.bytes().len());
@@ -130,7 +130,9 @@ impl Rows {
         let empty = Tree::default();
         let [old, new] = [earlier, self].map(|it| it.table(table).map_or(&empty, |it| &it.rows));
         new.changes_since(old, |old, new| {
-            new.or(old).inspect(|row| visit(row, new.is_none()));
+            if let Some(row) = new.or(old) {
+                visit(row, new.is_none());
+            }
         });
     }
 

@@ -16,7 +16,7 @@ use super::row::Row;
 use super::store::Snapshot;
 use super::wire::Piece;
 
-/// Pieces on their way to one follower. Count. With 32 KiB each, they fill half of a lane.
+/// Most chunks that are in flight to one follower. At 32 KiB each, they fill half of a lane.
 const WINDOW: usize = 8;
 
 /// The leader's end.
@@ -117,8 +117,8 @@ pub(super) struct SnapshotReceiver {
 }
 
 impl SnapshotReceiver {
-    /// Takes a piece. Gives how many have arrived in a row, and the snapshot once it is whole. `None` for a piece of an
-    /// earlier transfer.
+    /// Accepts a chunk. Returns how many consecutive chunks have arrived, and the snapshot once it is complete. Returns
+    /// `None` for a chunk of an earlier transfer.
     pub(super) fn take(&mut self, piece: &Piece) -> Option<(u64, Option<Snapshot>)> {
         let transfer = Transfer { term: piece.term, number: piece.transfer };
         if transfer < self.transfer {

@@ -33,7 +33,7 @@ const LEADERLESS_MAX: Duration = Duration::from_secs(15);
 /// What a node begins with.
 #[derive(Debug)]
 pub struct Setup {
-    /// This life of the node.
+    /// This incarnation of the node.
     pub me: NodeInstance,
     /// The voters that its program lists; none for tables of its own.
     pub list: Vec<NodeId>,
@@ -161,13 +161,13 @@ impl State {
         state
     }
 
-    /// Takes an encoded [`Change`](super::wire::Change). Gives the
-    /// number that its [`Event::Answer`] will have; `None` if too many wait.
+    /// Submits an encoded [`Change`](super::wire::Change). Returns the number that its [`Event::Answer`] will have, or
+    /// `None` if too many writes are waiting.
     pub fn write(&mut self, now: Duration, change: Bytes, is_owned: bool) -> Option<u64> {
         self.client.write(now, change, is_owned)
     }
 
-    /// Asks for an [`Event::Read`], and gives its ticket.
+    /// Requests an [`Event::Read`], and returns its ticket.
     pub fn read(&mut self, now: Duration) -> u64 {
         self.client.read(now)
     }
@@ -435,9 +435,13 @@ impl State {
             |it: &Standing| !it.is_blank && self.group().is_some_and(|own| it.group != Some(own));
         let is_other = has_other_rows(&standing) && !before.as_ref().is_some_and(has_other_rows);
         if let Some(raft) = &mut self.raft {
-            before.filter(|it| it.id != standing.id).inspect(|it| raft.on_member(now, it.id, None));
+            if let Some(replaced) = before.filter(|it| it.id != standing.id) {
+                raft.on_member(now, replaced.id, None);
+            }
             raft.on_member(now, standing.id, Some(&standing));
-            before.inspect(|before| raft.on_change_of_group(before, standing.group));
+            if let Some(before) = &before {
+                raft.on_change_of_group(before, standing.group);
+            }
         }
         if !self.membership.is_related_to(from) {
             outbox.extend(before.is_none().then(|| Output::Event(Event::Apart(from.node.clone()))));
@@ -624,7 +628,9 @@ impl State {
         let me = self.id;
         let own: Vec<_> = outgoing.extract_if(.., |(to, _)| *to == me).collect();
         let has_own = !own.is_empty();
-        own.into_iter().for_each(|(_, body)| self.deliver(now, me, body, outgoing));
+        for (_, body) in own {
+            self.deliver(now, me, body, outgoing);
+        }
 
         let has_entry = self.raft.as_mut().is_some_and(|it| {
             it.advance(now, &self.membership, &self.client, &self.sizes, outgoing)

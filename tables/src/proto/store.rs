@@ -12,8 +12,8 @@ use super::wire::{
     Change, Config, Head, OP_MAX, Op, Outcome, Position, Request, Session, Sessions,
 };
 
-/// Sessions whose outcomes are kept after their end. Count. A node that comes back later than so many ends of sessions
-/// does not learn what became of its last requests.
+/// Most ended sessions whose outcomes are kept. A node that returns after more sessions than this have ended does not
+/// learn what became of its last requests.
 pub const ENDED_MAX: usize = 256;
 
 /// Rows and sessions.

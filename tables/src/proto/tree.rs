@@ -8,11 +8,11 @@ use std::sync::Arc;
 
 use smallvec::SmallVec;
 
-/// Most items of a leaf, and children of a branch. Count. A change of a shared tree copies so many pointers on each
-/// level; with twice as many it takes a third longer, and a lookup hardly less.
+/// Most items of a leaf, and children of a branch. A change to a shared tree copies this many pointers on each level.
+/// With twice as many, a change takes a third longer, and a lookup is hardly faster.
 const WIDTH_MAX: usize = 24;
 
-/// A node with fewer is merged with its neighbour. Count.
+/// A node with fewer items or children than this is merged with its neighbour.
 const WIDTH_MIN: usize = WIDTH_MAX / 4;
 
 /// What a tree holds. Cheap to clone.
@@ -132,12 +132,13 @@ impl<T: Item> Tree<T> {
         }
     }
 
-    /// Puts an item, and gives the one that had its key.
+    /// Inserts an item, and returns the one that previously had its key.
     pub fn insert(&mut self, item: T) -> Option<T> {
         let root = own(&mut self.root);
         let before = root.insert(item);
         if let Some((bound, right)) = root.split() {
-            let (height, heads) = (root.height() + 1, Slots::from_slice(&[head(&bound)]));
+            let height = root.height() + 1;
+            let heads = Slots::from_slice(&[head(&bound)]);
             let children = [Arc::clone(&self.root), right].into_iter().collect();
             let bounds = Arc::new(vec![bound]);
             self.root = Arc::new(Node::Branch(Branch { height, bounds, heads, children }));
@@ -193,7 +194,8 @@ impl<T: Item> Tree<T> {
         earlier: &'a Self,
         mut visit: impl FnMut(Option<&'a T>, Option<&'a T>),
     ) {
-        let (mut old, mut new) = (vec![Part::Node(&earlier.root)], vec![Part::Node(&self.root)]);
+        let mut old = vec![Part::Node(&earlier.root)];
+        let mut new = vec![Part::Node(&self.root)];
         loop {
             match (old.last().copied(), new.last().copied()) {
                 (None, None) => return,

@@ -73,7 +73,7 @@ pub struct Mark {
 /// What a node says of itself: when a session begins, at each change, and each second.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Hello {
-    /// Rises with each hello of a life.
+    /// Increases with each hello of an incarnation.
     pub serial: u64,
     /// Whether the sender lacks the receiver's.
     pub asks: bool,
@@ -251,7 +251,7 @@ pub struct Sessions {
     pub ended: Vec<Session>,
 }
 
-/// The requests of one life of a node.
+/// The requests of one incarnation of a node.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Session {
     /// Random: by this its node knows it.
@@ -362,9 +362,9 @@ impl<'a> Op<'a> {
             Self::Begin(token, member) => (1, batch::encode(&(token, member))),
             Self::Write(Request { session, number, floor }, change) => {
                 let mut body = Vec::with_capacity(30 + change.len());
-                [session, number, floor]
-                    .into_iter()
-                    .for_each(|it| batch::put_number(&mut body, it));
+                for field in [session, number, floor] {
+                    batch::put_number(&mut body, field);
+                }
                 body.extend(change);
                 (2, body)
             }
@@ -398,7 +398,7 @@ impl Session {
 }
 
 impl Entry {
-    /// About what it takes in memory, in a message and in the file. Bytes.
+    /// The approximate size in bytes, in memory, in a message and in the file.
     #[must_use]
     pub fn weight(&self) -> u64 {
         let ops = match self {

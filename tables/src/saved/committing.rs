@@ -17,10 +17,11 @@ use crate::service::Tables;
 use crate::transaction::Tx;
 use crate::write_window::WriteKind;
 
-/// Writes of saved state that one node has in flight. Count. Half of all its open writes; further ones wait.
+/// Most writes of saved state that one node has in flight, which is half of its limit for all writes. Further ones
+/// wait.
 const SAVES_MAX: usize = 512;
 
-/// Their total size. Bytes. Half of the node's limit.
+/// The limit on their total size in bytes, which is half of the node's limit.
 const SAVES_BYTES_MAX: usize = 8 << 20;
 
 /// How long a write of saved state waits for slow voters or an unknown outcome, and how long it waits for room while no other one

@@ -8,8 +8,8 @@ use std::collections::VecDeque;
 
 use starlings_runtime::ExitReason;
 
-/// Replies of one instance that wait for its state. Count. At this number the actor begins no further message. 1,024:
-/// with a commit every 10 ms, one actor can still answer 50,000 calls a second.
+/// Most replies of one instance that wait for its state to be committed. At this limit, the actor starts no further
+/// message. With a commit every 10 ms, one actor can still answer 50,000 calls a second.
 const HELD_REPLIES_MAX: usize = 1024;
 
 /// The replies of one instance. `R` is a reply.

@@ -37,7 +37,8 @@ impl Instance {
 
     /// Stops the instance, because the write of a persisted state has failed. Returns the exit reason.
     pub(super) fn stop_after(&self, error: &TableError) -> ExitReason {
-        let (node, reason) = (self.tables.node(), exit_reason(error));
+        let node = self.tables.node();
+        let reason = exit_reason(error);
         if !matches!(error, TableError::Replaced) {
             tracing::warn!(node = %node.name(), pid = %self.pid, %error,
                 "stopping an actor because the state that it passed to `persist` could not be stored");

@@ -181,7 +181,8 @@ impl Instance {
         let waiting = &mut self.state.lock().writer.waiting;
         if let Some(Waiting { change, callers, persisted }) = waiting.take() {
             failed.callers.extend(callers);
-            (failed.change, failed.persisted) = (change, persisted);
+            failed.change = change;
+            failed.persisted = persisted;
         }
         *waiting = Some(failed);
     }
@@ -245,7 +246,8 @@ impl Instance {
                 let reason = self.stop_after(error);
                 let mut state = self.state.lock();
                 state.output.on_write_failed(reason);
-                let (waiting, refusal) = (state.writer.waiting.take(), state.check_not_failed());
+                let waiting = state.writer.waiting.take();
+                let refusal = state.check_not_failed();
                 drop(state);
                 self.answer(waiting.map(|it| it.callers).unwrap_or_default(), refusal);
             }

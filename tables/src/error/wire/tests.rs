@@ -12,7 +12,8 @@ fn sent(kind: &str, details: &[&str]) -> Sent {
 
 /// One error of each variant that arrives unchanged.
 fn examples() -> Vec<TableError> {
-    let (node, text) = (|| "a@h".parse::<NodeId>().unwrap(), || "text".to_owned());
+    let node = || "a@h".parse::<NodeId>().unwrap();
+    let text = || "text".to_owned();
     let causes = [
         Cause::Missing(vec![node(), node()]),
         Cause::ListsDiffer(node()),

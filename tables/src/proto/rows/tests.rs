@@ -10,13 +10,20 @@ fn change(rows: &mut Rows, index: u64, random: &mut Random) {
 /// Goal: the rule says what comparing all keys and versions of a range would.
 #[test]
 fn a_read_holds_exactly_if_its_rows_are_the_same() {
-    let (mut random, mut held) = (Random(1), 0);
+    let mut random = Random(1);
+    let mut held = 0;
     for _ in 0..20_000 {
-        let (mut then, at) = (Rows::default(), random.next() % 12);
-        (1..=at).for_each(|index| change(&mut then, index, &mut random));
+        let mut then = Rows::default();
+        let at = random.next() % 12;
+        for index in 1..=at {
+            change(&mut then, index, &mut random);
+        }
         let mut now = then.clone();
-        (1..=random.next() % 5).for_each(|later| change(&mut now, at + later, &mut random));
-        let (from, to) = ([(random.next() % 12) as u8], [(random.next() % 14) as u8]);
+        for later in 1..=random.next() % 5 {
+            change(&mut now, at + later, &mut random);
+        }
+        let from = [(random.next() % 12) as u8];
+        let to = [(random.next() % 14) as u8];
         let span = Span { from: from.into(), to: (to[0] < 13).then(|| to.into()) };
         let [old, new] =
             [&then, &now].map(|rows| rows.within("t", span.clone()).collect::<Vec<_>>());
@@ -37,11 +44,14 @@ fn a_read_holds_exactly_if_its_rows_are_the_same() {
 
 #[test]
 fn rows_from_both_ends_meet_in_the_middle() {
-    let (mut random, mut rows) = (Random(2), Rows::default());
-    (0..100).for_each(|key| drop(rows.set(1, "t", &[key], Row::new(1, &[key], (0, &[]), None))));
+    let mut random = Random(2);
+    let mut rows = Rows::default();
+    for key in 0..100 {
+        drop(rows.set(1, "t", &[key], Row::new(1, &[key], (0, &[]), None)));
+    }
     for (from, to) in [(0, 100), (10, 60), (7, 8), (9, 9), (50, 20)] {
-        let (mut within, mut model) =
-            (rows.within("t", Span { from: vec![from], to: Some(vec![to]) }), from..to);
+        let mut within = rows.within("t", Span { from: vec![from], to: Some(vec![to]) });
+        let mut model = from..to;
         for _ in 0..110 {
             let (row, key) = match random.next() % 2 {
                 0 => (within.next(), model.next()),

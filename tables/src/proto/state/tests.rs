@@ -21,7 +21,7 @@ struct Restarted {
     state: State,
     now: Duration,
     voters: [(NodeInstance, MemberId); 3],
-    /// What it has done since the last look.
+    /// The outputs since they were last read.
     outbox: Outbox,
 }
 
@@ -74,7 +74,7 @@ impl Restarted {
         self.receive(from, &Batch::of(MEMBER, Need::Required, &(route, body)));
     }
 
-    /// What it has sent to a voter since the last look.
+    /// Returns the messages sent to a voter since they were last read.
     fn sent(&mut self, to: usize) -> Vec<Body> {
         let mut bodies = Vec::new();
         for output in self.outbox.extract_if(.., |output| {
@@ -96,7 +96,7 @@ impl Restarted {
         self.sent(to)
     }
 
-    /// Lets time pass until it asks for votes. Gives the number of the question, and the term.
+    /// Advances time until the node asks for votes. Returns the number of the question, and the term.
     fn next_pre_vote(&mut self) -> (u64, u64) {
         self.sent_after_saves(B);
         for _ in 0..100 {
@@ -109,7 +109,7 @@ impl Restarted {
         panic!("it asks for no votes");
     }
 
-    /// Has `b` take all that it is sent. Gives its last answer.
+    /// Makes `b` accept everything that it is sent, and returns its last answer.
     fn follow(&mut self) -> Option<Appended> {
         let mut answers = Vec::new();
         while let Some(Body::Append(append)) = self.sent_after_saves(B).pop() {
@@ -117,7 +117,9 @@ impl Restarted {
             let index = before.index + entries.len() as u64;
             let last = if entries.is_empty() { before } else { Position { term, index } };
             let answer = echo.map(|echo| Appended { term, last, commit, has_fitted: true, echo });
-            answer.into_iter().for_each(|answer| self.tell(B, Body::Appended(answer)));
+            if let Some(answer) = answer {
+                self.tell(B, Body::Appended(answer));
+            }
             answers.extend(answer);
         }
         answers.pop()
@@ -155,7 +157,7 @@ fn a_term_is_saved_before_its_leader_is_answered() {
     assert_eq!(save.identity.term, 5);
 }
 
-/// Goal: the voter with the longest log is elected, also if its term is behind.
+/// Goal: the voter with the longest log is elected, even if its term is behind.
 #[test]
 fn a_refused_pre_vote_brings_the_term_up_to_date() {
     let mut voter = Restarted::new();
@@ -255,7 +257,8 @@ fn a_halt_during_a_save_is_told_once_and_holds_back_the_vote() {
 fn a_reform_does_not_wait_for_survivors_that_cannot_acknowledge_it() {
     let mut voter = Restarted::new();
     for from in [B, C] {
-        let (id, group) = (voter.voters[from].1, Some(GROUP));
+        let id = voter.voters[from].1;
+        let group = Some(GROUP);
         let stalled = Standing { id, group, stalled_at: Some(LAST), ..Standing::default() };
         voter.announce(from, 2, stalled);
     }

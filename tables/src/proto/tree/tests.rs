@@ -24,10 +24,13 @@ fn key(random: &mut Random, count: u64) -> Vec<u8> {
 #[test]
 fn tree_is_a_sorted_map_whose_clones_are_snapshots() {
     for (seed, count) in [(1, 20), (2, 500), (3, 20_000)] {
-        let (mut random, mut tree, mut model) = (Random(seed), Tree::default(), BTreeMap::new());
+        let mut random = Random(seed);
+        let mut tree = Tree::default();
+        let mut model = BTreeMap::new();
         let mut earlier = (tree.clone(), model.clone());
         for step in 0..8 * count {
-            let (key, puts_in_8) = (key(&mut random, count), if step < 3 * count { 7 } else { 0 });
+            let key = key(&mut random, count);
+            let puts_in_8 = if step < 3 * count { 7 } else { 0 };
             let (before, wanted) = match random.next() % 8 < puts_in_8 {
                 true => (tree.insert((key.clone(), step)), model.insert(key.clone(), step)),
                 false => (tree.remove(&key), model.remove(&key)),
@@ -40,7 +43,7 @@ fn tree_is_a_sorted_map_whose_clones_are_snapshots() {
                 tree.last_before(Some(&key)).cloned(),
                 model.range(..key).next_back().map(pair)
             );
-            if random.next() % (1 + count / 20) == 0 {
+            if random.next().is_multiple_of(1 + count / 20) {
                 assert!(earlier.0.from(&[]).eq(earlier.1.iter().map(pair)));
                 tree.changes_since(&earlier.0, |old, new| {
                     let key = old.or(new).unwrap().0.clone();

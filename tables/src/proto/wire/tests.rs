@@ -13,7 +13,8 @@ const LAST: Position = Position { term: 3, index: 4 };
 
 #[test]
 fn messages_have_their_bytes() {
-    let (group, echo) = (Group { family: 1, began: 2, salt: 3 }, Echo { round: 8, rewinds: 9 });
+    let group = Group { family: 1, began: 2, salt: 3 };
+    let echo = Echo { round: 8, rewinds: 9 };
     has(&batch::encode(&Route { group, from: 4, to: 5, saves: 6 }), "010203 04 05 06");
     let standing = Standing {
         id: 7,
@@ -22,7 +23,8 @@ fn messages_have_their_bytes() {
         resigned: 2,
         ..Standing::default()
     };
-    let (list, opened) = (vec!["a@h".parse().unwrap()], Mark { start: 1, saves: 2 });
+    let list = vec!["a@h".parse().unwrap()];
+    let opened = Mark { start: 1, saves: 2 };
     let hello = Hello {
         serial: 1,
         asks: true,
@@ -75,7 +77,8 @@ fn operations_have_their_bytes() {
         has(&written, bytes);
         assert_eq!(Op::read(&batch::read(&written).unwrap()[0]), Some(op));
     }
-    let (table, key) = ("t", &b"k"[..]);
+    let table = "t";
+    let key = &b"k"[..];
     let range = Read::Range { table, from: key, to: Some(key), count: 2 };
     let reads = vec![Read::Key { table, key, is_there: true }, range, Read::Table { table }];
     let writes = vec![Write { table, key, value: Some(b"v"), form: 7, is_owned: true }];
@@ -96,8 +99,8 @@ fn rows_and_heads_have_their_bytes() {
     let outcomes =
         [(1, Outcome::Committed(5)), (2, Outcome::Conflict), (3, Outcome::Cancelled)].into();
     let open = [(1, Session { token: 7, member: 8, floor: 1, outcomes })].into();
-    let (sessions, tables) =
-        (Sessions { begun: 1, open, ended: Vec::new() }, vec![("t".to_owned(), 4)]);
+    let sessions = Sessions { begun: 1, open, ended: Vec::new() };
+    let tables = vec![("t".to_owned(), 4)];
     let head = Head { last: LAST, config: Config::default(), sessions, tables };
     has(&batch::encode(&head), "0304 000000 01 01 01 070801 03 010005 0201 0302 00 01017404");
 }
