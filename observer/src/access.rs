@@ -1,4 +1,4 @@
-//! Who may see what: the token, callers of other machines, and the `Host` of callers of this one.
+//! Access control: the token, clients on other machines, and the `Host` header of local clients.
 
 use std::fmt;
 use std::io;
@@ -11,30 +11,30 @@ use subtle::ConstantTimeEq as _;
 
 use crate::ObserverError;
 
-/// Least length of a token. Bytes. Wrong ones are refused at once, so a short one would be guessed.
+/// Shortest token, in bytes. Wrong tokens are rejected without delay, so a short one could be guessed.
 pub(crate) const TOKEN_BYTES_MIN: usize = 16;
 
-/// Longest token. Bytes. It has to fit into the head of a request.
+/// Longest token, in bytes. It must fit into the headers of a request.
 const TOKEN_BYTES_MAX: usize = 1024;
 
-/// A secret, which no `Debug` shows.
+/// A secret that `Debug` does not print.
 pub(crate) struct Token(String);
 
 #[derive(Debug)]
 pub(crate) struct Access {
     token: Token,
-    /// Whether somebody has chosen the token, and so means others to have it.
-    is_shared: bool,
+    /// Whether the token was configured explicitly, which implies that other machines are meant to use it.
+    is_configured: bool,
     hosts: Vec<String>,
 }
 
 impl Token {
-    /// Without what editors and `echo` put around a secret.
+    /// Creates a token, stripping the byte order mark and white space that editors and `echo` add.
     pub(crate) fn of(text: &str) -> Self {
         Self(text.trim_start_matches('\u{feff}').trim().to_owned())
     }
 
-    fn is_fit(&self) -> bool {
+    fn is_valid(&self) -> bool {
         (TOKEN_BYTES_MIN..=TOKEN_BYTES_MAX).contains(&self.0.len())
             && self.0.bytes().all(|byte| byte.is_ascii_graphic())
     }
@@ -49,9 +49,9 @@ impl fmt::Debug for Token {
 impl Access {
     pub(crate) fn new(token: Option<Token>, hosts: Vec<String>) -> Result<Self, ObserverError> {
         match token {
-            Some(token) if token.is_fit() => Ok(Self { token, is_shared: true, hosts }),
+            Some(token) if token.is_valid() => Ok(Self { token, is_configured: true, hosts }),
             Some(_) => Err(ObserverError::BadToken),
-            None => Ok(Self { token: Token(random_text()?), is_shared: false, hosts }),
+            None => Ok(Self { token: Token(random_text()?), is_configured: false, hosts }),
         }
     }
 
@@ -59,12 +59,12 @@ impl Access {
         form_urlencoded::byte_serialize(self.token.0.as_bytes()).collect()
     }
 
-    /// Whether the caller may have the page, and present a token.
+    /// Whether the client may load the page and present a token.
     pub(crate) fn allows_page(&self, caller: IpAddr) -> bool {
-        self.is_shared || is_local(caller)
+        self.is_configured || is_local(caller)
     }
 
-    /// Against DNS rebinding: a browser on this machine that a stranger's name has led here says that name.
+    /// Guards against DNS rebinding: a local browser that was led here by a foreign name sends that name as its `Host`.
     pub(crate) fn allows_host(&self, caller: IpAddr, host: Option<&[u8]>) -> bool {
         let Some(host) = host.filter(|_| is_local(caller)) else { return true };
         let Ok(authority) = Authority::try_from(host) else { return false };
@@ -88,7 +88,7 @@ fn is_local(caller: IpAddr) -> bool {
     caller.to_canonical().is_loopback()
 }
 
-/// 128 bits from the system, in hexadecimal.
+/// Returns 128 random bits from the operating system, in hexadecimal.
 pub(crate) fn random_text() -> io::Result<String> {
     let mut bytes = [0; 16];
     SysRng.try_fill_bytes(&mut bytes).map_err(|error| io::Error::other(error.to_string()))?;
@@ -100,15 +100,15 @@ mod tests {
     use super::*;
 
     const LOCAL: IpAddr = IpAddr::V4(std::net::Ipv4Addr::LOCALHOST);
-    const FAR: IpAddr = IpAddr::V4(std::net::Ipv4Addr::new(192, 0, 2, 7));
+    const REMOTE: IpAddr = IpAddr::V4(std::net::Ipv4Addr::new(192, 0, 2, 7));
 
     #[test]
     fn other_machines_get_the_page_only_if_the_token_was_set() {
         let random = Access::new(None, Vec::new()).unwrap();
-        assert!(random.allows_page(LOCAL) && !random.allows_page(FAR));
+        assert!(random.allows_page(LOCAL) && !random.allows_page(REMOTE));
         assert!(random.allows_page("::ffff:127.0.0.1".parse().unwrap()));
         let set = Access::new(Some(Token::of("\u{feff}0123456789abcdef\r\n")), Vec::new()).unwrap();
-        assert!(set.allows_page(FAR) && set.allows_bearer(Some(b"bearer 0123456789abcdef")));
+        assert!(set.allows_page(REMOTE) && set.allows_bearer(Some(b"bearer 0123456789abcdef")));
         assert!(!set.allows_bearer(Some(b"Bearer 0123456789abcde")) && !set.allows_bearer(None));
         assert!(!format!("{set:?}").contains("0123"));
     }
@@ -122,7 +122,7 @@ mod tests {
         }
         for host in ["evil.example", "localhost.evil.example", "127.0.0.1.evil.example", "", "a b"]
         {
-            assert!(!allows(LOCAL, host) && allows(FAR, host), "{host}");
+            assert!(!allows(LOCAL, host) && allows(REMOTE, host), "{host}");
         }
     }
 }

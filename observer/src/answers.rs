@@ -1,7 +1,7 @@
-//! The last answer of each node to each query, shared by all who look.
+//! A cache of each node's last answer to each query, shared by all clients.
 //!
-//! A node is asked only when somebody looks, one question at a time for each query, and the more rarely the more the
-//! answer has cost it. So ten browsers cost what one does, and a large node is not slowed down by being watched.
+//! A node is queried only on demand, with at most one request in flight for each query. The more an answer cost, the
+//! longer it is cached. Ten browsers therefore cost as much as one, and observing a large node does not slow it down.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
@@ -13,26 +13,26 @@ use starlings::{CallError, Node, NodeExt as _, NodeId};
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout, timeout_at};
 
-/// How long an answer is given again at least. 1 s.
-const KEPT_MIN: Duration = Duration::from_secs(1);
+/// Shortest time for which an answer is cached.
+const TTL_MIN: Duration = Duration::from_secs(1);
 
-/// How many times its cost an answer is given again. 75: the three queries of a page that go over all actors take 4 %
+/// An answer is cached for this multiple of its cost. With 75, the page's three queries that visit all actors take 4%
 /// of a core.
-const KEPT_FOR_COSTS: u32 = 75;
+const TTL_COST_FACTOR: u32 = 75;
 
-/// How long an answer is given again at most, and kept without anybody looking. 120 s.
-const KEPT_MAX: Duration = Duration::from_secs(120);
+/// Longest time for which an answer is cached, and for which an unused entry is kept.
+const TTL_MAX: Duration = Duration::from_secs(120);
 
-/// How long a node has for an answer. 6 s: it gives up by itself after 5 s.
+/// The timeout of a request. The queried node itself gives up after 5 s.
 const ASK_TIME_MAX: Duration = Duration::from_secs(6);
 
-/// Answers that are kept; the one that was looked at longest ago is dropped. Count. A page has some eight for each node.
+/// Most cached answers; beyond this, the least recently used is evicted. A page needs about eight for each node.
 const ANSWERS_MAX: usize = 4096;
 
 #[derive(Debug)]
 pub(crate) struct Answers {
     node: Node,
-    /// Taken at the start: a node that has shut down would make new ones.
+    /// Obtained at start-up, because a node that has shut down would create a new instance.
     reports: Reports,
     is_outside: bool,
     slots: Mutex<BTreeMap<(NodeId, Query), Slot>>,
@@ -40,15 +40,15 @@ pub(crate) struct Answers {
 
 #[derive(Debug)]
 struct Slot {
-    state: watch::Sender<Known>,
+    state: watch::Sender<QueryState>,
     used: Instant,
 }
 
-/// What is known of one query to one node.
+/// The state of one query to one node.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct Known {
+pub(crate) struct QueryState {
     pub(crate) last: Option<Arc<Answer>>,
-    /// Since when a question is open.
+    /// When the request that is in flight was sent.
     pub(crate) asked: Option<Instant>,
 }
 
@@ -56,16 +56,16 @@ pub(crate) struct Known {
 pub(crate) struct Answer {
     pub(crate) report: Result<Report, ReportError>,
     pub(crate) at: Instant,
-    /// The round trip.
+    /// The round-trip time.
     pub(crate) took: Duration,
-    /// The report as the API gives it, once somebody has asked for that.
+    /// The report in the API's JSON form, computed on first use.
     pub(crate) json: OnceLock<String>,
-    kept_for: Duration,
+    ttl: Duration,
 }
 
-/// A query that is answered, or on its way.
+/// A handle to a query that is answered or in flight.
 #[derive(Debug)]
-pub(crate) struct Asked(watch::Receiver<Known>);
+pub(crate) struct PendingQuery(watch::Receiver<QueryState>);
 
 impl Answers {
     pub(crate) fn new(node: &Node, is_outside: bool) -> Self {
@@ -91,36 +91,43 @@ impl Answers {
         nodes
     }
 
-    /// Asks a node, unless it is being asked or its last answer is still good.
-    pub(crate) fn ask(&self, of: &NodeId, query: Query) -> Asked {
-        let (now, key) = (Instant::now(), (of.clone(), query));
+    /// Queries a node, unless a request is in flight or the last answer is still fresh.
+    pub(crate) fn ask(&self, of: &NodeId, query: Query) -> PendingQuery {
+        let now = Instant::now();
+        let key = (of.clone(), query);
         let mut slots = self.slots.lock();
         if slots.len() >= ANSWERS_MAX && !slots.contains_key(&key) {
             let oldest = slots.iter().min_by_key(|(_, slot)| slot.used).map(|(key, _)| key.clone());
-            oldest.map(|oldest| slots.remove(&oldest));
+            if let Some(oldest) = oldest {
+                slots.remove(&oldest);
+            }
         }
         let new = || Slot { state: watch::Sender::default(), used: now };
         let slot = slots.entry(key.clone()).or_insert_with(new);
         slot.used = now;
-        let Known { last, asked } = slot.state.borrow().clone();
-        // The task of a question is gone if the runtime that it ran on is.
-        let is_open = asked.is_some_and(|since| now < since + 2 * ASK_TIME_MAX);
-        if !is_open && last.as_ref().is_none_or(|last| now >= last.at + last.kept_for) {
+        let QueryState { last, asked } = slot.state.borrow().clone();
+        // A request that is long overdue has lost its task, because the runtime that ran it has shut down.
+        let is_in_flight = asked.is_some_and(|since| now < since + 2 * ASK_TIME_MAX);
+        if !is_in_flight && last.as_ref().is_none_or(|last| now >= last.at + last.ttl) {
             slot.state.send_modify(|known| known.asked = Some(now));
-            let (state, answer) = (slot.state.clone(), self.question(key));
+            let state = slot.state.clone();
+            let (of, query) = key;
+            let answer = self.request(of, query);
             tokio::spawn(async move {
                 let answer = Answer::new(answer.await, now, last.as_deref());
-                state.send_replace(Known { last: Some(Arc::new(answer)), asked: None });
+                state.send_replace(QueryState { last: Some(Arc::new(answer)), asked: None });
             });
         }
-        Asked(slot.state.subscribe())
+        PendingQuery(slot.state.subscribe())
     }
 
-    fn question(
+    fn request(
         &self,
-        (of, query): (NodeId, Query),
+        of: NodeId,
+        query: Query,
     ) -> impl Future<Output = Result<Report, ReportError>> + use<> {
-        let (node, reports) = (self.node.clone(), self.reports.clone());
+        let node = self.node.clone();
+        let reports = self.reports.clone();
         async move {
             if of == *node.name() {
                 return reports.make(query).await;
@@ -130,11 +137,11 @@ impl Answers {
         }
     }
 
-    /// Frees the answers that nobody looks at.
+    /// Periodically frees the entries that are no longer used.
     pub(crate) async fn drive_expiry(&self) {
         loop {
-            tokio::time::sleep(KEPT_MAX).await;
-            self.slots.lock().retain(|_, slot| slot.used.elapsed() < KEPT_MAX);
+            tokio::time::sleep(TTL_MAX).await;
+            self.slots.lock().retain(|_, slot| slot.used.elapsed() < TTL_MAX);
         }
     }
 }
@@ -143,21 +150,21 @@ impl Answer {
     fn new(report: Result<Report, ReportError>, asked: Instant, before: Option<&Self>) -> Self {
         let cost =
             |report: &Result<Report, _>| report.as_ref().map_or(Duration::ZERO, |it| it.cost);
-        // The lesser of two: one answer may have waited for a core.
+        // Take the lesser of the last two costs, since one answer may have been delayed waiting for a core.
         let cost = cost(&report).min(before.map_or(Duration::ZERO, |before| cost(&before.report)));
         let at = Instant::now();
-        let kept_for = match report {
-            // The node may still work on it.
+        let ttl = match report {
+            // The node may still be working on the request.
             Err(ReportError::Call(CallError::Timeout)) => ASK_TIME_MAX,
-            Ok(_) | Err(_) => cost.saturating_mul(KEPT_FOR_COSTS).clamp(KEPT_MIN, KEPT_MAX),
+            Ok(_) | Err(_) => cost.saturating_mul(TTL_COST_FACTOR).clamp(TTL_MIN, TTL_MAX),
         };
-        Self { report, at, took: at - asked, json: OnceLock::new(), kept_for }
+        Self { report, at, took: at - asked, json: OnceLock::new(), ttl }
     }
 }
 
-impl Asked {
-    /// What is known when the answer has come, or the question has been open for so long.
-    pub(crate) async fn within(mut self, time: Duration) -> Known {
+impl PendingQuery {
+    /// Waits until the answer arrives or the request has been in flight for `time`, and returns the state.
+    pub(crate) async fn within(mut self, time: Duration) -> QueryState {
         let asked = self.0.borrow().asked;
         if let Some(asked) = asked {
             let _ = timeout_at(asked + time, self.0.wait_for(|known| known.asked.is_none())).await;
@@ -177,10 +184,11 @@ mod tests {
             report.cost = Duration::from_millis(ms);
             Answer::new(Ok(report), Instant::now(), before)
         };
-        let (cheap, dear) = (answer(1, None), answer(400, None));
-        assert_eq!(dear.kept_for, KEPT_MIN);
-        assert_eq!(answer(400, Some(&cheap)).kept_for, KEPT_MIN);
-        assert_eq!(answer(400, Some(&dear)).kept_for, Duration::from_secs(30));
-        assert_eq!(answer(u64::MAX, Some(&answer(u64::MAX, None))).kept_for, KEPT_MAX);
+        let cheap = answer(1, None);
+        let costly = answer(400, None);
+        assert_eq!(costly.ttl, TTL_MIN);
+        assert_eq!(answer(400, Some(&cheap)).ttl, TTL_MIN);
+        assert_eq!(answer(400, Some(&costly)).ttl, Duration::from_secs(30));
+        assert_eq!(answer(u64::MAX, Some(&answer(u64::MAX, None))).ttl, TTL_MAX);
     }
 }

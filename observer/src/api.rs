@@ -1,25 +1,26 @@
 //! `/api/report?name=NAME[&node=NODE][&sort=COLUMN][&filter=TEXT][&limit=N]`: one report of all nodes, or of one.
 //!
-//! A time is `{"ms": 1.5}`, a pid `{"pid": "<a@h.7>"}`. The form is the page's, and may change with it.
+//! A duration is `{"ms": 1.5}`, and a pid is `{"pid": "<a@h.7>"}`. The format is private to the page, and may change
+//! with it.
 
 use std::time::Duration;
 
 use serde_json::{Value, json};
 use starlings::inspection::{Cell, Query, ReportError};
 
-use crate::answers::{Answer, Known};
+use crate::answers::{Answer, QueryState};
 use crate::routes::Site;
 
-/// How long a node has before it is shown as late, with its answer before. 1 s.
+/// How long a node may take before it is marked as late and its previous answer is shown.
 const LATE_AFTER: Duration = Duration::from_secs(1);
 
-/// Nodes that are asked for one report; further ones are counted, and shown when they are chosen. Count.
+/// Most nodes that are queried for one report. Further nodes are listed, and queried when they are selected.
 const NODES_MAX: usize = 128;
 
-/// Rows of one node; a higher limit counts as this one. Count. Nobody reads more: they filter.
+/// Most rows from one node; a higher limit is clamped. Users filter instead of reading more.
 const ROWS_MAX: usize = 500;
 
-/// Longest query of a request. Bytes. It is kept with the answers.
+/// Longest query string, in bytes. It is limited because the query is kept with the cached answers.
 const QUERY_BYTES_MAX: usize = 1024;
 
 pub(crate) async fn report(site: &Site, parameters: &str) -> Result<String, &'static str> {
@@ -33,7 +34,7 @@ pub(crate) async fn report(site: &Site, parameters: &str) -> Result<String, &'st
     let asked: Vec<_> = nodes.iter().map(|node| answers.ask(node, query.clone())).collect();
     let mut parts = Vec::new();
     for (node, asked) in nodes.iter().zip(asked) {
-        let Known { last, asked } = asked.within(LATE_AFTER).await;
+        let QueryState { last, asked } = asked.within(LATE_AFTER).await;
         let late = asked.map(|since| millis(since.elapsed()));
         let (age, took) =
             last.as_ref().map(|it| (millis(it.at.elapsed()), millis(it.took))).unzip();

@@ -1,7 +1,8 @@
-//! The three probes, and the beat that tells whether the program's threads take work.
+//! The three health probes, and the heartbeat that checks whether the program's threads accept work.
 //!
-//! No probe needs a peer to be reachable, so a partition restarts no pod, and takes none out of service. `ready` waits for
-//! connected peers in two cases: for their data during its first 30 s, and while a restarted voter waits for its vote.
+//! No probe requires a peer to be reachable, so a partition neither restarts a pod nor takes one out of service.
+//! `ready` waits for connected peers in two cases: for their data during the first 30 s, and while a restarted voter
+//! waits to regain its vote.
 
 use std::fmt;
 use std::sync::Arc;
@@ -13,19 +14,21 @@ use prometheus_client::metrics::histogram::Histogram;
 use starlings::{Node, NodeExt as _, Plain};
 use tokio::time::{Instant, timeout};
 
-/// How long the program may block all its threads and count as alive. 30 s: a restart loses its state.
+/// How long the program may block all its threads and still count as alive. This is generous because a restart loses
+/// its state.
 pub(crate) const LIVE_WITHIN_DEFAULT: Duration = Duration::from_secs(30);
 
-/// How long `ready` waits for what other nodes share. 30 s: a peer that is connected and silent must not keep a node out.
+/// How long `ready` waits for the data that peers share. A connected but silent peer must not keep a node out of
+/// service.
 const SHARED_WAIT_MAX: Duration = Duration::from_secs(30);
 
-/// How long the checks of one probe may take. 500 ms: Kubernetes waits for 1 s by default.
+/// The timeout of the checks of one probe. Kubernetes waits for 1 s by default.
 const CHECK_TIME_MAX: Duration = Duration::from_millis(500);
 
-/// Time between two beats.
-const BEAT: Duration = Duration::from_secs(1);
+/// The interval between two heartbeats.
+const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(1);
 
-/// What the program has set.
+/// The program's settings for the probes.
 #[derive(Debug)]
 pub(crate) struct Probes {
     pub(crate) startup: Vec<Check>,
@@ -33,7 +36,8 @@ pub(crate) struct Probes {
     pub(crate) live_within: Duration,
 }
 
-/// A condition of the program. Its lock lets one call run: a check that hangs holds one thread.
+/// A health check that the program supplied. The lock admits one call at a time, so a hung check occupies only one
+/// thread.
 pub(crate) struct Check {
     name: String,
     holds: Arc<tokio::sync::Mutex<Box<dyn Fn() -> bool + Send + Sync>>>,
@@ -43,12 +47,12 @@ pub(crate) struct Check {
 pub(crate) struct Health {
     node: Node,
     probes: Probes,
-    /// Since when the beat waits for a thread of the program.
-    beat: Mutex<Option<Instant>>,
+    /// When the pending heartbeat task was spawned on the program's threads.
+    heartbeat_since: Mutex<Option<Instant>>,
     lags: Histogram,
-    /// When the startup checks were first seen to hold.
+    /// When the startup checks first passed.
     started: Mutex<Option<Instant>>,
-    is_informed: AtomicBool,
+    has_peer_data: AtomicBool,
     is_withdrawn: AtomicBool,
 }
 
@@ -57,8 +61,8 @@ impl Check {
         Self { name: name.to_owned(), holds: Arc::new(tokio::sync::Mutex::new(Box::new(holds))) }
     }
 
-    /// Begins the check, and gives its outcome.
-    fn begin(&self) -> impl Future<Output = Result<(), String>> {
+    /// Starts the check, and returns a future of its outcome.
+    fn start(&self) -> impl Future<Output = Result<(), String>> {
         let holds = Arc::clone(&self.holds);
         let outcome = tokio::spawn(timeout(CHECK_TIME_MAX, async move {
             let holds = holds.lock_owned().await;
@@ -84,30 +88,38 @@ impl fmt::Debug for Check {
 
 impl Health {
     pub(crate) fn new(node: &Node, probes: Probes) -> Self {
-        let (beat, started, is_informed, is_withdrawn) = Default::default();
+        let (heartbeat_since, started, has_peer_data, is_withdrawn) = Default::default();
         let lags = Histogram::new([0.001, 0.01, 0.1, 1.0, 10.0]);
-        Self { node: node.clone(), probes, beat, lags, started, is_informed, is_withdrawn }
-    }
-
-    /// Gives the program's threads a task each second. Ends when their runtime has.
-    pub(crate) async fn drive_beat(&self) {
-        loop {
-            let since = *self.beat.lock().insert(Instant::now());
-            let Ok(lag) = self.node.run(async move { since.elapsed() }).await else { return };
-            *self.beat.lock() = None;
-            self.lags.observe(lag.as_secs_f64());
-            tokio::time::sleep(BEAT).await;
+        Self {
+            node: node.clone(),
+            probes,
+            heartbeat_since,
+            lags,
+            started,
+            has_peer_data,
+            is_withdrawn,
         }
     }
 
-    /// How long the beats have waited.
+    /// Spawns a task on the program's threads each second. Returns when their runtime has shut down.
+    pub(crate) async fn drive_heartbeat(&self) {
+        loop {
+            let since = *self.heartbeat_since.lock().insert(Instant::now());
+            let Ok(lag) = self.node.run(async move { since.elapsed() }).await else { return };
+            *self.heartbeat_since.lock() = None;
+            self.lags.observe(lag.as_secs_f64());
+            tokio::time::sleep(HEARTBEAT_INTERVAL).await;
+        }
+    }
+
+    /// The histogram of how long heartbeat tasks have waited.
     pub(crate) const fn lags(&self) -> &Histogram {
         &self.lags
     }
 
-    /// How long the present beat has waited.
+    /// How long the pending heartbeat task has been waiting.
     pub(crate) fn blocked_for(&self) -> Duration {
-        self.beat.lock().map(|since| since.elapsed()).unwrap_or_default()
+        self.heartbeat_since.lock().map(|since| since.elapsed()).unwrap_or_default()
     }
 
     pub(crate) fn withdraw(&self) {
@@ -116,7 +128,7 @@ impl Health {
 
     pub(crate) async fn startup(&self) -> Result<(), String> {
         if self.started.lock().is_none() {
-            all_hold(&self.probes.startup).await?;
+            run_checks(&self.probes.startup).await?;
             self.started.lock().get_or_insert_with(Instant::now);
         }
         Ok(())
@@ -140,22 +152,23 @@ impl Health {
             .tables()
             .check_ready()
             .map_err(|why| format!("the tables are not ready: {why}"))?;
-        if !self.is_informed.load(Ordering::Relaxed) {
-            let is_over = self.started.lock().is_some_and(|at| at.elapsed() >= SHARED_WAIT_MAX);
-            if !is_over && timeout(Duration::ZERO, self.node.ready()).await.is_err() {
+        if !self.has_peer_data.load(Ordering::Relaxed) {
+            let has_timed_out =
+                self.started.lock().is_some_and(|at| at.elapsed() >= SHARED_WAIT_MAX);
+            if !has_timed_out && timeout(Duration::ZERO, self.node.ready()).await.is_err() {
                 return Err(
                     "this node has not yet received the names, groups or cache entries of its peers".to_owned()
                 );
             }
-            self.is_informed.store(true, Ordering::Relaxed);
+            self.has_peer_data.store(true, Ordering::Relaxed);
         }
-        all_hold(&self.probes.ready).await
+        run_checks(&self.probes.ready).await
     }
 }
 
-/// Runs checks side by side; the error is that of the first which fails.
-async fn all_hold(checks: &[Check]) -> Result<(), String> {
-    for outcome in checks.iter().map(Check::begin).collect::<Vec<_>>() {
+/// Runs checks concurrently, and returns the error of the first in the list that fails.
+async fn run_checks(checks: &[Check]) -> Result<(), String> {
+    for outcome in checks.iter().map(Check::start).collect::<Vec<_>>() {
         outcome.await?;
     }
     Ok(())

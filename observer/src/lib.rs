@@ -24,7 +24,7 @@
 //!   server ──▶ routes ──▶ access
 //!                ├──────▶ page                 one file
 //!                ├──────▶ api, metrics ──▶ answers ──▶ the reports of the nodes
-//!                └──────▶ health               a beat, and the program's checks
+//!                └──────▶ health               a heartbeat, and the program's checks
 //! ```
 
 mod access;

@@ -1,6 +1,6 @@
-//! The metrics of this node: columns of its reports under the names that Prometheus wants.
+//! The metrics of this node, which are columns of its reports under Prometheus-style names.
 //!
-//! No label holds a pid, a peer, a registered name or a reason's text, so the series of a node stay few.
+//! No label holds a pid, a peer, a registered name or the text of a reason, so the number of series stays small.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -16,13 +16,13 @@ use starlings::inspection::{Cell, Query, Report, ReportError};
 use crate::answers::Answers;
 use crate::health::Health;
 
-/// Values of a label that get series of their own; the rest are added up as `other`. Count.
+/// Most values of a label that get their own series. The rest are summed as `other`.
 const LABEL_VALUES_MAX: usize = 50;
 
-/// Rows that are read of a report. Count. Types, caches and tables are fewer.
+/// Most rows that are read from a report. A node has fewer types, caches and tables than this.
 const ROWS_MAX: usize = 10_000;
 
-/// How long a scrape waits for the reports. 6 s: they are given up after 5 s.
+/// How long a scrape waits for the reports, which themselves time out after 5 s.
 const WAIT_MAX: Duration = Duration::from_secs(6);
 
 /// A metric. One whose name ends in `_total` is a counter.
@@ -31,28 +31,28 @@ struct Metric {
     name: &'static str,
     report: &'static str,
     column: &'static str,
-    rows: Rows,
+    aggregation: Aggregation,
     help: &'static str,
 }
 
 /// How the rows of a report become series.
 #[derive(Debug, Clone, Copy)]
-enum Rows {
+enum Aggregation {
     Sum,
     Greatest,
     /// The sum over the rows in which this column is false.
     Unless(&'static str),
-    /// One series for each text in this column, which is the label too.
+    /// One series for each distinct text in this column. The column's name is the label.
     By(&'static str),
-    /// Of the report `totals`: the kinds of this topic, as the label `kind`.
+    /// For the report `totals`: one series for each kind of this topic, with the label `kind`.
     Topic(&'static str),
 }
 
-use Rows::{By, Greatest, Sum, Topic, Unless};
+use Aggregation::{By, Greatest, Sum, Topic, Unless};
 
 macro_rules! metrics {
     ($($name:literal = $report:literal $column:literal $rows:expr, $help:literal;)*) => {
-        &[$(Metric { name: $name, report: $report, column: $column, rows: $rows, help: $help }),*]
+        &[$(Metric { name: $name, report: $report, column: $column, aggregation: $rows, help: $help }),*]
     };
 }
 
@@ -95,7 +95,7 @@ const METRICS: &[Metric] = metrics! {
     "starlings_uptime_seconds" = "node" "uptime" Sum, "Time since the node started.";
 };
 
-/// Kinds that are there from the start, with 0: `increase` does not see the first step of a new series.
+/// Kinds whose series start at 0, because Prometheus' `increase` misses the first increment of a new series.
 const KINDS: &[(&str, &[&str])] = &[
     ("failures", &["Panic", "Error", "Killed"]),
     ("children", &["Failed", "Restarted", "NotStarted", "GaveUp"]),
@@ -119,7 +119,8 @@ pub(crate) async fn text(answers: &Answers, health: &Health) -> String {
             .entry(*report)
             .or_insert_with(|| answers.ask(me, Query::new(*report).limit(ROWS_MAX)));
     }
-    let (mut reports, mut failed) = (BTreeMap::new(), 0);
+    let mut reports = BTreeMap::new();
+    let mut failed = 0;
     for (name, asked) in asked {
         match asked.within(WAIT_MAX).await.last.map(|answer| answer.report.clone()) {
             Some(Ok(report)) => drop(reports.insert(name, report)),
@@ -128,7 +129,7 @@ pub(crate) async fn text(answers: &Answers, health: &Health) -> String {
         }
     }
     if answers.is_outside() {
-        // It is no node of the cluster, and must not count as one that lacks its peers.
+        // An outside observer is not part of the cluster, and must not look like a node that has lost its peers.
         reports.remove("node");
     }
     let mut registry =
@@ -150,22 +151,25 @@ impl Collector for Scrape {
     fn encode(&self, mut encoder: DescriptorEncoder<'_>) -> fmt::Result {
         let help = "How long all of the program's threads have been blocked at the same time.";
         let blocked = [(None, self.blocked.as_secs_f64())];
-        put(&mut encoder, ("starlings_blocked_seconds", help), &blocked)?;
+        encode_metric(&mut encoder, "starlings_blocked_seconds", help, &blocked)?;
         let help = "Internal reports that could not be collected for this scrape. The metrics based on those reports are missing.";
-        put(&mut encoder, ("starlings_reports_failed", help), &[(None, self.failed.into())])?;
-        let build = [(Some(("version", env!("CARGO_PKG_VERSION"))), 1.0)];
-        put(
+        encode_metric(
             &mut encoder,
-            (
-                "starlings_build_info",
-                "Always 1. The version label is the Starlings release that this node runs.",
-            ),
+            "starlings_reports_failed",
+            help,
+            &[(None, self.failed.into())],
+        )?;
+        let build = [(Some(("version", env!("CARGO_PKG_VERSION"))), 1.0)];
+        encode_metric(
+            &mut encoder,
+            "starlings_build_info",
+            "Always 1. The version label is the Starlings release that this node runs.",
             &build,
         )?;
         for metric in METRICS {
             let series = self.reports.get(metric.report).map(|report| metric.series(report));
             if let Some(series) = series.filter(|series| !series.is_empty()) {
-                put(&mut encoder, (metric.name, metric.help), &series)?;
+                encode_metric(&mut encoder, metric.name, metric.help, &series)?;
             }
         }
         Ok(())
@@ -175,9 +179,10 @@ impl Collector for Scrape {
 /// The label of a series, if it has one, and its value.
 type Series<'a> = (Option<(&'static str, &'a str)>, f64);
 
-fn put(
+fn encode_metric(
     encoder: &mut DescriptorEncoder<'_>,
-    (name, help): (&str, &str),
+    name: &str,
+    help: &str,
     all: &[Series<'_>],
 ) -> fmt::Result {
     let counter = name.strip_suffix("_total");
@@ -200,8 +205,8 @@ impl Metric {
         let texts = |column| {
             report.column(column).map(|it| if let Cell::Text(text) = it { &**text } else { "" })
         };
-        let (label, mut sums) = match self.rows {
-            // A sum without cells is not known, such as the memory of a process without `/proc`.
+        let (label, mut sums) = match self.aggregation {
+            // A sum over no values is unknown and is omitted, like the memory of a process without `/proc`.
             Sum => {
                 return Vec::from_iter(values.flatten().reduce(|a, b| a + b).map(|it| (None, it)));
             }

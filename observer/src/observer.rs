@@ -1,4 +1,4 @@
-//! The settings of an observer, its thread, and the handle of one that runs.
+//! The observer's settings, its thread, and the handle to a running observer.
 
 use std::io;
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
@@ -16,7 +16,7 @@ use crate::outside::Outside;
 use crate::routes::Site;
 use crate::server;
 
-/// The variable that gives the token unless the program does.
+/// The environment variable that supplies the token if the program sets none.
 const TOKEN_VARIABLE: &str = "STARLINGS_OBSERVER_TOKEN";
 
 /// Configures and starts an observer: the HTTP server for a node's dashboard, metrics and health probes.
@@ -60,9 +60,9 @@ pub enum ObserverError {
     System(#[from] io::Error),
 }
 
-/// Kept with the node, which drops it at the end of its shutdown.
+/// Stored in the node, which drops it at the end of its shutdown and thereby stops the observer.
 #[derive(Default)]
-struct ShutDown(tokio::sync::watch::Sender<()>);
+struct ShutdownSignal(tokio::sync::watch::Sender<()>);
 
 impl Observer {
     /// An observer that will listen on `host:port`. With port 0 the system chooses one: see [`Observing::address`].
@@ -140,19 +140,20 @@ impl Observer {
             stopped: Notify::new(),
         });
         let (bound, is_bound) = oneshot::channel();
-        let (served, place) = (Arc::clone(&site), address.trim().to_owned());
-        let mut shut_down = node.extension(ShutDown::default).0.subscribe();
+        let served = Arc::clone(&site);
+        let bind_address = address.trim().to_owned();
+        let mut shut_down = node.extension(ShutdownSignal::default).0.subscribe();
         std::thread::Builder::new().name("starlings-watch".to_owned()).spawn(move || {
             let runtime = match tokio::runtime::Builder::new_current_thread().enable_all().build() {
                 Ok(runtime) => runtime,
                 Err(error) => return drop(bound.send(Err(error))),
             };
             runtime.block_on(async {
-                let listener = match TcpListener::bind(place).await {
+                let listener = match TcpListener::bind(bind_address).await {
                     Ok(listener) => listener,
                     Err(error) => return drop(bound.send(Err(error))),
                 };
-                // Nobody could stop an observer whose start was given up.
+                // If `start` was cancelled, exit now, because nobody has a handle with which to stop the observer.
                 if bound.send(listener.local_addr()).is_ok() {
                     tokio::select! {
                         () = drive(listener, &served) => {}
@@ -160,7 +161,7 @@ impl Observer {
                     }
                 }
             });
-            // A check of the program may never return.
+            // One of the program's checks may never return, so do not wait for blocking tasks.
             runtime.shutdown_background();
         })?;
         let bound = is_bound.await.map_err(io::Error::other)?;
@@ -170,11 +171,11 @@ impl Observer {
     }
 }
 
-/// Runs until it is stopped, or the runtime of the program has ended.
+/// Runs until the observer is stopped, or the program's runtime has shut down.
 async fn drive(listener: TcpListener, site: &Arc<Site>) {
     tokio::select! {
         () = server::drive(listener, site) => {}
-        () = site.health.drive_beat() => {}
+        () = site.health.drive_heartbeat() => {}
         () = site.answers.drive_expiry() => {}
         () = site.outside.drive(&site.answers), if site.answers.is_outside() => {}
         () = site.stopped.notified() => {}
@@ -194,7 +195,8 @@ impl Observing {
     pub fn url(&self) -> String {
         let mut address = self.address;
         if address.ip().is_unspecified() {
-            let (v4, v6) = (Ipv4Addr::LOCALHOST.into(), Ipv6Addr::LOCALHOST.into());
+            let v4 = Ipv4Addr::LOCALHOST.into();
+            let v6 = Ipv6Addr::LOCALHOST.into();
             address.set_ip(if address.is_ipv4() { v4 } else { v6 });
         }
         format!("http://{address}/#token={}", self.site.access.token_in_url())

@@ -1,7 +1,7 @@
-//! An observer outside of the cluster connects with the nodes that its peers have sessions with.
+//! Connects an observer outside the cluster to the nodes that its peers have sessions with.
 //!
-//! It is a hidden node, and those take no part in the mesh. So it remembers the nodes that it has heard of, and dials them
-//! again by itself.
+//! The observer is a hidden node, and hidden nodes take no part in the mesh. So it remembers the nodes that it has
+//! heard of, and redials them itself.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -15,36 +15,36 @@ use tokio::time::Instant;
 
 use crate::answers::Answers;
 
-/// Time between two rounds. 2 s: as often as the page asks.
+/// The interval between two rounds, the same as the page's polling interval.
 const ROUND: Duration = Duration::from_secs(2);
 
-/// Peers that are asked in one round, in turn. Count. In a mesh each of them knows all nodes.
-const ASKED_AT_ONCE: usize = 3;
+/// How many peers are queried in each round, round-robin. In a mesh, each of them knows all nodes.
+const PEERS_PER_ROUND: usize = 3;
 
-/// Nodes that are learnt from one peer, and that are remembered in all. Count.
+/// Most nodes that are read from one peer, and that are remembered in total.
 const NODES_MAX: usize = 500;
 
-/// How long a node is dialled that the others do not know any more. As long as the page misses it.
-const MISSED_FOR: Duration = Duration::from_secs(60 * 60);
+/// How long a node is still dialled after the others last reported it. The page shows it as missing for as long.
+const FORGET_AFTER: Duration = Duration::from_secs(60 * 60);
 
 /// The nodes that the observer has heard of, and that have not shut down.
 #[derive(Debug, Default)]
-pub(crate) struct Outside(Mutex<BTreeMap<NodeId, Heard>>);
+pub(crate) struct Outside(Mutex<BTreeMap<NodeId, KnownNode>>);
 
 #[derive(Debug)]
-struct Heard {
+struct KnownNode {
     address: Option<String>,
     at: Instant,
-    /// Why the last session ended, or the last dial failed.
-    trouble: Option<String>,
+    /// Why the last session closed, or the last dial failed.
+    last_error: Option<String>,
 }
 
 impl Outside {
-    /// The nodes that are not among these, and why.
+    /// Returns the known nodes that are not connected, each with the reason.
     pub(crate) fn unreached(&self, connected: &[NodeId]) -> BTreeMap<String, String> {
         let heard = self.0.lock();
         let missing = heard.iter().filter(|(peer, _)| !connected.contains(peer));
-        missing.filter_map(|(peer, it)| Some((peer.to_string(), it.trouble.clone()?))).collect()
+        missing.filter_map(|(peer, it)| Some((peer.to_string(), it.last_error.clone()?))).collect()
     }
 
     pub(crate) async fn drive(&self, answers: &Answers) {
@@ -69,52 +69,68 @@ impl Outside {
 
     fn on_event(&self, event: NodeEvent) {
         match event {
-            NodeEvent::Up { peer, .. } => self.hear(peer.node, None),
+            NodeEvent::Up { peer, .. } => self.remember(peer.node, None),
             NodeEvent::Down { peer, reason: DownReason::Shutdown, .. } => {
                 self.0.lock().remove(&peer.node);
             }
-            NodeEvent::Down { peer, reason, .. } => self.note_trouble(&peer.node, &reason),
+            NodeEvent::Down { peer, reason, .. } => self.record_error(&peer.node, &reason),
         }
     }
 
-    fn hear(&self, peer: NodeId, address: Option<String>) {
-        let (mut all, at) = (self.0.lock(), Instant::now());
+    fn remember(&self, peer: NodeId, address: Option<String>) {
+        let mut all = self.0.lock();
+        let at = Instant::now();
         if all.len() < NODES_MAX || all.contains_key(&peer) {
-            let heard = all.entry(peer).or_insert(Heard { address: None, at, trouble: None });
-            (heard.address, heard.at) = (address.or_else(|| heard.address.take()), at);
+            let heard =
+                all.entry(peer).or_insert(KnownNode { address: None, at, last_error: None });
+            heard.address = address.or_else(|| heard.address.take());
+            heard.at = at;
         }
     }
 
-    fn note_trouble(&self, peer: &NodeId, why: &dyn ToString) {
-        self.0.lock().entry(peer.clone()).and_modify(|heard| heard.trouble = Some(why.to_string()));
+    fn record_error(&self, peer: &NodeId, why: &dyn ToString) {
+        self.0
+            .lock()
+            .entry(peer.clone())
+            .and_modify(|heard| heard.last_error = Some(why.to_string()));
     }
 
     async fn learn(&self, answers: &Answers, round: usize) {
         let known = answers.nodes();
-        known.iter().for_each(|peer| self.hear(peer.clone(), None));
-        // Not while it is alone: then it may be the one that is cut off.
-        self.0.lock().retain(|_, heard| known.is_empty() || heard.at.elapsed() < MISSED_FOR);
-        let first = round.wrapping_mul(ASKED_AT_ONCE) % known.len().max(1);
-        for peer in known.iter().cycle().skip(first).take(ASKED_AT_ONCE.min(known.len())) {
+        for peer in &known {
+            self.remember(peer.clone(), None);
+        }
+        // Forget nothing while the observer is alone, since it may itself be the node that is cut off.
+        self.0.lock().retain(|_, heard| known.is_empty() || heard.at.elapsed() < FORGET_AFTER);
+        let first = round.wrapping_mul(PEERS_PER_ROUND) % known.len().max(1);
+        for peer in known.iter().cycle().skip(first).take(PEERS_PER_ROUND.min(known.len())) {
             let known =
                 answers.ask(peer, Query::new("sessions").limit(NODES_MAX)).within(ROUND).await;
-            // An old answer may name a node that has shut down since.
+            // An old answer may list a node that has since shut down.
             let fresh = known.last.as_ref().filter(|answer| answer.at.elapsed() < ROUND / 4);
             if let Some(Ok(report)) = fresh.map(|answer| &answer.report) {
-                peers_in(report).into_iter().for_each(|(peer, address)| self.hear(peer, address));
+                for (peer, address) in peers_in(report) {
+                    self.remember(peer, address);
+                }
             }
         }
     }
 
     async fn dial(&self, answers: &Answers) {
-        let (known, mut dials) = (answers.nodes(), JoinSet::new());
+        let known = answers.nodes();
+        let mut dials = JoinSet::new();
         for (peer, heard) in self.0.lock().iter().filter(|(peer, _)| !known.contains(peer)) {
-            let (peer, dial) = (peer.clone(), answers.node().connect_to(peer));
-            let dial = heard.address.iter().fold(dial, |dial, address| dial.at(address));
+            let peer = peer.clone();
+            let mut dial = answers.node().connect_to(&peer);
+            if let Some(address) = &heard.address {
+                dial = dial.at(address);
+            }
             dials.spawn(async move { (peer, dial.await) });
         }
         for (peer, outcome) in dials.join_all().await {
-            outcome.err().inspect(|error| self.note_trouble(&peer, error));
+            if let Err(error) = outcome {
+                self.record_error(&peer, &error);
+            }
         }
     }
 }

@@ -1,4 +1,5 @@
-//! The page: its sources in `page/`, joined into one file. It holds no data, and loads nothing but reports.
+//! The dashboard page, assembled into one file from its sources in `page/`. It holds no data, and loads nothing but
+//! reports.
 //!
 //! | Source | Holds |
 //! |---|---|
@@ -29,7 +30,7 @@ pub(crate) fn html(nonce: &str) -> String {
     )
 }
 
-/// Only the page's own script runs, and it cannot turn a text into markup.
+/// The content security policy: only the page's own script runs, and it cannot turn text into markup.
 pub(crate) fn policy(nonce: &str) -> String {
     format!(
         "default-src 'none'; script-src 'nonce-{nonce}'; style-src 'nonce-{nonce}'; connect-src 'self'; img-src data:; \

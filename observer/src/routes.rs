@@ -1,4 +1,4 @@
-//! From a request to its answer.
+//! Routes HTTP requests to their handlers.
 
 use std::net::IpAddr;
 
@@ -24,7 +24,7 @@ const FOREIGN_HOST: &str = "this Host header is not allowed: use localhost or an
 const OTHER_MACHINE: &str = "the page is served only to this machine: forward the port with ssh -L or \
     kubectl port-forward, or set STARLINGS_OBSERVER_TOKEN";
 
-/// What all requests share.
+/// The state that all requests share.
 #[derive(Debug)]
 pub(crate) struct Site {
     pub(crate) access: Access,
@@ -40,10 +40,10 @@ impl Site {
         if request.method != Method::GET && request.method != Method::HEAD {
             let refusal =
                 text(StatusCode::METHOD_NOT_ALLOWED, "the observer is read-only: use GET or HEAD");
-            return with(refusal, header::ALLOW, "GET, HEAD");
+            return with_header(refusal, header::ALLOW, "GET, HEAD");
         }
         match request.uri.path() {
-            // Whatever `Host` a prober sends: a refusal would restart the pod.
+            // Probes accept any `Host` header, because a refusal would restart the pod.
             "/health/startup" => probe(self.health.startup().await),
             "/health/live" => probe(self.health.live()),
             "/health/ready" => probe(self.health.ready().await),
@@ -59,7 +59,7 @@ impl Site {
             "/" => match random_text() {
                 Ok(nonce) => {
                     let page = body(StatusCode::OK, "text/html; charset=utf-8", page::html(&nonce));
-                    with(page, header::CONTENT_SECURITY_POLICY, &page::policy(&nonce))
+                    with_header(page, header::CONTENT_SECURITY_POLICY, &page::policy(&nonce))
                 }
                 Err(error) => text(StatusCode::INTERNAL_SERVER_ERROR, &error.to_string()),
             },
@@ -68,7 +68,7 @@ impl Site {
                     StatusCode::UNAUTHORIZED,
                     "the token is missing or wrong: send it as `Authorization: Bearer TOKEN`",
                 );
-                with(refusal, header::WWW_AUTHENTICATE, "Bearer")
+                with_header(refusal, header::WWW_AUTHENTICATE, "Bearer")
             }
             "/api/report" => {
                 match api::report(self, request.uri.query().unwrap_or_default()).await {
@@ -104,10 +104,10 @@ fn body(status: StatusCode, kind: &str, body: String) -> Response {
         (header::X_CONTENT_TYPE_OPTIONS, "nosniff"),
         (header::REFERRER_POLICY, "no-referrer"),
     ];
-    headers.into_iter().fold(response, |response, (name, value)| with(response, name, value))
+    headers.into_iter().fold(response, |response, (name, value)| with_header(response, name, value))
 }
 
-fn with(mut response: Response, name: HeaderName, value: &str) -> Response {
+fn with_header(mut response: Response, name: HeaderName, value: &str) -> Response {
     response.headers_mut().extend(HeaderValue::from_str(value).map(|value| (name, value)));
     response
 }

@@ -1,6 +1,7 @@
 //! Accepts connections, and answers one request on each.
 //!
-//! When there are too many, the oldest is closed. So slow readers cost a bounded amount, and keep out no probe.
+//! When too many connections are open, the oldest is closed. Slow readers thus have a bounded cost, and cannot lock out
+//! a probe.
 
 use std::collections::VecDeque;
 use std::convert::Infallible;
@@ -16,16 +17,16 @@ use tokio::task::JoinHandle;
 
 use crate::routes::Site;
 
-/// Connections that are open at once. Count. A browser opens six, and a process often has 1,024 files in all.
+/// Most connections that are open at once. A browser opens six, and a process often has only 1,024 file descriptors.
 const CONNECTIONS_MAX: usize = 128;
 
-/// How long a connection may take for its request and the answer. 10 s: the default timeout of a scrape.
+/// How long a connection may take for its request and response. This is the default timeout of a scrape.
 const CONNECTION_TIME_MAX: Duration = Duration::from_secs(10);
 
-/// Longest head of a request. Bytes. Browsers send the cookies of all programs on `localhost`.
+/// Largest request head, in bytes. Browsers send the cookies of all programs on `localhost`.
 const HEAD_BYTES_MAX: usize = 32 << 10;
 
-/// The pause after the system has refused to accept, as it does without free files.
+/// The pause after `accept` fails, for example because the process is out of file descriptors.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
 pub(crate) async fn drive(listener: TcpListener, site: &Arc<Site>) {
@@ -40,11 +41,13 @@ pub(crate) async fn drive(listener: TcpListener, site: &Arc<Site>) {
             }
         };
         open.retain(|task| !task.is_finished());
-        if open.len() >= CONNECTIONS_MAX {
-            open.pop_front().inspect(|oldest| oldest.abort());
+        if open.len() >= CONNECTIONS_MAX
+            && let Some(oldest) = open.pop_front()
+        {
+            oldest.abort();
         }
         open.push_back(tokio::spawn(serve(stream, caller.ip(), Arc::clone(site))));
-        // The new connection is read, and the oldest one closed, before the next is taken.
+        // Let the new connection be read, and the oldest be closed, before accepting the next.
         tokio::task::yield_now().await;
     }
 }
@@ -55,7 +58,7 @@ async fn serve(stream: TcpStream, caller: IpAddr, site: Arc<Site>) {
         Ok::<_, Infallible>(site.answer(caller, &request.into_parts().0).await)
     });
     let mut http = http1::Builder::new();
-    // `nc` and scripts close their half when they have written.
+    // `nc` and scripts half-close the connection after writing their request.
     http.keep_alive(false).half_close(true).max_buf_size(HEAD_BYTES_MAX);
     let served = http.serve_connection(TokioIo::new(stream), answer);
     if let Ok(Err(error)) = tokio::time::timeout(CONNECTION_TIME_MAX, served).await {
