@@ -50,13 +50,13 @@ and no prompt, it is also 1 if a command fails.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum Action {
     Help,
-    /// As `Help`, with the commands of the shell.
+    /// Like `Help`, but also lists the shell's commands.
     ShellHelp,
     Version,
-    /// The nodes of a machine: see `starlings names`.
+    /// Lists the nodes of a machine: see `starlings names`.
     Names(String),
     Shell(Args),
-    /// A hidden node that only serves the page.
+    /// Runs a hidden node that only serves the dashboard.
     Observe(Args),
 }
 
@@ -71,7 +71,7 @@ pub(crate) struct Args {
     pub(crate) tables: Option<String>,
     pub(crate) tables_file: Option<PathBuf>,
     pub(crate) observer: Option<String>,
-    /// Whether the commands are about the first node of `connect`.
+    /// Whether commands apply to the first node of `connect`.
     pub(crate) is_attached: bool,
     pub(crate) hidden: bool,
     pub(crate) json: bool,
@@ -79,7 +79,7 @@ pub(crate) struct Args {
 }
 
 impl Args {
-    /// What the options say of tables, if anything.
+    /// Returns the tables configuration, if the options specify one.
     pub(crate) fn tables(&self) -> Option<TablesConfig> {
         let voters = self.tables.as_ref().map(|list| TablesConfig::voters(list.split(',')));
         let Some(file) = &self.tables_file else { return voters };
@@ -87,7 +87,7 @@ impl Args {
     }
 }
 
-/// Reads the command line, without the name of the program.
+/// Parses the command line, without the name of the program.
 pub(crate) fn parse(args: impl IntoIterator<Item = String>) -> Result<Action, String> {
     let mut args = args.into_iter();
     match args.next().as_deref() {
@@ -145,7 +145,7 @@ fn shell(mode: &str, args: impl Iterator<Item = String>) -> Result<Action, Strin
         );
     }
     if parsed.name.is_empty() && mode != "shell" {
-        // Containers have the same process ids.
+        // Use a random suffix, since process ids repeat across containers.
         parsed.name = format!("{mode}-{:08x}@localhost", RandomState::new().hash_one(()) >> 32);
     }
     if parsed.name.is_empty() {

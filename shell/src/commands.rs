@@ -1,9 +1,10 @@
-//! The commands: one table, which drives parsing, help and completion.
+//! The shell's commands. One table drives parsing, help and completion.
 
 mod actors;
 pub(crate) mod attached;
 pub(crate) mod caches;
 mod control;
+mod diagnostics;
 mod groups;
 mod inspect;
 mod methods;
@@ -14,7 +15,6 @@ mod reports;
 mod spawning;
 mod table;
 pub(crate) mod tables;
-mod troubles;
 
 use std::fmt;
 use std::pin::Pin;
@@ -40,24 +40,24 @@ pub(crate) struct Command {
 impl Command {
     pub(crate) async fn call(&self, session: &mut Session, words: Words<'_>) -> Outcome {
         match self.run {
-            Run::Now(run) => run(session, words),
-            Run::Later(run) => run(session, words).await,
+            Run::Sync(run) => run(session, words),
+            Run::Async(run) => run(session, words).await,
         }
     }
 
-    /// Whether it is about what connected nodes share.
+    /// Whether the command concerns state that connected nodes share.
     pub(crate) fn is_shared(&self) -> bool {
         let family = self.name.split(' ').next();
         matches!(family, Some("cache" | "group" | "global" | "keyed" | "placed" | "spread"))
     }
 }
 
-type Running<'a> = Pin<Box<dyn Future<Output = Outcome> + Send + 'a>>;
+type CommandFuture<'a> = Pin<Box<dyn Future<Output = Outcome> + Send + 'a>>;
 
 /// The function that runs a command.
 pub(crate) enum Run {
-    Now(fn(&mut Session, Words<'_>) -> Outcome),
-    Later(for<'a> fn(&'a mut Session, Words<'a>) -> Running<'a>),
+    Sync(fn(&mut Session, Words<'_>) -> Outcome),
+    Async(for<'a> fn(&'a mut Session, Words<'a>) -> CommandFuture<'a>),
 }
 
 impl fmt::Debug for Run {
@@ -66,7 +66,7 @@ impl fmt::Debug for Run {
     }
 }
 
-/// The command at the start of a line, and the words after it.
+/// Returns the command at the start of a line, and the words after it.
 pub(crate) fn find(line: &str) -> Result<(&'static Command, Words<'_>), Failure> {
     let mut words = Words::new(line);
     let first = words.need("a command")?;
@@ -93,7 +93,7 @@ fn named(name: &str) -> Option<&'static Command> {
     COMMANDS.iter().find(|command| command.name == name)
 }
 
-/// The commands of two words whose first word is this.
+/// Returns the two-word commands that begin with this word.
 fn family(first: &str) -> impl Iterator<Item = &'static Command> {
     COMMANDS.iter().filter(move |command| {
         let (family, second) = command.name.split_once(' ').unwrap_or((command.name, ""));

@@ -1,5 +1,5 @@
-//! Finds the secret of the cluster: in a file, in the environment, or in a file in the home directory that is
-//! made on first use. As with Erlang's cookie.
+//! Finds the cluster's secret: in a given file, in the environment, or in a file in the home directory that is created
+//! on first use, like Erlang's cookie.
 
 use std::ffi::OsString;
 use std::fs::{File, OpenOptions};
@@ -13,10 +13,10 @@ use starlings::Cookie;
 /// The file in the home directory.
 const FILE: &str = ".starlings.cookie";
 
-/// Random bytes of a cookie that the shell makes. 32: as many as the keys that are derived from it.
+/// The number of random bytes in a generated cookie, which matches the size of the keys that are derived from it.
 const RANDOM_BYTES: usize = 32;
 
-/// Longest cookie file. Bytes. A longer one is another file, named by mistake.
+/// Largest cookie file, in bytes. A larger file was probably named by mistake.
 const COOKIE_BYTES_MAX: u64 = 4096;
 
 /// Why there is no cookie.
@@ -36,9 +36,9 @@ pub(crate) enum CookieError {
     /// The file is too long for a cookie.
     #[error("the cookie file {0} has more than {COOKIE_BYTES_MAX} bytes")]
     TooLong(PathBuf),
-    /// The file cannot be made.
+    /// The file cannot be created.
     #[error("the cookie file {path} cannot be created: {why}")]
-    NotMade { path: PathBuf, why: io::Error },
+    NotCreated { path: PathBuf, why: io::Error },
     /// The home directory is not known.
     #[error(
         "cannot find the default cookie file, because HOME is not set: pass --cookie-file or set STARLINGS_COOKIE"
@@ -60,7 +60,7 @@ pub(crate) fn find(
     }
     let file = home.ok_or(CookieError::NoHome)?.join(FILE);
     if !file.exists() {
-        make(&file)?;
+        create(&file)?;
     }
     read(&file)
 }
@@ -89,15 +89,15 @@ fn non_empty(cookie: Vec<u8>, place: &str) -> Result<Vec<u8>, CookieError> {
     Ok(cookie)
 }
 
-/// Makes the file under another name first, complete and readable by its owner only. If two shells start at
-/// once, one of them makes the file, and the other one never sees half of it.
-fn make(path: &Path) -> Result<(), CookieError> {
+/// Writes the file under a temporary name, readable only by its owner, and then links it into place. If two shells
+/// start at once, one creates the file, and the other never sees it half written.
+fn create(path: &Path) -> Result<(), CookieError> {
     let draft = path.with_extension(format!("cookie.{}", std::process::id()));
     let made = write_new(&draft).and_then(|()| std::fs::hard_link(&draft, path));
     let _ = std::fs::remove_file(&draft);
     match made {
         Err(why) if why.kind() != io::ErrorKind::AlreadyExists => {
-            Err(CookieError::NotMade { path: path.to_owned(), why })
+            Err(CookieError::NotCreated { path: path.to_owned(), why })
         }
         Ok(()) | Err(_) => Ok(()),
     }

@@ -93,7 +93,8 @@ fn exit_reason(reason: &ExitReason) -> Value {
 }
 
 fn down_reason(reason: &DownReason) -> Value {
-    let (kind, text) = (reason.kind(), reason.to_string());
+    let kind = reason.kind();
+    let text = reason.to_string();
     match text.strip_prefix(kind).and_then(|rest| rest.strip_prefix(": ")) {
         Some(message) => json!({"kind": kind, "message": message}),
         None => json!({"kind": kind}),
@@ -111,15 +112,16 @@ mod tests {
     use crate::relay::Job;
     use crate::session::Session;
 
-    /// Sequence: the shell's own actor is held up while more happens than its mailbox has room for: events may take
-    /// twice its capacity.
+    /// Sequence: the shell's own actor is blocked while more events occur than its mailbox has room for. Events may
+    /// take up twice its capacity.
     #[tokio::test(flavor = "multi_thread")]
     async fn members_are_listed_when_changes_were_missed() {
         let node = Node::builder("a@localhost").start().await.unwrap();
         let mut session = Session::start(node.clone(), false).await.unwrap();
         session.run("group monitor crew").await.unwrap();
         let (release, released) = sync_channel::<()>(0);
-        let (me, groups) = (session.me().clone(), node.groups());
+        let me = session.me().clone();
+        let groups = node.groups();
         node.notify(&me, Job::new(move |_, _| assert_eq!(released.iter().count(), 1)));
         release.send(()).unwrap();
         for _ in 0..=CAPACITY_DEFAULT {

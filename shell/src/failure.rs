@@ -1,4 +1,4 @@
-//! The answer of a command that fails: the name of the library's error, and its text.
+//! The result of a failed command: the name of the library's error, and its message.
 
 use serde::Serialize;
 use serde_json::Value;
@@ -15,7 +15,7 @@ use starlings::{
 pub(crate) struct Failure {
     /// The name of the variant of the library's error.
     pub(crate) kind: String,
-    /// The text for people.
+    /// The human-readable message.
     pub(crate) message: String,
     /// The last answer that an `await` got.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -66,7 +66,7 @@ from_errors! {
     ReportError => report,
 }
 
-/// The kind of variants that this version of the shell does not know.
+/// The kind that is reported for variants that this version of the shell does not know.
 const OTHER: &str = "Error";
 
 fn connect(error: &ConnectError) -> &'static str {

@@ -1,7 +1,7 @@
 //! Reads commands from a terminal with a line editor, or from a pipe.
 //!
-//! Each is read on a thread of its own. When the shell ends, that thread is left behind, since a read from a
-//! terminal cannot be cancelled.
+//! Input is read on a dedicated thread. That thread is abandoned when the shell exits, since a read from a terminal
+//! cannot be cancelled.
 
 use std::borrow::Cow;
 use std::io::{self, BufRead as _, IsTerminal as _, Read as _, Write as _};
@@ -18,39 +18,40 @@ use tokio::sync::mpsc;
 use crate::commands::COMMANDS;
 use crate::types::TYPES;
 
-/// Longest command read from a pipe. Bytes; the rest of a longer one is read as another command.
+/// Longest command that is read from a pipe, in bytes. The rest of a longer line is read as another command.
 const LINE_BYTES_MAX: u64 = 1 << 24;
 
-/// Lines read ahead of the commands. Count.
+/// Most lines that are read ahead of the running command.
 const READ_AHEAD: usize = 16;
 
-/// Switches off the terminal's marks around pasted text, and leaves the line of the prompt.
-const PASTE_AS_TYPED: &[u8] = b"\x1b[?2004l\r\n";
+/// Turns off the terminal's bracketed paste mode, and moves past the prompt's line.
+const BRACKETED_PASTE_OFF: &[u8] = b"\x1b[?2004l\r\n";
 
-/// The lines of the user.
+/// The user's input, line by line.
 #[derive(Debug)]
 pub(crate) struct Input {
     lines: mpsc::Receiver<Vec<u8>>,
     terminal: Option<Terminal>,
 }
 
-/// A terminal with the line editor. The editor's thread cannot restore it if the program ends at a prompt.
+/// A terminal with the line editor. It restores the settings on drop, because the editor's thread cannot do so if the
+/// program exits at a prompt.
 #[derive(Debug)]
 struct Terminal {
     /// Sends a prompt to the line editor, which then reads a line.
     prompts: SyncSender<String>,
-    is_asked: bool,
+    is_prompting: bool,
     /// The settings of the terminal before the shell changed them.
     settings: Option<Termios>,
 }
 
 impl Drop for Terminal {
     fn drop(&mut self) {
-        if self.is_asked
+        if self.is_prompting
             && let Some(settings) = &self.settings
         {
             let _ = tcsetattr(io::stdin(), SetArg::TCSADRAIN, settings);
-            let _ = io::stdout().write_all(PASTE_AS_TYPED);
+            let _ = io::stdout().write_all(BRACKETED_PASTE_OFF);
         }
     }
 }
@@ -66,22 +67,22 @@ impl Input {
         let settings = tcgetattr(io::stdin()).ok();
         let (prompts, asked) = sync_channel(1);
         std::thread::spawn(move || read_terminal(&sender, &asked));
-        Self { lines, terminal: Some(Terminal { prompts, is_asked: false, settings }) }
+        Self { lines, terminal: Some(Terminal { prompts, is_prompting: false, settings }) }
     }
 
     pub(crate) fn is_terminal(&self) -> bool {
         self.terminal.is_some()
     }
 
-    /// The next line; `None` at the end of the input.
+    /// Returns the next line, or `None` at the end of the input.
     pub(crate) async fn next(&mut self, prompt: &str) -> Option<Vec<u8>> {
         if let Some(terminal) = &mut self.terminal {
             let _ = terminal.prompts.try_send(prompt.to_owned());
-            terminal.is_asked = true;
+            terminal.is_prompting = true;
         }
         let line = self.lines.recv().await;
         if let Some(terminal) = &mut self.terminal {
-            terminal.is_asked = false;
+            terminal.is_prompting = false;
         }
         line
     }
@@ -103,10 +104,10 @@ fn read_pipe(lines: &mpsc::Sender<Vec<u8>>) {
 fn read_terminal(lines: &mpsc::Sender<Vec<u8>>, prompts: &Receiver<String>) {
     let config =
         Config::builder().auto_add_history(true).completion_type(CompletionType::List).build();
-    let Ok(mut editor) = Editor::<Words, FileHistory>::with_config(config) else {
+    let Ok(mut editor) = Editor::<CommandCompleter, FileHistory>::with_config(config) else {
         return read_pipe(lines);
     };
-    editor.set_helper(Some(Words));
+    editor.set_helper(Some(CommandCompleter));
     let history = history();
     if let Some(history) = &history {
         let _ = editor.load_history(history);
@@ -132,9 +133,9 @@ fn history() -> Option<PathBuf> {
 
 /// Completes the words of commands, the names of types, and the options of `spawn`.
 #[derive(Debug, Clone, Copy)]
-struct Words;
+struct CommandCompleter;
 
-impl Completer for Words {
+impl Completer for CommandCompleter {
     type Candidate = String;
 
     fn complete(
@@ -147,19 +148,19 @@ impl Completer for Words {
     }
 }
 
-impl rustyline::hint::Hinter for Words {
+impl rustyline::hint::Hinter for CommandCompleter {
     type Hint = String;
 }
 
-impl rustyline::highlight::Highlighter for Words {
+impl rustyline::highlight::Highlighter for CommandCompleter {
     fn highlight<'l>(&self, line: &'l str, _: usize) -> Cow<'l, str> {
         line.into()
     }
 }
 
-impl rustyline::validate::Validator for Words {}
+impl rustyline::validate::Validator for CommandCompleter {}
 
-impl Helper for Words {}
+impl Helper for CommandCompleter {}
 
 /// Where the completed part starts, and the possible completions.
 fn candidates(line: &str) -> (usize, Vec<String>) {

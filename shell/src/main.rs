@@ -23,6 +23,7 @@ mod words;
 use std::error::Error;
 use std::future::pending;
 use std::net::SocketAddr;
+use std::ops::ControlFlow;
 use std::process::ExitCode;
 
 use starlings::discovery::{NAMES_PORT, names_at};
@@ -35,7 +36,7 @@ use args::{Action, Args};
 use commands::nodes::Whoami;
 use failure::Failure;
 use input::Input;
-use output::{Output, complain, print};
+use output::{Output, print, print_error};
 use session::Session;
 
 /// The default address to listen on: this machine only, at any free port.
@@ -56,8 +57,8 @@ fn main() -> ExitCode {
         Ok(Action::Names(host)) => return names(&host),
         Ok(Action::Version) => print(concat!("starlings ", env!("CARGO_PKG_VERSION"), "\n")),
         Err(why) => {
-            complain(why);
-            complain("try `starlings --help`");
+            print_error(why);
+            print_error("try `starlings --help`");
             return ExitCode::from(2);
         }
     };
@@ -72,17 +73,17 @@ fn on_runtime(main: impl Future<Output = Result<ExitCode, Box<dyn Error>>>) -> E
     let runtime = match tokio::runtime::Builder::new_multi_thread().enable_all().build() {
         Ok(runtime) => runtime,
         Err(error) => {
-            complain(error);
+            print_error(error);
             return ExitCode::FAILURE;
         }
     };
-    let ended = runtime.block_on(main);
-    // An actor that blocks its thread must not keep the program from ending.
+    let result = runtime.block_on(main);
+    // An actor that blocks its thread must not keep the program from exiting.
     runtime.shutdown_background();
-    match ended {
+    match result {
         Ok(status) => status,
         Err(error) => {
-            complain(error);
+            print_error(error);
             ExitCode::FAILURE
         }
     }
@@ -110,7 +111,7 @@ fn names(host: &str) -> ExitCode {
             print(&lines.collect::<String>()).map_or(ExitCode::FAILURE, |()| ExitCode::SUCCESS)
         }
         Err(error) => {
-            complain(format_args!(
+            print_error(format_args!(
                 "cannot reach a port mapper at {place}; is a node running there? ({error})"
             ));
             ExitCode::FAILURE
@@ -118,10 +119,10 @@ fn names(host: &str) -> ExitCode {
     }
 }
 
-/// Serves the page until a signal comes.
+/// Serves the dashboard until a signal arrives.
 async fn observe(args: Args) -> Result<ExitCode, Box<dyn Error>> {
-    let (mut terminate, mut interrupt) =
-        (signal(SignalKind::terminate())?, signal(SignalKind::interrupt())?);
+    let mut terminate = signal(SignalKind::terminate())?;
+    let mut interrupt = signal(SignalKind::interrupt())?;
     let node = start(&args).await?;
     let observing =
         Observer::new(args.observer.as_deref().unwrap_or(OBSERVER)).outside().start(&node).await?;
@@ -139,12 +140,12 @@ async fn observe(args: Args) -> Result<ExitCode, Box<dyn Error>> {
     Ok(ExitCode::SUCCESS)
 }
 
-/// Connects to the nodes of the command line. A failure is told, and does not end the program.
+/// Connects to the nodes on the command line. A failure is reported, but does not stop the program.
 async fn connect(node: &Node, args: &Args) -> Result<(), Box<dyn Error>> {
     for (peer, address) in &args.connect {
         if let Err(error) = node.connect_to(peer.parse::<NodeId>()?).await {
             let goes_on = if address.is_some() { "; the shell keeps trying" } else { "" };
-            complain(format_args!("{error}{goes_on}"));
+            print_error(format_args!("{error}{goes_on}"));
         }
     }
     Ok(())
@@ -157,32 +158,36 @@ async fn run(args: Args) -> Result<ExitCode, Box<dyn Error>> {
     session.tables.has_voters = args.tables.is_some();
     if let Some((there, _)) = args.connect.first().filter(|_| args.is_attached) {
         node.connect_to(there).await?;
-        session.there = Some(there.parse()?);
+        session.attached_to = Some(there.parse()?);
     }
     if let Some(address) = &args.observer {
         let observer = Observer::new(address);
         let observer = if args.hidden { observer.outside() } else { observer };
-        complain(format_args!("the observer is at {}", observer.start(&node).await?.url()));
+        print_error(format_args!("the observer is at {}", observer.start(&node).await?.url()));
     }
     let input = Input::start(!args.json);
-    // A terminal that is closed ends the input, and so the node in order: else others would miss it. Not under `nohup`.
+    // On a terminal, catch SIGHUP: closing the terminal then ends the input, and the node shuts down gracefully instead
+    // of appearing to crash. Without a terminal, as under `nohup`, the signal is left alone.
     let _hangup = input.is_terminal().then(|| signal(SignalKind::hangup())).transpose()?;
-    let (n, output) = (0, Output { json: args.json });
+
+    let output = Output { json: args.json };
     let hint =
         if input.is_terminal() { "Type help for the commands, Ctrl-D to leave.\n" } else { "" };
     output.greet(&Whoami::of(&node), hint)?;
     connect(&node, &args).await?;
     let terminate = signal(SignalKind::terminate())?;
     let interrupt = signal(SignalKind::interrupt())?;
-    let mut shell = Shell { session, input, output, n, succeeded: 0, terminate, interrupt };
-    // An error means that nobody reads the output, so the node still has to shut down in order.
+    let mut shell = Shell { session, input, output, n: 0, succeeded: 0, terminate, interrupt };
+    // An error means that nobody reads the output. The node must still shut down gracefully.
     let eval = args.eval.as_deref();
-    let goes_on = matches!(shell.eval(eval.unwrap_or_default()).await, Ok(Some(())));
-    if goes_on {
+    let continues =
+        matches!(shell.eval(eval.unwrap_or_default()).await, Ok(ControlFlow::Continue(())));
+    if continues {
         let _ = shell.serve().await;
     }
-    // A person at the prompt has seen each answer, as has a program that only talks through pipes.
-    let is_script = eval.is_some() && !(goes_on && shell.input.is_terminal());
+    // Only `--eval` without a prompt affects the exit status. A user at the prompt, or a program on the pipes, has seen
+    // each answer.
+    let is_script = eval.is_some() && !(continues && shell.input.is_terminal());
     let has_failed = is_script && shell.succeeded < shell.n;
     // Dropped first, so that the terminal is restored before the node shuts down.
     drop(shell);
@@ -220,26 +225,27 @@ struct Shell {
     output: Output,
     /// The number of commands so far.
     n: u64,
-    /// How many of them have come to their end without an error, and were answered.
+    /// How many of them succeeded and had their answer printed.
     succeeded: u64,
     terminate: Signal,
     interrupt: Signal,
 }
 
 impl Shell {
-    /// Runs the commands of `--eval`. Returns `None` if one of them was the last one.
-    async fn eval(&mut self, eval: &str) -> std::io::Result<Option<()>> {
+    /// Runs the commands of `--eval`. Returns `Break` if the shell should exit.
+    async fn eval(&mut self, eval: &str) -> std::io::Result<ControlFlow<()>> {
         for command in words::split_commands(eval) {
-            if self.command(command.as_bytes()).await?.is_none() {
-                return Ok(None);
+            if self.command(command.as_bytes()).await?.is_break() {
+                return Ok(ControlFlow::Break(()));
             }
         }
-        Ok(Some(()))
+        Ok(ControlFlow::Continue(()))
     }
 
     async fn serve(&mut self) -> std::io::Result<()> {
         loop {
-            let place = self.session.there.as_ref().unwrap_or_else(|| self.session.node.name());
+            let place =
+                self.session.attached_to.as_ref().unwrap_or_else(|| self.session.node.name());
             let prompt = format!("{}({})> ", place, self.n + 1);
             let interrupted = interrupted(&mut self.interrupt, !self.input.is_terminal());
             let line = tokio::select! {
@@ -251,18 +257,18 @@ impl Shell {
             let Some(line) = line else {
                 return Ok(());
             };
-            if self.command(&line).await?.is_none() {
+            if self.command(&line).await?.is_break() {
                 return Ok(());
             }
         }
     }
 
-    /// Runs one line and prints its answer. Returns `None` if it was the last one. Empty lines and comments
-    /// have no answer.
-    async fn command(&mut self, line: &[u8]) -> std::io::Result<Option<()>> {
+    /// Runs one line and prints its answer. Returns `Break` if the shell should exit. Empty lines and comments have no
+    /// answer.
+    async fn command(&mut self, line: &[u8]) -> std::io::Result<ControlFlow<()>> {
         let line = line.trim_ascii();
         if line.is_empty() || line.starts_with(b"#") {
-            return Ok(Some(()));
+            return Ok(ControlFlow::Continue(()));
         }
         self.n += 1;
         let running = async {
@@ -274,10 +280,10 @@ impl Shell {
         let is_terminal = self.input.is_terminal();
         let outcome = tokio::select! {
             biased;
-            _ = self.terminate.recv() => return Ok(None),
+            _ = self.terminate.recv() => return Ok(ControlFlow::Break(())),
             () = interrupted(&mut self.interrupt, true) => {
                 if !is_terminal {
-                    return Ok(None);
+                    return Ok(ControlFlow::Break(()));
                 }
                 Err(Failure::new("Interrupted", "the command was interrupted"))
             }
@@ -286,13 +292,13 @@ impl Shell {
         let note = std::str::from_utf8(line).ok().and_then(|line| self.session.note(line));
         self.output.answer(self.n, &outcome, note)?;
         self.succeeded += u64::from(outcome.is_ok());
-        Ok((!self.session.quits).then_some(()))
+        Ok(if self.session.quits { ControlFlow::Break(()) } else { ControlFlow::Continue(()) })
     }
 }
 
-/// Waits for Ctrl-C if `counts` is set: at a prompt, the line editor handles it.
-async fn interrupted(interrupt: &mut Signal, counts: bool) {
-    if counts {
+/// Waits for Ctrl-C if `is_enabled`, and otherwise never completes. At a prompt, the line editor handles Ctrl-C.
+async fn interrupted(interrupt: &mut Signal, is_enabled: bool) {
+    if is_enabled {
         interrupt.recv().await;
     } else {
         pending::<()>().await;

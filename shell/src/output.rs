@@ -1,4 +1,4 @@
-//! Prints answers: JSON for programs, text for people. Flushed line by line.
+//! Prints answers as JSON for programs, or as text for people. Each answer is flushed immediately.
 
 use std::fmt::Display;
 use std::io::{self, Write as _};
@@ -12,7 +12,7 @@ use crate::commands::nodes::Whoami;
 use crate::failure::Failure;
 use crate::session::{Answer, Outcome};
 
-/// Longer values are printed on several lines. Characters.
+/// Values with more characters than this are printed on several lines.
 const LINE_WIDTH: usize = 100;
 
 #[derive(Debug)]
@@ -42,7 +42,7 @@ impl Output {
         print(&format!("{whoami}\n{hint}"))
     }
 
-    /// Prints the answer to the command with this number, and what is to be known about it.
+    /// Prints the answer to the command with this number, followed by a note if there is one.
     pub(crate) fn answer(&self, n: u64, outcome: &Outcome, note: Option<&str>) -> io::Result<()> {
         match outcome {
             Ok(answer) if self.json => return print_json(n, Ok(&answer.value), note),
@@ -73,7 +73,7 @@ pub(crate) fn print(text: &str) -> io::Result<()> {
 }
 
 /// Prints an error that is not the answer of a command. If that fails, there is nothing left to do.
-pub(crate) fn complain(text: impl Display) {
+pub(crate) fn print_error(text: impl Display) {
     let _ = writeln!(io::stderr().lock(), "starlings: {}", Plain(text));
 }
 
@@ -83,12 +83,12 @@ fn for_people(answer: &Answer) -> String {
     }
     match answer.value.as_str() {
         Some(text) if text.parse::<PidText>().is_ok() => format!("{}\n", Plain(text)),
-        Some(_) | None => broken(&answer.value),
+        Some(_) | None => pretty(&answer.value),
     }
 }
 
-/// A value on one line if it fits, or else with one line for each of its parts.
-pub(crate) fn broken(value: &Value) -> String {
+/// Formats a value on one line if it fits, or else with one line for each element.
+pub(crate) fn pretty(value: &Value) -> String {
     let line = Plain(value).to_string();
     if line.chars().count() <= LINE_WIDTH {
         return line + "\n";

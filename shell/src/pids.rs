@@ -1,8 +1,8 @@
 //! Pids as people read and type them.
 //!
-//! The short form `<node2@localhost.114>` has no incarnation. The shell remembers the incarnation of each pid
-//! that it printed. So if the node has restarted, a pid that is typed back is still that of the dead actor,
-//! and never that of another actor with the same number.
+//! The short form `<node2@localhost.114>` has no incarnation, so the shell remembers the incarnation of each pid that
+//! it prints. If the node has restarted, a pid that is typed back still refers to the dead actor, and never to another
+//! actor with the same serial.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -11,8 +11,8 @@ use starlings::{AnyPid, Node, NodeExt as _, PidTextError};
 
 use crate::failure::Failure;
 
-/// Remote pids that are remembered. Count. Beyond it, the one printed first is forgotten. If it is typed
-/// back, it belongs to the incarnation that is connected then.
+/// Most remote pids that are remembered. Beyond this, the oldest is forgotten. If a forgotten pid is typed back, it
+/// refers to the incarnation that is connected at that time.
 const SEEN_MAX: usize = 1 << 17;
 
 #[derive(Debug)]
@@ -33,7 +33,7 @@ impl Pids {
         Self { node, seen: BTreeMap::new(), order: VecDeque::new() }
     }
 
-    /// The text of the pid on this node.
+    /// Formats a pid as seen from this node, and remembers it if it is remote.
     pub(crate) fn show(&mut self, pid: &AnyPid) -> Value {
         let pid = self.node.bind(pid);
         let text = pid.to_string();
@@ -54,17 +54,14 @@ impl Pids {
     fn remember(&mut self, text: &str, pid: AnyPid) {
         match self.seen.get_mut(text) {
             Some(seen) if seen.pid == pid => {}
-            Some(seen) => {
-                let type_name = None;
-                *seen = Seen { pid, type_name };
-            }
+            Some(seen) => *seen = Seen { pid, type_name: None },
             None => {
-                if self.order.len() >= SEEN_MAX {
-                    let oldest = self.order.pop_front();
-                    oldest.map(|oldest| self.seen.remove(&oldest));
+                if self.order.len() >= SEEN_MAX
+                    && let Some(oldest) = self.order.pop_front()
+                {
+                    self.seen.remove(&oldest);
                 }
-                let type_name = None;
-                self.seen.insert(text.to_owned(), Seen { pid, type_name });
+                self.seen.insert(text.to_owned(), Seen { pid, type_name: None });
                 self.order.push_back(text.to_owned());
             }
         }
@@ -85,7 +82,7 @@ impl Pids {
         }
     }
 
-    /// The type of an actor of another node, if it was asked for before. It never changes.
+    /// Returns the cached type of a remote actor. An actor's type never changes.
     pub(crate) fn type_of(&self, pid: &AnyPid) -> Option<&str> {
         let seen = self.seen.get(&pid.to_string())?;
         seen.type_name.as_deref().filter(|_| seen.pid == *pid)

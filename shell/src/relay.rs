@@ -1,6 +1,7 @@
-//! The actor that keeps the messages that it gets: the shell's own mailbox, and the spawnable `relay`.
+//! An actor that buffers the messages that it receives. It serves as the shell's own mailbox, and as the spawnable
+//! `relay`.
 //!
-//! Both have one type, so that `send` and `group send` need not know which of the two they reach.
+//! Both roles share one type, so that `send` and `group send` need not know which of the two they reach.
 
 use std::collections::VecDeque;
 use std::fmt;
@@ -11,10 +12,10 @@ use starlings::{
     CacheChanged, Cx, Down, Exit, GroupEvent, GroupLagged, NameConflict, NodeEvent, actor,
 };
 
-/// Messages that are kept until they are taken. Count. Beyond it, the oldest is dropped and counted.
+/// Most messages that are buffered. Beyond this, the oldest is dropped and counted.
 pub(crate) const KEPT_MAX: usize = 100_000;
 
-/// Keeps the messages that it gets.
+/// Buffers the messages that it receives.
 #[derive(Debug)]
 pub(crate) struct Relay {
     role: Role,
@@ -25,9 +26,9 @@ pub(crate) struct Relay {
 /// What the mailbox is used for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Role {
-    /// An actor of its own: ends with the actors that it is linked to, and returns its messages on request.
+    /// A standalone actor, which exits with its linked actors, and returns its messages on request.
     Relay,
-    /// The shell's own actor: traps exits, and only `flush` empties its mailbox.
+    /// The shell's own actor, which traps exits. Only `flush` empties its buffer.
     Shell,
 }
 
@@ -70,7 +71,7 @@ impl Relay {
         Self { role, kept: VecDeque::new(), dropped: 0 }
     }
 
-    /// Keeps a text.
+    /// Buffers a text.
     #[cast]
     fn text(&mut self, text: String) {
         self.keep(Event::Text(text));
@@ -150,7 +151,7 @@ impl Relay {
 }
 
 impl Relay {
-    /// Removes and returns the messages, and the number of those that were dropped before.
+    /// Removes and returns the messages, with the number that were dropped before them.
     pub(crate) fn drain(&mut self) -> (VecDeque<Event>, u64) {
         (std::mem::take(&mut self.kept), std::mem::take(&mut self.dropped))
     }

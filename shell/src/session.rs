@@ -14,7 +14,7 @@ use crate::pids::Pids;
 use crate::relay::{Job, Relay, Role};
 use crate::words::Words;
 
-/// Peers that are learnt from one node. Count.
+/// Most peers that are read from one node's report.
 const PEERS_MAX: usize = 500;
 
 /// The answer of a command.
@@ -31,8 +31,7 @@ pub(crate) struct Answer {
 
 impl<T: Into<Value>> From<T> for Answer {
     fn from(value: T) -> Self {
-        let (value, text) = (value.into(), None);
-        Self { value, text }
+        Self { value: value.into(), text: None }
     }
 }
 
@@ -40,17 +39,17 @@ impl<T: Into<Value>> From<T> for Answer {
 pub(crate) struct Session {
     pub(crate) node: Node,
     pub(crate) pids: Pids,
-    pub(crate) tables: tables::Kept,
+    pub(crate) tables: tables::TablesState,
     /// Set by `quit`.
     pub(crate) quits: bool,
-    /// Whether the node shares nothing with others.
+    /// Whether the shell's node is hidden.
     pub(crate) is_hidden: bool,
     /// The node that the shell is attached to.
-    pub(crate) there: Option<NodeId>,
+    pub(crate) attached_to: Option<NodeId>,
     me: Pid<Relay>,
 }
 
-/// What a hidden shell says with answers that would be others with the nodes that it looks at.
+/// The note that a hidden shell adds to answers that would differ on the cluster's visible nodes.
 const HIDDEN: &str = "this shell is hidden, so it does not share the cluster's caches, groups, global names or \
     keyed actors. Use `holdings NODE` to count them on a node, or start a shell without --hidden";
 
@@ -61,24 +60,24 @@ impl Session {
         Ok(Self {
             node,
             pids,
-            tables: tables::Kept::default(),
+            tables: tables::TablesState::default(),
             quits: false,
             is_hidden,
-            there: None,
+            attached_to: None,
             me,
         })
     }
 
-    /// What somebody has to know who reads the answer of a command.
+    /// Returns the note to print with a command's answer, if any.
     pub(crate) fn note(&self, line: &str) -> Option<&'static str> {
         let is_shared = || commands::find(line).is_ok_and(|(command, _)| command.is_shared());
-        (self.is_hidden && self.there.is_none() && is_shared()).then_some(HIDDEN)
+        (self.is_hidden && self.attached_to.is_none() && is_shared()).then_some(HIDDEN)
     }
 
     /// Runs one command.
     pub(crate) async fn run(&mut self, line: &str) -> Outcome {
-        self.revive().await?;
-        if let Some(there) = self.there.clone() {
+        self.restart_if_killed().await?;
+        if let Some(there) = self.attached_to.clone() {
             return attached::run(self, &there, line).await;
         }
         let (command, words) = commands::find(line)?;
@@ -101,13 +100,14 @@ impl Session {
         done.await.map_err(|_| Failure::new("NoProc", "the shell's own actor was killed"))
     }
 
-    /// Starts the shell's actor again if it was killed. Its links, monitors and memberships are lost, and so
-    /// are the messages that it kept. The first message in the new mailbox says so.
-    async fn revive(&mut self) -> Result<(), Failure> {
+    /// Restarts the shell's actor if it was killed. Its links, monitors, group memberships and buffered messages are
+    /// lost. The first message in the new mailbox reports the exit.
+    async fn restart_if_killed(&mut self) -> Result<(), Failure> {
         if self.node.is_alive(self.me()) {
             return Ok(());
         }
-        let (pid, reason) = (self.me().clone(), ExitReason::Killed);
+        let pid = self.me().clone();
+        let reason = ExitReason::Killed;
         self.me = self.node.spawn::<Relay>(Role::Shell).await?;
         self.node.notify(self.me(), Exit { pid, reason, linked: true });
         Ok(())
@@ -116,20 +116,20 @@ impl Session {
     /// Parses the next word as a pid.
     pub(crate) async fn pid(&self, words: &mut Words<'_>) -> Result<AnyPid, Failure> {
         let text = words.need("PID")?;
-        let Some(there) = &self.there else { return self.pids.read(&text).await };
-        // The logs of a node have its own pids in this form.
+        let Some(there) = &self.attached_to else { return self.pids.read(&text).await };
+        // A node's logs show its own pids in the form `<0.N>`.
         let text = text.replacen("<0.", &format!("<{there}."), 1);
-        if let Ok(PidText { node: Some(place), .. }) = text.parse() {
-            self.reach(&place).await?;
+        if let Ok(PidText { node: Some(target), .. }) = text.parse() {
+            self.ensure_connected(&target).await?;
         }
         self.pids.read(&text).await
     }
 
-    /// Parses the next word as a pid, or as a name of the node or else of its cluster.
+    /// Parses the next word as a pid, a local name, or else a cluster name.
     pub(crate) async fn pid_or_name(&self, words: &mut Words<'_>) -> Result<AnyPid, Failure> {
         let mut after = words.clone();
         let name = after.need("PID")?;
-        let holder = match &self.there {
+        let holder = match &self.attached_to {
             _ if name.starts_with('<') => None,
             Some(there) => {
                 let nobody = || Failure::new("NoProc", format!("no actor has the name {name:?}"));
@@ -138,7 +138,7 @@ impl Session {
             None => self.node.whereis(&name).or_else(|| self.node.names().whereis(&name)),
         };
         let Some(holder) = holder else { return self.pid(words).await };
-        self.reach(holder.node()).await?;
+        self.ensure_connected(holder.node()).await?;
         *words = after;
         Ok(holder)
     }
@@ -151,46 +151,50 @@ impl Session {
         }
     }
 
-    /// Parses the next word as a node, and connects to it. Without a word, it is this node, or the one that it is attached to.
-    pub(crate) async fn place(&self, words: &mut Words<'_>) -> Result<NodeId, Failure> {
-        let place = match words.take()? {
+    /// Parses the next word as a node, and connects to it. The default is the attached node, or else this node.
+    pub(crate) async fn target_node(&self, words: &mut Words<'_>) -> Result<NodeId, Failure> {
+        let target = match words.take()? {
             Some(name) => name.parse()?,
-            None => self.there.as_ref().unwrap_or_else(|| self.node.name()).clone(),
+            None => self.attached_to.as_ref().unwrap_or_else(|| self.node.name()).clone(),
         };
-        self.reach(&place).await?;
-        Ok(place)
+        self.ensure_connected(&target).await?;
+        Ok(target)
     }
 
     /// Connects to a node, unless it is this one or is connected already.
-    pub(crate) async fn reach(&self, place: &NodeId) -> Result<(), SpawnError> {
+    pub(crate) async fn ensure_connected(&self, target: &NodeId) -> Result<(), SpawnError> {
         let mut address = None;
-        // An attached shell asks its node where the other one is.
-        if let Some(there) = self.there.as_ref().filter(|_| !is_reached(&self.node, place)) {
+        // An attached shell asks the attached node for the address.
+        if let Some(there) = self.attached_to.as_ref().filter(|_| !is_connected(&self.node, target))
+        {
             let mut peers = peers_of(&self.node, there).await.into_iter();
-            address = peers.find(|(peer, _)| peer == place).and_then(|(_, address)| address);
+            address = peers.find(|(peer, _)| peer == target).and_then(|(_, address)| address);
         }
-        reach(&self.node, place, address).await
+        ensure_connected(&self.node, target, address).await
     }
 }
 
-fn is_reached(node: &Node, place: &NodeId) -> bool {
-    place == node.name() || node.connected_instance(place).is_some()
+fn is_connected(node: &Node, target: &NodeId) -> bool {
+    target == node.name() || node.connected_instance(target).is_some()
 }
 
 /// Connects to a node, at this address if there is one, unless it is this node or is connected already.
-pub(crate) async fn reach(
+pub(crate) async fn ensure_connected(
     node: &Node,
-    place: &NodeId,
+    target: &NodeId,
     address: Option<String>,
 ) -> Result<(), SpawnError> {
-    if is_reached(node, place) {
+    if is_connected(node, target) {
         return Ok(());
     }
-    let dial = address.into_iter().fold(node.connect_to(place), |dial, address| dial.at(address));
-    dial.await.map_err(|_| SpawnError::NoConnection(place.clone()))
+    let mut dial = node.connect_to(target);
+    if let Some(address) = address {
+        dial = dial.at(address);
+    }
+    dial.await.map_err(|_| SpawnError::NoConnection(target.clone()))
 }
 
-/// The visible peers of a node and their addresses; none if it does not answer.
+/// Returns the visible peers of a node with their addresses, or none if it does not answer.
 pub(crate) async fn peers_of(node: &Node, there: &NodeId) -> Vec<(NodeId, Option<String>)> {
     node.report(there, Query::new("sessions").limit(PEERS_MAX))
         .await

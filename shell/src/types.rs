@@ -80,7 +80,7 @@ pub(crate) async fn nap(ms: u64, node: &Node) -> NodeId {
     node.name().clone()
 }
 
-/// Counts.
+/// A counter.
 #[derive(Debug)]
 pub(crate) struct Counter(i64);
 
@@ -95,7 +95,7 @@ impl Counter {
         self.0 = self.0.wrapping_add(k);
     }
 
-    /// As `add`, and returns the sum.
+    /// Like `add`, but returns the sum.
     #[call]
     fn add_up(&mut self, k: i64) -> i64 {
         self.add(k);
@@ -108,7 +108,7 @@ impl Counter {
     }
 }
 
-/// A counter with a cluster name or a key, which hands on its value.
+/// A counter with a cluster name or a key, which hands its value off to its successor.
 #[derive(Debug)]
 pub(crate) struct Tally(i64);
 
@@ -123,7 +123,7 @@ impl Tally {
         self.0 = self.0.wrapping_add(k);
     }
 
-    /// As `add`, and returns the sum.
+    /// Like `add`, but returns the sum.
     #[call]
     fn add_up(&mut self, k: i64) -> i64 {
         self.add(k);
@@ -142,13 +142,13 @@ impl Tally {
 
 /// Owns a supervisor of a [`Tally`] with a cluster name.
 #[derive(Debug)]
-pub(crate) struct Leader(#[expect(dead_code, reason = "its drop counts")] Owned);
+pub(crate) struct Leader(#[expect(dead_code, reason = "its drop counts")] OwnedSupervisor);
 
 #[actor(name = "leader")]
 impl Leader {
     async fn init(name: String, cx: &mut Cx<Self>) -> Result<Self, ExitReason> {
         let tree = Supervisor::one_for_one().child(spec::<Tally>(()).cluster_name(name));
-        Owned::start(tree, cx).await.map(Self)
+        OwnedSupervisor::start(tree, cx).await.map(Self)
     }
 }
 
@@ -175,18 +175,18 @@ impl Sleeper {
     }
 }
 
-/// Ends as the caller asks.
+/// Exits in the way that the caller asks for.
 #[derive(Debug)]
 pub(crate) struct Crasher;
 
-/// How a [`Crasher`] ends.
+/// How a [`Crasher`] exits.
 #[derive(Debug, Clone, serde::Serialize, serde::Deserialize)]
 pub(crate) enum End {
-    /// By a panic.
+    /// With a panic.
     Crash(String),
-    /// By an error of a handler.
+    /// With an error from a handler.
     Fail(String),
-    /// In order.
+    /// Normally.
     Stop,
 }
 
@@ -208,7 +208,7 @@ impl Crasher {
         }
     }
 
-    /// As `end`. The caller sees the actor go down, unless the actor stops in order.
+    /// Like `end`, but as a call. The call fails unless the actor stops normally.
     #[call]
     fn end_now(
         &mut self,
@@ -222,16 +222,16 @@ impl Crasher {
     }
 }
 
-/// A supervisor of this many counters, and the actor that owns it: they end together.
+/// Owns a supervisor of several counters. The supervisor and its owner exit together.
 #[derive(Debug)]
-pub(crate) struct Fanout(Owned);
+pub(crate) struct Fanout(OwnedSupervisor);
 
 #[actor(name = "fanout")]
 impl Fanout {
     async fn init(count: u32, cx: &mut Cx<Self>) -> Result<Self, ExitReason> {
         let counters = (0..count).map(|i| spec::<Counter>(0).id(format!("counter-{i}")));
         let children = counters.fold(Supervisor::one_for_one(), |spec, child| spec.child(child));
-        Owned::start(children, cx).await.map(Self)
+        OwnedSupervisor::start(children, cx).await.map(Self)
     }
 
     /// The pids of its counters.
@@ -242,14 +242,14 @@ impl Fanout {
     }
 }
 
-/// A supervisor that ends together with the actor that has started it.
+/// A supervisor that stops together with the actor that started it.
 #[derive(Debug)]
-struct Owned {
+struct OwnedSupervisor {
     node: Node,
     supervisor: Pid<Supervisor>,
 }
 
-impl Owned {
+impl OwnedSupervisor {
     async fn start<A: Actor>(tree: SupervisorSpec, cx: &mut Cx<A>) -> Result<Self, ExitReason> {
         let supervisor = tree.start(cx.node()).await?;
         cx.link(&supervisor);
@@ -257,9 +257,9 @@ impl Owned {
     }
 }
 
-/// A supervisor traps exits, so it does not end with the actors that it is linked to. Its owner may be
-/// killed, but its state is dropped in every case.
-impl Drop for Owned {
+/// A supervisor traps exits, so a link alone does not stop it. This works even if the owner is killed, because an
+/// actor's state is always dropped.
+impl Drop for OwnedSupervisor {
     fn drop(&mut self) {
         self.node.stop(&self.supervisor, ExitReason::Shutdown);
     }
@@ -277,13 +277,14 @@ impl Burner {
 
     #[cast]
     fn burn(&self, ms: u64) {
-        let (start, time) = (Instant::now(), Duration::from_millis(ms));
+        let start = Instant::now();
+        let time = Duration::from_millis(ms);
         while start.elapsed() < time {
             std::hint::spin_loop();
         }
     }
 
-    /// Burns, then replies.
+    /// Blocks its thread, and then replies.
     #[call]
     fn burn_up(&self, ms: u64) -> bool {
         self.burn(ms);

@@ -47,7 +47,7 @@ impl<'a> Words<'a> {
         })
     }
 
-    /// A time at the end of the line, in milliseconds, if there is one.
+    /// Parses an optional duration in milliseconds at the end of the line.
     pub(crate) fn millis_or(&mut self, default: Duration) -> Result<Duration, Failure> {
         if self.rest().is_empty() {
             return Ok(default);
@@ -87,7 +87,7 @@ impl<'a> Words<'a> {
         Ok(value)
     }
 
-    /// The rest as values, as they were typed: each is JSON, or else a bare word.
+    /// Splits the rest of the line into values as they were typed. Each is JSON or a bare word.
     pub(crate) fn values(mut self) -> Result<Vec<String>, Failure> {
         let mut values = Vec::new();
         while let before @ [first, ..] = self.0.as_bytes() {
@@ -104,7 +104,7 @@ impl<'a> Words<'a> {
         Ok(values)
     }
 
-    /// The rest of the line as it stands, or the text in it if it is one JSON string.
+    /// Returns the rest of the line verbatim, or its content if it is a single JSON string.
     pub(crate) fn text(self, what: &str) -> Result<String, Failure> {
         if self.0.is_empty() {
             return Err(Failure::bad_command(format!("{what} is missing")));
@@ -140,8 +140,10 @@ impl<'a> Words<'a> {
 
 /// The commands of an `--eval`, separated by semicolons outside of quotes.
 pub(crate) fn split_commands(text: &str) -> Vec<&str> {
-    let (mut commands, mut start) = (Vec::new(), 0);
-    let (mut quoted, mut escaped) = (false, false);
+    let mut commands = Vec::new();
+    let mut start = 0;
+    let mut quoted = false;
+    let mut escaped = false;
     for (at, c) in text.char_indices() {
         match c {
             _ if escaped => escaped = false,

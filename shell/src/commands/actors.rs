@@ -1,4 +1,4 @@
-//! Messages, links, monitors, exits: what the shell does as an actor.
+//! The commands in which the shell acts as an actor: messages, links, monitors and exit signals.
 
 use starlings::{ExitReason, MonitorRef};
 

@@ -1,4 +1,5 @@
-//! `starlings attach`: which commands are about the other node, and the commands and actors of its program.
+//! `starlings attach`: runs commands against the attached node, including the custom commands and actors of its
+//! program.
 
 use std::time::Duration;
 
@@ -16,8 +17,9 @@ use crate::failure::Failure;
 use crate::session::{Answer, Outcome, Session};
 use crate::words::Words;
 
-/// The commands that name a node or a pid, or are about the shell. All others would answer for the shell's own node.
-const SHARED: &[&str] = &[
+/// The built-in commands that work while attached, because they name a node or a pid, or concern the shell itself. The
+/// others would answer for the shell's own node.
+const BUILT_IN: &[&str] = &[
     "help",
     "top",
     "events",
@@ -42,7 +44,7 @@ const SHARED: &[&str] = &[
     "quit",
 ];
 
-/// Commands that a report of the other node stands in for.
+/// Commands that are replaced by a report of the attached node, each with the name of that report.
 const REPORTS: &[(&str, &str)] = &[
     ("node", "node"),
     ("nodes", "sessions"),
@@ -52,18 +54,20 @@ const REPORTS: &[(&str, &str)] = &[
     ("voters", "voters"),
 ];
 
-/// How long a command of the program may take, unless `timeout MS` stands before it. 30 s: they may do more than a call.
+/// The timeout of a program's custom command, unless `timeout MS` precedes it. Commands may do more work than a call.
 const RUN_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// How much longer than a call the shell waits, so that it gets the other node's error.
+/// How much longer than the call's timeout the shell waits, so that it receives the other node's error.
 const MARGIN: Duration = Duration::from_secs(1);
 
-/// Rows that are searched for a name.
+/// Most rows that are searched for a name.
 const NAMES_MAX: usize = 100_000;
 
 /// Runs a line in an attached shell.
 pub(crate) async fn run(session: &mut Session, there: &NodeId, line: &str) -> Outcome {
-    let Ok((command, mut words)) = find(line) else { return run_own(session, there, line).await };
+    let Ok((command, mut words)) = find(line) else {
+        return run_custom(session, there, line).await;
+    };
     if let Some((_, report)) = REPORTS.iter().find(|(name, _)| *name == command.name) {
         return super::reports::named(session, report, words).await;
     }
@@ -72,20 +76,20 @@ pub(crate) async fn run(session: &mut Session, there: &NodeId, line: &str) -> Ou
         "whereis" | "global whereis" => whereis(session, there, words).await,
         "reform" => {
             words.end()?;
-            session.reach(there).await?;
+            session.ensure_connected(there).await?;
             let reformed = session.node.tables().reform_on(there).await;
             reformed.map(|()| true.into()).map_err(|error| Failure::new(&error.kind, error.message))
         }
         "kill" | "exit" => {
-            let line = with_certain_pid(session, words).await?;
+            let line = with_exact_pid(session, words).await?;
             command.call(session, Words::new(&line)).await
         }
         "info" => {
             let line = format!("{:?} {}", session.pid_or_name(&mut words).await?, words.rest());
             command.call(session, Words::new(&line)).await
         }
-        name if SHARED.contains(&name) => command.call(session, words).await,
-        name => run_own(session, there, line).await.map_err(|failure| match &*failure.kind {
+        name if BUILT_IN.contains(&name) => command.call(session, words).await,
+        name => run_custom(session, there, line).await.map_err(|failure| match &*failure.kind {
             "BadCommand" => Failure::bad_command(format!(
                 "`{name}` cannot be run on {there} from `starlings attach`; to run it on a separate node that the shell starts, use `starlings shell`"
             )),
@@ -94,9 +98,9 @@ pub(crate) async fn run(session: &mut Session, there: &NodeId, line: &str) -> Ou
     }
 }
 
-/// The words, with a pid in front that says which life of its node is meant. One from a page or a log does not, and
-/// after a restart another actor has its number.
-async fn with_certain_pid(session: &Session, mut words: Words<'_>) -> Result<String, Failure> {
+/// Rewrites the arguments to begin with a pid that includes its node's incarnation. A pid copied from the dashboard or
+/// a log lacks the incarnation, and after a restart its serial belongs to another actor.
+async fn with_exact_pid(session: &Session, mut words: Words<'_>) -> Result<String, Failure> {
     let typed = words.clone().need("PID")?;
     let pid = session.pid_or_name(&mut words).await?;
     if typed.starts_with('<') && !typed.contains('#') && !session.pids.has_shown(&pid) {
@@ -109,27 +113,28 @@ async fn with_certain_pid(session: &Session, mut words: Words<'_>) -> Result<Str
 }
 
 async fn server(session: &Session, on: &NodeId) -> Result<Option<Pid<CommandServer>>, Failure> {
-    session.reach(on).await?;
+    session.ensure_connected(on).await?;
     match session.node.on(on).named(COMMANDS).await {
         Err(CallError::NoProc) => Ok(None),
         found => Ok(Some(found?)),
     }
 }
 
-async fn run_own(session: &Session, there: &NodeId, line: &str) -> Outcome {
+async fn run_custom(session: &Session, there: &NodeId, line: &str) -> Outcome {
     let Some(server) = server(session, there).await? else {
         return Err(Failure::bad_command("unknown command; `help` lists the commands"));
     };
     let mut line = Words::new(line);
     let ms = line.take_if("timeout").then(|| line.parse("MS")).transpose()?;
-    let (timeout, mut words) = (ms.map_or(RUN_TIMEOUT, Duration::from_millis), Vec::new());
+    let timeout = ms.map_or(RUN_TIMEOUT, Duration::from_millis);
+    let mut words = Vec::new();
     while let Some(word) = line.take()? {
         words.push(word.into_owned());
     }
     outcome(server.run(Origin::of(&session.node), words).timeout(timeout).await?)
 }
 
-/// Has the node of an actor send it a message. `None` if that node offers no actors.
+/// Asks an actor's own node to send it a message. Returns `None` if that node serves no commands.
 pub(super) async fn send(session: &Session, typed: Typed, timeout: Duration) -> Option<Outcome> {
     let sent = async {
         let Some(server) = server(session, typed.pid.node()).await? else { return Ok(None) };
@@ -147,7 +152,7 @@ fn outcome(answer: Result<String, Refusal>) -> Outcome {
 }
 
 async fn help(session: &Session, there: &NodeId) -> Answer {
-    let mut text = super::control::help_of(SHARED);
+    let mut text = super::control::help_of(BUILT_IN);
     text += "\nShortcuts for reports:\n";
     for (name, report) in REPORTS {
         text += &two_columns(name, &format!("the same as `report {report}`"));
@@ -184,20 +189,20 @@ async fn whereis(session: &mut Session, there: &NodeId, mut words: Words<'_>) ->
     Ok(holder.map(|pid| session.pids.show(&pid)).unwrap_or_default().into())
 }
 
-/// Who has a name on a node, or else in its cluster.
+/// Returns the actor that has a local name on a node, or else that cluster name.
 pub(crate) async fn holder(
     session: &Session,
     on: &NodeId,
     name: &str,
 ) -> Result<Option<AnyPid>, Failure> {
-    session.reach(on).await?;
+    session.ensure_connected(on).await?;
     let names = session.node.report(on, Query::new("names").filter(name).limit(NAMES_MAX)).await?;
     let in_scope = |scope: Cell| {
-        let is_it = |row: &usize| {
+        let is_match = |row: &usize| {
             names.cell(*row, "name") == Some(&name.into())
                 && names.cell(*row, "scope") == Some(&scope)
         };
-        let Cell::Pid(pid) = names.cell((0..names.rows.len()).find(is_it)?, "pid")? else {
+        let Cell::Pid(pid) = names.cell((0..names.rows.len()).find(is_match)?, "pid")? else {
             return None;
         };
         Some(pid.clone())

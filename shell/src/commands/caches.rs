@@ -1,4 +1,4 @@
-//! Caches. Values are stored as the bytes of their JSON, unless a service has put one of another type there.
+//! Cache commands. Values are stored as JSON bytes, unless a program has stored a value of another type under the key.
 
 use std::time::Duration;
 
@@ -14,8 +14,8 @@ use crate::words::Words;
 /// How long a command waits for other replicas.
 const WAIT_MAX: Duration = Duration::from_secs(5);
 
-/// Entries that `cache fill` puts between two looks at other work.
-const FILLED_AT_ONCE: u64 = 1024;
+/// How many entries `cache fill` writes before it yields to other tasks.
+const FILL_BATCH: u64 = 1024;
 
 pub(super) async fn open(session: &mut Session, mut words: Words<'_>) -> Outcome {
     let name = words.need("CACHE")?;
@@ -42,7 +42,8 @@ pub(super) async fn ready(session: &mut Session, mut words: Words<'_>) -> Outcom
 }
 
 pub(super) async fn put(session: &mut Session, mut words: Words<'_>) -> Outcome {
-    let (name, key) = (words.need("CACHE")?, words.need("KEY")?);
+    let name = words.need("CACHE")?;
+    let key = words.need("KEY")?;
     let value = words.json("JSON")?;
     let mut ttl = None;
     if words.take_if("ttl") {
@@ -61,7 +62,8 @@ pub(super) async fn put(session: &mut Session, mut words: Words<'_>) -> Outcome 
     Ok(true.into())
 }
 
-/// Writes JSON, or a value of the type that a service has put there: it could not read JSON.
+/// Writes JSON bytes, unless a program has stored a typed value under the key. That type is then kept, since the
+/// program could not read JSON.
 fn write(cache: &Cache, key: &str, value: &Value, ttl: Option<Duration>) -> Result<(), Failure> {
     let Some(typed) = cache.entry(key.as_bytes()).filter(CacheEntry::has_type) else {
         return Ok(cache.put_bytes(key.as_bytes(), value.to_string().as_bytes(), ttl)?);
@@ -71,7 +73,8 @@ fn write(cache: &Cache, key: &str, value: &Value, ttl: Option<Duration>) -> Resu
             "the key holds a value of another type, written by a program: remove the key first";
         Failure::new("BadValue", why)
     };
-    // Only a value with names can be read without its type. It stays one, since it does not say which integer type it has.
+    // Only a named value can be read without knowing its type. It is written back as one, because it does not reveal
+    // its integer type.
     if let Ok(named) = typed.read::<Value>() {
         let is_integer = |value: &Value| value.is_i64() || value.is_u64();
         let kinds: [fn(&Value) -> bool; 3] = [is_integer, Value::is_string, Value::is_boolean];
@@ -80,11 +83,12 @@ fn write(cache: &Cache, key: &str, value: &Value, ttl: Option<Duration>) -> Resu
         }
         return Ok(cache.put_named(key, value, ttl)?);
     }
-    let (signed, unsigned) = (typed.read::<i64>().ok(), typed.read::<u64>().ok());
+    let signed = typed.read::<i64>().ok();
+    let unsigned = typed.read::<u64>().ok();
     let text = typed.read::<String>().ok().and(value.as_str());
-    let truth = typed.read::<bool>().ok().and(value.as_bool());
+    let boolean = typed.read::<bool>().ok().and(value.as_bool());
     if let Some((current, wanted)) = signed.zip(value.as_i64()) {
-        // A counter stays one.
+        // Apply the difference, so that a counter remains a counter.
         let change = wanted.checked_sub(current).filter(|_| ttl.is_none());
         if change.is_none_or(|change| cache.count(key, change).is_err()) {
             put_typed(cache, key, &wanted, ttl)?;
@@ -93,7 +97,7 @@ fn write(cache: &Cache, key: &str, value: &Value, ttl: Option<Duration>) -> Resu
         put_typed(cache, key, &wanted, ttl)?;
     } else if let Some(wanted) = text {
         put_typed(cache, key, wanted, ttl)?;
-    } else if let Some(wanted) = truth {
+    } else if let Some(wanted) = boolean {
         put_typed(cache, key, &wanted, ttl)?;
     } else {
         return Err(other_type());
@@ -113,7 +117,7 @@ fn put_typed<T: serde::Serialize + ?Sized>(
     }?)
 }
 
-/// How many nodes are to have a write; `None` for this one alone.
+/// Parses how many nodes must confirm a write. Returns `None` for this node only.
 fn level(word: &str) -> Result<Option<Confirm>, Failure> {
     Ok(match word.to_ascii_lowercase().as_str() {
         "local" => None,
@@ -129,7 +133,8 @@ fn level(word: &str) -> Result<Option<Confirm>, Failure> {
 }
 
 pub(super) fn new(session: &mut Session, mut words: Words<'_>) -> Outcome {
-    let (name, key) = (words.need("CACHE")?, words.need("KEY")?);
+    let name = words.need("CACHE")?;
+    let key = words.need("KEY")?;
     let value = words.json("JSON")?;
     words.end()?;
     let cache = session.node.cache(&name)?;
@@ -137,19 +142,22 @@ pub(super) fn new(session: &mut Session, mut words: Words<'_>) -> Outcome {
 }
 
 pub(super) fn count(session: &mut Session, mut words: Words<'_>) -> Outcome {
-    let (name, key, change) = (words.need("CACHE")?, words.need("KEY")?, words.parse("N")?);
+    let name = words.need("CACHE")?;
+    let key = words.need("KEY")?;
+    let change = words.parse("N")?;
     words.end()?;
     Ok(session.node.cache(&name)?.count(&key, change)?.into())
 }
 
 pub(super) async fn fill(session: &mut Session, mut words: Words<'_>) -> Outcome {
     let cache = session.node.cache(&words.need("CACHE")?)?;
-    let (from, to): (u64, u64) = (words.parse("FROM")?, words.parse("TO")?);
+    let from: u64 = words.parse("FROM")?;
+    let to: u64 = words.parse("TO")?;
     words.end()?;
     for number in from..=to {
         let key = number.to_string();
         cache.put_bytes(key.as_bytes(), key.as_bytes(), None)?;
-        if number % FILLED_AT_ONCE == 0 {
+        if number % FILL_BATCH == 0 {
             yield_now().await;
         }
     }
@@ -162,11 +170,9 @@ pub(super) fn stats(session: &mut Session, mut words: Words<'_>) -> Outcome {
     let stats = session.node.cache(&name)?.stats();
     let behind: Map<_, _> =
         stats.behind.iter().map(|(node, lacks)| (node.to_string(), (*lacks).into())).collect();
-    let (entries, hits, misses) = (stats.entries, stats.hits, stats.misses);
+
     Ok(json!({
-        "entries": entries,
-        "hits": hits,
-        "misses": misses,
+        "entries": stats.entries, "hits": stats.hits, "misses": stats.misses,
         "replicas": stats.replicas,
         "behind": behind,
     })
@@ -174,14 +180,15 @@ pub(super) fn stats(session: &mut Session, mut words: Words<'_>) -> Outcome {
 }
 
 pub(super) fn get(session: &mut Session, mut words: Words<'_>) -> Outcome {
-    let (name, key) = (words.need("CACHE")?, words.need("KEY")?);
+    let name = words.need("CACHE")?;
+    let key = words.need("KEY")?;
     words.end()?;
     let entry = session.node.cache(&name)?.entry(key.as_bytes());
-    Ok(entry.map_or(Value::Null, |entry| shown(&entry)).into())
+    Ok(entry.map_or(Value::Null, |entry| entry_to_json(&entry)).into())
 }
 
-/// The value of an entry: a counter, a text, a value with names, or what the shell has put.
-fn shown(entry: &CacheEntry) -> Value {
+/// Decodes an entry as a number, a string, a named value, or the JSON that the shell wrote.
+fn entry_to_json(entry: &CacheEntry) -> Value {
     if !entry.has_type() {
         return to_json(entry.bytes());
     }
@@ -195,7 +202,8 @@ fn shown(entry: &CacheEntry) -> Value {
 }
 
 pub(super) fn del(session: &mut Session, mut words: Words<'_>) -> Outcome {
-    let (name, key) = (words.need("CACHE")?, words.need("KEY")?);
+    let name = words.need("CACHE")?;
+    let key = words.need("KEY")?;
     words.end()?;
     Ok(session.node.cache(&name)?.remove(&key).into())
 }
@@ -225,7 +233,7 @@ pub(super) fn watch(session: &mut Session, mut words: Words<'_>) -> Outcome {
     Ok(Value::Object(entries.collect::<Map<_, _>>()).into())
 }
 
-/// The value of an entry as JSON. Other programs may store other bytes, which are shown in hex.
+/// Decodes a value as JSON. Other programs may store other bytes, which are shown in hex.
 pub(crate) fn to_json(bytes: &[u8]) -> Value {
     let hex = || bytes.iter().map(|byte| format!("{byte:02x}")).collect::<String>();
     serde_json::from_slice(bytes).unwrap_or_else(|_| json!({ "bytes": hex() }))

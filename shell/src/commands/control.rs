@@ -1,4 +1,4 @@
-//! Commands about commands, and about the shell itself.
+//! Commands that control the shell itself: `help`, `sleep`, `await` and `quit`.
 
 use std::time::Duration;
 
@@ -20,7 +20,7 @@ pub(super) fn help(_: &mut Session, words: Words<'_>) -> Outcome {
     Ok(Answer { value, text: Some(text) })
 }
 
-/// The help for all commands, or for those whose name begins like this.
+/// Returns the help for all commands, for one command, or for a family such as `cache`.
 pub(crate) fn help_text(name: &str) -> Result<String, Failure> {
     let name = name.split_whitespace().collect::<Vec<_>>().join(" ");
     if name.is_empty() {
@@ -69,7 +69,7 @@ pub(super) fn usage(name: &str, args: &str) -> String {
     format!("{name} {args}").trim_end().to_owned()
 }
 
-/// A long usage gets a line of its own.
+/// Formats one line of help. A long usage gets a line of its own.
 pub(super) fn two_columns(usage: &str, about: &str) -> String {
     if usage.chars().count() > 34 {
         return format!("  {usage}\n  {:34} {about}\n", "");
@@ -90,8 +90,7 @@ pub(super) fn quit(session: &mut Session, words: Words<'_>) -> Outcome {
     Ok(true.into())
 }
 
-/// Repeats a command until it returns the wanted value. A failure counts as another value, unless the command
-/// can never succeed.
+/// Repeats a command until it returns the wanted value. A failure is retried too, unless the command can never succeed.
 pub(super) async fn wait(session: &mut Session, mut words: Words<'_>) -> Outcome {
     let time = Duration::from_millis(words.parse("MS")?);
     let (command, wanted) = split(words.rest())?;
@@ -127,7 +126,7 @@ fn timed_out(last: Outcome) -> Failure {
     failure
 }
 
-/// Splits `COMMAND == VALUE`. The command may contain `==` too: the last one that is followed by JSON counts.
+/// Splits `COMMAND == VALUE` at the last `==` that is followed by JSON, since the command may contain `==` too.
 fn split(text: &str) -> Result<(&str, Value), Failure> {
     for (at, _) in text.rmatch_indices("==") {
         let (command, wanted) = text.split_at(at);

@@ -15,10 +15,10 @@ use crate::session::{Answer, Outcome, Session};
 use crate::words::Words;
 
 pub(super) async fn tree(session: &mut Session, mut words: Words<'_>) -> Outcome {
-    let place = session.place(&mut words).await?;
+    let target = session.target_node(&mut words).await?;
     words.end()?;
-    let lines = session.node.inspector(&place).await?.tree().await?;
-    let text = drawn(&lines, &mut session.pids);
+    let lines = session.node.inspector(&target).await?.tree().await?;
+    let text = render_tree(&lines, &mut session.pids);
     let value = nested(&mut lines.into_iter().peekable(), 0, &mut session.pids);
     Ok(Answer { value, text: Some(text) })
 }
@@ -45,25 +45,24 @@ pub(super) async fn info(session: &mut Session, mut words: Words<'_>) -> Outcome
 }
 
 pub(super) async fn stats(session: &mut Session, mut words: Words<'_>) -> Outcome {
-    let place = session.place(&mut words).await?;
+    let target = session.target_node(&mut words).await?;
     words.end()?;
-    let stats: NodeStats = session.node.inspector(&place).await?.stats().await?;
+    let stats: NodeStats = session.node.inspector(&target).await?.stats().await?;
     let mut stats = to_value(&stats)?;
     if let Value::Object(stats) = &mut stats {
-        stats.insert("node".to_owned(), place.as_str().into());
+        stats.insert("node".to_owned(), target.as_str().into());
     }
     Ok(stats.into())
 }
 
 pub(super) async fn holdings(session: &mut Session, mut words: Words<'_>) -> Outcome {
-    let place = session.place(&mut words).await?;
+    let target = session.target_node(&mut words).await?;
     words.end()?;
-    let holdings = session.node.holdings(&place).await?;
+    let holdings = session.node.holdings(&target).await?;
     let value = holdings.into_iter().map(|held| {
         let behind = held.behind.iter().map(|(node, lacks)| (node.as_str(), *lacks));
         let behind: BTreeMap<_, _> = behind.collect();
-        let (service, own, copied) = (held.service, held.own, held.copied);
-        json!({ "service": service, "own": own, "copied": copied, "behind": behind })
+        json!({ "service": held.service, "own": held.own, "copied": held.copied, "behind": behind })
     });
     Ok(Value::Array(value.collect()).into())
 }
@@ -72,10 +71,10 @@ pub(super) fn to_value(value: &impl Serialize) -> Result<Value, Failure> {
     serde_json::to_value(value).map_err(|error| Failure::new("BadValue", error))
 }
 
-/// Lines deeper than this are shown at this depth: the depth comes from another node.
+/// Deeper lines are shown at this depth, because the depth comes from another node and cannot be trusted.
 const DEPTH_MAX: u32 = 64;
 
-/// The lines from `depth` on, as a list of objects with children.
+/// Converts the lines from `depth` on into a list of objects with nested children.
 fn nested(
     lines: &mut Peekable<impl Iterator<Item = TreeNode>>,
     depth: u32,
@@ -97,7 +96,7 @@ fn nested(
 }
 
 /// The tree as text, with one line for each actor and the pids aligned.
-fn drawn(lines: &[TreeNode], pids: &mut Pids) -> String {
+fn render_tree(lines: &[TreeNode], pids: &mut Pids) -> String {
     let name = |line: &TreeNode| {
         let type_name = line.type_name.rsplit("::").next().unwrap_or_default();
         let indent = "  ".repeat(line.depth.min(DEPTH_MAX) as usize);

@@ -1,4 +1,4 @@
-//! `cast`, `call` and `run`: the methods of the types that the shell knows, and its function.
+//! `cast`, `call` and `run`, which invoke the methods of actors and the shell's test function.
 
 use std::str::FromStr;
 use std::time::Duration;
@@ -31,7 +31,7 @@ struct Request<'a> {
 
 pub(super) async fn cast(session: &mut Session, words: Words<'_>) -> Outcome {
     let request = Request::read(session, words).await?;
-    if let Some(outcome) = request.send_by_its_node(session, false, TIMEOUT).await {
+    if let Some(outcome) = request.send_via_command_server(session, false, TIMEOUT).await {
         return outcome;
     }
     let node = session.node.clone();
@@ -60,7 +60,7 @@ pub(super) async fn run(session: &mut Session, mut words: Words<'_>) -> Outcome 
 pub(super) async fn call(session: &mut Session, mut words: Words<'_>) -> Outcome {
     let timeout = words.take_timeout().unwrap_or(TIMEOUT);
     let request = Request::read(session, words).await?;
-    if let Some(outcome) = request.send_by_its_node(session, true, timeout).await {
+    if let Some(outcome) = request.send_via_command_server(session, true, timeout).await {
         return outcome;
     }
     let node = session.node.clone();
@@ -119,8 +119,9 @@ impl<'a> Request<'a> {
         Ok(Self { pid, type_name, method, words })
     }
 
-    /// `None` for the types that the shell knows, unless it is attached, and if the node offers no actors.
-    async fn send_by_its_node(
+    /// Sends the request through the command server on the actor's node. Returns `None` if that node has none, or if
+    /// the shell knows the actor's type and is not attached.
+    async fn send_via_command_server(
         &self,
         session: &Session,
         is_call: bool,
@@ -128,7 +129,7 @@ impl<'a> Request<'a> {
     ) -> Option<Outcome> {
         let is_known =
             self.type_name == Tally::NAME || TYPES.iter().any(|it| it.name == self.type_name);
-        if is_known && session.there.is_none() {
+        if is_known && session.attached_to.is_none() {
             return None;
         }
         let args = match self.words.clone().values() {
@@ -154,7 +155,7 @@ impl<'a> Request<'a> {
         self.words.clone().text("TEXT").map_err(as_arguments)
     }
 
-    /// How a crasher has to end.
+    /// Parses the way in which a crasher should exit.
     fn end(&self) -> Result<End, Failure> {
         match &*self.method {
             "crash" => Ok(End::Crash(self.text()?)),
@@ -165,10 +166,11 @@ impl<'a> Request<'a> {
     }
 
     fn unknown(&self) -> Failure {
-        let (type_name, method) = (&self.type_name, &self.method);
+        let type_name = &self.type_name;
+        let method = &self.method;
         let like = if type_name == Tally::NAME { Counter::NAME } else { type_name };
         match TYPES.iter().find(|known| known.name == like) {
-            // `call` takes every method that is listed, so only a `cast` gets here with one of them.
+            // `call` accepts every listed method, so only a `cast` gets here with one of them.
             Some(known)
                 if known.methods.iter().any(|it| it.split(' ').next() == Some(method.as_str())) =>
             {

@@ -1,4 +1,4 @@
-//! Names of this node, and of the cluster.
+//! Local names and cluster names.
 
 use std::time::Duration;
 
@@ -23,7 +23,7 @@ pub(super) fn whereis(session: &mut Session, mut words: Words<'_>) -> Outcome {
     let name = words.need("NAME")?;
     words.end()?;
     let pid = session.node.whereis(&name);
-    Ok(shown(session, pid).into())
+    Ok(pid_or_null(session, pid).into())
 }
 
 pub(super) fn unregister(session: &mut Session, mut words: Words<'_>) -> Outcome {
@@ -38,8 +38,8 @@ pub(super) fn list(session: &mut Session, words: Words<'_>) -> Outcome {
     Ok(table(session, names).into())
 }
 
-/// If the shell's own actor loses the name, it gets a message. Other actors exit with the conflict, unless
-/// they trap exits.
+/// If the shell's own actor loses the name in a conflict, it receives a message. Other actors exit, unless they trap
+/// exits.
 pub(super) async fn global_register(session: &mut Session, mut words: Words<'_>) -> Outcome {
     let name = words.need("NAME")?;
     let pid = session.pid(&mut words).await?;
@@ -53,8 +53,8 @@ pub(super) async fn global_register(session: &mut Session, mut words: Words<'_>)
         };
     }
     words.end()?;
-    let claiming = session.node.names().claim(&name, &pid);
-    if pid == *session.me() { claiming.notify() } else { claiming }.await?;
+    let claim = session.node.names().claim(&name, &pid);
+    if pid == *session.me() { claim.notify() } else { claim }.await?;
     Ok(true.into())
 }
 
@@ -63,11 +63,11 @@ pub(super) async fn global_whereis(session: &mut Session, mut words: Words<'_>) 
     words.end()?;
     let mut pid = session.node.names().whereis(&name);
     if pid.is_none() && session.tables.has_strong_names {
-        // A node that has never had a quorum knows of none, and would wait for one.
+        // Do not wait: a node that has never had a quorum knows no strong names, and would block until it has one.
         let strong = timeout(Duration::ZERO, session.node.tables().whereis_strong(&name)).await;
         pid = strong.ok().and_then(Result::ok).flatten();
     }
-    Ok(shown(session, pid).into())
+    Ok(pid_or_null(session, pid).into())
 }
 
 pub(super) async fn global_unregister(session: &mut Session, mut words: Words<'_>) -> Outcome {
@@ -87,7 +87,7 @@ pub(super) fn global_list(session: &mut Session, words: Words<'_>) -> Outcome {
     Ok(table(session, names).into())
 }
 
-fn shown(session: &mut Session, pid: Option<AnyPid>) -> Value {
+fn pid_or_null(session: &mut Session, pid: Option<AnyPid>) -> Value {
     pid.map_or(Value::Null, |pid| session.pids.show(&pid))
 }
 

@@ -12,7 +12,7 @@ use crate::failure::Failure;
 use crate::session::{Outcome, Session};
 use crate::words::Words;
 
-/// How long `ready` waits unless it is given a time. 5 s, as a call does.
+/// The default timeout of `ready`, the same as that of a call.
 const READY_WAIT: Duration = Duration::from_secs(5);
 
 /// The identity of a node: the shell's greeting, and the answer of `node`.
@@ -35,7 +35,8 @@ impl Whoami {
 
 impl fmt::Display for Whoami {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (node, incarnation) = (&self.node, self.incarnation);
+        let node = &self.node;
+        let incarnation = self.incarnation;
         write!(f, "starlings node {node}, incarnation {incarnation}")?;
         match &self.address {
             Some(address) => write!(f, ", listening on {address}"),
@@ -76,14 +77,14 @@ pub(super) async fn connect(session: &mut Session, mut words: Words<'_>) -> Outc
 
 pub(super) fn discovery(session: &mut Session, words: Words<'_>) -> Outcome {
     words.end()?;
-    let all = session.node.discovery().into_iter().map(|looking| {
-        // A place where nobody was met has its address for a name.
+    let all = session.node.discovery().into_iter().map(|status| {
+        // An address at which no node has answered is listed under the address itself.
         let place = |(address, node): (String, Option<NodeId>)| {
             (node.map_or_else(|| address.clone(), |node| node.to_string()), address.into())
         };
-        let nodes: Map<String, Value> = looking.places.into_iter().map(place).collect();
-        let next_ms = looking.next.map(|next| u64::try_from(next.as_millis()).unwrap_or(u64::MAX));
-        json!({"strategy": looking.strategy, "nodes": nodes, "error": looking.error, "next_ms": next_ms})
+        let nodes: Map<String, Value> = status.places.into_iter().map(place).collect();
+        let next_ms = status.next.map(|next| u64::try_from(next.as_millis()).unwrap_or(u64::MAX));
+        json!({"strategy": status.strategy, "nodes": nodes, "error": status.error, "next_ms": next_ms})
     });
     Ok(Value::Array(all.collect()).into())
 }
@@ -114,10 +115,10 @@ pub(super) async fn ready(session: &mut Session, mut words: Words<'_>) -> Outcom
 }
 
 pub(super) async fn types(session: &mut Session, mut words: Words<'_>) -> Outcome {
-    let place = session.place(&mut words).await?;
+    let target = session.target_node(&mut words).await?;
     words.end()?;
-    let types = session.node.types_of(&place);
-    Ok(types.ok_or(SpawnError::NoConnection(place))?.into())
+    let types = session.node.types_of(&target);
+    Ok(types.ok_or(SpawnError::NoConnection(target))?.into())
 }
 
 fn list(nodes: &[NodeId]) -> Value {

@@ -1,4 +1,4 @@
-//! Services in the cluster: who runs what, and counters by key.
+//! Singletons and keyed actors: where they run, and demo counters by key.
 
 use std::time::Duration;
 
@@ -8,23 +8,25 @@ use starlings::{AnyPid, Evening, KindInfo, MoveCause, Standbys};
 
 use super::methods::as_arguments;
 use crate::failure::Failure;
-use crate::output::broken;
+use crate::output::pretty;
 use crate::session::{Answer, Outcome, Session};
 use crate::types::{Tally, TallyMethods as _};
 use crate::words::Words;
 
-/// Moves of a kind that are listed. Count; a node that leaves moves hundreds of slots for one reason.
+/// Most moves of one kind that are listed, since a leaving node moves hundreds of slots for the same reason.
 const MOVES_SHOWN: usize = 8;
 
-/// How long a command waits for the nodes of the cluster. One that is silent does not keep an operator from looking.
-const MEET_WAIT: Duration = Duration::from_secs(3);
+/// How long a command waits for the cluster's nodes, so that a silent node does not block the operator.
+const CLUSTER_WAIT: Duration = Duration::from_secs(3);
 
 pub(super) async fn placed(session: &mut Session, mut words: Words<'_>) -> Outcome {
     let wanted = words.take()?;
     words.end()?;
-    meet_all(&session.node).await;
+    wait_for_cluster(&session.node).await;
     let is_wanted = |name: &str| wanted.as_deref().is_none_or(|wanted| wanted == name);
-    let (mut names, mut kinds, mut for_people) = (Map::new(), Map::new(), Map::new());
+    let mut names = Map::new();
+    let mut kinds = Map::new();
+    let mut for_people = Map::new();
     for Standbys { name, owner, next, .. } in session.node.names().standbys() {
         if is_wanted(&name) {
             let owner = owner.map(|pid| session.pids.show(&pid));
@@ -34,20 +36,23 @@ pub(super) async fn placed(session: &mut Session, mut words: Words<'_>) -> Outco
     }
     for kind in session.node.kinds().into_iter().filter(|kind| is_wanted(&kind.name)) {
         let nodes = hosts(&session.node, &kind).await;
-        kinds.insert(kind.name.clone(), shown(&kind, &nodes, cause_in_json, evening_in_json));
-        let readable = shown(&kind, &nodes, MoveCause::to_string, Evening::to_string);
+        kinds.insert(
+            kind.name.clone(),
+            kind_to_json(&kind, &nodes, cause_in_json, rebalancing_in_json),
+        );
+        let readable = kind_to_json(&kind, &nodes, MoveCause::to_string, Evening::to_string);
         for_people.insert(kind.name, readable);
     }
     if wanted.is_some() && names.is_empty() && kinds.is_empty() {
         return Ok(Value::Null.into());
     }
-    let text = broken(&json!({"names": names, "kinds": for_people}));
+    let text = pretty(&json!({"names": names, "kinds": for_people}));
     Ok(Answer { value: json!({"names": names, "kinds": kinds}), text: Some(text) })
 }
 
-/// A shell that has just started knows one node, and would answer for that alone.
-async fn meet_all(node: &Node) {
-    let _ = tokio::time::timeout(MEET_WAIT, node.ready()).await;
+/// Waits for the other nodes. A shell that has just started knows only one, and would answer for that node alone.
+async fn wait_for_cluster(node: &Node) {
+    let _ = tokio::time::timeout(CLUSTER_WAIT, node.ready()).await;
 }
 
 async fn hosts(node: &Node, kind: &KindInfo) -> Map<String, Value> {
@@ -77,11 +82,11 @@ async fn hosts(node: &Node, kind: &KindInfo) -> Map<String, Value> {
     nodes
 }
 
-fn shown(
+fn kind_to_json(
     kind: &KindInfo,
     nodes: &Map<String, Value>,
     cause_text: fn(&MoveCause) -> String,
-    evening_text: fn(&Evening) -> String,
+    rebalancing_text: fn(&Evening) -> String,
 ) -> Value {
     let moves = kind.moves.iter().take(MOVES_SHOWN).map(|it| {
         let to = if let MoveCause::EvenedOutTo(to) = &it.cause { Some(to.as_str()) } else { None };
@@ -92,7 +97,7 @@ fn shown(
         "free": kind.free,
         "moving": kind.moves.len(),
         "moves": moves.collect::<Vec<_>>(),
-        "evening": evening_text(&kind.evening),
+        "evening": rebalancing_text(&kind.evening),
     })
 }
 
@@ -107,7 +112,7 @@ fn cause_in_json(cause: &MoveCause) -> String {
 }
 
 /// Scripts compare these texts too.
-fn evening_in_json(evening: &Evening) -> String {
+fn rebalancing_in_json(evening: &Evening) -> String {
     match evening {
         Evening::Even => "even".to_owned(),
         Evening::UnderWay => "slots move, or are about to".to_owned(),
@@ -118,11 +123,11 @@ fn evening_in_json(evening: &Evening) -> String {
     }
 }
 
-/// Gives the kinds whose nodes have all agreed.
+/// Starts rebalancing, and returns the kinds, once all of their nodes have agreed.
 pub(super) async fn spread(session: &mut Session, mut words: Words<'_>) -> Outcome {
     let wanted = words.take()?;
     words.end()?;
-    meet_all(&session.node).await;
+    wait_for_cluster(&session.node).await;
     let mut kinds: Vec<_> = session.node.kinds().into_iter().map(|kind| kind.name).collect();
     if let Some(wanted) = wanted {
         kinds.retain(|kind| *kind == wanted);
@@ -144,7 +149,8 @@ pub(super) async fn spread(session: &mut Session, mut words: Words<'_>) -> Outco
 pub(super) async fn open(session: &mut Session, mut words: Words<'_>) -> Outcome {
     let kind = words.need("KIND")?;
     words.end()?;
-    let (node, mut kinds) = (&session.node, session.node.kinds().into_iter());
+    let node = &session.node;
+    let mut kinds = session.node.kinds().into_iter();
     if !kinds.any(|it| it.name == kind && it.nodes.contains_key(node.name())) {
         let counters = Keyed::<Tally>::by(drop).into_child(kind);
         Supervisor::one_for_one().child(counters).start(node).await?;
@@ -177,14 +183,16 @@ pub(super) async fn cast(session: &mut Session, mut words: Words<'_>) -> Outcome
 }
 
 pub(super) async fn keep(session: &mut Session, mut words: Words<'_>) -> Outcome {
-    let (kind, key) = (session.node.keyed::<Tally>(&words.need("KIND")?), words.need("KEY")?);
+    let kind = session.node.keyed::<Tally>(&words.need("KIND")?);
+    let key = words.need("KEY")?;
     words.end()?;
     kind.keep(&key).await?;
     Ok(true.into())
 }
 
 pub(super) async fn release(session: &mut Session, mut words: Words<'_>) -> Outcome {
-    let (kind, key) = (session.node.keyed::<Tally>(&words.need("KIND")?), words.need("KEY")?);
+    let kind = session.node.keyed::<Tally>(&words.need("KIND")?);
+    let key = words.need("KEY")?;
     words.end()?;
     kind.release(&key).await?;
     Ok(true.into())

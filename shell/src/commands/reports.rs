@@ -16,12 +16,12 @@ pub(super) async fn events(session: &mut Session, words: Words<'_>) -> Outcome {
     named(session, "events", words).await
 }
 
-/// A report, with the node and the options in these words.
+/// Requests a report, reading the node and the options from `words`.
 pub(super) async fn named(session: &mut Session, name: &str, mut words: Words<'_>) -> Outcome {
     let mut query = Query::new(name);
     let has_node = words.clone().take()?.is_some_and(|word| word.contains('@'));
     let mut none = Words::new("");
-    let place = session.place(if has_node { &mut words } else { &mut none }).await?;
+    let target = session.target_node(if has_node { &mut words } else { &mut none }).await?;
     loop {
         query = if words.take_if("sort") {
             query.sort_by(words.need("COLUMN")?)
@@ -34,7 +34,7 @@ pub(super) async fn named(session: &mut Session, name: &str, mut words: Words<'_
         };
     }
     words.end()?;
-    let report = session.node.report(&place, query).await?;
+    let report = session.node.report(&target, query).await?;
     Ok(answer(&report, &mut session.pids))
 }
 
@@ -44,10 +44,10 @@ pub(super) fn answer(report: &Report, pids: &mut Pids) -> Answer {
         report.columns.iter().cloned().zip(cells).collect::<Map<_, _>>()
     });
     let value = json!({"rows": rows.collect::<Vec<_>>(), "total": report.total});
-    Answer { value, text: Some(drawn(report, pids)) }
+    Answer { value, text: Some(render_table(report, pids)) }
 }
 
-/// Times are milliseconds, as in commands.
+/// Converts a cell to JSON. Durations are in milliseconds, as in commands.
 fn to_json(cell: &Cell, pids: &mut Pids) -> Value {
     match cell {
         Cell::Empty => Value::Null,
@@ -59,8 +59,8 @@ fn to_json(cell: &Cell, pids: &mut Pids) -> Value {
     }
 }
 
-/// The rows below the names of their columns, aligned.
-fn drawn(report: &Report, pids: &mut Pids) -> String {
+/// Renders the rows as an aligned table with a header.
+fn render_table(report: &Report, pids: &mut Pids) -> String {
     let mut shown = |cell: &Cell| {
         let Cell::Pid(pid) = cell else { return cell.to_string() };
         pids.show(pid).as_str().unwrap_or_default().to_owned()
@@ -71,7 +71,7 @@ fn drawn(report: &Report, pids: &mut Pids) -> String {
     let width = |at| {
         lines.iter().filter_map(|line| line.get(at)).map(|it: &String| it.chars().count()).max()
     };
-    // A longer cell shifts only its own line.
+    // Column widths are capped, so a longer cell shifts only its own line.
     let widths: Vec<_> =
         (0..report.columns.len()).map(|at| width(at).unwrap_or(0).min(60)).collect();
     let mut text = String::new();

@@ -13,7 +13,7 @@ use crate::session::{Outcome, Session};
 use crate::types::{Burner, Counter, Crasher, Fanout, Leader, Sleeper};
 use crate::words::Words;
 
-/// The options of a spawn beside the type.
+/// The arguments and options of `spawn` that follow the type.
 #[derive(Debug, Default)]
 struct Options<'a> {
     args: Vec<Cow<'a, str>>,
@@ -102,8 +102,7 @@ async fn start<A: Spawnable>(
 ) -> Outcome {
     let own = session.node.name().clone();
     let place = session.node.on(&options.on.unwrap_or(own));
-    let (link, monitor) = (options.link, options.monitor);
-    let (name, timeout) = (options.name, options.timeout);
+    let Options { link, monitor, name, timeout, .. } = options;
     let spawn = session.as_actor(move |_, cx| {
         let mut spawn = place.spawn::<A>(args).from(cx);
         if link {
@@ -132,7 +131,7 @@ async fn start<A: Spawnable>(
 /// The error for an unknown type. It lists the types that the node can spawn.
 async fn unknown(session: &Session, name: &str, options: Options<'_>) -> Failure {
     let node = options.on.unwrap_or_else(|| session.node.name().clone());
-    if let Err(error) = session.reach(&node).await {
+    if let Err(error) = session.ensure_connected(&node).await {
         return error.into();
     }
     let known = session.node.types_of(&node).unwrap_or_default();

@@ -1,9 +1,9 @@
 //! The table of all commands.
 
-use super::Run::{Later, Now};
+use super::Run;
 use super::{
-    Command, actors, caches, control, groups, inspect, methods, names, nodes, placed, reports,
-    spawning, tables, troubles,
+    Command, actors, caches, control, diagnostics, groups, inspect, methods, names, nodes, placed,
+    reports, spawning, tables,
 };
 
 macro_rules! commands {
@@ -16,8 +16,8 @@ macro_rules! commands {
             run: commands!(@ $run $target),
         },)*)*]
     };
-    (@ now $target:path) => { Now($target) };
-    (@ later $target:path) => { Later(|session, words| Box::pin($target(session, words))) };
+    (@ now $target:path) => { Run::Sync($target) };
+    (@ later $target:path) => { Run::Async(|session, words| Box::pin($target(session, words))) };
 }
 
 /// Every command under its topic, in the order in which `help` lists them.
@@ -33,9 +33,9 @@ pub(crate) const COMMANDS: &[Command] = commands! {
     later nodes::monitor_nodes: "monitor-nodes" "" "subscribes to nodes connecting and disconnecting; read the events with `flush`";
 
     ["Inspection"]
-    later troubles::top: "top" "[NODE]" "samples for a second, and shows the stuck, backlogged and busiest actors";
+    later diagnostics::top: "top" "[NODE]" "samples for a second, and shows the stuck, backlogged and busiest actors";
     later reports::events: "events" "[NODE] [filter TEXT] [limit N]" "shows recent events: sessions, failures, restarts and name changes";
-    later troubles::why: "why" "NODE" "explains why a node left or lost connections, as reported by the node and its peers";
+    later diagnostics::why: "why" "NODE" "explains why a node left or lost connections, as reported by the node and its peers";
     later inspect::tree: "tree" "[NODE]" "shows a node's supervision tree";
     later inspect::info: "info" "PID" "shows an actor's type, mailbox, links and names";
     later inspect::stats: "stats" "[NODE]" "shows a node's counters";

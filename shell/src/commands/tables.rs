@@ -1,4 +1,4 @@
-//! Tables and locks. Keys are texts, and values are stored as the texts of their JSON.
+//! Tables and locks. Keys are strings, and values are stored as JSON strings.
 
 use std::collections::BTreeMap;
 use std::ops::Bound;
@@ -13,29 +13,30 @@ use crate::failure::Failure;
 use crate::session::{Outcome, Session};
 use crate::words::Words;
 
-/// Rows that `table range` gives unless it is told. Count.
+/// The default number of rows that `table range` returns.
 const ROWS_DEFAULT: usize = 1000;
 
 type Texts = Table<String, String>;
 
-/// What a shell keeps of tables between commands.
+/// The state of tables and locks that the shell keeps between commands.
 #[derive(Debug, Default)]
-pub(crate) struct Kept {
-    /// Whether strong names are looked for. That would start the tables of a node that has none.
+pub(crate) struct TablesState {
+    /// Whether to look up strong names. A lookup would start the tables on a node that has none.
     pub(crate) has_strong_names: bool,
     /// Whether the shell has a list of voters.
     pub(crate) has_voters: bool,
-    /// Each opening waits for 5 s on a node that has never had a quorum.
+    /// Open tables are cached, because each open waits for 5 s on a node that has never had a quorum.
     tables: BTreeMap<String, Texts>,
     locks: BTreeMap<String, Lock>,
 }
 
-/// Refuses tables and locks of the shell's own beside a node that shares some: they would be taken for those.
+/// Fails if the shell's tables are local while a peer has replicated ones, since the user would mistake one for the
+/// other.
 pub(super) async fn check_shared(session: &Session) -> Result<(), Failure> {
     let peers = session.node.nodes().into_iter().chain(session.node.hidden_nodes());
     for peer in peers.filter(|_| !session.tables.has_voters) {
         let voters = match session.node.report(&peer, "voters").await {
-            // It runs no tables, or is of a build without reports.
+            // The peer runs no tables, or its build has no reports.
             Err(ReportError::NoReport { .. } | ReportError::Call(CallError::NoProc)) => continue,
             voters => voters.map_err(|why| {
                 Failure::new(
@@ -69,7 +70,7 @@ async fn table(session: &mut Session, name: &str) -> Result<Texts, Failure> {
     Ok(table)
 }
 
-/// A table to write to. A service could not read a text in a table of other values.
+/// Opens a table for writing, and checks that it holds strings. A program that stores another type could not read them.
 async fn table_of_texts(session: &mut Session, name: &str) -> Result<Texts, Failure> {
     let table = table(session, name).await?;
     table.fresh().await?.range(..).next().transpose()?;
@@ -83,14 +84,18 @@ pub(super) async fn open(session: &mut Session, mut words: Words<'_>) -> Outcome
 }
 
 pub(super) async fn put(session: &mut Session, mut words: Words<'_>) -> Outcome {
-    let (name, key, value) = (words.need("TABLE")?, words.need("KEY")?, words.json("JSON")?);
+    let name = words.need("TABLE")?;
+    let key = words.need("KEY")?;
+    let value = words.json("JSON")?;
     words.end()?;
     table_of_texts(session, &name).await?.put(&*key, &value.to_string()).await?;
     Ok(true.into())
 }
 
 pub(super) async fn get(session: &mut Session, mut words: Words<'_>) -> Outcome {
-    let (name, key, is_fresh) = (words.need("TABLE")?, words.need("KEY")?, words.take_if("fresh"));
+    let name = words.need("TABLE")?;
+    let key = words.need("KEY")?;
+    let is_fresh = words.take_if("fresh");
     words.end()?;
     let table = table(session, &name).await?;
     let snapshot = if is_fresh { table.fresh().await } else { table.snapshot() }?;
@@ -98,13 +103,16 @@ pub(super) async fn get(session: &mut Session, mut words: Words<'_>) -> Outcome 
 }
 
 pub(super) async fn del(session: &mut Session, mut words: Words<'_>) -> Outcome {
-    let (name, key) = (words.need("TABLE")?, words.need("KEY")?);
+    let name = words.need("TABLE")?;
+    let key = words.need("KEY")?;
     words.end()?;
     Ok(table_of_texts(session, &name).await?.remove(&*key).await?.into())
 }
 
 pub(super) async fn add(session: &mut Session, mut words: Words<'_>) -> Outcome {
-    let (name, key, change) = (words.need("TABLE")?, words.need("KEY")?, words.parse("N")?);
+    let name = words.need("TABLE")?;
+    let key = words.need("KEY")?;
+    let change = words.parse("N")?;
     words.end()?;
     let table = table_of_texts(session, &name).await?;
     let added = session.node.transaction(|tx| {
@@ -122,7 +130,8 @@ pub(super) async fn add(session: &mut Session, mut words: Words<'_>) -> Outcome 
 }
 
 pub(super) async fn range(session: &mut Session, mut words: Words<'_>) -> Outcome {
-    let (name, keys) = (words.need("TABLE")?, bounds(&mut words)?);
+    let name = words.need("TABLE")?;
+    let keys = bounds(&mut words)?;
     let count = if words.rest().is_empty() { ROWS_DEFAULT } else { words.parse("N")? };
     words.end()?;
     let rows = pairs(table(session, &name).await?.range(keys)?).take(count);
@@ -130,7 +139,8 @@ pub(super) async fn range(session: &mut Session, mut words: Words<'_>) -> Outcom
 }
 
 pub(super) async fn watch(session: &mut Session, mut words: Words<'_>) -> Outcome {
-    let (name, all) = (words.need("TABLE")?, (Bound::Unbounded, Bound::Unbounded));
+    let name = words.need("TABLE")?;
+    let all = (Bound::Unbounded, Bound::Unbounded);
     let keys = if words.rest().is_empty() { all } else { bounds(&mut words)? };
     words.end()?;
     let table = table(session, &name).await?;
@@ -167,7 +177,8 @@ pub(super) async fn lock(session: &mut Session, mut words: Words<'_>) -> Outcome
 }
 
 pub(super) async fn unlock(session: &mut Session, words: Words<'_>) -> Outcome {
-    let (keys, kept) = (keys(words)?, &mut session.tables.locks);
+    let keys = keys(words)?;
+    let kept = &mut session.tables.locks;
     kept.retain(|_, lock| lock.is_held());
     let locks: Vec<_> = keys.iter().filter_map(|key| kept.get(key).cloned()).collect();
     kept.retain(|_, kept| locks.iter().all(|lock| lock.token() != kept.token()));
@@ -185,7 +196,8 @@ pub(super) fn voters(session: &mut Session, words: Words<'_>) -> Outcome {
         let node = member.node.as_ref().map(ToString::to_string);
         json!({"node": node, "votes": member.votes, "up": member.is_up})
     });
-    let (leader, members) = (leader.map(|node| node.to_string()), members.collect::<Value>());
+    let leader = leader.map(|node| node.to_string());
+    let members = members.collect::<Value>();
     Ok(json!({"leader": leader, "term": term, "version": version, "members": members}).into())
 }
 
@@ -196,7 +208,7 @@ pub(super) async fn reform(session: &mut Session, words: Words<'_>) -> Outcome {
     Ok(true.into())
 }
 
-/// A value as JSON. Other programs may store other texts.
+/// Parses a value as JSON, or else returns it as a string, since other programs may store any text.
 pub(crate) fn to_json(text: String) -> Value {
     serde_json::from_str(&text).unwrap_or(Value::String(text))
 }
@@ -207,9 +219,10 @@ fn pairs(
     rows.map(|row| row.map(|(key, text)| (key, to_json(text))))
 }
 
-/// From a key on, and below another one, unless that is empty.
+/// Parses the half-open range `FROM..TO`. An empty `TO` means that there is no upper bound.
 fn bounds(words: &mut Words<'_>) -> Result<(Bound<String>, Bound<String>), Failure> {
-    let (from, to) = (words.need("FROM")?.into_owned(), words.need("TO")?.into_owned());
+    let from = words.need("FROM")?.into_owned();
+    let to = words.need("TO")?.into_owned();
     Ok((Bound::Included(from), if to.is_empty() { Bound::Unbounded } else { Bound::Excluded(to) }))
 }
 

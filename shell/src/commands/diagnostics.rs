@@ -1,4 +1,4 @@
-//! `top` and `why`: the answers of several reports, joined.
+//! The diagnostic commands `top` and `why`, which combine several reports.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -10,37 +10,38 @@ use tokio::task::JoinSet;
 
 use super::reports::answer;
 use crate::failure::Failure;
-use crate::session::{Outcome, Session, reach};
+use crate::session::{Outcome, Session, ensure_connected};
 use crate::words::Words;
 
-/// Time between the two looks of `top`, from which rates follow.
-const LOOKS_APART: Duration = Duration::from_secs(1);
+/// The interval between the two samples from which `top` computes rates.
+const SAMPLE_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Actors that `top` shows.
+/// Most actors that `top` shows.
 const TOP_LEN: usize = 15;
 
-/// How long `why` waits for each node. 2 s: the one that is asked about may be gone.
+/// How long `why` waits for each node. The limit is short because the node in question may be gone.
 const WHY_WAIT_MAX: Duration = Duration::from_secs(2);
 
-/// Events of one node that `why` shows.
+/// Most events that `why` shows from each peer.
 const WHY_LEN: usize = 3;
 
-/// What makes an actor worth a look, the worst first.
-const TROUBLES: [&str; 3] = ["busy", "oldest", "rate"];
+/// The columns by which `top` ranks actors, most serious first.
+const RANK_COLUMNS: [&str; 3] = ["busy", "oldest", "rate"];
 
 pub(super) async fn top(session: &mut Session, mut words: Words<'_>) -> Outcome {
-    let place = session.place(&mut words).await?;
+    let target = session.target_node(&mut words).await?;
     words.end()?;
-    let look =
-        |column| session.node.report(&place, Query::new("actors").sort_by(column).limit(TOP_LEN));
-    look("busy").await?;
-    tokio::time::sleep(LOOKS_APART).await;
+    let sample =
+        |column| session.node.report(&target, Query::new("actors").sort_by(column).limit(TOP_LEN));
+    sample("busy").await?;
+    tokio::time::sleep(SAMPLE_INTERVAL).await;
     let columns = ["pid", "type", "names", "mailbox", "oldest", "busy", "rate", "handled"];
-    let (mut top, mut pids) = (with_columns(&columns), BTreeSet::new());
-    for trouble in TROUBLES {
-        let actors = look(trouble).await?;
+    let mut top = with_columns(&columns);
+    let mut pids = BTreeSet::new();
+    for rank_column in RANK_COLUMNS {
+        let actors = sample(rank_column).await?;
         let cell = |row, column| actors.cell(row, column).cloned().unwrap_or(Cell::Empty);
-        let rows = (0..actors.rows.len()).filter(|row| cell(*row, trouble) != Cell::Empty);
+        let rows = (0..actors.rows.len()).filter(|row| cell(*row, rank_column) != Cell::Empty);
         let rows = rows.filter(|row| pids.insert(cell(*row, "pid")));
         top.rows.extend(rows.map(|row| columns.map(|column| cell(row, column)).into()));
         top.total = actors.total;
@@ -54,14 +55,18 @@ pub(super) async fn why(session: &mut Session, mut words: Words<'_>) -> Outcome 
     words.end()?;
     let mut asked = JoinSet::new();
     for (witness, address) in witnesses(session, &about).await {
-        let (node, about) = (session.node.clone(), about.clone());
+        let node = session.node.clone();
+        let about = about.clone();
         asked.spawn(async move {
-            let said = tokio::time::timeout(WHY_WAIT_MAX, said(&node, &witness, address, &about));
-            let said = said.await.unwrap_or_else(|_| {
+            let rows = tokio::time::timeout(
+                WHY_WAIT_MAX,
+                session_events(&node, &witness, address, &about),
+            );
+            let rows = rows.await.unwrap_or_else(|_| {
                 Err(Failure::new("Timeout", "the node did not answer in time"))
             });
             let name = witness.as_str();
-            said.unwrap_or_else(|it| {
+            rows.unwrap_or_else(|it| {
                 vec![vec![
                     Cell::Empty,
                     name.into(),
@@ -86,31 +91,32 @@ pub(super) async fn why(session: &mut Session, mut words: Words<'_>) -> Outcome 
     Ok(answer(&why, &mut session.pids))
 }
 
-/// The node itself, and all that this shell or its peers are connected with; with the addresses that the attached node has.
+/// Returns the nodes to query: the node in question, and all that this shell or the attached node is connected to.
+/// Addresses come from the attached node.
 async fn witnesses(session: &Session, about: &NodeId) -> BTreeMap<NodeId, Option<String>> {
     let node = &session.node;
     let mut all: BTreeSet<_> =
         [node.nodes(), vec![about.clone(), node.name().clone()]].concat().into_iter().collect();
     if session.is_hidden {
         all.remove(node.name());
-        all.extend(node.hidden_nodes().into_iter().chain(session.there.clone()));
+        all.extend(node.hidden_nodes().into_iter().chain(session.attached_to.clone()));
     }
     let mut all: BTreeMap<_, _> = all.into_iter().map(|witness| (witness, None)).collect();
-    if let Some(there) = &session.there {
+    if let Some(there) = &session.attached_to {
         let peers = tokio::time::timeout(WHY_WAIT_MAX, crate::session::peers_of(node, there)).await;
         all.extend(peers.unwrap_or_default());
     }
     all
 }
 
-/// The last ends and beginnings of sessions that a node has had with another one; or with any, if it is that one.
-async fn said(
+/// Returns the witness's latest session events that concern `about`, or all of its latest ones if it is that node.
+async fn session_events(
     node: &Node,
     witness: &NodeId,
     address: Option<String>,
     about: &NodeId,
 ) -> Result<Vec<Vec<Cell>>, Failure> {
-    reach(node, witness, address).await?;
+    ensure_connected(node, witness, address).await?;
     let events = node.report(witness, Query::new("events").filter("sessions").limit(1000)).await?;
     let cell = |row, column| events.cell(row, column).cloned().unwrap_or(Cell::Empty);
     let is_about = |row| witness == about || cell(row, "about") == about.as_str().into();
