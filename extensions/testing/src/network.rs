@@ -139,7 +139,9 @@ impl Network {
     /// Breaks the streams of a link at once, and drops the bytes in them.
     pub(crate) fn reset(&self, link: Link) {
         let mut state = self.0.lock();
-        state.streams.values_mut().filter(|stream| stream.link() == link).for_each(Stream::reset);
+        for stream in state.streams.values_mut().filter(|stream| stream.link() == link) {
+            stream.reset();
+        }
     }
 
     /// Closes the listener and the connections of a process, as the operating system does when the process exits.
@@ -166,11 +168,13 @@ impl Network {
         state.is_off = is_off;
         if is_off {
             let sent = streams.values_mut().filter(|stream| stream.writer.machine == machine);
-            sent.for_each(|stream| stream.lose_tail(links));
+            for stream in sent {
+                stream.lose_tail(links);
+            }
         }
     }
 
-    /// Lets everything that waits for the network look at it again.
+    /// Wakes everything that waits for the network, so that it checks the state again.
     pub(crate) fn wake_all(&self) {
         self.0.lock().wake_all();
     }
@@ -178,8 +182,12 @@ impl Network {
 
 impl State {
     fn wake_all(&mut self) {
-        self.streams.values_mut().for_each(Stream::wake);
-        self.waiting_dials.drain(..).for_each(Waker::wake);
+        for stream in self.streams.values_mut() {
+            stream.wake();
+        }
+        for waker in self.waiting_dials.drain(..) {
+            waker.wake();
+        }
     }
 
     fn add_stream(&mut self, writer: Endpoint, reader: Endpoint) -> StreamId {

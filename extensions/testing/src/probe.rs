@@ -14,7 +14,7 @@ use tokio::time::timeout;
 /// How long [`Probe::next`] waits. Only a failing test waits this long.
 const NEXT_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Messages that a probe keeps for the test to read. Count. As many as a mailbox holds by default.
+/// Most messages that a probe keeps for the test to read. This is the default capacity of a mailbox.
 const UNREAD_MAX: usize = 65_536;
 
 /// The shortest wait. A paused clock advances only when no task is ready, so even this lets every sender run.

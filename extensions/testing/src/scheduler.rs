@@ -147,7 +147,9 @@ impl Scheduler {
     /// Lets all tasks be dropped, at the end of the run.
     pub(crate) fn release_all(&self) {
         let processes = self.state.lock().processes.len();
-        (0..processes).for_each(|process| self.set_frozen(ProcessId(process), false));
+        for process in 0..processes {
+            self.set_frozen(ProcessId(process), false);
+        }
     }
 
     /// The number of tasks that were added and not yet dropped.

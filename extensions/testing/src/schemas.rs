@@ -187,7 +187,8 @@ impl Schemas {
         self.check_samples_are_used()?;
         let mut locked: BTreeMap<_, _> =
             locked.into_iter().map(|entry| (entry.label.clone(), entry)).collect();
-        let (mut changes, mut entries) = (Vec::new(), Vec::new());
+        let mut changes = Vec::new();
+        let mut entries = Vec::new();
         for interface in &self.interfaces {
             for operation in &interface.operations {
                 let entry = messages::entry(interface.name, operation, &self.samples)?;

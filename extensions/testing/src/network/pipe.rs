@@ -33,7 +33,8 @@ impl Pipe for SimulatedPipe {
         address: &str,
         _remote: Option<&str>,
     ) -> BoxFuture<'static, Result<Connection, DialError>> {
-        let (pipe, address) = (self.clone(), address.to_owned());
+        let pipe = self.clone();
+        let address = address.to_owned();
         Box::pin(async move {
             pipe.check(&address).map_err(DialError::BadAddress)?;
             Ok(pipe.connect(&address).await?)

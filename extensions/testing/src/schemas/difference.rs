@@ -53,7 +53,8 @@ pub(super) fn differences(old: &Part, new: &Part, path: &str) -> Vec<Difference>
             if extent == Extent::ContentShown { "is new in the samples" } else { "was added" };
         found.push(Difference { path: joined(path, &part.label), text: text.to_owned(), extent });
     }
-    let (before, after) = (shared_labels(old, new), shared_labels(new, old));
+    let before = shared_labels(old, new);
+    let after = shared_labels(new, old);
     if before != after {
         found.push(changed(path, format!("the order `{before}` became `{after}`")));
     }

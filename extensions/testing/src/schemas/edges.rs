@@ -40,7 +40,7 @@ struct Place {
     indices: Vec<usize>,
     /// The labels that lead to it in the rules.
     path: Vec<String>,
-    /// The options and collections around it. Count.
+    /// The number of options and collections around it.
     depth: usize,
     is_field: bool,
     /// Whether it is in a part that only samples show. Different variants may have the same path there.
@@ -60,7 +60,8 @@ impl<'a> Edges<'a> {
         let encoding = if self.writer.has_named_values() { Encoding::Named } else { stored_as };
         let original =
             Original { raw: self.values.read_raw(sample, encoding)?, encoding, stored_as };
-        let (opaque, mut places) = (Opaque::default(), Vec::new());
+        let opaque = Opaque::default();
+        let mut places = Vec::new();
         let _ = self.values.replay(&original.raw, encoding, &opaque);
         self.list(&original.raw, Place::default(), &opaque.borrow(), &mut places);
         for place in &places {
@@ -146,7 +147,8 @@ impl<'a> Edges<'a> {
         places: &[Place],
         edit: fn(&Part) -> Option<Part>,
     ) -> Result<(), String> {
-        let (mut combined, mut shared) = (original.raw.clone(), Vec::new());
+        let mut combined = original.raw.clone();
+        let mut shared = Vec::new();
         for place in places {
             let Some(part) = part_at(&original.raw, &place.indices) else { continue };
             let Some(edited) = edit(part) else { continue };
@@ -162,7 +164,8 @@ impl<'a> Edges<'a> {
             } else if let Some(edited) = part_at(&combined, &place.indices).and_then(edit) {
                 let next = replaced(&combined, place, edited);
                 if let Some((encoded, _)) = self.store(&next, original.encoding)? {
-                    (combined, shared) = (next, encoded);
+                    combined = next;
+                    shared = encoded;
                 }
             }
         }

@@ -16,7 +16,7 @@ const HEADER: &str =
 /// The indentation of one level.
 const INDENT: &str = "  ";
 
-/// Levels of indentation that are read. Count. Parts are compared recursively.
+/// Most levels of indentation that are read, since parts are compared recursively.
 const DEPTH_MAX: usize = 512;
 
 const CONFLICT_MARKERS: [&str; 4] = ["<<<<<<<", "|||||||", "=======", ">>>>>>>"];
@@ -76,7 +76,9 @@ fn append(part: &Part, depth: usize, text: &mut String) {
         let _ = write!(text, " = {value}");
     }
     text.push('\n');
-    part.parts.iter().for_each(|part| append(part, depth + 1, text));
+    for part in &part.parts {
+        append(part, depth + 1, text);
+    }
 }
 
 fn parse(text: &str) -> Result<Vec<Numbered>, Fault> {

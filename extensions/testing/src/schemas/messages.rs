@@ -152,12 +152,14 @@ fn type_differences(old: &Part, new: &Part) -> Vec<Difference> {
         let len = arguments(entry).len().saturating_sub(evolved_keys(entry).count());
         arguments(entry).iter().take(len).map(|it| it.label.as_str()).collect::<Vec<_>>()
     };
-    let (before, after) = (fixed(old), fixed(new));
+    let before = fixed(old);
+    let after = fixed(new);
     if before.len() == after.len() {
         let pairs = arguments(old).iter().zip(arguments(new));
         found.extend(pairs.flat_map(|(old, new)| differences(old, new, &new.label)));
     } else {
-        let (before, after) = (before.join(", "), after.join(", "));
+        let before = before.join(", ");
+        let after = after.join(", ");
         found.push(whole(format!("the arguments ({before}) became ({after})")));
     }
     found
@@ -165,7 +167,8 @@ fn type_differences(old: &Part, new: &Part) -> Vec<Difference> {
 
 /// The changes to the list of arguments that nodes accept: they compare neither names, nor the number of evolved ones.
 fn argument_changes(old: &Part, new: &Part) -> Vec<SchemaChange> {
-    let (before, after) = (arguments(old), arguments(new));
+    let before = arguments(old);
+    let after = arguments(new);
     let position = |all: &[Part], label: &str| all.iter().position(|it| it.label == label);
     let mut changes = Vec::new();
     let mut note = |verdict, argument: &Part, text: &str| {

@@ -2,7 +2,7 @@
 
 use std::fmt::Write as _;
 
-/// Elements of one primitive type from which on a tuple takes a single line. Count.
+/// A tuple with at least this many elements of one primitive type is written on a single line.
 const ARRAY_LEN_MIN: usize = 8;
 
 /// The labels of the parts of options, lists and maps.

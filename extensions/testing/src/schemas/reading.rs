@@ -101,7 +101,8 @@ impl<'a> Reading<'a> {
         let was_known = |it: &&Part| self.locked_type.and_then(|old| old.part(&it.label)).is_some();
         let (restored, mut added): (Vec<_>, Vec<_>) =
             new.parts.iter().filter(|it| old.part(&it.label).is_none()).partition(was_known);
-        let (mut found, mut dropped) = (Vec::new(), Vec::new());
+        let mut found = Vec::new();
+        let mut dropped = Vec::new();
         for before in &old.parts {
             if let Some(after) = new.part(&before.label) {
                 found.extend(self.within(before, after).compare(before, after));
@@ -208,7 +209,8 @@ impl<'a> Reading<'a> {
 
     /// The data is the same, but other values of the old type may not fit the new one, or the other way round.
     fn retyped(&self, old: &Part, new: &Part) -> Vec<Finding> {
-        let (before, after) = (old.kind.as_str(), new.kind.as_str());
+        let before = old.kind.as_str();
+        let after = new.kind.as_str();
         let is_primitive = |kind| Range::of(kind).is_some();
         let found = |verdict, consequence| {
             self.found(verdict, &format!("{before} became {after}; {consequence}"))

@@ -194,7 +194,8 @@ impl StoredType {
         let Some(unseen) = coverage.unseen(&outline, !given.is_empty()) else {
             return Ok(coverage.encoded);
         };
-        let (entry, type_name) = (entry.to_owned(), self.shape.type_name());
+        let entry = entry.to_owned();
+        let type_name = self.shape.type_name();
         Err(SchemaError::NeedsSample { entry, type_name, unseen })
     }
 }
@@ -228,7 +229,8 @@ impl Coverage {
 
 /// Keeps only the values that show a part of the type which no earlier one has.
 fn make_up<T: Serialize + DeserializeOwned>(writer: &Writer, stores: Stores) -> Coverage {
-    let (mut coverage, mut are_all_stored) = (Coverage::default(), true);
+    let mut coverage = Coverage::default();
+    let mut are_all_stored = true;
     let has_all_variants = make_up_values(|value: &T| {
         let (encoded, described) =
             match (writer.encode(value, stores), describe(value, Encoding::Positional)) {

@@ -111,7 +111,8 @@ impl Store {
             changes.push(self.change(Verdict::Compatible, "", "was added"));
             return new;
         };
-        let (locked, current) = (Build::of(&old), Build::of(&new));
+        let locked = Build::of(&old);
+        let current = Build::of(&new);
         let mut found = Vec::new();
         let mut kept = self.read_again(&locked, &current, &mut found);
         let is_read_alike = kept
@@ -119,7 +120,9 @@ impl Store {
             .zip(&locked.samples)
             .all(|(now, then)| Part::type_of(&[&now.value]) == Part::type_of(&[&then.value]));
         compare_rules(&locked, &current, &kept, &mut found);
-        current.samples.iter().for_each(|sample| add_sample(&mut kept, sample.clone()));
+        for sample in &current.samples {
+            add_sample(&mut kept, sample.clone());
+        }
         if found.is_empty() {
             found = other_differences(&locked, &current, &kept);
         }
@@ -146,9 +149,11 @@ impl Store {
         current: &Build,
         found: &mut Vec<Finding>,
     ) -> Vec<Recorded> {
-        let (locked_type, current_type) = (type_of(&locked.samples), type_of(&current.samples));
+        let locked_type = type_of(&locked.samples);
+        let current_type = type_of(&current.samples);
         let changed = ChangedFields::between(&locked_type, &current_type);
-        let (mut readable, mut failure) = (Vec::new(), None);
+        let mut readable = Vec::new();
+        let mut failure = None;
         for sample in &locked.samples {
             match self.read(sample.encoded.clone()) {
                 Ok(read) => {
@@ -245,7 +250,8 @@ fn unreadable(locked_type: &Part, current_type: &Part, reason: &str) -> Finding 
 
 /// Adds what reading the locked samples does not show. `readable` are those samples as the current build reads them.
 fn compare_rules(locked: &Build, current: &Build, readable: &[Recorded], found: &mut Vec<Finding>) {
-    let (known, written) = (variants_of(readable), variants_of(&current.samples));
+    let known = variants_of(readable);
+    let written = variants_of(&current.samples);
     let has_names = locked.uses(Encoding::Named) || current.uses(Encoding::Named);
     let mut comparison = Comparison { has_names, ..Comparison::default() };
     comparison.compare(&locked.rules, &current.rules, "");
@@ -293,7 +299,8 @@ fn other_differences(locked: &Build, current: &Build, kept: &[Recorded]) -> Vec<
 }
 
 fn newtype_changes(old: &Part, new: &Part) -> Vec<Finding> {
-    let (locked, current) = (old.part(NEWTYPES), new.part(NEWTYPES));
+    let locked = old.part(NEWTYPES);
+    let current = new.part(NEWTYPES);
     let mut found =
         locked.zip(current).map(|(old, new)| moved_newtypes(old, new)).unwrap_or_default();
     if found.is_empty() && locked != current {
@@ -304,7 +311,8 @@ fn newtype_changes(old: &Part, new: &Part) -> Vec<Finding> {
 
 fn setting_changes(old: &Part, new: &Part) -> Vec<Finding> {
     let mut found = Vec::new();
-    let (before, after) = (old.text_of(KEY), new.text_of(KEY));
+    let before = old.text_of(KEY);
+    let after = new.text_of(KEY);
     if before != after {
         let text = format!("{before} became {after}; opening the table fails with WrongKey");
         found.push(Finding::new(Verdict::Breaks, KEY, &text));
