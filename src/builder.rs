@@ -16,12 +16,12 @@ use starlings_transport::{
     TransportConfig,
 };
 
-use crate::finding::Finding;
+use crate::discovery_config::{DiscoveryConfig, PortMapper};
 use crate::system::{self, Connections};
 
-/// The idle timeout of sessions in clusters with gossip. It is long enough to keep a session on which
-/// something is sent every half a minute; making one takes some milliseconds. It is short enough that a node
-/// which sends to another one each second, and to each once, holds at most 75 sessions and not a thousand.
+/// The idle timeout of sessions in clusters with gossip. It is long enough to keep a session that is used every half
+/// minute, since opening one takes a few milliseconds. It is short enough that a node which contacts one new peer each
+/// second holds at most 75 sessions, and not a thousand.
 const CLOSE_IDLE_GOSSIP: Duration = Duration::from_secs(60);
 
 /// The extension trait that provides `Node::builder`. The prelude imports it.
@@ -40,7 +40,7 @@ impl StartNode for Node {
             version_max: None,
             heartbeat: None,
             gossip: None,
-            close_idle: None,
+            close_idle: CloseIdle::Default,
             full_mesh: None,
             advertise: None,
             user_lanes: None,
@@ -53,7 +53,7 @@ impl StartNode for Node {
             peer_limits: PeerLimits::default(),
             drain_time: Duration::ZERO,
             pipe: Arc::new(TcpPipe),
-            finding: Finding::default(),
+            discovery: DiscoveryConfig::default(),
             tables: None,
             has_named_values: false,
             has_own_threads: true,
@@ -101,9 +101,8 @@ pub struct NodeBuilder {
     version_max: Option<u16>,
     heartbeat: Option<(Duration, u32)>,
     gossip: Option<MembershipConfig>,
-    /// `None`: decided by gossip.
-    close_idle: Option<Option<Duration>>,
-    /// `None`: decided by gossip and idle sessions.
+    close_idle: CloseIdle,
+    /// If `None`, the default depends on gossip, `close_idle` and `auto_connect`.
     full_mesh: Option<bool>,
     advertise: Option<String>,
     user_lanes: Option<u8>,
@@ -116,14 +115,14 @@ pub struct NodeBuilder {
     peer_limits: PeerLimits,
     drain_time: Duration,
     pipe: Arc<dyn Pipe>,
-    finding: Finding,
+    discovery: DiscoveryConfig,
     tables: Option<TablesConfig>,
     has_named_values: bool,
     has_own_threads: bool,
     simulation: Option<NodeSimulation>,
 }
 
-/// The surroundings of a simulated node. They replace what the program says about addresses, cookies and discovery.
+/// The environment of a simulated node. It overrides the program's settings for addresses, cookies and discovery.
 #[doc(hidden)]
 #[derive(Debug)]
 pub struct NodeSimulation {
@@ -140,6 +139,25 @@ struct Peer {
     node: String,
     address: String,
     is_kept: bool,
+}
+
+/// See [`NodeBuilder::close_idle`].
+#[derive(Debug, Clone, Copy)]
+enum CloseIdle {
+    /// Idle sessions are closed only if the node uses gossip.
+    Default,
+    Never,
+    After(Duration),
+}
+
+impl CloseIdle {
+    fn timeout(self, has_gossip: bool) -> Option<Duration> {
+        match self {
+            Self::Default => has_gossip.then_some(CLOSE_IDLE_GOSSIP),
+            Self::Never => None,
+            Self::After(timeout) => Some(timeout),
+        }
+    }
 }
 
 /// See [`NodeBuilder::allow_spawn`].
@@ -248,14 +266,14 @@ impl NodeBuilder {
     /// `docs/discovery.md` explains. If the program sets no strategy, the node reads them from the environment variable
     /// `STARLINGS_DISCOVER`, separated by white space.
     pub fn discover(mut self, url: impl Into<String>) -> Self {
-        self.finding.urls.push(url.into());
+        self.discovery.urls.push(url.into());
         self
     }
 
     /// Like [`NodeBuilder::discover`], but takes a strategy as a value: your own, or one from
     /// [`discovery`](crate::discovery).
     pub fn discover_by(mut self, strategy: impl Strategy) -> Self {
-        self.finding.strategies.push(Arc::new(strategy));
+        self.discovery.strategies.push(Arc::new(strategy));
         self
     }
 
@@ -266,7 +284,7 @@ impl NodeBuilder {
     /// address register with it; other nodes do so if they set this option or use the strategy `machine:`. The environment
     /// variable `STARLINGS_NAMES` sets the same option, as `IP:PORT` or `off`.
     pub fn port_mapper(mut self, place: impl Into<Option<SocketAddr>>) -> Self {
-        self.finding.names = Some(place.into());
+        self.discovery.port_mapper = place.into().map_or(PortMapper::Off, PortMapper::At);
         self
     }
 
@@ -350,7 +368,7 @@ impl NodeBuilder {
     /// Closing an idle session neither loses nor reorders messages. Actors that monitor nodes receive a `NodeEvent::Down`
     /// with [`DownReason::Idle`](crate::DownReason::Idle).
     pub fn close_idle(mut self, after: impl Into<Option<Duration>>) -> Self {
-        self.close_idle = Some(after.into());
+        self.close_idle = after.into().map_or(CloseIdle::Never, CloseIdle::After);
         self
     }
 
@@ -425,7 +443,7 @@ impl NodeBuilder {
         self
     }
 
-    /// Runs the node in a simulator, whatever is set afterwards.
+    /// Runs the node in a simulator. This takes precedence over other settings, even those that are made later.
     #[doc(hidden)]
     pub fn simulated(mut self, simulation: NodeSimulation) -> Self {
         self.simulation = Some(simulation);
@@ -551,17 +569,20 @@ impl NodeBuilder {
         Ok(Platform::simulated(simulator))
     }
 
+    fn check_tables(&self) -> Result<(), TableError> {
+        if self.hidden && self.tables.as_ref().is_some_and(TablesConfig::has_voters) {
+            let why =
+                "a hidden node cannot share tables: remove either `hidden` or the list of voters";
+            return Err(TableError::BadList(why.to_owned()));
+        }
+        Ok(())
+    }
+
     async fn run(mut self) -> Result<Node, StartNodeError> {
         let name = self.name.parse()?;
         let platform = self.take_platform(&name)?;
         let instance = NodeInstance { node: name, incarnation: new_incarnation(&platform) };
-        if self.hidden && self.tables.as_ref().is_some_and(TablesConfig::has_voters) {
-            return Err(TableError::BadList(
-                "a hidden node cannot share tables: remove either `hidden` or the list of voters"
-                    .to_owned(),
-            )
-            .into());
-        }
+        self.check_tables()?;
         let mut parts = NodeParts::new(instance);
         starlings_replication::announce(&mut parts);
         self.add_types_to(&mut parts)?;
@@ -569,9 +590,9 @@ impl NodeBuilder {
         for Peer { node, address, is_kept } in self.peers {
             peers.push(system::Peer { node: node.parse()?, address, is_kept });
         }
-        let is_reached = self.listen.is_some() || !peers.is_empty() || self.gossip.is_some();
-        let is_reached = is_reached || self.finding.is_wanted();
-        if self.cookie.is_none() && is_reached {
+        let is_networked = self.listen.is_some() || !peers.is_empty() || self.gossip.is_some();
+        let is_networked = is_networked || self.discovery.is_enabled();
+        if self.cookie.is_none() && is_networked {
             return Err(StartNodeError::NoCookie);
         }
         let connections = self.cookie.map(|cookie| {
@@ -583,8 +604,7 @@ impl NodeBuilder {
             config.hidden = self.hidden;
             config.version_max = self.version_max.unwrap_or(config.version_max);
             let gossips = self.gossip.is_some();
-            config.close_idle =
-                self.close_idle.unwrap_or_else(|| gossips.then_some(CLOSE_IDLE_GOSSIP));
+            config.close_idle = self.close_idle.timeout(gossips);
             let keeps_all = !gossips && config.close_idle.is_none();
             let meshes = keeps_all && self.auto_connect == AutoConnect::Always;
             let full_mesh = self.full_mesh.unwrap_or(meshes);
@@ -593,14 +613,21 @@ impl NodeBuilder {
                 gossip
             });
             if let Some((heartbeat, missed_max)) = self.heartbeat {
-                (config.heartbeat, config.missed_max) = (heartbeat, missed_max);
+                config.heartbeat = heartbeat;
+                config.missed_max = missed_max;
             }
             config.user_lanes = self.user_lanes.unwrap_or(config.user_lanes);
             config.compress = self.compress;
             config.auto_connect = self.auto_connect;
             config.allow_peers = self.allow_peers;
-            let (pipe, advertise, finding) = (self.pipe, self.advertise, self.finding);
-            Connections { config, pipe, peers, full_mesh, advertise, finding }
+            Connections {
+                config,
+                pipe: self.pipe,
+                peers,
+                full_mesh,
+                advertise: self.advertise,
+                discovery: self.discovery,
+            }
         });
         if let Some(SpawnRule(allows)) = self.allows {
             parts.allow_spawn(allows);
@@ -611,20 +638,20 @@ impl NodeBuilder {
             parts.named_values();
         }
         let node = parts.start_on(platform);
-        let mut begun = Begun(Some(node.clone()));
+        let mut guard = StartGuard(Some(node.clone()));
         let started = system::start(&node, connections, self.tables).await;
         if started.is_err() {
             node.shutdown().await;
         }
-        begun.0 = None;
+        guard.0 = None;
         started.map(|()| node)
     }
 }
 
-/// A node that is being started. Dropping it shuts the node down.
-struct Begun(Option<Node>);
+/// Shuts a partly started node down if the future that starts it is dropped.
+struct StartGuard(Option<Node>);
 
-impl Drop for Begun {
+impl Drop for StartGuard {
     fn drop(&mut self) {
         if let Some(node) = self.0.take() {
             node.clone().task(async move { node.shutdown().await });
@@ -632,9 +659,9 @@ impl Drop for Begun {
     }
 }
 
-/// The microseconds of the wall clock, which rise from start to start of a node. If the clock was set back,
-/// peers refuse the incarnation as older while they have a session with the later one, and gossip does so
-/// until the later one is forgotten.
+/// Derives an incarnation from the wall clock in microseconds, so that it increases with each start. If the clock was
+/// set back, peers reject the new incarnation as older for as long as they have a session with the previous one, and
+/// gossip rejects it until the previous one is forgotten.
 fn new_incarnation(platform: &Platform) -> Incarnation {
     Incarnation(u64::try_from(platform.wall_clock().as_micros()).unwrap_or(u64::MAX))
 }

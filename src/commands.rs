@@ -16,7 +16,7 @@ use starlings_runtime::{BoxFuture, Node, NodeId, Origin, Remote, StartChildError
 #[doc(hidden)]
 pub use server::{COMMANDS, CommandServer, CommandServerMethods, Listed, Refusal, Typed};
 
-/// An answer as JSON, or why there is none.
+/// The result of a command as JSON, or the reason why it failed.
 type Answer = Result<String, Refusal>;
 
 /// The actor types and custom commands that a node makes available to the shell, `starlings attach`.

@@ -1,4 +1,4 @@
-//! A connection to another node that is asked for by its name as text.
+//! Connecting to another node whose name is given as text.
 
 use std::future::IntoFuture;
 

@@ -1,6 +1,7 @@
-//! What one node tells another about itself: its actors, its supervision tree, its counts.
+//! The inspector, which tells other nodes about this node's actors, supervision tree and counters.
 //!
-//! The replies are frozen, since their schemas are part of their methods. What can grow is in `reports`.
+//! Its replies are frozen, since their schemas are part of the method keys. Anything that may grow belongs in
+//! `reports`.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -17,20 +18,20 @@ use crate::system;
 /// The local name of each node's inspector.
 pub(crate) const INSPECTOR: &str = "starlings.inspector";
 
-/// That of its stand-in.
-const APART: &str = "starlings.inspector.apart";
+/// The local name of the fallback inspector, [`InspectorApart`].
+const FALLBACK: &str = "starlings.inspector.apart";
 
-/// How long an inspector is looked for before its stand-in is. 1 s: a
-/// node that takes longer blocks its threads.
-const IN_ORDER_WAIT_MAX: Duration = Duration::from_secs(1);
+/// How long to wait for the inspector before also trying the fallback. A node that takes longer than 1 s has blocked
+/// its threads.
+const FALLBACK_AFTER: Duration = Duration::from_secs(1);
 
-/// Supervisors deeper than this are not listed. Count.
+/// Supervisors deeper than this are listed without their children.
 const DEPTH_MAX: u32 = 16;
 
-/// How long the call `tree` waits for a supervisor. 3 s: within the 5 s that its caller waits.
+/// How long the call `tree` waits for a supervisor. This must be less than the 5 s that its caller waits.
 const SUPERVISOR_WAIT_MAX: Duration = Duration::from_secs(3);
 
-/// Calls of `tree` that are answered at once; further ones get `Overloaded`. Count. Each holds its tree.
+/// Most calls of `tree` that are in progress at once, since each holds a tree in memory. Further ones get `Overloaded`.
 const WALKS_MAX: usize = 256;
 
 /// The actor that answers questions about its node. Each node has one, which [`inspector`](crate::NodeExt::inspector)
@@ -38,8 +39,9 @@ const WALKS_MAX: usize = 256;
 #[derive(Debug)]
 pub struct Inspector;
 
-/// The same on the wire, on the service thread: it stands in while the program blocks its threads. It is not asked
-/// otherwise, since its answers overtake the caller's messages, and it does not go by a clock that a test has paused.
+/// A fallback inspector with the same wire interface. It runs on the service thread, so it answers while the program
+/// blocks its own threads. It is not used otherwise, because its requests overtake the caller's earlier messages, and
+/// it ignores a test's paused clock.
 #[derive(Debug)]
 pub(crate) struct InspectorApart;
 
@@ -81,23 +83,23 @@ pub struct NodeStats {
 }
 
 pub(crate) async fn inspector(node: &Node, of: &NodeId) -> Result<Pid<Inspector>, CallError> {
-    let place = node.on(of);
-    let apart = async {
-        tokio::time::sleep(IN_ORDER_WAIT_MAX).await;
-        let found = place.named::<InspectorApart>(APART).await.ok()?;
+    let remote = node.on(of);
+    let fallback = async {
+        tokio::time::sleep(FALLBACK_AFTER).await;
+        let found = remote.named::<InspectorApart>(FALLBACK).await.ok()?;
         found.any().note_on_service_thread();
         Some(node.pid(found.any()))
     };
     tokio::select! {
         biased;
-        found = place.named(INSPECTOR) => found,
-        Some(found) = apart => Ok(found),
+        found = remote.named(INSPECTOR) => found,
+        Some(found) = fallback => Ok(found),
     }
 }
 
 macro_rules! inspector {
-    ($name:ident, $local_name:ident, service_thread = $is_apart:tt) => {
-        #[actor(name = "starlings.inspector", service_thread = $is_apart, crate = starlings_runtime)]
+    ($name:ident, $local_name:ident, service_thread = $on_service_thread:tt) => {
+        #[actor(name = "starlings.inspector", service_thread = $on_service_thread, crate = starlings_runtime)]
         impl $name {
             fn init(cx: &mut Cx<Self>) -> Result<Self, starlings_runtime::RegisterError> {
                 cx.node().register($local_name, &cx.pid())?;
@@ -127,20 +129,20 @@ macro_rules! inspector {
 }
 
 inspector!(Inspector, INSPECTOR, service_thread = false);
-inspector!(InspectorApart, APART, service_thread = true);
+inspector!(InspectorApart, FALLBACK, service_thread = true);
 
 fn answer_with_tree(node: Node, reply: Reply<Vec<TreeNode>>) {
-    let Ok(place) = Arc::clone(&node.extension(Walks::default).0).try_acquire_owned() else {
+    let Ok(permit) = Arc::clone(&node.extension(Walks::default).0).try_acquire_owned() else {
         return reply.fail(CallError::Overloaded);
     };
     node.platform().here().spawn(Box::pin(async move {
         let lines = tree(&node, SUPERVISOR_WAIT_MAX).await;
-        drop(place);
-        reply.send(lines.into_iter().map(|(line, _)| line).collect());
+        drop(permit);
+        reply.send(lines.into_iter().map(|line| line.actor).collect());
     }));
 }
 
-/// Room for the trees that the inspector of a node walks at once.
+/// The permits for the tree walks that a node's inspector runs concurrently.
 struct Walks(Arc<Semaphore>);
 
 impl Default for Walks {
@@ -162,10 +164,15 @@ pub(crate) fn stats(node: &Node) -> NodeStats {
     }
 }
 
-/// A line of a tree. Of a supervisor that was asked, it says whether that gave no answer.
-pub(crate) type Line = (TreeNode, Option<bool>);
+/// One line of a supervision tree.
+#[derive(Debug)]
+pub(crate) struct Line {
+    pub(crate) actor: TreeNode,
+    /// Whether the supervisor failed to answer, or `None` if the actor was not queried.
+    pub(crate) is_silent: Option<bool>,
+}
 
-/// All supervision trees, depth first. Supervisors are asked side by side, and each has `wait` to answer.
+/// Lists all supervision trees, depth first. Supervisors are queried concurrently, and each has `wait` to answer.
 pub(crate) async fn tree(node: &Node, wait: Duration) -> Vec<Line> {
     let root = |pid: AnyPid| {
         let info = node.actor_info(&pid);
@@ -183,14 +190,15 @@ pub(crate) async fn tree(node: &Node, wait: Duration) -> Vec<Line> {
     siblings(node.clone(), node.supervision_roots().into_iter().map(root).collect(), wait).await
 }
 
-/// These lines, and below each one of a supervisor its descendants.
+/// Returns these lines, with each supervisor followed by its descendants. The flag marks the supervisors.
 fn siblings(
     node: Node,
     lines: Vec<(TreeNode, bool)>,
     wait: Duration,
 ) -> BoxFuture<'static, Vec<Line>> {
     let ask = |(line, is_supervisor): (TreeNode, bool)| {
-        let (node, depth) = (node.clone(), line.depth + 1);
+        let node = node.clone();
+        let depth = line.depth + 1;
         let supervisor = line.pid.clone().filter(|_| is_supervisor && depth <= DEPTH_MAX);
         (
             line,
@@ -207,16 +215,16 @@ fn siblings(
                 Some(asked) => Some(asked.await.ok().flatten()),
                 None => None,
             };
-            tree.push((line, below.as_ref().map(Option::is_none)));
+            tree.push(Line { actor: line, is_silent: below.as_ref().map(Option::is_none) });
             tree.extend(below.flatten().into_iter().flatten());
         }
         tree
     })
 }
 
-/// `None` if the supervisor does not answer.
+/// Returns `None` if the supervisor does not answer.
 async fn descendants(node: Node, pid: AnyPid, depth: u32, wait: Duration) -> Option<Vec<Line>> {
-    // The timeout of a call runs on the program's threads.
+    // A call's own timeout would run on the program's threads, which may be blocked.
     let asked = tokio::time::timeout(wait, node.pid::<Supervisor>(&pid).which_children());
     let line = |child: ChildInfo| {
         let ChildInfo { id, pid, type_name, restarts, is_supervisor, .. } = child;

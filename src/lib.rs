@@ -157,7 +157,7 @@ pub mod pipe;
 
 mod builder;
 mod connect;
-mod finding;
+mod discovery_config;
 mod inspector;
 mod kind_ext;
 #[cfg(doctest)]

@@ -1,4 +1,4 @@
-//! What a running node offers beyond the runtime.
+//! The methods that this crate adds to a running node.
 
 use std::fmt;
 use std::future::Future;
@@ -13,7 +13,7 @@ use starlings_runtime::{AnyPid, CallError, Node, NodeId, Pid};
 use starlings_tables::{Lock, Locking, Table, TableError, TableKey, Tables, Tx};
 
 use crate::connect::ConnectTo;
-use crate::finding;
+use crate::discovery_config;
 use crate::inspector::{self, Inspector};
 use crate::system::{self, HeartbeatError};
 
@@ -55,7 +55,7 @@ pub trait NodeExt {
 
     /// Waits until this node has found its peers, and has received their names and groups.
     ///
-    /// That is the case when every discovery strategy has looked for nodes, every `keep_connected` peer has been tried, and
+    /// That is the case when every discovery strategy has been polled, every `keep_connected` peer has been tried, and
     /// the data that the connected peers share has arrived. A node that is alone is ready immediately. If several nodes
     /// start together, the first to be ready may therefore find no peer, but all later ones find it.
     ///
@@ -131,7 +131,8 @@ pub trait NodeExt {
         name: &str,
         pid: &impl AsRef<AnyPid>,
     ) -> impl Future<Output = Result<Lock, TableError>> + Send {
-        let (tables, pid) = (self.tables(), pid.as_ref().clone());
+        let tables = self.tables();
+        let pid = pid.as_ref().clone();
         async move { tables.register_strong(name, &pid).await }
     }
 
@@ -188,7 +189,7 @@ impl NodeExt for Node {
     }
 
     fn discovery(&self) -> Vec<StrategyStatus> {
-        finding::report(self)
+        discovery_config::report(self)
     }
 
     async fn ready(&self) {

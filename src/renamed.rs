@@ -1,7 +1,7 @@
-//! The earlier names of types, which programs still use.
+//! Deprecated names of types, which existing programs still use.
 //!
-//! A deprecated `use` warns nobody, and a type alias has no constructor. So the alias stands for the type, and a glob
-//! brings the constructor of the same name, for expressions and patterns.
+//! A deprecated `use` produces no warning, and a type alias has no constructor. So the alias provides the type, and a
+//! glob import provides the constructor of the same name, for expressions and patterns.
 
 mod constructors {
     pub use starlings_discovery::LookError;

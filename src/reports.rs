@@ -1,6 +1,6 @@
 //! The reports that every node has; `docs/reports.md` lists them.
 //!
-//! A node of a build without reports gives three of them by the calls of its inspector.
+//! For a node whose build has no reports, three of them are assembled from calls to its inspector.
 
 mod actors;
 mod process;
@@ -18,7 +18,7 @@ const SERVICES: &[&str] = &["service", "version", "own", "copied", "behind"];
 const EVENTS: &[&str] = &["ago", "topic", "kind", "about", "pid", "why"];
 const TOTALS: &[&str] = &["topic", "kind", "count"];
 
-/// Adds them to a node.
+/// Adds the built-in reports to a node.
 pub(crate) fn add(node: &Node) {
     let reports = Reports::of(node);
     process::add(&reports);
@@ -28,13 +28,16 @@ pub(crate) fn add(node: &Node) {
     starlings_registry::add_reports(node);
     starlings_cache::add_reports(node);
     reports.add_blocking("services", SERVICES, |node, rows| {
-        Services::of(node).holdings().into_iter().for_each(|held| rows.push(service_row(held)));
+        for held in Services::of(node).holdings() {
+            rows.push(service_row(held));
+        }
     });
     reports.add("events", EVENTS, async |node, mut rows| {
         let home = starlings_replication::home(&node);
         for (topic, Entry { at, kind, about, serial, why }) in node.journal().entries() {
             let text = |text: String| (!text.is_empty()).then_some(text).into();
-            let (ago, pid) = (at.elapsed().into(), serial.map(|it| home.sibling(it)).into());
+            let ago = at.elapsed().into();
+            let pid = serial.map(|it| home.sibling(it)).into();
             rows.push([ago, topic.name().into(), kind.into(), text(about), pid, text(why)]);
         }
         rows
@@ -61,7 +64,10 @@ async fn ask_earlier_build(node: &Node, of: &NodeId, query: Query) -> Result<Rep
         "node" => (process::NODE, vec![process::stats_row(inspector.stats().await?)]),
         "tree" => {
             let lines = inspector.tree().await?.into_iter();
-            (trees::TREE, lines.map(|line| trees::row((line, None))).collect())
+            (
+                trees::TREE,
+                lines.map(|actor| trees::row(inspector::Line { actor, is_silent: None })).collect(),
+            )
         }
         "services" => (SERVICES, holdings(node, of).await?.into_iter().map(service_row).collect()),
         _ => {
@@ -70,7 +76,9 @@ async fn ask_earlier_build(node: &Node, of: &NodeId, query: Query) -> Result<Rep
         }
     };
     let mut rows = Rows::new(columns, query)?;
-    all.into_iter().for_each(|row| rows.push(row));
+    for row in all {
+        rows.push(row);
+    }
     Ok(rows.finish())
 }
 

@@ -1,9 +1,9 @@
 //! The supervision tree of the node's own services, which `ARCHITECTURE.md` shows.
 //!
-//! Children start in order, so no peer is admitted before the services are up. They stop in reverse order, after
-//! the program's actors: other nodes do not find this one any more, the services say goodbye, the sessions end, then the
-//! services. Each may be killed at any time, since its state is kept outside of it: that of the registry and the
-//! caches, and the bound socket.
+//! Children start in order, so no peer is admitted before the services are up. They stop in reverse order, after the
+//! program's actors: discovery stops, the services announce that the node is leaving, the sessions close, and finally
+//! the services stop. Each child may be killed at any time, because its state lives outside the actor. This applies to
+//! the registry, the caches and the bound socket.
 
 mod registry;
 
@@ -25,7 +25,7 @@ use starlings_transport::{Pipe, Spawner, StartError, Transport, TransportConfig,
 
 use self::registry::NodeRegistry;
 use crate::builder::StartNodeError;
-use crate::finding::{self, Finding};
+use crate::discovery_config::{self, DiscoveryConfig};
 use crate::inspector::{Inspector, InspectorApart};
 
 /// The local name of the supervisor of a node's own services.
@@ -34,24 +34,24 @@ const SYSTEM: &str = "starlings.node";
 /// The local name of the supervisor of its sessions.
 const SESSIONS: &str = "starlings.sessions";
 
-/// The id of the child that ends the sessions.
+/// The id of the child that closes the sessions.
 const FAREWELL: &str = "transport";
 
-/// Another node, as the builder was given it.
+/// A peer that was configured on the builder.
 pub(crate) struct Peer {
     pub(crate) node: NodeId,
     pub(crate) address: String,
     pub(crate) is_kept: bool,
 }
 
-/// How a node is connected with others.
+/// The networking options of a node.
 pub(crate) struct Connections {
     pub(crate) config: TransportConfig,
     pub(crate) pipe: Arc<dyn Pipe>,
     pub(crate) peers: Vec<Peer>,
     pub(crate) full_mesh: bool,
     pub(crate) advertise: Option<String>,
-    pub(crate) finding: Finding,
+    pub(crate) discovery: DiscoveryConfig,
 }
 
 pub(crate) async fn start(
@@ -61,23 +61,25 @@ pub(crate) async fn start(
 ) -> Result<(), StartNodeError> {
     node.set_groups(Arc::new(NodeRegistry));
     Services::of(node).set_search(has_searched);
-    let (mut transport, mut meshed, mut kept, mut finding) = (None, None, Vec::new(), Vec::new());
+    let mut transport = None;
+    let mut mesh_child = None;
+    let mut kept = Vec::new();
+    let mut discovery_children = Vec::new();
     if let Some(connections) = connections {
-        let Connections { config, pipe, peers, full_mesh, advertise, finding: wanted } =
-            connections;
+        let Connections { config, pipe, peers, full_mesh, advertise, discovery } = connections;
         let opened = open_transport(node, config, pipe).await?;
         let known: Vec<_>;
         (kept, known) = peers.into_iter().partition(|peer| peer.is_kept);
         for Peer { node, address, .. } in known {
             opened.learn(node, address)?;
         }
-        finding = wanted.begin(node, &opened, advertise.as_ref())?;
+        discovery_children = discovery.into_children(node, &opened, advertise.as_ref())?;
         if full_mesh {
-            meshed = Some(mesh(node, Arc::clone(&opened), advertise));
+            mesh_child = Some(mesh(node, Arc::clone(&opened), advertise));
         }
         transport = Some(opened);
     }
-    // After the transport, which brings the service thread.
+    // This must follow the transport, which starts the service thread.
     crate::reports::add(node);
     let mut system = Supervisor::one_for_one()
         .name(SYSTEM)
@@ -97,7 +99,7 @@ pub(crate) async fn start(
             .into_iter()
             .fold(system, SupervisorSpec::child);
     }
-    if let Some(mesh) = meshed {
+    if let Some(mesh) = mesh_child {
         system = system.child(mesh);
     }
     if let Some(transport) = &transport {
@@ -110,8 +112,8 @@ pub(crate) async fn start(
         }
         let farewell = spec::<Farewell>(Arc::clone(transport)).id(FAREWELL).shutdown(leaving());
         system = system.child(sessions.into_child("sessions")).child(farewell);
-        // Last, and so ended first: a node that leaves is not found any more.
-        system = finding.into_iter().fold(system, SupervisorSpec::child);
+        // Discovery starts last and so stops first, after which a leaving node is no longer found.
+        system = discovery_children.into_iter().fold(system, SupervisorSpec::child);
     }
     let system = system.start(node).await?;
     node.set_system(&system);
@@ -119,21 +121,23 @@ pub(crate) async fn start(
     tracing::info!(node = %node.name(), address, "node started");
     if let Some(transport) = transport {
         leave_before_stop(node, &system);
-        // Not earlier: a session is a child of `sessions`.
+        // Dial only now, because sessions run under the supervisor `sessions`.
         for Peer { node, address, .. } in kept {
             transport.keep(node, address, reconnect())?;
         }
     }
-    node.run(end_with(node.clone(), node.monitor(&system)));
+    node.run(shut_down_with(node.clone(), node.monitor(&system)));
     Ok(())
 }
 
-/// Has the services say goodbye before their supervisor stops. The goodbye needs their servers, and a supervisor that is
-/// stopping restarts no child. The children after [`Farewell`] still stop first.
+/// Makes the services announce their departure before their supervisor stops. The announcement needs their servers, and
+/// a supervisor that is stopping restarts no child. The children after [`Farewell`] still stop first.
 fn leave_before_stop(node: &Node, system: &Pid<Supervisor>) {
-    let (own, supervisor) = (node.clone(), system.clone());
+    let own = node.clone();
+    let supervisor = system.clone();
     node.at_stop(system.any(), move |reason| {
-        let (node, reason) = (own.clone(), reason.clone());
+        let node = own.clone();
+        let reason = reason.clone();
         own.run(async move {
             let children = supervisor.which_children().await.unwrap_or_default();
             for child in children.into_iter().rev().take_while(|child| child.id != FAREWELL) {
@@ -145,8 +149,8 @@ fn leave_before_stop(node: &Node, system: &Pid<Supervisor>) {
     });
 }
 
-/// Shuts a node down whose own services have ended for good: it could not keep its guarantees.
-async fn end_with(node: Node, system: Monitor) {
+/// Shuts the node down when its system supervisor exits, since it cannot keep its guarantees without its services.
+async fn shut_down_with(node: Node, system: Monitor) {
     let down = system.await;
     if down.reason != ExitReason::Shutdown && !node.is_leaving() {
         tracing::error!(node = %node.name(), reason = %down.reason, "shutting the node down: its system services have failed");
@@ -189,15 +193,16 @@ pub(crate) fn set_heartbeat(
     Ok(transport.set_heartbeat(interval, missed_max)?)
 }
 
-/// Waits until all other nodes were tried, and what those that are connected share is known.
+/// Waits until all known nodes have been tried, and the data that the connected ones share has arrived.
 pub(crate) async fn ready(node: &Node) {
     let services = Services::of(node);
     until_ready(|| services.have_searched() && node.is_informed() && services.are_ready()).await;
 }
 
-/// Whether each strategy has looked for nodes, and each node to stay connected with was dialled.
+/// Whether every strategy has been polled, and every `keep_connected` peer has been dialled.
 fn has_searched(node: &Node) -> bool {
-    finding::is_settled(node) && transport(node).is_none_or(|transport| transport.has_tried_all())
+    discovery_config::is_settled(node)
+        && transport(node).is_none_or(|transport| transport.has_tried_all())
 }
 
 pub(crate) fn address(node: &Node) -> Option<String> {
@@ -211,7 +216,8 @@ pub(crate) fn transport(node: &Node) -> Option<Arc<Transport>> {
 /// Runs sessions as children of `sessions`, and dials, which are short, as plain tasks. The listener and the
 /// membership are left to [`Listener`] and [`Membership`], which can be restarted.
 fn supervised_on(node: &Node) -> Spawner {
-    let (node, sessions) = (node.clone(), AtomicU64::new(1));
+    let node = node.clone();
+    let sessions = AtomicU64::new(1);
 
     Arc::new(move |what, future| match what {
         "listener" | "membership" => drop(future),
@@ -224,8 +230,8 @@ fn supervised_on(node: &Node) -> Spawner {
     })
 }
 
-/// Starts a session under `sessions`. Without that supervisor, the session runs in this task: if the node is
-/// about to shut down, [`Farewell`] ends it in order.
+/// Starts a session under `sessions`. Without that supervisor, the session runs in this task, and [`Farewell`] still
+/// closes it gracefully if the node is shutting down.
 async fn supervise(node: Node, id: String, hosted: Hosted) {
     let session = spec::<Session>(hosted.clone()).id(id).temporary();
     let sessions = node.whereis(SESSIONS).map(|pid| node.pid::<Supervisor>(&pid));
@@ -258,7 +264,7 @@ impl fmt::Debug for Hosted {
     }
 }
 
-/// Runs one session. The actor ends with the session, and the session ends if the actor is killed.
+/// Runs one session. The actor exits when the session closes, and killing the actor closes the session.
 #[derive(Debug)]
 struct Session(Hosted);
 
@@ -290,12 +296,11 @@ impl Listener {
     #[cast]
     async fn accept(&mut self, cx: &mut Cx<Self>) {
         self.0.drive_listener().await;
-        cx.stop(over(&self.0));
+        cx.stop(task_exit_reason(&self.0));
     }
 }
 
-/// Takes part in gossip membership, if the node does. The transport owns the state, so a restart loses
-/// nothing.
+/// Runs gossip membership, if the node uses it. The transport owns the state, so a restart loses nothing.
 #[derive(Debug)]
 struct Membership(Arc<Transport>);
 
@@ -309,12 +314,12 @@ impl Membership {
     #[cast]
     async fn take_part(&mut self, cx: &mut Cx<Self>) {
         self.0.drive_membership().await;
-        cx.stop(over(&self.0));
+        cx.stop(task_exit_reason(&self.0));
     }
 }
 
-/// The exit reason of a service that the transport runs for as long as the node lives.
-fn over(transport: &Transport) -> ExitReason {
+/// Returns the exit reason for a transport task that has returned, although it should run as long as the node.
+fn task_exit_reason(transport: &Transport) -> ExitReason {
     if transport.is_stopping() {
         ExitReason::Shutdown
     } else {
@@ -322,8 +327,8 @@ fn over(transport: &Transport) -> ExitReason {
     }
 }
 
-/// Ends all sessions in order when the node shuts down. First the services say goodbye; then queues are flushed, and
-/// peers see `Shutdown`.
+/// Closes all sessions gracefully when the node shuts down. First the services announce their departure; then queues
+/// are flushed, and peers see `Shutdown`.
 #[derive(Debug)]
 struct Farewell(Arc<Transport>);
 
@@ -348,7 +353,7 @@ mod tests {
 
     use super::*;
 
-    /// Goal: a session that comes before its supervisor has started, or while that ends, is not lost.
+    /// Goal: a session that opens before its supervisor has started, or while the supervisor stops, is not lost.
     #[test]
     fn a_session_without_a_supervisor_runs() {
         let (done, mut is_done) = oneshot::channel();

@@ -1,4 +1,4 @@
-//! Waiting for changes of other nodes, which show on this one shortly after.
+//! Waiting for a condition, such as a change on another node becoming visible on this one.
 
 use std::future::Future;
 use std::panic::Location;
@@ -6,11 +6,11 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-/// Time between the first two checks of a condition; it doubles up to [`LOOK_MAX`].
-const LOOK_MIN: Duration = Duration::from_micros(100);
+/// The delay between the first two checks of a condition. It doubles up to [`POLL_MAX`].
+const POLL_MIN: Duration = Duration::from_micros(100);
 
 /// Longest time between two checks of a condition.
-const LOOK_MAX: Duration = Duration::from_millis(10);
+const POLL_MAX: Duration = Duration::from_millis(10);
 
 /// The error that `until` returns if its condition does not become true in time.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -51,14 +51,14 @@ pub fn until(
     let place = Location::caller();
     async move {
         let deadline = Instant::now() + within;
-        let mut wait = LOOK_MIN;
-        // A condition that never returns also ends at the deadline.
-        let looks = async {
+        let mut wait = POLL_MIN;
+        // The deadline also applies to a check that never returns.
+        let polling = async {
             while !holds().await {
                 tokio::time::sleep(wait).await;
-                wait = LOOK_MAX.min(2 * wait);
+                wait = POLL_MAX.min(2 * wait);
             }
         };
-        tokio::time::timeout_at(deadline, looks).await.map_err(|_| NeverTrue { place, within })
+        tokio::time::timeout_at(deadline, polling).await.map_err(|_| NeverTrue { place, within })
     }
 }

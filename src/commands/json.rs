@@ -1,4 +1,4 @@
-//! From typed arguments to a message, and from its answer to JSON.
+//! Builds a message from arguments that were typed in the shell, and converts its reply to JSON.
 
 use std::any::type_name;
 use std::time::Duration;
@@ -12,8 +12,8 @@ use starlings_runtime::{
 
 use super::{Answer, Refusal, Typed};
 
-/// Makes and sends one message.
-struct Sending<'a, A: Actor> {
+/// Builds and sends one message.
+struct JsonInvoker<'a, A: Actor> {
     node: &'a Node,
     from: &'a Origin,
     pid: Pid<A>,
@@ -33,16 +33,19 @@ pub(super) fn send<A: Remote>(
         "UnknownMethod",
         "the shell cannot send to this actor, because its type was not defined with #[actor]",
     ));
-    let (pid, args) = (node.pid::<A>(&typed.pid), typed.args.iter());
-    let mut sending = Sending { node, from, pid, typed, args, timeout, outcome };
+    let pid = node.pid::<A>(&typed.pid);
+    let args = typed.args.iter();
+    let mut invoker = JsonInvoker { node, from, pid, typed, args, timeout, outcome };
     let method = A::methods().iter().position(|method| method.name == typed.method);
-    method.and_then(|method| A::invoke(method, &mut sending));
-    let outcome = sending.outcome;
+    if let Some(method) = method {
+        A::invoke(method, &mut invoker);
+    }
+    let outcome = invoker.outcome;
     Box::pin(async move { outcome?.await })
 }
 
-impl<A: Actor> Sending<'_, A> {
-    /// Whether the message is what was meant: of that kind, and with all that was typed.
+impl<A: Actor> JsonInvoker<'_, A> {
+    /// Checks that the method is of the requested kind, call or cast, and that no arguments are left over.
     fn check(&self, is_call: bool) -> Result<(), Refusal> {
         let method = &self.typed.method;
         if is_call != self.typed.is_call {
@@ -63,7 +66,7 @@ impl<A: Actor> Sending<'_, A> {
     }
 }
 
-impl<A: Actor> Invoker<A> for Sending<'_, A> {
+impl<A: Actor> Invoker<A> for JsonInvoker<'_, A> {
     fn argument<T: DeserializeOwned>(&mut self, name: &'static str) -> Option<T> {
         let text = self.args.next().ok_or_else(|| "is missing".to_owned());
         let value = text.and_then(|text| {
@@ -95,7 +98,8 @@ impl<A: Actor> Invoker<A> for Sending<'_, A> {
     }
 }
 
-/// A value from its JSON; or else from the text itself; or else with pids in place of the texts that are pids.
+/// Parses an argument as JSON. If that fails, it also tries the text as a bare string, and with every string that
+/// spells a pid converted to that pid.
 fn read<T: DeserializeOwned>(
     node: &Node,
     from: &Origin,
@@ -120,7 +124,7 @@ fn with_pids(node: &Node, mut value: Value) -> Value {
     value
 }
 
-/// JSON, in which pids are texts.
+/// Converts a value to JSON, with pids as strings.
 pub(super) fn write(value: &impl Serialize) -> Answer {
     let unfit = |error| {
         Refusal::new(
@@ -137,15 +141,23 @@ pub(super) fn write(value: &impl Serialize) -> Answer {
     Ok(value.to_string())
 }
 
-/// Replaces the parts of a value for which there is another one.
+/// Recursively replaces each part of a value for which `by` returns a replacement.
 fn replace(value: &mut Value, by: &dyn Fn(&Value) -> Option<Value>) {
     if let Some(other) = by(value) {
         *value = other;
         return;
     }
     match value {
-        Value::Array(parts) => parts.iter_mut().for_each(|part| replace(part, by)),
-        Value::Object(parts) => parts.values_mut().for_each(|part| replace(part, by)),
+        Value::Array(parts) => {
+            for part in parts {
+                replace(part, by);
+            }
+        }
+        Value::Object(parts) => {
+            for part in parts.values_mut() {
+                replace(part, by);
+            }
+        }
         Value::Null | Value::Bool(_) | Value::Number(_) | Value::String(_) => {}
     }
 }

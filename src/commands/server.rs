@@ -11,47 +11,48 @@ use tokio::sync::Semaphore;
 
 use super::{Answer, Commands};
 
-/// Its local name.
+/// The local name of the command server.
 pub const COMMANDS: &str = "starlings.commands";
 
-/// Commands and calls that run at once; further ones get `Overloaded`. Count. People type them.
+/// Most commands and calls that run concurrently; further ones fail with `Overloaded`. The limit is low because people
+/// type them.
 const RUNNING_MAX: usize = 64;
 
 /// Runs the commands of a program for shells.
 #[derive(Debug)]
 pub struct CommandServer {
     commands: Arc<Commands>,
-    room: Arc<Semaphore>,
+    permits: Arc<Semaphore>,
 }
 
-/// What a node offers.
+/// The commands and actor types that a node offers.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Listed {
-    /// The name of each command, its arguments, and what it does.
+    /// The name, arguments and description of each command.
     pub commands: Vec<(String, String, String)>,
-    /// The name of each type, and those of its methods.
+    /// The name of each type, and the names of its methods.
     pub types: Vec<(String, Vec<String>)>,
 }
 
-/// A message as somebody has typed it.
+/// A message as it was typed in the shell.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Typed {
     /// The receiver.
     pub pid: AnyPid,
     /// The name of the method.
     pub method: String,
-    /// Each is JSON, or a text without its quotes.
+    /// The arguments, each of which is JSON or an unquoted string.
     pub args: Vec<String>,
-    /// Whether the method is meant to be a call.
+    /// Whether the user asked for a call, and not a cast.
     pub is_call: bool,
 }
 
-/// Why there is no answer.
+/// Why a command failed.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Refusal {
-    /// For scripts.
+    /// A machine-readable error kind.
     pub kind: String,
-    /// For people.
+    /// A human-readable description.
     pub message: String,
 }
 
@@ -65,10 +66,10 @@ impl Refusal {
 impl CommandServer {
     fn init(commands: Arc<Commands>, cx: &mut Cx<Self>) -> Result<Self, RegisterError> {
         cx.node().register(COMMANDS, &cx.pid())?;
-        Ok(Self { commands, room: Arc::new(Semaphore::new(RUNNING_MAX)) })
+        Ok(Self { commands, permits: Arc::new(Semaphore::new(RUNNING_MAX)) })
     }
 
-    /// What the node offers.
+    /// Lists the commands and actor types that the node offers.
     #[call]
     fn list(&self) -> Listed {
         let Commands { commands, types, .. } = &*self.commands;
@@ -80,7 +81,7 @@ impl CommandServer {
         Listed { commands: commands.collect(), types: types.collect() }
     }
 
-    /// Runs the command whose name the words begin with.
+    /// Runs the command whose name is the longest prefix of the words.
     #[call]
     fn run(
         &self,
@@ -89,7 +90,8 @@ impl CommandServer {
         reply: Reply<Result<String, Refusal>>,
         cx: &mut Cx<Self>,
     ) {
-        let (commands, node) = (Arc::clone(&self.commands), cx.node().clone());
+        let commands = Arc::clone(&self.commands);
+        let node = cx.node().clone();
         self.answer(cx.node(), reply, async move { commands.run(node, &from, &words).await });
     }
 
@@ -103,7 +105,8 @@ impl CommandServer {
         reply: Reply<Result<String, Refusal>>,
         cx: &mut Cx<Self>,
     ) {
-        let (commands, node) = (Arc::clone(&self.commands), cx.node().clone());
+        let commands = Arc::clone(&self.commands);
+        let node = cx.node().clone();
         self.answer(
             cx.node(),
             reply,
@@ -113,14 +116,14 @@ impl CommandServer {
 }
 
 impl CommandServer {
-    /// All code of the program runs in a task of its own: its panic is an answer.
+    /// Runs the program's code in a separate task, so that a panic becomes an error reply.
     fn answer(
         &self,
         node: &Node,
         reply: Reply<Answer>,
         work: impl Future<Output = Answer> + Send + 'static,
     ) {
-        let Ok(place) = Arc::clone(&self.room).try_acquire_owned() else {
+        let Ok(permit) = Arc::clone(&self.permits).try_acquire_owned() else {
             let why = format!(
                 "the node is already running its limit of {RUNNING_MAX} shell commands: see its log for which ones, and try again later"
             );
@@ -129,7 +132,7 @@ impl CommandServer {
         let working = node.run(work);
         node.run(async move {
             let answer = working.await.unwrap_or_else(|error| Err(Refusal::new("Panicked", error)));
-            drop(place);
+            drop(permit);
             reply.send(answer);
         });
     }
@@ -151,7 +154,8 @@ impl Commands {
     async fn send(&self, node: &Node, from: &Origin, typed: &Typed, timeout: Duration) -> Answer {
         let actor =
             node.actor_info(&typed.pid).ok_or_else(|| Refusal::new("NoProc", CallError::NoProc))?;
-        let (name, method) = (&*actor.type_name, &*typed.method);
+        let name = &*actor.type_name;
+        let method = &*typed.method;
         let Some(known) = self.types.get(name) else {
             let why =
                 format!("the program has not registered the type {name} with `Commands::actor`");
@@ -168,10 +172,11 @@ impl Commands {
         (known.send)(node, from, typed, timeout).await
     }
 
-    /// Asks the rule, and logs its answer.
+    /// Checks the program's `allow` rule, and logs the decision.
     fn admit(&self, node: &Node, from: &Origin, what: &str) -> Result<(), Refusal> {
         let peer: &NodeId = from.instance().map_or_else(|| node.name(), |it| &it.node);
-        let (node, command) = (node.name(), Plain(what));
+        let node = node.name();
+        let command = Plain(what);
         if self.rule.as_ref().is_some_and(|allows| !allows(peer, what)) {
             tracing::warn!(%node, %peer, %command, "refused a shell command that the program does not allow");
             return Err(Refusal::new(

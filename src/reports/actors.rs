@@ -1,7 +1,7 @@
-//! The reports `actors` and `types`: one look at each actor, compared with the look before.
+//! The reports `actors` and `types`, which sample every actor and compare the result with the previous sample.
 //!
-//! Nothing is counted while nobody looks. So a rate, and the time for which an actor has been at one message, are known
-//! from the second look on.
+//! Nothing is measured between reports. An actor's message rate, and the time that it has spent on its current message,
+//! are therefore known only from the second sample on.
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::{Arc, Weak};
@@ -12,11 +12,11 @@ use starlings_replication::{Cell, Reports, Rows};
 use starlings_runtime::{Node, Seen};
 use tokio::time::Instant;
 
-/// Least time over which a rate is measured. 500 ms: looks that come sooner repeat it.
-const RATE_OVER_MIN: Duration = Duration::from_millis(500);
+/// Shortest interval over which a rate is measured. A report that comes sooner repeats the previous rate.
+const RATE_INTERVAL_MIN: Duration = Duration::from_millis(500);
 
-/// How long a look is kept. 5 min: longer than the interval of a scraper.
-const KEPT_FOR: Duration = Duration::from_secs(5 * 60);
+/// How long a sample is kept. Five minutes is longer than the interval of a metrics scraper.
+const SAMPLE_TTL: Duration = Duration::from_secs(5 * 60);
 
 const ACTORS: &[&str] = &[
     "pid",
@@ -34,29 +34,29 @@ const ACTORS: &[&str] = &[
 ];
 const TYPES: &[&str] = &["type", "actors", "mailbox", "oldest", "busy", "rate", "bytes", "dropped"];
 
-/// The last look of a node. Its lock also makes looks take turns, so that they use one core at most.
+/// Holds a node's last sample. The lock also serializes sampling, so that it uses at most one core.
 #[derive(Default)]
-struct Earlier(Mutex<Option<Look>>);
+struct Sampler(Mutex<Option<Sample>>);
 
-struct Look {
+struct Sample {
     at: Instant,
-    /// By serial; without those that have never done anything.
+    /// Keyed by serial. Actors that have never started on a message are omitted.
     actors: HashMap<u64, Progress, foldhash::fast::RandomState>,
 }
 
-/// How far an actor had come.
+/// An actor's progress at the time of a sample.
 #[derive(Clone, Copy, Default)]
 struct Progress {
     handled: u64,
-    /// Messages a second since the look before.
+    /// Messages per second since the previous sample.
     rate: u64,
-    /// The first look that found it at its present message.
+    /// The time of the first sample that found the actor at its current message.
     busy_since: Option<Instant>,
 }
 
-/// What two looks tell of an actor, or of all of a type.
+/// What two samples reveal about an actor, or about all actors of a type.
 #[derive(Clone, Copy, Default)]
-struct Pace {
+struct Activity {
     rate: Option<u64>,
     busy: Option<Duration>,
 }
@@ -66,23 +66,25 @@ struct Sums {
     actors: u64,
     mailbox: u64,
     oldest: Option<Duration>,
-    pace: Pace,
+    activity: Activity,
     bytes: u64,
     dropped: u64,
 }
 
 pub(super) fn add(reports: &Reports) {
-    let earlier = Arc::new(Earlier::default());
-    let of_types = Arc::clone(&earlier);
+    let sampler = Arc::new(Sampler::default());
+    let of_types = Arc::clone(&sampler);
     reports.add_blocking("actors", ACTORS, move |node, rows| {
-        earlier.look(node, |seen, pace| {
-            actor_row(seen, pace).into_iter().for_each(|it| rows.push(it));
+        sampler.sample(node, |seen, activity| {
+            if let Some(row) = actor_row(seen, activity) {
+                rows.push(row);
+            }
         });
     });
     reports.add_blocking("types", TYPES, move |node, rows| types(&of_types, node, rows));
 }
 
-fn actor_row(seen: &Seen<'_>, pace: Pace) -> Option<Vec<Cell>> {
+fn actor_row(seen: &Seen<'_>, activity: Activity) -> Option<Vec<Cell>> {
     let actor = seen.info()?;
     let names = (!actor.names.is_empty()).then(|| actor.names.join(" "));
     Some(vec![
@@ -95,27 +97,29 @@ fn actor_row(seen: &Seen<'_>, pace: Pace) -> Option<Vec<Cell>> {
         actor.postponed.into(),
         actor.dropped.into(),
         actor.links.len().into(),
-        pace.busy.into(),
-        pace.rate.into(),
+        activity.busy.into(),
+        activity.rate.into(),
         seen.bytes.into(),
     ])
 }
 
-fn types(earlier: &Arc<Earlier>, node: &Node, rows: &mut Rows) {
+fn types(sampler: &Arc<Sampler>, node: &Node, rows: &mut Rows) {
     let mut types: BTreeMap<&str, Sums> = BTreeMap::new();
-    earlier.look(node, |seen, pace| {
+    sampler.sample(node, |seen, activity| {
         let sums = types.entry(seen.type_name).or_default();
         sums.actors += 1;
         sums.mailbox += seen.mailbox_len;
         sums.bytes += seen.bytes;
         sums.dropped += seen.dropped;
         sums.oldest = sums.oldest.max(seen.oldest);
-        sums.pace.busy = sums.pace.busy.max(pace.busy);
-        sums.pace.rate = pace.rate.map(|rate| rate + sums.pace.rate.unwrap_or(0));
+        sums.activity.busy = sums.activity.busy.max(activity.busy);
+        sums.activity.rate = activity.rate.map(|rate| rate + sums.activity.rate.unwrap_or(0));
     });
-    for (name, Sums { actors, mailbox, oldest, pace, bytes, dropped }) in types {
-        let (busy, rate) = (pace.busy.into(), pace.rate.into());
-        let (bytes, dropped) = (bytes.into(), dropped.into());
+    for (name, Sums { actors, mailbox, oldest, activity, bytes, dropped }) in types {
+        let busy = activity.busy.into();
+        let rate = activity.rate.into();
+        let bytes = bytes.into();
+        let dropped = dropped.into();
         rows.push([
             name.into(),
             actors.into(),
@@ -129,17 +133,17 @@ fn types(earlier: &Arc<Earlier>, node: &Node, rows: &mut Rows) {
     }
 }
 
-impl Earlier {
-    fn look(self: &Arc<Self>, node: &Node, mut visit: impl FnMut(&Seen<'_>, Pace)) {
-        let mut earlier = self.0.lock();
+impl Sampler {
+    fn sample(self: &Arc<Self>, node: &Node, mut visit: impl FnMut(&Seen<'_>, Activity)) {
+        let mut previous = self.0.lock();
         let now = Instant::now();
-        let passed = earlier.as_ref().map(|look| now.saturating_duration_since(look.at));
-        let is_new = passed.is_none_or(|passed| passed >= RATE_OVER_MIN);
+        let passed = previous.as_ref().map(|sample| now.saturating_duration_since(sample.at));
+        let is_new = passed.is_none_or(|passed| passed >= RATE_INTERVAL_MIN);
         let mut actors = HashMap::default();
         node.each_actor(|seen| {
             let has_begun = seen.is_busy || seen.handled > 0;
             let before =
-                earlier.as_ref().filter(|_| has_begun).and_then(|it| it.actors.get(&seen.serial));
+                previous.as_ref().filter(|_| has_begun).and_then(|it| it.actors.get(&seen.serial));
             let mut progress = before.copied().unwrap_or_default();
             let count = seen.handled.saturating_sub(progress.handled);
             let since = progress.busy_since.filter(|_| seen.is_busy && count == 0);
@@ -151,22 +155,22 @@ impl Earlier {
                 actors.insert(seen.serial, progress);
             }
             let busy = since.map(|since| now.saturating_duration_since(since));
-            let busy = busy.filter(|busy| *busy >= RATE_OVER_MIN);
-            visit(&seen, Pace { rate: passed.map(|_| progress.rate), busy });
+            let busy = busy.filter(|busy| *busy >= RATE_INTERVAL_MIN);
+            visit(&seen, Activity { rate: passed.map(|_| progress.rate), busy });
         });
-        if is_new && earlier.replace(Look { at: now, actors }).is_none() {
-            node.service_platform().spawn(Box::pin(forget(Arc::downgrade(self))));
+        if is_new && previous.replace(Sample { at: now, actors }).is_none() {
+            node.service_platform().spawn(Box::pin(expire_sample(Arc::downgrade(self))));
         }
     }
 }
 
-/// Frees the last look once nobody looks any more.
-async fn forget(earlier: Weak<Earlier>) {
+/// Frees the last sample once reports are no longer requested.
+async fn expire_sample(sampler: Weak<Sampler>) {
     loop {
-        tokio::time::sleep(KEPT_FOR).await;
-        let Some(earlier) = earlier.upgrade() else { return };
-        let Some(mut look) = earlier.0.try_lock() else { continue };
-        if look.take_if(|look| look.at.elapsed() >= KEPT_FOR).is_some() {
+        tokio::time::sleep(SAMPLE_TTL).await;
+        let Some(sampler) = sampler.upgrade() else { return };
+        let Some(mut sample) = sampler.0.try_lock() else { continue };
+        if sample.take_if(|sample| sample.at.elapsed() >= SAMPLE_TTL).is_some() {
             return;
         }
     }

@@ -1,4 +1,5 @@
-//! The report `node`: the counts of the node, what its process takes, and how long work waits for the program's threads.
+//! The report `node`: the node's counters, its process's resource usage, and the scheduling lag of the program's
+//! threads.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -12,10 +13,10 @@ use tokio::time::{Instant, timeout};
 use crate::inspector::{self, NodeStats};
 use crate::system::transport;
 
-/// How long the report waits for the program's threads. 100 ms: the next report tells how much longer they took.
+/// How long the report waits for the program's threads. If they take longer, the next report shows by how much.
 const LAG_WAIT_MAX: Duration = Duration::from_millis(100);
 
-/// The unit of the times in `/proc`, on all that Linux runs on.
+/// The unit of the times in `/proc`, on every platform that Linux supports.
 const TICK: Duration = Duration::from_millis(10);
 
 pub(super) const NODE: &[&str] = &[
@@ -42,7 +43,7 @@ pub(super) const NODE: &[&str] = &[
     "has_gossip",
 ];
 
-/// The last task that was given to the program's threads: since when it waits, or how long it has waited.
+/// The last probe task that was spawned on the program's threads: when it was spawned and, once it has run, its delay.
 #[derive(Default)]
 struct Probe(Mutex<Option<(Instant, watch::Receiver<Option<Duration>>)>>);
 
@@ -70,7 +71,7 @@ fn row(node: &Node, lag: Duration) -> Vec<Cell> {
     row
 }
 
-/// The cells that a build without reports knows.
+/// The cells that are also available from a build without reports.
 pub(super) fn stats_row(stats: NodeStats) -> Vec<Cell> {
     let NodeStats { actors, spawned, exited, refused, undeliverable, nodes, address } = stats;
     let counts = [actors, spawned, exited, refused, undeliverable].map(Cell::from);
@@ -78,13 +79,14 @@ pub(super) fn stats_row(stats: NodeStats) -> Vec<Cell> {
 }
 
 impl Probe {
-    /// How long a new task waits for a thread of the program. One task waits at most.
+    /// Measures how long a new task waits for one of the program's threads. At most one probe task is pending.
     async fn lag(&self, node: &Node) -> Duration {
         let (since, mut waited) = {
             let mut last = self.0.lock();
             last.take_if(|(_, waited)| waited.has_changed().is_err());
             let begin = || {
-                let (since, (done, waited)) = (Instant::now(), watch::channel(None));
+                let since = Instant::now();
+                let (done, waited) = watch::channel(None);
                 node.run(async move { done.send_replace(Some(since.elapsed())) });
                 (since, waited)
             };
@@ -95,14 +97,14 @@ impl Probe {
     }
 }
 
-/// `None` where there is no `/proc`.
+/// Returns `None` on systems without `/proc`.
 fn resident_bytes() -> Option<u64> {
     let status = std::fs::read_to_string("/proc/self/status").ok()?;
     let line = status.lines().find_map(|line| line.strip_prefix("VmRSS:"))?;
     Some(line.split_whitespace().next()?.parse::<u64>().ok()? << 10)
 }
 
-/// Of all threads, in user and system mode. Source: proc_pid_stat(5), fields 14 and 15.
+/// The CPU time of all threads, in user and system mode. Source: proc_pid_stat(5), fields 14 and 15.
 fn processor_time() -> Option<Duration> {
     let stat = std::fs::read_to_string("/proc/self/stat").ok()?;
     // The name of the program, the second field, may hold spaces and brackets.

@@ -1,4 +1,4 @@
-//! The reports `sessions` and `lanes`: what a node sends to others and gets from them.
+//! The reports `sessions` and `lanes`: the traffic between a node and its peers.
 
 use starlings_replication::{Cell, Report, Reports};
 use starlings_runtime::NodeId;
@@ -15,7 +15,9 @@ pub(super) fn add(reports: &Reports) {
         let hidden = node.hidden_nodes();
         for session in transport(&node).into_iter().flat_map(|it| it.traffic().1) {
             let mut sum = Traffic::default();
-            session.lanes.into_iter().for_each(|lane| sum += lane);
+            for lane in session.lanes {
+                sum += lane;
+            }
             let mut row = row(session.peer.as_str(), sum);
             row.extend([node.paused_on(&session.peer).into(), session.age.into()]);
             row.extend([session.address.into(), hidden.contains(&session.peer).into()]);
@@ -25,7 +27,9 @@ pub(super) fn add(reports: &Reports) {
     });
     reports.add("lanes", LANES, async |node, mut rows| {
         let lanes = transport(&node).map(|it| it.traffic().0).unwrap_or_default();
-        LANE_KINDS.into_iter().zip(lanes).for_each(|(kind, lane)| rows.push(row(kind, lane)));
+        for (kind, lane) in LANE_KINDS.into_iter().zip(lanes) {
+            rows.push(row(kind, lane));
+        }
         rows
     });
 }
@@ -36,7 +40,7 @@ fn row(name: &str, traffic: Traffic) -> Vec<Cell> {
     std::iter::once(name.into()).chain(counts).collect()
 }
 
-/// The visible peers in a report `sessions`, and their addresses.
+/// Extracts the visible peers and their addresses from a `sessions` report.
 #[doc(hidden)]
 #[must_use]
 pub fn peers_in(sessions: &Report) -> Vec<(NodeId, Option<String>)> {

@@ -1,4 +1,5 @@
-//! The reports `tree` and `outline`: the supervision trees line by line, and with many equal siblings as one line.
+//! The reports `tree`, which lists the supervision trees, and `outline`, which folds many siblings of one type into one
+//! line.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -8,13 +9,13 @@ use starlings_runtime::Node;
 
 use crate::inspector::{self, Line, TreeNode};
 
-/// How long these reports wait for a supervisor. 500 ms: one that takes longer is worth a look.
+/// How long these reports wait for a supervisor. One that takes longer than 500 ms deserves the operator's attention.
 const SUPERVISOR_WAIT_MAX: Duration = Duration::from_millis(500);
 
-/// Children of one type and supervisor that keep their own lines in the outline. Count. More do not fit into a glance.
+/// Most children of one type under one supervisor that keep their own lines in the outline. More are hard to scan.
 const SIBLINGS_MAX: u64 = 8;
 
-/// About what a line costs its supervisor and the walk. The time of the walk would count the waits too.
+/// The estimated CPU cost of one line, to its supervisor and to the walk. Timing the walk would also count its waits.
 const LINE_COST: Duration = Duration::from_micros(2);
 
 pub(super) const TREE: &[&str] =
@@ -26,7 +27,9 @@ pub(super) fn add(reports: &Reports) {
     reports.add("tree", TREE, async |node, mut rows| {
         let lines = walk(&node, &mut rows).await;
         rows.aside_on(&node.platform().here(), |rows| {
-            lines.into_iter().for_each(|line| rows.push(row(line)));
+            for line in lines {
+                rows.push(row(line));
+            }
         })
         .await
     });
@@ -47,40 +50,44 @@ async fn walk(node: &Node, rows: &mut Rows) -> Vec<Line> {
     lines
 }
 
-pub(super) fn row((line, is_silent): Line) -> Vec<Cell> {
-    let TreeNode { depth, id, pid, type_name, restarts, mailbox_len } = line;
-    let (restarts, mailbox) = (restarts.into(), mailbox_len.into());
+pub(super) fn row(Line { actor, is_silent }: Line) -> Vec<Cell> {
+    let TreeNode { depth, id, pid, type_name, restarts, mailbox_len } = actor;
+    let restarts = restarts.into();
+    let mailbox = mailbox_len.into();
     vec![depth.into(), id.into(), pid.into(), type_name.into(), restarts, mailbox, is_silent.into()]
 }
 
-/// Of many siblings of one type, the one with the most restarts, or else the fullest mailbox, stands for all.
+/// Folds many siblings of one type into the worst of them: a silent supervisor, or else the one with the most restarts,
+/// or else the one with the fullest mailbox. Returns each remaining line with the number of actors that it represents.
 fn fold(lines: Vec<Line>) -> Vec<(Line, u64)> {
-    let (mut parents, mut families) = (Vec::new(), Vec::new());
+    let mut parents = Vec::new();
+    let mut families = Vec::new();
     let mut worst: BTreeMap<_, (u64, _, usize)> = BTreeMap::new();
-    for (at, (line, is_silent)) in lines.iter().enumerate() {
+    for (at, Line { actor: line, is_silent }) in lines.iter().enumerate() {
         parents.truncate(line.depth as usize);
         let family = (parents.last().copied(), &*line.type_name);
-        let trouble = (*is_silent, line.restarts, line.mailbox_len);
-        let (count, most, place) = worst.entry(family).or_insert((0, trouble, at));
+        let severity = (*is_silent, line.restarts, line.mailbox_len);
+        let (count, worst_severity, worst_at) = worst.entry(family).or_insert((0, severity, at));
         *count += 1;
-        if trouble > *most {
-            (*most, *place) = (trouble, at);
+        if severity > *worst_severity {
+            *worst_severity = severity;
+            *worst_at = at;
         }
         families.push(family);
         parents.push(at);
     }
-    let stands_for = |(at, family)| match worst.get(family) {
-        Some(&(count, _, place)) if count > SIBLINGS_MAX => (at == place).then_some(count),
+    let represented_count = |(at, family)| match worst.get(family) {
+        Some(&(count, _, worst_at)) if count > SIBLINGS_MAX => (at == worst_at).then_some(count),
         Some(_) | None => Some(1),
     };
-    let counts: Vec<_> = families.iter().enumerate().map(stands_for).collect();
-    // The descendants of a line that is left out go with it.
+    let counts: Vec<_> = families.iter().enumerate().map(represented_count).collect();
+    // When a line is omitted, so are its descendants.
     let mut left_out = u32::MAX;
     let kept = lines.into_iter().zip(counts).filter_map(|(line, count)| {
-        if line.0.depth > left_out {
+        if line.actor.depth > left_out {
             return None;
         }
-        left_out = if count.is_some() { u32::MAX } else { line.0.depth };
+        left_out = if count.is_some() { u32::MAX } else { line.actor.depth };
         Some((line, count?))
     });
     kept.collect()
@@ -91,8 +98,10 @@ mod tests {
     use super::*;
 
     fn line(depth: u32, id: &str, type_name: &str, restarts: u64) -> Line {
-        let (id, type_name) = (id.to_owned(), type_name.to_owned());
-        (TreeNode { depth, id, pid: None, type_name, restarts, mailbox_len: None }, None)
+        let id = id.to_owned();
+        let type_name = type_name.to_owned();
+        let actor = TreeNode { depth, id, pid: None, type_name, restarts, mailbox_len: None };
+        Line { actor, is_silent: None }
     }
 
     #[test]
@@ -104,7 +113,7 @@ mod tests {
         }
         lines.push(line(1, "prices", "prices", 0));
         let folded = fold(lines);
-        let folded: Vec<_> = folded.iter().map(|(line, count)| (&*line.0.id, *count)).collect();
+        let folded: Vec<_> = folded.iter().map(|(line, count)| (&*line.actor.id, *count)).collect();
         assert_eq!(folded, [("shop", 1), ("cart-7", 20), ("item-7", 1), ("prices", 1)]);
     }
 }

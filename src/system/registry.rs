@@ -1,4 +1,4 @@
-//! Fills the runtime's port to groups and names with the registry.
+//! Implements the runtime's `RegistryPort` on top of the registry, the keyed actors and the tables.
 
 use std::sync::Arc;
 
@@ -62,7 +62,9 @@ impl RegistryPort for NodeRegistry {
         name: &str,
         pid: &AnyPid,
     ) -> BoxFuture<'static, Result<(), SpawnError>> {
-        let (tables, name, pid) = (Tables::of(node), name.to_owned(), pid.clone());
+        let tables = Tables::of(node);
+        let name = name.to_owned();
+        let pid = pid.clone();
         Box::pin(async move {
             match tables.register_within(&name, &pid, STRONG_NAME_WAIT).await {
                 Ok(_kept_by_the_actor) => Ok(()),

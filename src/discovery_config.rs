@@ -1,4 +1,4 @@
-//! How this node finds others, and is found by them.
+//! Sets up the discovery strategies and the port mapper from the builder's options and the environment.
 
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::sync::Arc;
@@ -10,28 +10,36 @@ use starlings_discovery::{
 use starlings_runtime::{ChildSpec, Node};
 use starlings_transport::{Transport, reconnect};
 
-/// Strategies for nodes that are started without one: texts, with white space between them.
+/// The environment variable with the strategies of a node that has none configured, as URLs separated by white space.
 const DISCOVER: &str = "STARLINGS_DISCOVER";
 
-/// Where the names of this machine are served: `IP:PORT`, or `off`.
+/// The environment variable with the port mapper's address: `IP:PORT`, or `off`.
 const NAMES: &str = "STARLINGS_NAMES";
 
-/// What a program says about it.
+/// The builder's discovery options.
 #[derive(Debug, Default)]
-pub(crate) struct Finding {
+pub(crate) struct DiscoveryConfig {
     pub(crate) urls: Vec<String>,
     pub(crate) strategies: Vec<Arc<dyn Strategy>>,
-    /// Where names are served, or that there are none; without either, the environment decides.
-    pub(crate) names: Option<Option<SocketAddr>>,
+    pub(crate) port_mapper: PortMapper,
 }
 
-impl Finding {
-    pub(crate) const fn is_wanted(&self) -> bool {
+/// The port mapper's setting, from the builder or the environment. The builder takes precedence.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) enum PortMapper {
+    #[default]
+    Unset,
+    Off,
+    At(SocketAddr),
+}
+
+impl DiscoveryConfig {
+    pub(crate) const fn is_enabled(&self) -> bool {
         !self.urls.is_empty() || !self.strategies.is_empty()
     }
 
-    /// The services for it.
-    pub(crate) fn begin(
+    /// Sets up discovery, and returns the child specs of its actors.
+    pub(crate) fn into_children(
         self,
         node: &Node,
         transport: &Arc<Transport>,
@@ -41,7 +49,7 @@ impl Finding {
             // The simulator connects the nodes.
             return Ok(Vec::new());
         }
-        let Self { mut urls, mut strategies, names } = self;
+        let Self { mut urls, mut strategies, port_mapper } = self;
         if urls.is_empty() && strategies.is_empty() {
             let found = std::env::var(DISCOVER).unwrap_or_default();
             urls.extend(found.split_whitespace().map(ToOwned::to_owned));
@@ -51,7 +59,7 @@ impl Finding {
         }
         let mut children = Vec::new();
         let finds_machine = strategies.iter().any(|strategy| strategy.url() == Machine.url());
-        let mapper = mapper(names, finds_machine, node, transport)?;
+        let mapper = mapper(port_mapper, finds_machine, node, transport)?;
         if let Some(mapper) = &mapper {
             transport.set_locator(Arc::new(Locator(Arc::clone(mapper))));
             children.extend(mapper.child());
@@ -69,53 +77,55 @@ impl Finding {
     }
 }
 
-/// The part that a node takes in the names of this machine. One that others can reach anyway is found there only if the
-/// program, the environment or its own strategy says so.
+/// Creates the node's port mapper, unless it is off. A node that listens on a non-loopback address registers only if
+/// the program, the environment or the strategy `machine:` asks for that.
 fn mapper(
-    names: Option<Option<SocketAddr>>,
+    configured: PortMapper,
     finds_machine: bool,
     node: &Node,
     transport: &Transport,
 ) -> Result<Option<Arc<Mapper>>, UrlError> {
-    let said = match names {
-        Some(said) => Some(said),
-        None => named_place()?,
+    let setting =
+        if configured == PortMapper::Unset { port_mapper_from_env()? } else { configured };
+    let place = match setting {
+        PortMapper::Unset => Some(Mapper::PLACE),
+        PortMapper::Off => None,
+        PortMapper::At(place) => Some(place),
     };
-    let place = said.unwrap_or(Some(Mapper::PLACE));
-    // Other pipes have other addresses.
+    // The port mapper works only with transports that use IP addresses.
     let any = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 1).to_string();
     let Some(place) = place.filter(|_| transport.check(&any).is_ok()) else { return Ok(None) };
-    let is_here = |address: &&str| {
+    let should_register = |address: &&str| {
         let address = address.parse::<SocketAddr>();
-        let is_wanted = said.is_some() || finds_machine;
-        address.is_ok_and(|address| is_wanted || address.ip().is_loopback())
+        let is_requested = setting != PortMapper::Unset || finds_machine;
+        address.is_ok_and(|address| is_requested || address.ip().is_loopback())
     };
-    let address = transport.local_address().filter(is_here).map(ToOwned::to_owned);
+    let address = transport.local_address().filter(should_register).map(ToOwned::to_owned);
     let cluster = (transport.cluster(), transport.seal(NAMES_PURPOSE));
     Ok(Some(Mapper::new(place, cluster, node.instance(), address)))
 }
 
-/// What the environment says of the names of this machine.
-fn named_place() -> Result<Option<Option<SocketAddr>>, UrlError> {
-    let Ok(text) = std::env::var(NAMES) else { return Ok(None) };
+/// Reads the port mapper's setting from the environment.
+fn port_mapper_from_env() -> Result<PortMapper, UrlError> {
+    let Ok(text) = std::env::var(NAMES) else { return Ok(PortMapper::Unset) };
     let text = text.trim();
     if text.is_empty() || text.eq_ignore_ascii_case("off") {
-        return Ok(Some(None));
+        return Ok(PortMapper::Off);
     }
     let place = text.parse().map_err(|_| UrlError::Bad {
         url: format!("{NAMES}={text}"),
         why: "the variable must be `off`, or an address such as 127.0.0.1:4368".to_owned(),
     })?;
-    Ok(Some(Some(place)))
+    Ok(PortMapper::At(place))
 }
 
-/// What each strategy of a node knows.
+/// Returns the status of each of a node's strategies.
 pub(crate) fn report(node: &Node) -> Vec<StrategyStatus> {
     let found = node.find_extension::<Arc<Discovery>>();
     found.map(|discovery| discovery.report()).unwrap_or_default()
 }
 
-/// Whether all strategies have looked, and what they have found was tried.
+/// Whether every strategy has been polled, and every address that was found has been tried.
 pub(crate) fn is_settled(node: &Node) -> bool {
     let found = node.find_extension::<Arc<Discovery>>();
     found.is_none_or(|discovery| discovery.is_settled())
