@@ -4,6 +4,7 @@ use std::error::Error;
 use std::time::Duration;
 
 use starlings::prelude::*;
+#[cfg(unix)]
 use tokio::signal::unix::{SignalKind, signal};
 
 struct Till {
@@ -30,8 +31,14 @@ impl Till {
 #[tokio::main]
 async fn main() -> Result<(), Box<dyn Error>> {
     // First: in a container, a signal that comes before its handler is lost.
+    #[cfg(unix)]
     let mut stop = signal(SignalKind::terminate())?;
+    #[cfg(unix)]
     let mut interrupt = signal(SignalKind::interrupt())?;
+    #[cfg(windows)]
+    let mut stop = tokio::signal::windows::ctrl_close()?;
+    #[cfg(windows)]
+    let mut interrupt = tokio::signal::windows::ctrl_c()?;
 
     let args: Vec<String> = std::env::args().skip(1).collect();
     let [name, address, other, other_address] = &args[..] else {

@@ -495,10 +495,11 @@ impl NodeBuilder {
     /// transport, which also determines the form of addresses.
     ///
     /// ```no_run
+    /// # #[cfg(unix)]
+    /// # async fn doc() -> Result<(), Box<dyn std::error::Error>> {
     /// use starlings::pipe::UnixPipe;
     /// use starlings::prelude::*;
     ///
-    /// # async fn doc() -> Result<(), Box<dyn std::error::Error>> {
     /// let builder = Node::builder("a@localhost").pipe(UnixPipe);
     /// let builder = builder.cookie(std::fs::read("cookie")?);
     /// let node = builder.listen("unix:/run/shop/a.sock").start().await?;

@@ -11,6 +11,7 @@ use starlings::prelude::*;
 use starlings_observer::Observer;
 use tokio::io::{AsyncBufReadExt as _, AsyncWriteExt as _, BufStream};
 use tokio::net::{TcpListener, TcpStream};
+#[cfg(unix)]
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::task::JoinSet;
 
@@ -30,7 +31,10 @@ impl Clerk {
 
 #[tokio::main]
 async fn main() -> Result<(), Box<dyn Error>> {
+    #[cfg(unix)]
     let mut stop = signal(SignalKind::terminate())?;
+    #[cfg(windows)]
+    let mut stop = tokio::signal::windows::ctrl_shutdown()?;
     tracing_subscriber::fmt().with_writer(std::io::stderr).log_internal_errors(false).init();
     let seconds = |name| Ok::<_, Box<dyn Error>>(Duration::from_secs(var(name)?.parse()?));
     let (withdraw, drain) = (seconds("WITHDRAW_SECONDS")?, seconds("DRAIN_SECONDS")?);

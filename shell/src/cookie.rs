@@ -4,10 +4,12 @@
 use std::ffi::OsString;
 use std::fs::{File, OpenOptions};
 use std::io::{self, Read as _, Write as _};
-use std::os::unix::ffi::OsStringExt as _;
+#[cfg(unix)]
 use std::os::unix::fs::{OpenOptionsExt as _, PermissionsExt as _};
 use std::path::{Path, PathBuf};
 
+use rand::TryRng as _;
+use rand::rngs::SysRng;
 use starlings::Cookie;
 
 /// The file in the home directory.
@@ -26,6 +28,7 @@ pub(crate) enum CookieError {
     #[error("the cookie file {path} cannot be read: {why}")]
     Unreadable { path: PathBuf, why: io::Error },
     /// Others can read the file.
+    #[cfg(unix)]
     #[error(
         "the cookie file {path} is accessible to other users (mode {mode:03o}): run chmod 600 {path}"
     )]
@@ -56,7 +59,7 @@ pub(crate) fn find(
         return read(file);
     }
     if let Some(cookie) = variable {
-        return non_empty(cookie.into_vec(), "STARLINGS_COOKIE");
+        return non_empty(cookie.into_encoded_bytes(), "STARLINGS_COOKIE");
     }
     let file = home.ok_or(CookieError::NoHome)?.join(FILE);
     if !file.exists() {
@@ -68,10 +71,14 @@ pub(crate) fn find(
 fn read(path: &Path) -> Result<Vec<u8>, CookieError> {
     let unreadable = |why| CookieError::Unreadable { path: path.to_owned(), why };
     let file = File::open(path).map_err(unreadable)?;
-    let mode = file.metadata().map_err(unreadable)?.permissions().mode() & 0o777;
-    if mode & 0o077 != 0 {
-        let path = path.to_owned();
-        return Err(CookieError::OpenToOthers { path, mode });
+    // On Windows, the permissions of the home directory protect the file.
+    #[cfg(unix)]
+    {
+        let mode = file.metadata().map_err(unreadable)?.permissions().mode() & 0o777;
+        if mode & 0o077 != 0 {
+            let path = path.to_owned();
+            return Err(CookieError::OpenToOthers { path, mode });
+        }
     }
     let mut cookie = Vec::new();
     let mut file = file.take(COOKIE_BYTES_MAX + 1);
@@ -105,14 +112,18 @@ fn create(path: &Path) -> Result<(), CookieError> {
 
 fn write_new(path: &Path) -> io::Result<()> {
     let mut random = [0; RANDOM_BYTES];
-    File::open("/dev/urandom")?.read_exact(&mut random)?;
+    SysRng.try_fill_bytes(&mut random).map_err(io::Error::other)?;
     let text: String = random.iter().map(|byte| format!("{byte:02x}")).collect();
-    let mut file = OpenOptions::new().write(true).create_new(true).mode(0o600).open(path)?;
+    let mut options = OpenOptions::new();
+    #[cfg(unix)]
+    options.mode(0o600);
+    let mut file = options.write(true).create_new(true).open(path)?;
     writeln!(file, "{text}")?;
     file.sync_all()
 }
 
 #[cfg(test)]
+#[cfg(unix)]
 mod tests {
     use super::*;
 

@@ -4,10 +4,11 @@
 //! cannot be cancelled.
 
 use std::borrow::Cow;
-use std::io::{self, BufRead as _, IsTerminal as _, Read as _, Write as _};
+use std::io::{self, BufRead as _, IsTerminal as _, Read as _};
 use std::path::PathBuf;
 use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
 
+#[cfg(unix)]
 use nix::sys::termios::{SetArg, Termios, tcgetattr, tcsetattr};
 use rustyline::completion::Completer;
 use rustyline::error::ReadlineError;
@@ -25,6 +26,7 @@ const LINE_BYTES_MAX: u64 = 1 << 24;
 const READ_AHEAD: usize = 16;
 
 /// Turns off the terminal's bracketed paste mode, and moves past the prompt's line.
+#[cfg(unix)]
 const BRACKETED_PASTE_OFF: &[u8] = b"\x1b[?2004l\r\n";
 
 /// The user's input, line by line.
@@ -42,16 +44,19 @@ struct Terminal {
     prompts: SyncSender<String>,
     is_prompting: bool,
     /// The settings of the terminal before the shell changed them.
+    #[cfg(unix)]
     settings: Option<Termios>,
 }
 
+/// On Windows, the shell exits at a prompt only when its console is closed.
+#[cfg(unix)]
 impl Drop for Terminal {
     fn drop(&mut self) {
         if self.is_prompting
             && let Some(settings) = &self.settings
         {
             let _ = tcsetattr(io::stdin(), SetArg::TCSADRAIN, settings);
-            let _ = io::stdout().write_all(BRACKETED_PASTE_OFF);
+            let _ = io::Write::write_all(&mut io::stdout(), BRACKETED_PASTE_OFF);
         }
     }
 }
@@ -64,10 +69,17 @@ impl Input {
             std::thread::spawn(move || read_pipe(&sender));
             return Self { lines, terminal: None };
         }
+        #[cfg(unix)]
         let settings = tcgetattr(io::stdin()).ok();
         let (prompts, asked) = sync_channel(1);
         std::thread::spawn(move || read_terminal(&sender, &asked));
-        Self { lines, terminal: Some(Terminal { prompts, is_prompting: false, settings }) }
+        let terminal = Terminal {
+            prompts,
+            is_prompting: false,
+            #[cfg(unix)]
+            settings,
+        };
+        Self { lines, terminal: Some(terminal) }
     }
 
     pub(crate) fn is_terminal(&self) -> bool {

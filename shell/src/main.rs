@@ -17,6 +17,7 @@ mod output;
 mod pids;
 mod relay;
 mod session;
+mod signals;
 mod types;
 mod words;
 
@@ -29,7 +30,6 @@ use std::process::ExitCode;
 use starlings::discovery::{NAMES_PORT, names_at};
 use starlings::{Node, NodeExt as _, NodeId, Plain, StartNode as _};
 use starlings_observer::Observer;
-use tokio::signal::unix::{Signal, SignalKind, signal};
 use tracing_subscriber::EnvFilter;
 
 use args::{Action, Args};
@@ -38,6 +38,7 @@ use failure::Failure;
 use input::Input;
 use output::{Output, print, print_error};
 use session::Session;
+use signals::{Interrupt, Terminate};
 
 /// The default address to listen on: this machine only, at any free port.
 const LISTEN: &str = "127.0.0.1:0";
@@ -121,8 +122,8 @@ fn names(host: &str) -> ExitCode {
 
 /// Serves the dashboard until a signal arrives.
 async fn observe(args: Args) -> Result<ExitCode, Box<dyn Error>> {
-    let mut terminate = signal(SignalKind::terminate())?;
-    let mut interrupt = signal(SignalKind::interrupt())?;
+    let mut terminate = signals::terminate()?;
+    let mut interrupt = signals::interrupt()?;
     let node = start(&args).await?;
     let observing =
         Observer::new(args.observer.as_deref().unwrap_or(OBSERVER)).outside().start(&node).await?;
@@ -168,15 +169,18 @@ async fn run(args: Args) -> Result<ExitCode, Box<dyn Error>> {
     let input = Input::start(!args.json);
     // On a terminal, catch SIGHUP: closing the terminal then ends the input, and the node shuts down gracefully instead
     // of appearing to crash. Without a terminal, as under `nohup`, the signal is left alone.
-    let _hangup = input.is_terminal().then(|| signal(SignalKind::hangup())).transpose()?;
+    #[cfg(unix)]
+    if input.is_terminal() {
+        signals::ignore_hangup()?;
+    }
 
     let output = Output { json: args.json };
     let hint =
         if input.is_terminal() { "Type help for the commands, Ctrl-D to leave.\n" } else { "" };
     output.greet(&Whoami::of(&node), hint)?;
     connect(&node, &args).await?;
-    let terminate = signal(SignalKind::terminate())?;
-    let interrupt = signal(SignalKind::interrupt())?;
+    let terminate = signals::terminate()?;
+    let interrupt = signals::interrupt()?;
     let mut shell = Shell { session, input, output, n: 0, succeeded: 0, terminate, interrupt };
     // An error means that nobody reads the output. The node must still shut down gracefully.
     let eval = args.eval.as_deref();
@@ -227,8 +231,8 @@ struct Shell {
     n: u64,
     /// How many of them succeeded and had their answer printed.
     succeeded: u64,
-    terminate: Signal,
-    interrupt: Signal,
+    terminate: Terminate,
+    interrupt: Interrupt,
 }
 
 impl Shell {
@@ -297,7 +301,7 @@ impl Shell {
 }
 
 /// Waits for Ctrl-C if `is_enabled`, and otherwise never completes. At a prompt, the line editor handles Ctrl-C.
-async fn interrupted(interrupt: &mut Signal, is_enabled: bool) {
+async fn interrupted(interrupt: &mut Interrupt, is_enabled: bool) {
     if is_enabled {
         interrupt.recv().await;
     } else {

@@ -257,6 +257,8 @@ pub(crate) async fn drive_membership<R: Receiver>(membership: Arc<Membership<R>>
         tokio::select! {
             received = membership.socket.recv_from(&mut buffer) => match received {
                 Ok((len, _)) => membership.receive(&mut buffer, len, &mut outbox),
+                // Windows reports this when an earlier datagram was sent to a closed port, as a probe of a dead node is.
+                Err(error) if error.kind() == io::ErrorKind::ConnectionReset => {}
                 Err(error) => {
                     tracing::warn!(%error, "cannot receive a gossip datagram");
                     sleep(RECEIVE_PAUSE).await;

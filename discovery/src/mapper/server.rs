@@ -25,8 +25,8 @@ use super::wire::{Answer, Entry, NamedNode, REQUEST_BYTES_MAX, Request, receive,
 /// [`names_max`].
 const NAMES_MAX: usize = 4096;
 
-/// The file descriptor limit that is assumed if the system reports none. This is the usual soft limit.
-const DESCRIPTORS_DEFAULT: usize = 1024;
+/// The file descriptor limit that is assumed if the system reports none. These are the usual soft limits.
+const DESCRIPTORS_DEFAULT: usize = if cfg!(target_os = "macos") { 256 } else { 1024 };
 
 /// Most lists that are sent concurrently. Each is up to 1.8 MB, and stays in memory until its reader has taken it.
 const LISTS_MAX: usize = 32;

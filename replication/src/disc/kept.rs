@@ -2,7 +2,7 @@
 //! reopened, so that no other process or service can write to it in between.
 
 use std::collections::HashSet;
-use std::fs::{self, File, Metadata, OpenOptions};
+use std::fs::{self, File, OpenOptions};
 use std::io::{ErrorKind, Result};
 use std::ops::Bound;
 use std::path::{Path, PathBuf};
@@ -107,8 +107,8 @@ impl Kept {
     /// Any I/O error.
     pub fn is_in_place(&self) -> Result<Option<bool>> {
         let Some(file) = &self.0.file else { return Ok(Some(true)) };
-        match fs::metadata(&self.0.path) {
-            Ok(there) => Ok(Some(is_same(&there, &file.metadata()?))),
+        match is_at(file, &self.0.path) {
+            Ok(is_same) => Ok(Some(is_same)),
             Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
             Err(error) => Err(error),
         }
@@ -135,15 +135,23 @@ impl Drop for Inner {
 }
 
 #[cfg(unix)]
-fn is_same(one: &Metadata, other: &Metadata) -> bool {
+fn is_at(file: &File, path: &Path) -> Result<bool> {
     use std::os::unix::fs::MetadataExt as _;
-    (one.dev(), one.ino()) == (other.dev(), other.ino())
+    let named = path.metadata()?;
+    let open = file.metadata()?;
+    Ok((named.dev(), named.ino()) == (open.dev(), open.ino()))
 }
 
-/// On other systems, an open file cannot lose its name.
-#[cfg(not(unix))]
-const fn is_same(_: &Metadata, _: &Metadata) -> bool {
-    true
+/// Rust opens files with `FILE_SHARE_DELETE`, so an open file can be renamed or replaced on Windows too.
+#[cfg(windows)]
+fn is_at(file: &File, path: &Path) -> Result<bool> {
+    Ok(same_file::Handle::from_path(path)? == same_file::Handle::from_file(file.try_clone()?)?)
+}
+
+/// Other systems give files no identity.
+#[cfg(not(any(unix, windows)))]
+fn is_at(_: &File, path: &Path) -> Result<bool> {
+    path.metadata().map(|_| true)
 }
 
 impl StorageBackend for Kept {

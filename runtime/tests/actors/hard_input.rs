@@ -1,6 +1,7 @@
 //! Programs that misbehave: they may harm themselves, and no others.
 
 mod guests;
+#[cfg(target_os = "linux")]
 mod memory;
 
 use std::sync::Arc;

@@ -22,6 +22,7 @@ const PROBE_INTERVAL: Duration = Duration::from_secs(5);
 
 /// How long written data may stay unacknowledged, or be blocked by a full buffer at the other end, before the system
 /// closes the connection. A program that reads nothing for a minute is not busy, but stuck.
+#[cfg(any(target_os = "android", target_os = "fuchsia", target_os = "linux"))]
 const UNACKNOWLEDGED_MAX: Duration = Duration::from_secs(60);
 
 /// The TCP transport, which is the default.
