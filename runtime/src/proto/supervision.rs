@@ -122,7 +122,7 @@ pub(crate) enum Output {
         shutdown: Shutdown,
     },
     /// The child has been removed, so the driver must drop its spec.
-    SlotGuard {
+    Forget {
         key: ChildKey,
     },
     Answer {

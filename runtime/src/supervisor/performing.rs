@@ -168,7 +168,7 @@ impl Supervisor {
                 }
             }
             Output::Stop { key, pid, shutdown } => self.stop_child(key, pid, shutdown, cx),
-            Output::SlotGuard { key } => {
+            Output::Forget { key } => {
                 self.withdraw(key);
                 self.release_assignment(key);
                 if let Some(record) = self.records.remove(&key) {

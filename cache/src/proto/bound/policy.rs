@@ -260,12 +260,12 @@ impl Policy {
         &mut self.nodes[node as usize / ROW][node as usize % ROW]
     }
 
-    #[expect(clippy::indexing_slicing, reason = "there is a queue for each place")]
+    #[expect(clippy::indexing_slicing, reason = "there is a queue for each kind")]
     fn queue(&self, kind: QueueKind) -> &Queue {
         &self.queues[kind as usize]
     }
 
-    #[expect(clippy::indexing_slicing, reason = "there is a queue for each place")]
+    #[expect(clippy::indexing_slicing, reason = "there is a queue for each kind")]
     fn queue_mut(&mut self, kind: QueueKind) -> &mut Queue {
         &mut self.queues[kind as usize]
     }

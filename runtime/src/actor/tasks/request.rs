@@ -23,7 +23,7 @@ pub(crate) struct Request {
 
 #[derive(Debug)]
 enum Reply {
-    AnswerCell,
+    Awaited,
     /// The reply waits in the parent's mailbox. If the parent never takes it, the child is killed.
     Started(PendingChild),
     /// The parent has seen the reply, there is no child, or the parent has given up.
@@ -36,7 +36,7 @@ impl Request {
             let result = Ok(Ok::<Pid<A>, SpawnError>(Pid::typed(child.clone())));
             Info::new(TaskDone { task, result })
         };
-        Self { task, done, reply: Arc::new(Mutex::new(Reply::AnswerCell)) }
+        Self { task, done, reply: Arc::new(Mutex::new(Reply::Awaited)) }
     }
 
     /// Sends the child's pid to the parent. If the parent has given up, the child is killed.
@@ -47,7 +47,7 @@ impl Request {
         pending_child: PendingChild,
     ) {
         let mut reply = self.reply.lock();
-        if !matches!(*reply, Reply::AnswerCell) {
+        if !matches!(*reply, Reply::Awaited) {
             return;
         }
         *reply = Reply::Started(pending_child);
@@ -60,7 +60,7 @@ impl Request {
     /// closed.
     pub(super) fn fail(&self) -> bool {
         let mut reply = self.reply.lock();
-        let is_awaited = matches!(*reply, Reply::AnswerCell);
+        let is_awaited = matches!(*reply, Reply::Awaited);
         if is_awaited {
             *reply = Reply::Closed;
         }
@@ -71,7 +71,7 @@ impl Request {
     pub(super) fn close(&self) -> Option<PendingChild> {
         match std::mem::replace(&mut *self.reply.lock(), Reply::Closed) {
             Reply::Started(pending_child) => Some(pending_child),
-            Reply::AnswerCell | Reply::Closed => None,
+            Reply::Awaited | Reply::Closed => None,
         }
     }
 }

@@ -93,7 +93,7 @@ impl State {
 
     pub(super) fn forget(&mut self, key: ChildKey, outbox: &mut Outbox) {
         self.children.remove(key);
-        outbox.push(Output::SlotGuard { key });
+        outbox.push(Output::Forget { key });
     }
 
     pub(super) fn on_started(

@@ -140,7 +140,7 @@ pub(super) fn refuse(
     outbox: &mut Outbox,
 ) {
     if let Request::Add(key, _) = request {
-        outbox.push(Output::SlotGuard { key: *key });
+        outbox.push(Output::Forget { key: *key });
     }
     outbox.push(Output::Answer { request_id, answer: Answer::Refused(error) });
 }

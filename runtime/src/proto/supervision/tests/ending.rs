@@ -15,10 +15,10 @@ fn dynamic_children_are_stopped_all_at_once() {
     for serial in 1..=2 {
         let key = keys[serial - 1];
         let stopped = run.input(Input::Stopped { key, pid: pid(serial as u64) });
-        assert_eq!(stopped, [Output::SlotGuard { key }]);
+        assert_eq!(stopped, [Output::Forget { key }]);
     }
     let last = run.input(Input::Stopped { key: keys[2], pid: pid(3) });
-    assert_eq!(last, [Output::SlotGuard { key: keys[2] }, end(ExitCause::Asked)]);
+    assert_eq!(last, [Output::Forget { key: keys[2] }, end(ExitCause::Asked)]);
 }
 
 #[test]
@@ -33,7 +33,7 @@ fn many_dynamic_children_are_stopped_some_at_a_time_and_none_waits_for_another()
     let second = run.input(Input::Elapsed);
     assert_eq!((second.len(), run.state.deadline()), (1024, Some(Duration::ZERO)));
     let third = run.input(Input::Elapsed);
-    assert_eq!(third.last(), Some(&Output::SlotGuard { key: keys[0] }));
+    assert_eq!(third.last(), Some(&Output::Forget { key: keys[0] }));
     assert_eq!((third.len(), run.state.deadline()), (452, None));
     let stops: Vec<_> = [first, second, third].concat();
     let expected = (2..=count).rev().map(|serial| stop(keys[serial as usize - 1], serial));
@@ -42,7 +42,7 @@ fn many_dynamic_children_are_stopped_some_at_a_time_and_none_waits_for_another()
         let key = keys[serial as usize - 1];
         let stopped = run.input(Input::Stopped { key, pid: pid(serial) });
         let ended = (serial == count).then(|| end(ExitCause::Asked));
-        assert!(stopped.into_iter().eq([Output::SlotGuard { key }].into_iter().chain(ended)));
+        assert!(stopped.into_iter().eq([Output::Forget { key }].into_iter().chain(ended)));
     }
 }
 

@@ -142,7 +142,7 @@ fn restart_type_and_reason_decide_over_a_restart() {
             let forgotten = restart == Restart::Temporary || strategy == Strategy::Dynamic;
             let expected = match (restarts, forgotten) {
                 (true, _) => vec![start(key)],
-                (false, true) => vec![Output::SlotGuard { key }],
+                (false, true) => vec![Output::Forget { key }],
                 (false, false) => vec![],
             };
             assert_eq!(
@@ -230,7 +230,7 @@ fn child_that_does_not_start_when_it_is_added_is_not_there() {
     let mut run = Run::new(Strategy::OneForOne, 3);
     let key = run.add(child("c", Restart::Permanent));
     let answer = run.answer(Answer::Failed(SpawnError::Timeout));
-    assert_eq!(run.failed(key), [answer, Output::SlotGuard { key }]);
+    assert_eq!(run.failed(key), [answer, Output::Forget { key }]);
     assert_eq!(run.status(key), None);
 }
 
@@ -241,7 +241,7 @@ fn child_that_declines_to_start_is_kept_stopped_and_a_temporary_one_forgotten() 
     assert_eq!(run.input(Input::Ignored { key }), [run.answer(Answer::Ignored)]);
     assert_eq!(run.status(key), Some(ChildStatus::Stopped));
     let key = run.add(child("t", Restart::Temporary));
-    let expected = [Output::SlotGuard { key }, run.answer(Answer::Ignored)];
+    let expected = [Output::Forget { key }, run.answer(Answer::Ignored)];
     assert_eq!(run.input(Input::Ignored { key }), expected);
 }
 
@@ -278,7 +278,7 @@ fn specs_that_cannot_be_are_refused_and_change_nothing() {
     let why = SpecError::SignificantUnderNever("c".to_owned());
     assert_eq!(
         refused,
-        [Output::SlotGuard { key }, run.answer(Answer::Refused(ChildError::BadSpec(why)))]
+        [Output::Forget { key }, run.answer(Answer::Refused(ChildError::BadSpec(why)))]
     );
     let mut rules = Rules {
         strategy: Strategy::OneForOne,

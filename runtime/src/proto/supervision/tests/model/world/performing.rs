@@ -65,7 +65,7 @@ impl World<'_> {
                 self.report.ops.push(Op::Stop(name, attempt));
                 self.stops.insert((name, attempt), (key, false));
             }
-            Output::SlotGuard { key } => {
+            Output::Forget { key } => {
                 self.placed.remove(&key);
             }
             Output::Answer { request_id: request, answer } => {
