@@ -52,6 +52,7 @@ fn a_singleton_that_keeps_crashing_on_its_node_fails_over_with_its_backlog() {
         let ([a, b], setup) = (start(&world, ["a", "b"]).await, Setup::default());
         let supervisor = Supervisor::one_for_one().child(setup.singleton("billing"));
         let supervisor = supervisor.start(&a).await?;
+        b.names().get::<Worker>("billing").count().await?;
         host_singleton(&world, &[&b], &setup, "billing").await;
         let (worker, mut letters) = (b.names().get::<Worker>("billing"), a.dead_letters());
         for number in 0..500 {
