@@ -286,24 +286,30 @@ impl<A: Actor> Drop for TakenMessages<'_, A> {
         if self.cx.any_gate().is_some_and(|gate| gate.is_replaced()) {
             handoff.note_superseded();
         }
+        let handled = cell.mailbox.handled();
+        let postponed = self.postponed.as_deref();
+        let begun = handled.saturating_sub(postponed.map_or(0, Postponed::len));
+        let mut was_inheriting = postponed.is_some_and(|it| it.is_running_inherited(handled));
         // An `Inherit` marker follows each inherited chunk, so finding one means that the actor exits within a chunk.
-        let mut was_inheriting = false;
         backlog::hand_off_unhandled(&cell, &handoff, Part::Taken, &mut || {
             let item = self.take_oldest();
             was_inheriting |= matches!(&item, Some(Item::Info(info)) if info.is::<Inherit>());
             item
         });
-        if was_inheriting && cell.mailbox.handled() > 0 {
-            backlog::on_exit_within_chunk(self.cx.node(), &cell, &handoff);
+        if was_inheriting && begun > 0 {
+            handoff.note_exit_on_inherited_cast(begun);
         }
     }
 }
 
 /// Changes the exit reason of a replaced instance: a handler that propagates the error of a refused save has not
-/// crashed.
+/// crashed. Then decides whether the exit counts towards the restart limit.
 fn note_exit<A: Actor>(cx: &Cx<A>, reason: &mut ExitReason) {
     if matches!(reason, ExitReason::Error(_)) && cx.any_gate().is_some_and(|it| it.is_replaced()) {
         *reason = gate::replaced();
+    }
+    if let Some(handoff) = cx.handoff() {
+        backlog::on_exit(cx.node(), cx.cell().core(), handoff, reason);
     }
 }
 
@@ -445,6 +451,9 @@ fn next_from_batch<A: Actor>(
 ) -> Next<A::Message> {
     match batch.pop_front() {
         Some(Item::Info(info)) if info.is::<Inherit>() => {
+            if let Some(postponed) = postponed {
+                postponed.note_inherited();
+            }
             if let Some(handoff) = cx.handoff() {
                 backlog::inherit(cx.node(), cell, handoff, batch);
             }

@@ -16,6 +16,7 @@ use crate::actor::info::Info;
 use crate::error::CallError;
 use crate::life::arrival::{Cast, decode_cast};
 use crate::life::cell::ActorCell;
+use crate::life::core::Core;
 use crate::life::crash_history::CrashHistory;
 use crate::life::handoff::{Busy, Encoded, HAND_ON_BYTES_MAX, Handoff};
 use crate::message::mailbox::{Fill, Item};
@@ -23,6 +24,7 @@ use crate::message::queue::Queue;
 use crate::message::sending::method;
 use crate::node::Node;
 use crate::panics::discard;
+use crate::reason::ExitReason;
 use crate::remote::peer::Peer;
 use crate::remote::wire::{self, Check, Form, MethodKey};
 use crate::routing::dead_letters::{DeadLetterReason, Recipient};
@@ -91,6 +93,9 @@ impl Encoded {
     }
 
     pub(super) fn set_crash_history(&mut self, history: CrashHistory) {
+        if self.crash_history() == history {
+            return;
+        }
         let mut bytes = self.bytes.to_vec();
         if let Some(field) = bytes.get_mut(COUNT_BYTES..HEADER_BYTES) {
             field.copy_from_slice(&history.to_bytes());
@@ -163,13 +168,13 @@ impl ChunkWriter {
     }
 }
 
-/// Records that a supervised instance exits on an inherited cast.
+/// Exempts the exit of a supervised instance from the restart limit, if its [`CrashHistory`] allows that.
 #[cold]
-pub(super) fn on_exit_within_chunk<A: Actor>(node: &Node, cell: &ActorCell<A>, handoff: &Handoff) {
-    let Some(parent) = cell.core().parent() else { return };
-    match handoff.note_exit_on_inherited_cast(cell.mailbox.handled(), !cell.mailbox.is_stopping()) {
+pub(super) fn on_exit(node: &Node, core: &Core, handoff: &Handoff, reason: &ExitReason) {
+    let Some(parent) = core.parent() else { return };
+    match handoff.update_crash_history(reason) {
         Some(history) if history.is_hopeless() => handoff.drop_barred_backlog(node),
-        Some(_) => crate::supervisor::report_inherited_crash(parent, cell.core().pid().clone()),
+        Some(_) => crate::supervisor::report_inherited_crash(parent, core.pid().clone()),
         None => {}
     }
 }

@@ -20,7 +20,7 @@ use crate::actor::info::Info;
 use crate::error::SpawnError;
 use crate::life::backlog::{FROM_STARTED, Inherit, Part, SessionLost};
 use crate::life::cell::AnyCell;
-use crate::life::crash_history::CrashHistory;
+use crate::life::crash_history::{Attempt, CrashHistory};
 use crate::node::Node;
 use crate::plain::Plain;
 use crate::reason::ExitReason;
@@ -148,8 +148,11 @@ struct Values {
     lost_sessions: BusyCount,
     /// Whether another instance has run at the same time, and has prevailed.
     is_superseded: bool,
-    /// What came with the backlog.
+    /// How many casts the instance has inherited, and the history that came with them.
+    inherited_casts: u64,
     inherited_history: CrashHistory,
+    /// Set if the message loop has ended on an inherited cast.
+    attempt: Option<Attempt>,
     /// Set if the instance has exited on an inherited cast that is exempt from the restart limit.
     next_history: Option<CrashHistory>,
 }
@@ -232,8 +235,9 @@ impl Handoff {
     pub fn give(&self, value: Encoded) {
         let mut values = self.0.lock();
         let casts = value.is_backlog().then(|| value.count_casts());
-        if casts.is_some() {
-            values.inherited_history = values.inherited_history.merged(value.crash_history());
+        if let Some(casts) = casts {
+            values.inherited_casts += casts;
+            values.inherited_history = values.inherited_history.or(value.crash_history());
             let place = values.backlog.iter().rposition(|chunk| chunk.form <= value.form);
             values.backlog.insert(place.map_or(0, |before| before + 1), value);
         } else {
@@ -314,11 +318,8 @@ impl Handoff {
                 chunk.form = FROM_STARTED;
             }
         }
-        let casts = backlog.iter().map(Encoded::count_casts).sum();
         if let Some(first) = backlog.front_mut() {
-            first.set_crash_history(
-                next_history.unwrap_or_else(|| CrashHistory::starting_with(casts)),
-            );
+            first.set_crash_history(next_history.unwrap_or_default());
         }
         let left = left.filter(|_| actor.is_some());
         left.into_iter().chain(read).chain(received).chain(backlog).collect()
@@ -457,14 +458,16 @@ impl Handoff {
         }
     }
 
-    /// Records that the instance exits on an inherited cast: see [`CrashHistory::after_exit`].
-    pub(super) fn note_exit_on_inherited_cast(
-        &self,
-        taken: u64,
-        is_crash: bool,
-    ) -> Option<CrashHistory> {
+    /// Records that the message loop has ended on an inherited cast, after it had begun this many.
+    pub(super) fn note_exit_on_inherited_cast(&self, begun_casts: u64) {
         let mut values = self.0.lock();
-        values.next_history = values.inherited_history.after_exit(taken, is_crash);
+        values.attempt = Some(Attempt { inherited_casts: values.inherited_casts, begun_casts });
+    }
+
+    /// Adds the exit to the backlog's history. Returns `None` if it was not on an inherited cast, or is not exempt.
+    pub(super) fn update_crash_history(&self, reason: &ExitReason) -> Option<CrashHistory> {
+        let mut values = self.0.lock();
+        values.next_history = values.inherited_history.after(values.attempt?, reason);
         values.next_history
     }
 

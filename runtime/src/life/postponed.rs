@@ -26,6 +26,10 @@ pub(crate) struct Postponed<M> {
     has_shut_methods: bool,
     /// The latest marker that arrived behind postponed messages, with the value of `count` at that time.
     marker: Option<(u64, SessionLost)>,
+    /// The messages up to this sequence number were inherited from an earlier instance.
+    last_inherited: u64,
+    /// If the last message that became ready was inherited: the mailbox's count of handled messages at that time.
+    resumed_inherited_at: Option<u64>,
 }
 
 #[derive(Debug)]
@@ -44,6 +48,8 @@ impl<M> Default for Postponed<M> {
             bytes: 0,
             has_shut_methods: false,
             marker: None,
+            last_inherited: 0,
+            resumed_inherited_at: None,
         }
     }
 }
@@ -55,6 +61,20 @@ pub(super) fn waits_for<A: Actor>(actor: &A, message: &A::Message) -> Option<usi
 }
 
 impl<M> Postponed<M> {
+    pub(super) fn len(&self) -> u64 {
+        self.len
+    }
+
+    /// Records that all messages that were postponed so far were inherited.
+    pub(super) fn note_inherited(&mut self) {
+        self.last_inherited = self.count;
+    }
+
+    /// Whether the actor's latest message is an inherited one that had been postponed. `handled` is the mailbox's count.
+    pub(super) fn is_running_inherited(&self, handled: u64) -> bool {
+        self.resumed_inherited_at == Some(handled)
+    }
+
     pub(crate) fn is_empty(&self) -> bool {
         self.by_method.is_empty()
     }
@@ -111,7 +131,9 @@ impl<M> Postponed<M> {
         actor: &A,
         mailbox: &Mailbox<M>,
     ) -> Option<Item<M>> {
-        let (method, message) = self.take_first(&|method| actor.admits(method))?;
+        let (method, Entry { number, message, .. }) =
+            self.take_first(&|method| actor.admits(method))?;
+        self.resumed_inherited_at = (number <= self.last_inherited).then(|| mailbox.handled());
         self.drop_passed_marker();
         mailbox.note_postponed(self.len);
         if self.has_shut_methods
@@ -130,10 +152,10 @@ impl<M> Postponed<M> {
     /// Takes the oldest message, regardless of its guard. A marker behind that message is still kept when this returns.
     pub(super) fn take_oldest(&mut self) -> Option<Item<M>> {
         self.drop_passed_marker();
-        self.take_first(&|_| true).map(|(_, message)| message)
+        self.take_first(&|_| true).map(|(_, entry)| entry.message)
     }
 
-    fn take_first(&mut self, is_wanted: &dyn Fn(usize) -> bool) -> Option<(usize, Item<M>)> {
+    fn take_first(&mut self, is_wanted: &dyn Fn(usize) -> bool) -> Option<(usize, Entry<M>)> {
         let since = |waiting: &Queue<Entry<M>>| waiting.front().map(|first| first.number);
         let wanted =
             self.by_method.iter_mut().enumerate().filter(|(_, (method, _))| is_wanted(*method));
@@ -145,7 +167,7 @@ impl<M> Postponed<M> {
         }
         self.len -= 1;
         self.bytes -= first.bytes;
-        Some((method, first.message))
+        Some((method, first))
     }
 
     fn has_room(&self, capacity: u64, bytes: u64) -> bool {

@@ -47,7 +47,7 @@ fn good_casts_survive_many_crashes_between_them() {
 
 /// The casts arrive faster than the instances can crash on them, so there is always a backlog.
 #[test]
-fn a_singleton_that_keeps_crashing_on_its_node_fails_over_with_its_backlog() {
+fn a_singleton_that_keeps_crashing_on_its_node_fails_over_and_reports_what_it_drops() {
     World::seeds(1).allow_actor_panics().allow_nondeterminism().run(async |world| {
         let ([a, b], setup) = (start(&world, ["a", "b"]).await, Setup::default());
         let supervisor = Supervisor::one_for_one().child(setup.singleton("billing"));
@@ -61,8 +61,13 @@ fn a_singleton_that_keeps_crashing_on_its_node_fails_over_with_its_backlog() {
             sleep(ms(20)).await;
         }
         assert!(!a.is_alive(supervisor.any()));
-        setup.journal.expect_notes("billing", 500).await;
-        assert!(letters.try_recv().is_err());
+        assert_eq!(worker.home().await.as_ref(), Ok(b.name()));
+        let mut dropped = 0;
+        while let Ok(letter) = letters.try_recv() {
+            assert!(letter.reason.to_string().contains("keeps crashing"));
+            dropped += usize::from(letter.method == "note");
+        }
+        assert_eq!(setup.journal.notes("billing").len() + dropped, 500);
         Ok(())
     });
 }
@@ -94,8 +99,60 @@ impl Jobs {
     fn run(&self, is_good: bool) -> Result<()> {
         if is_good { Ok(()) } else { Err(ExitReason::error("a bad job")) }
     }
+    #[cast]
+    fn stop(&self, cx: &mut Cx<Self>) {
+        cx.stop(ExitReason::Normal);
+    }
     #[call]
     fn ping(&self) {}
+}
+
+/// Its jobs wait until it has been opened.
+struct GuardedJobs(bool);
+
+#[derive(Debug)]
+struct Open;
+
+#[actor(name = "test.guarded_jobs")]
+impl GuardedJobs {
+    fn init(cx: &mut Cx<Self>) -> Self {
+        cx.send_after(ms(10), Open);
+        Self(false)
+    }
+    #[info]
+    fn open(&mut self, _: Open) {
+        self.0 = true;
+    }
+    fn is_open(&self) -> bool {
+        self.0
+    }
+    #[cast(when = is_open)]
+    fn fail(&self) -> Result<()> {
+        Err(ExitReason::error("a bad job"))
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_burst_of_bad_casts_behind_a_guard_counts_as_one_failure() {
+    let node = Node::builder("a@test").start().await.unwrap();
+    let jobs = spec::<GuardedJobs>(()).cluster_name("jobs");
+    let supervisor = Supervisor::one_for_one().child(jobs).start(&node).await.unwrap();
+    let jobs = node.names().get::<GuardedJobs>("jobs");
+    (0..12).try_for_each(|_| jobs.fail()).unwrap();
+    sleep(secs(1)).await;
+    assert_eq!(supervisor.which_children().await.unwrap()[0].restarts, 12);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_singleton_that_stops_itself_after_each_cast_handles_them_all() {
+    let node = Node::builder("a@test").start().await.unwrap();
+    let jobs = spec::<Jobs>(Vec::new()).cluster_name("jobs");
+    let supervisor = Supervisor::one_for_one().child(jobs).start(&node).await.unwrap();
+    let jobs = node.names().get::<Jobs>("jobs");
+    jobs.ping().await.unwrap();
+    (0..100).try_for_each(|_| jobs.stop()).unwrap();
+    sleep(secs(1)).await;
+    assert_eq!(supervisor.which_children().await.unwrap()[0].restarts, 100);
 }
 
 #[tokio::test(start_paused = true)]
@@ -113,7 +170,8 @@ async fn a_burst_of_casts_that_fail_at_once_counts_as_one_failure() {
 #[tokio::test(start_paused = true)]
 async fn a_singleton_that_casts_itself_bad_jobs_at_each_start_exhausts_its_supervisor() {
     let node = Node::builder("a@test").start().await.unwrap();
-    let jobs = spec::<Jobs>(vec![false, false, true]).cluster_name("jobs");
+    let own_jobs = (1..=100).map(|number| number % 10 != 0).collect();
+    let jobs = spec::<Jobs>(own_jobs).cluster_name("jobs");
     let supervisor = Supervisor::one_for_one().child(jobs).start(&node).await.unwrap();
     node.monitor(&supervisor).await;
 }
