@@ -75,9 +75,9 @@ impl Observer {
     /// Sets the secret token that the dashboard requires, and allows clients on other machines to open the dashboard.
     /// Surrounding spaces and line endings are ignored.
     ///
-    /// By default, the token comes from the environment variable `STARLINGS_OBSERVER_TOKEN`, which has the same effect.
-    /// If that is not set, the token is random. The token is sent unencrypted, so outside a trusted network, put a TLS
-    /// proxy in front of the port.
+    /// By default, the token comes from the environment variable `STARLINGS_OBSERVER_TOKEN`, which also allows clients on
+    /// other machines. If that is not set, the token is random.
+    /// The token is sent unencrypted, so outside a trusted network, put a TLS proxy in front of the port.
     pub fn token(mut self, token: impl AsRef<str>) -> Self {
         self.token = Some(Token::of(token.as_ref()));
         self
@@ -92,7 +92,7 @@ impl Observer {
         self
     }
 
-    /// Adds a check to `/health/startup`. Once all startup checks have passed, they are not run again.
+    /// Adds a check to the startup probe, `/health/startup`. Once all startup checks have passed, they are not run again.
     ///
     /// Each check runs on a thread for blocking work. A check fails if it panics, or takes more than 500 ms.
     pub fn startup(mut self, name: &str, holds: impl Fn() -> bool + Send + Sync + 'static) -> Self {
@@ -100,7 +100,8 @@ impl Observer {
         self
     }
 
-    /// Adds a check to `/health/ready`. It runs on every probe, in the same way as the checks of [`Observer::startup`].
+    /// Adds a check to the readiness probe, `/health/ready`. It runs on every probe, in the same way as the checks of
+    /// [`Observer::startup`].
     ///
     /// The check should not depend on other nodes, or a partition would take all of them out of service.
     pub fn ready(mut self, name: &str, holds: impl Fn() -> bool + Send + Sync + 'static) -> Self {
@@ -108,13 +109,14 @@ impl Observer {
         self
     }
 
-    /// Sets how long the program may block all its threads before `/health/live` fails. 30 s by default.
+    /// Sets how long the program may block all its threads before the liveness probe, `/health/live`, fails. The default is
+    /// 30 s.
     pub const fn live_within(mut self, time: Duration) -> Self {
         self.probes.live_within = time;
         self
     }
 
-    /// Observes a cluster from a hidden node, as `starlings observe` does.
+    /// Observes a cluster from a hidden node, as `starlings observe` does. Start that node with `NodeBuilder::hidden`.
     ///
     /// The dashboard shows the node's peers instead of the node itself, and the node connects to every node that those
     /// peers know.
@@ -204,8 +206,8 @@ impl Observing {
 
     /// Makes `/health/ready` fail from now on, and then waits for `wait` so that load balancers notice.
     ///
-    /// Call it before the program stops accepting requests. Shutting down the node has the same effect, but without the
-    /// wait.
+    /// Call it before the program stops accepting requests. A graceful shutdown of the node also makes the probe fail, but
+    /// does not wait.
     ///
     /// # Cancel safety
     /// Once the future has been polled, the probe fails even if the future is dropped.
@@ -214,7 +216,7 @@ impl Observing {
         tokio::time::sleep(wait).await;
     }
 
-    /// Returns the text that `/metrics` serves, so that a program can append it to its own metrics endpoint.
+    /// Returns the text that `/metrics` serves to Prometheus, so that a program can append it to its own metrics endpoint.
     pub async fn metrics(&self) -> String {
         crate::metrics::text(&self.site.answers, &self.site.health).await
     }

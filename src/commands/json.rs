@@ -98,8 +98,8 @@ impl<A: Actor> Invoker<A> for JsonInvoker<'_, A> {
     }
 }
 
-/// Parses an argument as JSON. If that fails, it also tries the text as a bare string, and with every string that
-/// spells a pid converted to that pid.
+/// Parses an argument as JSON. As fallbacks, it accepts unquoted text as a string, and a string that spells a pid as
+/// that pid.
 fn read<T: DeserializeOwned>(
     node: &Node,
     from: &Origin,

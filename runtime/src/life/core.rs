@@ -1,4 +1,5 @@
-//! The part of an actor's record that does not depend on its type: its bonds and its exit state.
+//! The part of an actor's record that does not depend on its type: its links and monitors, which are together called
+//! *bonds*, and its exit state.
 
 mod outgoing;
 
@@ -21,7 +22,7 @@ use crate::reason::ExitReason;
 use crate::remote::carrier::LaneKey;
 use crate::supervisor::handover::LentSlot;
 
-/// The smallest number of exit waiters at which those that have given up are removed.
+/// Waiters that have given up are removed only once the list of exit waiters has at least this many entries.
 const END_WAITERS_SWEEP: usize = 64;
 
 pub(crate) struct Core {
@@ -57,7 +58,7 @@ struct Lifecycle {
     handoff: Option<Arc<Handoff>>,
 }
 
-/// Whether `init` is waiting in one of the node's queues. That time does not count towards its timeout.
+/// Whether `init` is waiting in one of the node's queues. If so, its timeout starts again when it expires.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum StartWait {
     None,
@@ -297,7 +298,7 @@ impl Core {
         is_intercepted
     }
 
-    /// Resolves to the exit reason once the actor has exited.
+    /// Resolves to the exit reason once the actor has exited and has been torn down.
     pub(crate) fn when_exited(&self) -> oneshot::Receiver<ExitReason> {
         let (sender, receiver) = oneshot::channel();
         let shared = Arc::new(Mutex::new(Some(sender)));

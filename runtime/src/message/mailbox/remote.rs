@@ -1,5 +1,5 @@
-//! Messages from other nodes. A full mailbox still accepts them, and tells the sending node to pause. See
-//! `remote::pause`.
+//! Backpressure for messages from other nodes. A full mailbox still accepts them, and tells the sending node to pause. See
+//! `remote::pause`. A single method can be full too, if its guard has postponed too many messages.
 
 use std::sync::Arc;
 
@@ -11,8 +11,8 @@ use crate::remote::pause::ReceiverKey;
 use crate::remote::peer::Peer;
 
 /// How many bytes a mailbox accepts from one session after it has told that session to pause. This counts the encoded
-/// messages and their queue slots, which even messages without arguments need. Far less than this can be in transit:
-/// the buffers of the lanes and sockets, plus one message of the largest size.
+/// messages and their queue slots, which even messages without arguments need. A peer that obeys the pause stays far
+/// below this limit, because only buffered data and one message of the largest size can still be in transit.
 pub(crate) const AFTER_PAUSE_BYTES_MAX: usize = 256 << 20;
 
 /// Describes messages from one session to one receiver. `bytes` is their encoded size, plus the memory that a call
@@ -37,7 +37,7 @@ impl Arrival<'_> {
 /// What to do about the sending node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Verdict {
-    /// Let it continue.
+    /// Nothing changes: the sender continues, or stays paused.
     Go,
     /// Tell it to pause sending to this receiver.
     Pause(ReceiverKey),
@@ -138,8 +138,8 @@ impl<M> Mailbox<M> {
     ///
     /// The actor makes room and session readers fill it, on different threads, so a pause and a resume may be sent in
     /// the wrong order. After sending, each thread therefore checks whether the recorded state is still the one that it
-    /// sent, and sends again if not. The last message then matches the recorded state: if the state had changed after
-    /// the last check, the thread that changed it would send later still.
+    /// sent, and sends again if not. Any thread that changes the state afterwards sends its own update, so the peer
+    /// ends up with the current state.
     pub(crate) fn tell_pause(&self, peer: &Arc<Peer>, key: ReceiverKey, mut pauses: bool) {
         loop {
             peer.tell_pause(key, pauses);
