@@ -148,73 +148,22 @@
 //! | `kubernetes` | `Kubernetes` and `Rancher` in [`discovery`] |
 //! | `commands` | the module `commands`, which makes your actors and commands available in the shell |
 //! | `async-trait` | ractor's feature of the same name, for programs that use it; see [`interop`] |
+//!
+//! This crate always includes networking, the registry, caches, keyed actors, tables and the adapter for ractor. To
+//! compile only some of them, depend on [`starlings-core`](starlings_core) instead, which has the same API.
 
-#[cfg(feature = "commands")]
-#[doc(alias("shell", "attach"))]
-pub mod commands;
-#[doc(alias("transport", "tls", "encryption"))]
-pub mod pipe;
-
-mod builder;
-mod connect;
-mod discovery_config;
-mod inspector;
-mod kind_ext;
 #[cfg(doctest)]
 mod manual;
-mod node_ext;
-mod renamed;
-mod reports;
-mod system;
-mod topics;
-mod until;
 
-#[doc(hidden)]
-pub use starlings_runtime as runtime;
-pub use starlings_runtime::interop;
-pub use topics::*;
-
-pub use starlings_runtime::{Node, actor, remote};
-pub use until::{NeverTrue, until};
-
-#[doc(hidden)]
-pub use builder::NodeSimulation;
-
-#[doc(hidden)]
-#[expect(deprecated, reason = "programs import them from here")]
-pub use node_ext::{address, inspector, set_heartbeat};
-
-// The items of the modules, for programs that import them from the root. Without `no_inline`, rustdoc lists them all.
-#[doc(hidden, no_inline)]
-pub use {
-    actors::*,
-    caches::*,
-    groups::*,
-    inspection::{
-        ActorInfo, Counters, Counts, Holding, Inspector, InspectorMethods, NodeStats, Plain,
-        TreeNode,
-    },
-    keyed::*,
-    names::*,
-    nodes::*,
-    spawning::*,
-    supervision::*,
-    timers::*,
+#[cfg(feature = "commands")]
+#[doc(inline)]
+pub use starlings_core::commands;
+#[doc(inline)]
+pub use starlings_core::{
+    NeverTrue, Node, actor, actors, by_hand, caches, discovery, groups, inspection, interop, keyed,
+    names, nodes, pipe, prelude, remote, spawning, supervision, tables, timers, until,
 };
 
-/// The types and extension traits that most programs need: `use starlings::prelude::*;`
-pub mod prelude {
-    pub use crate::actors::{
-        AnyPid, CallError, CastError, Cx, Down, Exit, ExitReason, Pid, Ref, RefError, Reply, Result,
-    };
-    pub use crate::caches::{Cache, OpenCaches};
-    pub use crate::keyed::{Evacuate, Keyed, KeyedActors};
-    pub use crate::names::Registry;
-    pub use crate::nodes::{NodeEvent, NodeExt, NodeId, StartNode};
-    pub use crate::spawning::SpawnError;
-    pub use crate::supervision::{
-        ChildSpec, Placement, Supervisor, SupervisorMethods, spec, spec_on,
-    };
-    pub use crate::tables::{Abort, KindExt, SaveState, Table, TableError, TablesConfig};
-    pub use crate::{Node, actor, remote};
-}
+// The items of the modules, for programs that import them from the root.
+#[doc(hidden, no_inline)]
+pub use starlings_core::*;

@@ -50,7 +50,7 @@ pub use collections::{CacheMap, CacheSet};
 pub use confirming::Confirm;
 pub use loading::LoadError;
 use loading::Loads;
-pub use open::add_reports;
+pub use open::{add_reports, install};
 pub use opening::{CacheOpening, OpenCaches};
 pub use supervising::children;
 use wall::wall_ms;

@@ -7,11 +7,11 @@
 mod cache;
 pub mod proto;
 
-#[doc(hidden)]
-pub use cache::add_reports;
 pub use cache::{
     CACHE_NAME_BYTES_MAX, Cache, CacheChange, CacheChanged, CacheEntry, CacheError, CacheLagged,
     CacheMap, CacheOpening, CacheSet, CacheStats, Changes, Confirm, LoadError, OpenCaches,
     Snapshot, WATCHES_MAX, WatchId, children,
 };
+#[doc(hidden)]
+pub use cache::{add_reports, install};
 pub use proto::state::{KEY_BYTES_MAX, KEYS_MAX, PutError, VALUE_BYTES_MAX};

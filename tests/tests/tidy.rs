@@ -17,38 +17,46 @@ const EXAMPLE_LINES_MAX: usize = 120;
 /// Which crates each crate may depend on.
 const LAYERS: &[(&str, &[&str])] = &[
     ("runtime/macros", &[]),
-    ("runtime", &["starlings-macros"]),
-    ("transport", &["starlings-runtime"]),
-    ("discovery", &["starlings-replication", "starlings-runtime", "starlings-transport"]),
-    ("replication", &["starlings-runtime"]),
-    ("registry", &["starlings-replication", "starlings-runtime"]),
-    ("cache", &["starlings-replication", "starlings-runtime"]),
+    ("runtime/core", &["starlings-macros"]),
+    ("runtime", &[]),
+    ("transport", &["starlings-runtime-core"]),
+    ("discovery", &["starlings-replication", "starlings-runtime-core", "starlings-transport"]),
+    ("replication", &["starlings-runtime-core"]),
+    ("registry", &["starlings-replication", "starlings-runtime-core"]),
+    ("cache", &["starlings-replication", "starlings-runtime-core"]),
     (
         "keyed",
-        &["starlings-cache", "starlings-registry", "starlings-replication", "starlings-runtime"],
+        &[
+            "starlings-cache",
+            "starlings-registry",
+            "starlings-replication",
+            "starlings-runtime-core",
+        ],
     ),
-    ("tables", &["starlings-replication", "starlings-runtime"]),
+    ("tables", &["starlings-replication", "starlings-runtime-core"]),
     (
-        ".",
+        "core",
         &[
             "starlings-cache",
             "starlings-discovery",
             "starlings-keyed",
             "starlings-registry",
             "starlings-replication",
-            "starlings-runtime",
+            "starlings-runtime-core",
             "starlings-tables",
             "starlings-transport",
         ],
     ),
+    (".", &["starlings-core"]),
     ("observer", &["starlings"]),
     ("shell", &["starlings", "starlings-observer"]),
-    ("extensions/testing", &["starlings", "starlings-runtime"]),
+    ("extensions/testing", &["starlings", "starlings-runtime-core"]),
 ];
 
 /// The folders of the libraries.
 const LIBRARIES: &[&str] = &[
     "src",
+    "core",
     "runtime",
     "transport",
     "discovery",
@@ -67,7 +75,7 @@ const IMPURE: &[(&str, &str)] = &[
     ("async ", "drivers wait; a state machine is called"),
     (".await", "drivers wait; a state machine is called"),
     ("tokio::", "time is an argument, tasks are the driver's"),
-    ("ractor", "only runtime/src/interop knows it"),
+    ("ractor", "only runtime/core/src/interop knows it"),
     ("dashmap", "tables for readers are the driver's"),
     ("std::net", "messages come in as inputs; addresses are in core::net, which has no sockets"),
     ("socket2", "messages come in as inputs"),
@@ -166,12 +174,12 @@ fn nothing_is_static() {
             // What a thread decodes for, handles and acts for right now, the buffer that it encodes into,
             // a unit of tokio's budget, the constants of the macros, and the aliases of stored enums, which depend on types only.
             let excused = [
-                "runtime/src/remote/wire/form/variants.rs",
-                "runtime/src/remote/wire/form/variants/tests.rs",
-                "runtime/src/remote/decoding.rs",
-                "runtime/src/message/trace.rs",
-                "runtime/src/remote/sender.rs",
-                "runtime/src/life/slice.rs",
+                "runtime/core/src/remote/wire/form/variants.rs",
+                "runtime/core/src/remote/wire/form/variants/tests.rs",
+                "runtime/core/src/remote/decoding.rs",
+                "runtime/core/src/message/trace.rs",
+                "runtime/core/src/remote/sender.rs",
+                "runtime/core/src/life/slice.rs",
                 "transport/src/scratch.rs",
                 "runtime/macros/src/expand/remote.rs",
                 "runtime/macros/src/function.rs",
@@ -190,11 +198,11 @@ fn ractor_has_one_door() {
     let mut complaints = Vec::new();
     for (path, text) in sources(&product()) {
         // How actors of ractor get pids, with the tests of that.
-        let is_door = path == "runtime/src/interop.rs"
-            || path.starts_with("runtime/src/interop/")
-            || path.starts_with("runtime/tests/actors/interop");
+        let is_door = path == "runtime/core/src/interop.rs"
+            || path.starts_with("runtime/core/src/interop/")
+            || path.starts_with("runtime/core/tests/actors/interop");
         if !is_door {
-            complaints.extend(find(&path, &text, &[("ractor::", "only runtime/src/interop")]));
+            complaints.extend(find(&path, &text, &[("ractor::", "only runtime/core/src/interop")]));
         }
     }
     report(&complaints);
@@ -206,7 +214,7 @@ fn ractor_has_one_door() {
 fn the_wall_clock_has_one_reader() {
     let mut complaints = Vec::new();
     for (path, text) in sources(&product()) {
-        if path != "runtime/src/platform.rs" {
+        if path != "runtime/core/src/platform.rs" {
             let monotonic = "tokio::time::Instant";
             let wall = [("SystemTime", monotonic), ("coarsetime::Clock", monotonic)];
             complaints.extend(find(&path, &text, &wall));
@@ -233,6 +241,7 @@ fn one_word_for_one_idea() {
     let mut complaints = Vec::new();
     let folders = [
         "src",
+        "core",
         "runtime",
         "transport",
         "replication",

@@ -54,6 +54,14 @@ struct Caches {
     turns: Turns,
 }
 
+/// Adds the cache's report to a node, and returns the child spec of the supervisor of its servers.
+#[doc(hidden)]
+#[must_use]
+pub fn install(node: &Node) -> ChildSpec {
+    add_reports(node);
+    crate::children()
+}
+
 /// Adds the report `caches` to a node.
 #[doc(hidden)]
 pub fn add_reports(node: &Node) {

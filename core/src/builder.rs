@@ -1,0 +1,329 @@
+//! Starting a node.
+
+use std::fmt;
+use std::time::Duration;
+
+use starlings_runtime::{
+    BoxFuture, DuplicateType, Incarnation, Node, NodeId, NodeIdError, NodeInstance, NodeParts,
+    PeerLimits, Platform, RemoteFunction, SpawnError, Spawnable,
+};
+#[cfg(feature = "tables")]
+use starlings_tables::{TableError, TablesConfig};
+
+use crate::LOG_TARGET;
+#[cfg(feature = "net")]
+use crate::net::{NetConfig, options::NetOptions};
+use crate::node_ext::listen_address;
+
+/// The extension trait that provides `Node::builder`. The prelude imports it.
+pub trait StartNode {
+    /// Creates a builder for a node with this name, which has the form `name@host`.
+    fn builder(name: &str) -> NodeBuilder;
+}
+
+impl StartNode for Node {
+    fn builder(name: &str) -> NodeBuilder {
+        NodeBuilder {
+            name: name.to_owned(),
+            types: Vec::new(),
+            allows: None,
+            peer_limits: PeerLimits::default(),
+            drain_time: Duration::ZERO,
+            has_named_values: false,
+            #[cfg(feature = "net")]
+            net: NetOptions::default(),
+            #[cfg(feature = "tables")]
+            tables: None,
+        }
+    }
+}
+
+/// Configures and starts a [`Node`]. [`Node::builder`](StartNode::builder) creates one.
+///
+/// A node that runs alone needs only a name. To join a cluster, it also needs an address to [`listen`](Self::listen) on,
+/// the cluster's [`cookie`](Self::cookie), and a way to find peers, such as [`discover`](Self::discover) or
+/// [`keep_connected`](Self::keep_connected). In production, also set [`drain_within`](Self::drain_within) for graceful
+/// shutdown, and a TLS [`pipe`](Self::pipe) unless you trust the network.
+///
+/// # Examples
+///
+/// ```
+/// use std::time::Duration;
+///
+/// use starlings::prelude::*;
+///
+/// #[tokio::main]
+/// async fn main() -> Result<(), Box<dyn std::error::Error>> {
+///     let node = Node::builder("shop@localhost")
+///         .listen("127.0.0.1:0")
+///         .cookie("an example secret")
+///         .drain_within(Duration::from_secs(5))
+///         .start()
+///         .await?;
+///     node.ready().await;
+///
+///     node.shutdown_within(Duration::from_secs(8)).await;
+///     Ok(())
+/// }
+/// ```
+#[doc(alias("config", "settings"))]
+#[derive(Debug)]
+#[must_use = "a node does nothing until it is started"]
+pub struct NodeBuilder {
+    name: String,
+    types: Vec<AddType>,
+    allows: Option<SpawnRule>,
+    peer_limits: PeerLimits,
+    drain_time: Duration,
+    has_named_values: bool,
+    #[cfg(feature = "net")]
+    pub(crate) net: NetOptions,
+    #[cfg(feature = "tables")]
+    tables: Option<TablesConfig>,
+}
+
+/// The settings of the optional parts.
+#[cfg(feature = "reports")]
+pub(crate) struct PartsConfig {
+    #[cfg(feature = "net")]
+    pub(crate) net: Option<NetConfig>,
+    #[cfg(feature = "tables")]
+    pub(crate) tables: Option<TablesConfig>,
+}
+
+/// See [`NodeBuilder::allow_spawn`].
+struct SpawnRule(Box<Allows>);
+
+type Allows = dyn Fn(&NodeId, &str) -> bool + Send + Sync;
+
+impl fmt::Debug for SpawnRule {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("SpawnRule")
+    }
+}
+
+type AddType = fn(&mut NodeParts) -> Result<(), DuplicateType>;
+
+/// Why a node failed to start. No part of the node is left running.
+#[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum StartNodeError {
+    /// The name of the node or of a peer is not a valid node name.
+    #[error(transparent)]
+    BadName(#[from] NodeIdError),
+    /// Two spawnable types or functions have the same name in the cluster.
+    #[error(transparent)]
+    DuplicateType(#[from] DuplicateType),
+    /// The node is configured to listen or connect, but has no cookie.
+    #[cfg(feature = "net")]
+    #[error("a node that listens or connects needs a cookie: call `cookie` on the node builder")]
+    NoCookie,
+    /// The transport did not start.
+    #[cfg(feature = "net")]
+    #[error(transparent)]
+    Transport(#[from] starlings_transport::StartError),
+    /// One of the node's own services did not start.
+    #[error("a service of the node did not start: {0}")]
+    Service(#[from] SpawnError),
+    /// The address of a peer is invalid.
+    #[cfg(feature = "net")]
+    #[error(transparent)]
+    BadAddress(#[from] starlings_runtime::ConnectError),
+    /// The URL of a discovery strategy is invalid.
+    #[cfg(feature = "net")]
+    #[error(transparent)]
+    Discovery(#[from] starlings_discovery::UrlError),
+    /// The list of voters is invalid, or the file that stores the tables cannot be opened.
+    #[cfg(feature = "tables")]
+    #[error(transparent)]
+    Tables(#[from] TableError),
+    /// The node was built with `gossip`, which a simulated `World` of `starlings-testing` does not support.
+    #[cfg(feature = "net")]
+    #[error(
+        "gossip needs a real UDP socket, so it cannot run in a simulation: leave out `gossip` in this test"
+    )]
+    SimulatedGossip,
+}
+
+impl NodeBuilder {
+    /// Sets the voters of the Raft group that replicates [tables](crate::tables), locks and strong names.
+    ///
+    /// Give every node the same list, as in `.tables(["shop@h1", "shop@h2", "shop@h3"])`. Pass a [`TablesConfig`] to also
+    /// store the tables in a file. Without this option, the node has its own tables, in memory. Neither the start of the
+    /// node nor `ready` waits for a quorum.
+    #[cfg(feature = "tables")]
+    pub fn tables(mut self, config: impl Into<TablesConfig>) -> Self {
+        self.tables = Some(config.into());
+        self
+    }
+
+    /// Stores values with the names of their fields and variants, so that their types can change as they can with JSON:
+    /// add optional fields, remove or reorder fields, insert variants and widen numbers. Renaming needs
+    /// `#[serde(alias)]`. This applies to table rows, saved state, cached values and values that are handed on.
+    ///
+    /// Call it in every new program. Without it, values are stored by position, which is smaller and faster, but a
+    /// value can then be read only as the type that wrote it.
+    ///
+    /// Every node reads both encodings, whatever its own setting is. A node of a release without this method fails with
+    /// `BadValue` on a named value, so upgrade all nodes first. Existing values keep their encoding until they are
+    /// written again; `Table::rewrite` converts the rows of a table.
+    ///
+    /// ```
+    /// use starlings::prelude::*;
+    ///
+    /// # async fn doc() -> Result<(), Box<dyn std::error::Error>> {
+    /// let node = Node::builder("shop@localhost").named_values().start().await?;
+    /// # Ok(()) }
+    /// ```
+    #[doc(alias = "schema evolution", alias = "MessagePack")]
+    pub fn named_values(mut self) -> Self {
+        self.has_named_values = true;
+        self
+    }
+
+    /// Lets other nodes spawn `A` on this node.
+    pub fn spawnable<A: Spawnable>(mut self) -> Self {
+        self.types.push(NodeParts::add_spawnable::<A>);
+        self
+    }
+
+    /// Lets other nodes run or spawn this function on this node. The function must have the attribute `#[remote]`.
+    pub fn function<F: RemoteFunction>(mut self, function: F) -> Self {
+        let _ = function;
+        self.types.push(NodeParts::add_function::<F>);
+        self
+    }
+
+    /// Adds the spawnable types and the functions to `parts`. The schema lock uses this too.
+    ///
+    /// # Errors
+    /// Two of them have the same name.
+    #[doc(hidden)]
+    pub fn add_types_to(&self, parts: &mut NodeParts) -> Result<(), DuplicateType> {
+        self.types.iter().try_for_each(|add| add(parts))
+    }
+
+    /// Whether [`NodeBuilder::named_values`] was called. For the schema lock.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn has_named_values(&self) -> bool {
+        self.has_named_values
+    }
+
+    /// Restricts which peers may spawn which actor types, or run which functions, on this node.
+    ///
+    /// `allows` receives the peer's name and the name of the type or function, and must not block. A refused request fails
+    /// with `NotAllowed`. By default, every peer may use every registered type and function.
+    pub fn allow_spawn(
+        mut self,
+        allows: impl Fn(&NodeId, &str) -> bool + Send + Sync + 'static,
+    ) -> Self {
+        self.allows = Some(SpawnRule(Box::new(allows)));
+        self
+    }
+
+    /// Enables graceful shutdown: the node first drains for at most `time`, so that callers do not notice a rolling restart.
+    ///
+    /// While the node drains, its actors are not picked from groups, it refuses spawns and function calls from other nodes,
+    /// and it starts no standby. Its actors finish their work, including calls that their tasks will answer. Then they
+    /// leave their groups and are stopped. From that point, calls from other nodes fail with `NoProc`, which makes `via`
+    /// wait for the successor.
+    ///
+    /// Choose twice the duration of the longest call, and less than the time given to [`Node::shutdown_within`]. By
+    /// default, actors are stopped immediately, and pending calls fail with `Down(Shutdown)`.
+    pub fn drain_within(mut self, time: Duration) -> Self {
+        self.drain_time = time;
+        self
+    }
+
+    /// Sets how many remote function calls, actors, links and monitors each other node may have on this one.
+    pub fn peer_limits(mut self, limits: PeerLimits) -> Self {
+        self.peer_limits = limits;
+        self
+    }
+
+    /// Starts the node with its services and, if it has a cookie, its transport.
+    ///
+    /// Call this within a tokio runtime, which then runs all of the node's actors.
+    ///
+    /// # Errors
+    /// Any [`StartNodeError`]; nothing is left running.
+    ///
+    /// # Cancel safety
+    /// If the future is dropped, a background task shuts down the parts of the node that have already started.
+    pub fn start(self) -> BoxFuture<'static, Result<Node, StartNodeError>> {
+        // Boxed here, so that it is compiled with this crate and not with each program.
+        Box::pin(self.run())
+    }
+
+    /// Returns the platform of the node. In a simulation, replaces the settings that would reach outside of it.
+    #[cfg(feature = "net")]
+    fn take_platform(&mut self, name: &NodeId) -> Result<Platform, StartNodeError> {
+        if let Some(simulator) = self.net.take_simulator(name)? {
+            return Ok(Platform::simulated(simulator));
+        }
+        // Raft messages would travel in real time, so elections and leases cannot follow a paused clock.
+        #[cfg(feature = "tables")]
+        if self.net.has_own_threads
+            && self.tables.as_ref().is_some_and(|tables| tables.has_voters_besides(name))
+        {
+            return Ok(Platform::current().ignoring_paused_clock());
+        }
+        Ok(Platform::current())
+    }
+
+    #[cfg(all(feature = "net", feature = "tables"))]
+    fn check_tables(&self) -> Result<(), TableError> {
+        if self.net.hidden && self.tables.as_ref().is_some_and(TablesConfig::has_voters) {
+            let why =
+                "a hidden node cannot share tables: remove either `hidden` or the list of voters";
+            return Err(TableError::BadList(why.to_owned()));
+        }
+        Ok(())
+    }
+
+    async fn run(mut self) -> Result<Node, StartNodeError> {
+        let name = self.name.parse()?;
+        #[cfg(feature = "net")]
+        let platform = self.take_platform(&name)?;
+        #[cfg(not(feature = "net"))]
+        let platform = Platform::current();
+        #[cfg(all(feature = "net", feature = "tables"))]
+        self.check_tables()?;
+
+        let instance = NodeInstance { node: name, incarnation: new_incarnation(&platform) };
+        let mut parts = NodeParts::new(instance);
+        #[cfg(feature = "reports")]
+        starlings_replication::announce(&mut parts);
+        self.add_types_to(&mut parts)?;
+        if let Some(SpawnRule(allows)) = self.allows.take() {
+            parts.allow_spawn(allows);
+        }
+        parts.peer_limits(self.peer_limits);
+        parts.drain_within(self.drain_time);
+        if self.has_named_values {
+            parts.named_values();
+        }
+        #[cfg(feature = "reports")]
+        let config = PartsConfig {
+            #[cfg(feature = "net")]
+            net: self.net.into_config()?,
+            #[cfg(feature = "tables")]
+            tables: self.tables,
+        };
+
+        let node = parts.start_on(platform);
+        #[cfg(feature = "reports")]
+        crate::system::start_or_shut_down(&node, config).await?;
+        let address = listen_address(&node);
+        tracing::info!(target: LOG_TARGET, node = %node.name(), address, "node started");
+        Ok(node)
+    }
+}
+
+/// Derives an incarnation from the wall clock in microseconds, so that it increases with each start. If the clock was
+/// set back, peers reject the new incarnation as older for as long as they have a session with the previous one, and
+/// gossip rejects it until the previous one is forgotten.
+fn new_incarnation(platform: &Platform) -> Incarnation {
+    Incarnation(u64::try_from(platform.wall_clock().as_micros()).unwrap_or(u64::MAX))
+}

@@ -1,0 +1,132 @@
+//! Starlings, with each part behind a feature, so that a program compiles only what it uses.
+//!
+//! The crate `starlings` re-exports this one with all parts enabled, and its documentation has a tour of the API. To use
+//! this crate instead, give it that name in `Cargo.toml`. The macros and all examples then work unchanged:
+//!
+//! ```toml
+//! [dependencies]
+//! starlings = { package = "starlings-core", version = "0.1", features = ["net", "registry"] }
+//! ```
+//!
+//! # Features
+//!
+//! No feature is enabled by default. Without any, a node has local actors, timers, links, monitors and supervisors.
+//! Nodes with different features can form one cluster; each takes part in the services that it has.
+//!
+//! | Feature | Adds | Also enables |
+//! |---|---|---|
+//! | `net` | connections between nodes, remote actors and discovery | `reports` |
+//! | `registry` | cluster names, singletons and process groups | `reports` |
+//! | `cache` | replicated caches | `reports` |
+//! | `keyed` | keyed actors | `registry`, `cache` |
+//! | `tables` | tables, locks, strong names and saved state | `registry` |
+//! | `reports` | the reports in [`inspection`] | |
+//! | `ractor` | the module `interop`, which hosts ractor actors | |
+//! | `tls`, `quic`, `websocket` | other transports than TCP | `net` |
+//! | `lz4` | compression of large frames | `net` |
+//! | `dns`, `kubernetes` | more discovery strategies | `net` |
+//! | `commands` | the program's actors and commands in the shell | `net` |
+//! | `durable` | files for caches and tables, if those are enabled | |
+//! | `async-trait` | ractor's feature of the same name | `ractor` |
+
+#![cfg_attr(
+    not(all(feature = "net", feature = "keyed", feature = "tables")),
+    allow(rustdoc::broken_intra_doc_links, reason = "the documentation links to optional parts")
+)]
+
+#[cfg(feature = "commands")]
+#[doc(alias("shell", "attach"))]
+pub mod commands;
+#[cfg(feature = "net")]
+#[doc(alias("transport", "tls", "encryption"))]
+pub mod pipe;
+
+mod builder;
+#[cfg(feature = "reports")]
+mod inspector;
+#[cfg(all(feature = "keyed", feature = "tables"))]
+mod kind_ext;
+#[cfg(feature = "net")]
+mod net;
+mod node_ext;
+#[cfg(feature = "registry")]
+mod registry;
+#[cfg(any(feature = "net", feature = "registry"))]
+mod renamed;
+#[cfg(feature = "reports")]
+mod reports;
+#[cfg(feature = "reports")]
+mod system;
+mod topics;
+mod until;
+
+#[doc(hidden)]
+pub use starlings_runtime as runtime;
+#[cfg(feature = "ractor")]
+pub use starlings_runtime::interop;
+pub use topics::*;
+
+pub use starlings_runtime::{Node, actor, remote};
+pub use until::{NeverTrue, until};
+
+#[cfg(feature = "net")]
+#[doc(hidden)]
+pub use net::options::NodeSimulation;
+
+#[cfg(feature = "reports")]
+#[doc(hidden)]
+#[expect(deprecated, reason = "programs import it from here")]
+pub use node_ext::inspector;
+#[cfg(feature = "net")]
+#[doc(hidden)]
+#[expect(deprecated, reason = "programs import them from here")]
+pub use node_ext::{address, set_heartbeat};
+
+// The items of the modules, for programs that import them from the root. Without `no_inline`, rustdoc lists them all.
+#[cfg(feature = "cache")]
+#[doc(hidden, no_inline)]
+pub use caches::*;
+#[cfg(feature = "reports")]
+#[doc(hidden, no_inline)]
+pub use inspection::{Holding, Inspector, InspectorMethods, NodeStats, TreeNode};
+#[cfg(feature = "keyed")]
+#[doc(hidden, no_inline)]
+pub use keyed::*;
+#[doc(hidden, no_inline)]
+pub use {
+    actors::*,
+    inspection::{ActorInfo, Counters, Counts, Plain},
+    nodes::*,
+    spawning::*,
+    supervision::*,
+    timers::*,
+};
+#[cfg(feature = "registry")]
+#[doc(hidden, no_inline)]
+pub use {groups::*, names::*};
+
+/// The target of the log events of a node's start and of its own supervision tree. Programs filter by it.
+const LOG_TARGET: &str = "starlings::system";
+
+/// The types and extension traits that most programs need: `use starlings::prelude::*;`
+pub mod prelude {
+    pub use crate::actors::{
+        AnyPid, CallError, CastError, Cx, Down, Exit, ExitReason, Pid, Ref, RefError, Reply, Result,
+    };
+    #[cfg(feature = "cache")]
+    pub use crate::caches::{Cache, OpenCaches};
+    #[cfg(feature = "keyed")]
+    pub use crate::keyed::{Evacuate, Keyed, KeyedActors};
+    #[cfg(feature = "registry")]
+    pub use crate::names::Registry;
+    pub use crate::nodes::{NodeEvent, NodeExt, NodeId, StartNode};
+    pub use crate::spawning::SpawnError;
+    pub use crate::supervision::{
+        ChildSpec, Placement, Supervisor, SupervisorMethods, spec, spec_on,
+    };
+    #[cfg(all(feature = "keyed", feature = "tables"))]
+    pub use crate::tables::KindExt;
+    #[cfg(feature = "tables")]
+    pub use crate::tables::{Abort, SaveState, Table, TableError, TablesConfig};
+    pub use crate::{Node, actor, remote};
+}

@@ -1,0 +1,155 @@
+//! Connects a node to others: opens its transport, and provides the children that run it.
+
+mod actors;
+pub(crate) mod connect;
+pub(crate) mod discovery;
+pub(crate) mod options;
+pub(crate) mod reports;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use starlings_discovery::{contacts, mesh};
+use starlings_replication::{Reports, Services};
+use starlings_runtime::{
+    Carrier, ChildSpec, Node, NodeId, Pid, Supervisor, SupervisorMethods as _,
+};
+use starlings_transport::{Pipe, StartError, Transport, TransportConfig, reconnect};
+
+use self::discovery::DiscoveryConfig;
+use crate::builder::StartNodeError;
+
+/// A peer that was configured on the builder.
+pub(crate) struct Peer {
+    node: NodeId,
+    address: String,
+    is_kept: bool,
+}
+
+/// The checked networking options of a node that has a cookie.
+pub(crate) struct NetConfig {
+    transport: TransportConfig,
+    pipe: Arc<dyn Pipe>,
+    peers: Vec<Peer>,
+    full_mesh: bool,
+    advertise: Option<String>,
+    discovery: DiscoveryConfig,
+}
+
+/// A transport whose address is bound. It admits no peer until its children run.
+pub(crate) struct Network {
+    transport: Arc<Transport>,
+    kept: Vec<Peer>,
+    children: Vec<ChildSpec>,
+}
+
+impl Network {
+    pub(crate) async fn open(node: &Node, config: NetConfig) -> Result<Self, StartNodeError> {
+        let NetConfig { transport, pipe, peers, full_mesh, advertise, discovery } = config;
+        Services::of(node).set_search(has_searched);
+        let transport = open_transport(node, transport, pipe).await?;
+        let mut kept = Vec::new();
+        for peer in peers {
+            if peer.is_kept {
+                kept.push(peer);
+            } else {
+                transport.learn(peer.node, peer.address)?;
+            }
+        }
+        let discovery = discovery.into_children(node, &transport, advertise.as_ref())?;
+        let mut children = Vec::new();
+        if full_mesh {
+            children.push(mesh(node, Arc::clone(&transport), advertise));
+        }
+        if transport.has_gossip() {
+            children.push(contacts(Arc::clone(&transport)));
+        }
+        children.extend([actors::sessions(&transport), actors::closer(&transport)]);
+        // Discovery starts last and so stops first, after which a leaving node is no longer found.
+        children.extend(discovery);
+        Ok(Self { transport, kept, children })
+    }
+
+    /// Takes the child specs, which must come last in the node's own supervisor.
+    pub(crate) fn take_children(&mut self) -> Vec<ChildSpec> {
+        std::mem::take(&mut self.children)
+    }
+
+    /// Dials the peers that are kept connected. Sessions run under `system`, so it must have started.
+    pub(crate) fn join(self, node: &Node, system: &Pid<Supervisor>) -> Result<(), StartNodeError> {
+        leave_before_stop(node, system);
+        for peer in self.kept {
+            self.transport.keep(peer.node, peer.address, reconnect())?;
+        }
+        Ok(())
+    }
+}
+
+/// Adds the reports about connections. A node without a transport has them too, with no traffic.
+pub(crate) fn add_reports(node: &Node) {
+    reports::add(&Reports::of(node));
+}
+
+/// Makes the services announce their departure before their supervisor stops. The announcement needs their servers, and
+/// a supervisor that is stopping restarts no child. The children after the one that closes the sessions still
+/// stop first.
+fn leave_before_stop(node: &Node, system: &Pid<Supervisor>) {
+    let own = node.clone();
+    let supervisor = system.clone();
+    node.at_stop(system.any(), move |reason| {
+        let node = own.clone();
+        let reason = reason.clone();
+        own.run(async move {
+            let children = supervisor.which_children().await.unwrap_or_default();
+            for child in children.into_iter().rev().take_while(|child| child.id != actors::CLOSER) {
+                let _ = supervisor.terminate_child(child.id).await;
+            }
+            Services::of(&node).leave().await;
+            node.stop(supervisor.any(), reason);
+        });
+    });
+}
+
+/// Binds the address. No peer is admitted before the listener runs.
+async fn open_transport(
+    node: &Node,
+    mut config: TransportConfig,
+    pipe: Arc<dyn Pipe>,
+) -> Result<Arc<Transport>, StartNodeError> {
+    config.spawner = Some(actors::supervised_on(node));
+    let transport = Transport::start(config, node.ingress(), pipe).await?;
+    node.counters().set_refused_connections(transport.refused_connections());
+    node.extension(|| Arc::clone(&transport));
+    node.set_carrier(Arc::clone(&transport) as Arc<dyn Carrier>);
+    Ok(transport)
+}
+
+/// Why the heartbeat was not changed. The previous settings still apply.
+#[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum HeartbeatError {
+    /// The node was started without a transport.
+    #[error("this node has no transport: it was started without a cookie")]
+    NoTransport,
+    /// The heartbeat interval, or the timeout that results from it and `missed_max`, is zero or too long.
+    #[error(transparent)]
+    Bad(#[from] StartError),
+}
+
+pub(crate) fn set_heartbeat(
+    node: &Node,
+    interval: Duration,
+    missed_max: u32,
+) -> Result<(), HeartbeatError> {
+    let transport = transport(node).ok_or(HeartbeatError::NoTransport)?;
+    Ok(transport.set_heartbeat(interval, missed_max)?)
+}
+
+/// Whether every strategy has been polled, and every `keep_connected` peer has been dialled.
+fn has_searched(node: &Node) -> bool {
+    discovery::is_settled(node) && transport(node).is_none_or(|transport| transport.has_tried_all())
+}
+
+pub(crate) fn transport(node: &Node) -> Option<Arc<Transport>> {
+    node.find_extension::<Arc<Transport>>().as_deref().cloned()
+}

@@ -1,0 +1,192 @@
+//! The actors that run the transport's tasks under the node's own supervisor.
+
+use std::fmt;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use parking_lot::Mutex;
+use starlings_replication::{Services, leaving};
+use starlings_runtime::{
+    BoxFuture, Carrier as _, ChildSpec, Cx, ExitReason, Node, Supervisor, actor, spec,
+};
+use starlings_transport::{Spawner, Transport};
+
+use crate::LOG_TARGET;
+
+/// The local name of the supervisor of the node's sessions.
+const SESSIONS: &str = "starlings.sessions";
+
+/// The id of the child that closes the sessions.
+pub(super) const CLOSER: &str = "transport";
+
+/// Returns the supervisor of the listener, gossip and the sessions.
+pub(super) fn sessions(transport: &Arc<Transport>) -> ChildSpec {
+    let listener = spec::<Listener>(Arc::clone(transport)).id("listener").transient();
+    let mut sessions = Supervisor::one_for_one().name(SESSIONS).child(listener);
+    if transport.has_gossip() {
+        let membership = spec::<Membership>(Arc::clone(transport));
+        sessions = sessions.child(membership.id("membership").transient());
+    }
+    sessions.into_child("sessions")
+}
+
+/// Returns the child that closes the sessions when it is stopped.
+pub(super) fn closer(transport: &Arc<Transport>) -> ChildSpec {
+    spec::<Closer>(Arc::clone(transport)).id(CLOSER).shutdown(leaving())
+}
+
+/// Runs sessions as children of `sessions`, and dials, which are short, as plain tasks. The listener and the
+/// membership are left to [`Listener`] and [`Membership`], which can be restarted.
+pub(super) fn supervised_on(node: &Node) -> Spawner {
+    let node = node.clone();
+    let sessions = AtomicU64::new(1);
+
+    Arc::new(move |what, future| match what {
+        "listener" | "membership" => drop(future),
+        "session" => {
+            let id = format!("session-{}", sessions.fetch_add(1, Ordering::Relaxed));
+            let hosted = Hosted(Arc::new(Mutex::new(Some(future))));
+            node.run(supervise(node.clone(), id, hosted));
+        }
+        _ => drop(node.platform().spawn(future)),
+    })
+}
+
+/// Starts a session under `sessions`. Without that supervisor, the session runs in this task, and [`Closer`] still
+/// closes it gracefully if the node is shutting down.
+async fn supervise(node: Node, id: String, hosted: Hosted) {
+    let session = spec::<Session>(hosted.clone()).id(id).temporary();
+    let sessions = node.whereis(SESSIONS).map(|pid| node.pid::<Supervisor>(&pid));
+    let started = match sessions {
+        Some(sessions) => sessions.start_child(session).await.map(drop).map_err(|e| e.to_string()),
+        None => Err("the session supervisor is not running".to_owned()),
+    };
+    if let Err(error) = started {
+        tracing::debug!(target: LOG_TARGET, error, "running a session without a supervisor");
+        hosted.run().await;
+    }
+}
+
+/// A future that an actor runs once.
+#[derive(Clone)]
+struct Hosted(Arc<Mutex<Option<BoxFuture<'static, ()>>>>);
+
+impl Hosted {
+    async fn run(&self) {
+        let future = self.0.lock().take();
+        if let Some(future) = future {
+            future.await;
+        }
+    }
+}
+
+impl fmt::Debug for Hosted {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("Hosted")
+    }
+}
+
+/// Runs one session. The actor exits when the session closes, and killing the actor closes the session.
+#[derive(Debug)]
+struct Session(Hosted);
+
+#[actor(crate = starlings_runtime)]
+impl Session {
+    fn init(hosted: Hosted, cx: &mut Cx<Self>) -> Result<Self, ExitReason> {
+        cx.pid().run().map_err(ExitReason::error)?;
+        Ok(Self(hosted))
+    }
+
+    #[cast]
+    async fn run(&mut self, cx: &mut Cx<Self>) {
+        self.0.run().await;
+        cx.stop(ExitReason::Normal);
+    }
+}
+
+/// Accepts connections. The transport owns the bound socket, so a restart loses no connection.
+#[derive(Debug)]
+struct Listener(Arc<Transport>);
+
+#[actor(crate = starlings_runtime)]
+impl Listener {
+    fn init(transport: Arc<Transport>, cx: &mut Cx<Self>) -> Result<Self, ExitReason> {
+        cx.pid().accept().map_err(ExitReason::error)?;
+        Ok(Self(transport))
+    }
+
+    #[cast]
+    async fn accept(&mut self, cx: &mut Cx<Self>) {
+        self.0.drive_listener().await;
+        cx.stop(task_exit_reason(&self.0));
+    }
+}
+
+/// Runs gossip membership, if the node uses it. The transport owns the state, so a restart loses nothing.
+#[derive(Debug)]
+struct Membership(Arc<Transport>);
+
+#[actor(crate = starlings_runtime)]
+impl Membership {
+    fn init(transport: Arc<Transport>, cx: &mut Cx<Self>) -> Result<Self, ExitReason> {
+        cx.pid().take_part().map_err(ExitReason::error)?;
+        Ok(Self(transport))
+    }
+
+    #[cast]
+    async fn take_part(&mut self, cx: &mut Cx<Self>) {
+        self.0.drive_membership().await;
+        cx.stop(task_exit_reason(&self.0));
+    }
+}
+
+/// Returns the exit reason for a transport task that has returned, although it should run as long as the node.
+fn task_exit_reason(transport: &Transport) -> ExitReason {
+    if transport.is_stopping() {
+        ExitReason::Shutdown
+    } else {
+        ExitReason::error("a background task of the transport panicked")
+    }
+}
+
+/// Closes all sessions gracefully when the node shuts down. First the services announce their departure; then queues
+/// are flushed, and peers see `Shutdown`.
+#[derive(Debug)]
+struct Closer(Arc<Transport>);
+
+#[actor(crate = starlings_runtime)]
+impl Closer {
+    fn init(transport: Arc<Transport>) -> Self {
+        Self(transport)
+    }
+
+    async fn terminate(&mut self, _reason: &ExitReason, cx: &mut Cx<Self>) {
+        // The services have left already, unless their supervisor has given up.
+        Services::of(cx.node()).leave().await;
+        self.0.shutdown().await;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use starlings_runtime::{Incarnation, NodeInstance, NodeParts};
+    use tokio::runtime::Builder;
+    use tokio::sync::oneshot;
+
+    use super::*;
+
+    /// Goal: a session that opens before its supervisor has started, or while the supervisor stops, is not lost.
+    #[test]
+    fn a_session_without_a_supervisor_runs() {
+        let (done, mut is_done) = oneshot::channel();
+        let session: BoxFuture<'static, ()> = Box::pin(async move { done.send(()).unwrap() });
+        let hosted = Hosted(Arc::new(Mutex::new(Some(session))));
+        let runtime = Builder::new_current_thread().enable_all().build().unwrap();
+        runtime.block_on(async {
+            let node = "a@h".parse().unwrap();
+            let node = NodeParts::new(NodeInstance { node, incarnation: Incarnation(1) }).start();
+            supervise(node, "session-1".to_owned(), hosted).await;
+        });
+        assert_eq!(is_done.try_recv(), Ok(()));
+    }
+}

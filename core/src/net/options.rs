@@ -1,0 +1,414 @@
+//! The networking options of the node builder.
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use starlings_discovery::Strategy;
+use starlings_runtime::{NodeId, Simulator};
+use starlings_transport::{
+    AllowPeers, AutoConnect, Compress, Cookie, MembershipConfig, Pipe, TcpPipe, TransportConfig,
+};
+
+use super::NetConfig;
+use super::discovery::{DiscoveryConfig, PortMapper};
+use crate::builder::{NodeBuilder, StartNodeError};
+
+/// The idle timeout of sessions in clusters with gossip. It is long enough to keep a session that is used every half
+/// minute, since opening one takes a few milliseconds. It is short enough that a node which contacts one new peer each
+/// second holds at most 75 sessions, and not a thousand.
+const CLOSE_IDLE_GOSSIP: Duration = Duration::from_secs(60);
+
+/// The networking options, as the program has set them.
+#[derive(Debug)]
+pub(crate) struct NetOptions {
+    listen: Option<String>,
+    cookie: Option<Cookie>,
+    pub(crate) hidden: bool,
+    version_max: Option<u16>,
+    heartbeat: Option<Heartbeat>,
+    gossip: Option<MembershipConfig>,
+    close_idle: CloseIdle,
+    /// If `None`, the default depends on gossip, `close_idle` and `auto_connect`.
+    full_mesh: Option<bool>,
+    advertise: Option<String>,
+    user_lanes: Option<u8>,
+    compress: Compress,
+    auto_connect: AutoConnect,
+    allow_peers: Option<AllowPeers>,
+    peers: Vec<Peer>,
+    pipe: Arc<dyn Pipe>,
+    discovery: DiscoveryConfig,
+    pub(crate) has_own_threads: bool,
+    simulation: Option<NodeSimulation>,
+}
+
+impl Default for NetOptions {
+    fn default() -> Self {
+        Self {
+            listen: None,
+            cookie: None,
+            hidden: false,
+            version_max: None,
+            heartbeat: None,
+            gossip: None,
+            close_idle: CloseIdle::Default,
+            full_mesh: None,
+            advertise: None,
+            user_lanes: None,
+            compress: Compress::default(),
+            auto_connect: AutoConnect::Always,
+            allow_peers: None,
+            peers: Vec::new(),
+            pipe: Arc::new(TcpPipe),
+            discovery: DiscoveryConfig::default(),
+            has_own_threads: true,
+            simulation: None,
+        }
+    }
+}
+
+#[derive(Debug)]
+struct Heartbeat {
+    interval: Duration,
+    missed_max: u32,
+}
+
+/// The environment of a simulated node. It overrides the program's settings for addresses, cookies and discovery.
+#[doc(hidden)]
+#[derive(Debug)]
+pub struct NodeSimulation {
+    /// Runs the node's tasks, and provides its clock, random numbers and files.
+    pub simulator: Arc<dyn Simulator>,
+    /// The network, in which the address of a node is its name.
+    pub pipe: Arc<dyn Pipe>,
+    /// The nodes to stay connected with.
+    pub peers: Vec<NodeId>,
+}
+
+#[derive(Debug)]
+struct Peer {
+    node: String,
+    address: String,
+    is_kept: bool,
+}
+
+/// See [`NodeBuilder::close_idle`].
+#[derive(Debug, Clone, Copy)]
+enum CloseIdle {
+    /// Idle sessions are closed only if the node uses gossip.
+    Default,
+    Never,
+    After(Duration),
+}
+
+impl CloseIdle {
+    fn timeout(self, has_gossip: bool) -> Option<Duration> {
+        match self {
+            Self::Default => has_gossip.then_some(CLOSE_IDLE_GOSSIP),
+            Self::Never => None,
+            Self::After(timeout) => Some(timeout),
+        }
+    }
+}
+
+/// # Networking
+impl NodeBuilder {
+    /// Listens for other nodes at this address. The node also needs a cookie.
+    ///
+    /// The address is `host:port`, where port 0 selects any free port. Another [`NodeBuilder::pipe`] may use a different
+    /// form of address.
+    pub fn listen(mut self, address: impl Into<String>) -> Self {
+        self.net.listen = Some(address.into());
+        self
+    }
+
+    /// Sets the secret that the nodes of the cluster share.
+    ///
+    /// You can pass the contents of a variable or file as they are: surrounding white space and a byte order mark are
+    /// ignored. See [`Cookie`].
+    pub fn cookie(mut self, cookie: impl AsRef<[u8]>) -> Self {
+        self.net.cookie = Some(Cookie::new(cookie.as_ref()));
+        self
+    }
+
+    /// Sets several cookies that this node accepts. The node authenticates itself with the first.
+    ///
+    /// Use this to rotate the cookie without splitting the cluster. Restart the nodes one by one in three rounds: with
+    /// `[old, new]`, then with `[new, old]`, and then with only the new cookie.
+    pub fn cookies(mut self, cookies: impl IntoIterator<Item = impl AsRef<[u8]>>) -> Self {
+        let cookies = cookies.into_iter().map(|cookie| Cookie::new(cookie.as_ref()));
+        self.net.cookie = cookies.reduce(Cookie::or);
+        self
+    }
+
+    /// Hides this node: other nodes do not list it in `nodes()`, and it shares no names, groups or caches with them.
+    pub fn hidden(mut self) -> Self {
+        self.net.hidden = true;
+        self
+    }
+
+    /// Records the address of another node. The program can then connect to that node by name, and the first message to
+    /// one of its pids connects automatically.
+    pub fn peer(mut self, node: impl Into<String>, address: impl Into<String>) -> Self {
+        self.net.peers.push(Peer { node: node.into(), address: address.into(), is_kept: false });
+        self
+    }
+
+    /// Keeps this node connected to another: it starts trying when it starts, even if the other node is not running yet,
+    /// and reconnects whenever the session is lost.
+    ///
+    /// The delay between attempts grows from 100 ms to 30 s, with 20% jitter. [`Node::disconnect`] stops the attempts. The
+    /// node logs a warning when it cannot connect, and another whenever the reason changes.
+    pub fn keep_connected(mut self, node: impl Into<String>, address: impl Into<String>) -> Self {
+        self.net.peers.push(Peer { node: node.into(), address: address.into(), is_kept: true });
+        self
+    }
+
+    /// Adds a discovery strategy, and connects to the nodes that it finds. Call it repeatedly to use several strategies.
+    ///
+    /// The URL begins with `hosts:`, `dns:`, `kubernetes:`, `rancher:`, `multicast:` or `machine:`, which
+    /// `docs/discovery.md` explains. If the program sets no strategy, the node reads them from the environment variable
+    /// `STARLINGS_DISCOVER`, separated by white space.
+    pub fn discover(mut self, url: impl Into<String>) -> Self {
+        self.net.discovery.urls.push(url.into());
+        self
+    }
+
+    /// Like [`NodeBuilder::discover`], but takes a strategy as a value: your own, or one from
+    /// [`discovery`](crate::discovery).
+    pub fn discover_by(mut self, strategy: impl Strategy) -> Self {
+        self.net.discovery.strategies.push(Arc::new(strategy));
+        self
+    }
+
+    /// Sets the address of the port mapper, through which nodes on one machine find each other by name. The default is
+    /// 127.0.0.1:4368, and `None` turns the port mapper off for this node.
+    ///
+    /// One of the machine's nodes serves the port mapper for all of them. By default, only nodes that listen on a loopback
+    /// address register with it; other nodes do so if they set this option or use the strategy `machine:`. The environment
+    /// variable `STARLINGS_NAMES` sets the same option, as `IP:PORT` or `off`.
+    pub fn port_mapper(mut self, address: impl Into<Option<SocketAddr>>) -> Self {
+        self.net.discovery.port_mapper = address.into().map_or(PortMapper::Off, PortMapper::At);
+        self
+    }
+
+    /// Sets whether a message to a node with a known address connects to it. By default, it does.
+    pub fn auto_connect(mut self, rule: AutoConnect) -> Self {
+        self.net.auto_connect = rule;
+        self
+    }
+
+    /// Restricts by name which nodes this one talks to: it neither accepts nor dials any others.
+    ///
+    /// `allows` must not block. If it panics, the peer is refused.
+    pub fn allow_peers(mut self, allows: impl Fn(&NodeId) -> bool + Send + Sync + 'static) -> Self {
+        self.net.allow_peers = Some(AllowPeers::new(allows));
+        self
+    }
+
+    /// Sets the highest protocol version that this node uses. The default is the highest that this release supports.
+    ///
+    /// Each pair of nodes uses the highest version that both allow. Set a lower version during a rolling upgrade that you
+    /// may have to roll back; the features of later versions are then not used.
+    pub fn protocol_max(mut self, version: u16) -> Self {
+        self.net.version_max = Some(version);
+        self
+    }
+
+    /// Configures failure detection. A session that has sent nothing for `interval` sends a heartbeat, and a peer is
+    /// considered dead after `missed_max` missed heartbeats.
+    ///
+    /// The defaults are 1 s and 5. If the two ends of a session have different settings, the longer times apply.
+    pub fn heartbeat(mut self, interval: Duration, missed_max: u32) -> Self {
+        self.net.heartbeat = Some(Heartbeat { interval, missed_max });
+        self
+    }
+
+    /// Sets how many connections to each peer carry messages, from 1 (the default) to 14.
+    ///
+    /// More connections let the traffic with one peer use more cores. If the two ends differ, the smaller number applies.
+    /// All messages from one sender use the same connection.
+    pub fn user_lanes(mut self, lanes: u8) -> Self {
+        self.net.user_lanes = Some(lanes);
+        self
+    }
+
+    /// Chooses which outgoing data is compressed, for peers that support compression. By default, nothing is.
+    ///
+    /// Compression pays off for compressible data on networks of up to a few Gbit/s. It needs the feature `lz4`.
+    #[cfg(feature = "lz4")]
+    pub fn compress(mut self, what: Compress) -> Self {
+        self.net.compress = what;
+        self
+    }
+
+    /// Finds the other nodes by gossip, for clusters in which not every node is connected to every other. Pids and node
+    /// names work without [`NodeBuilder::peer`]: a session is established on first use, and closed when it is idle; see
+    /// [`NodeBuilder::close_idle`].
+    ///
+    /// Gossip needs [`NodeBuilder::listen`], and receives datagrams on the same port. It works over TCP and TLS; with
+    /// another [`NodeBuilder::pipe`], the node does not start.
+    pub fn gossip(mut self, config: MembershipConfig) -> Self {
+        self.net.gossip = Some(config);
+        self
+    }
+
+    /// Closes a session that has not been needed for this long. A later message reopens it, so pids keep working.
+    ///
+    /// The other node must also close idle sessions, and must not need this one either. `None` keeps sessions open. The
+    /// default is 60 s with [`NodeBuilder::gossip`], and `None` without. The minimum is 10 ms, and the close may come up to
+    /// a quarter later than the time given.
+    ///
+    /// A session is needed while:
+    ///
+    /// - links, monitors or a [`Hold`](crate::Hold) cross it;
+    /// - a call, spawn or remote function call waits for its reply, or anything else is in transit;
+    /// - its peer is kept connected;
+    /// - names, groups or caches are shared over it.
+    ///
+    /// A node also keeps an idle session open if it would be unable to reconnect, because it does not know the peer's
+    /// address or connects only on request.
+    ///
+    /// Closing an idle session neither loses nor reorders messages. Actors that monitor nodes receive a `NodeEvent::Down`
+    /// with [`DownReason::Idle`](crate::DownReason::Idle).
+    pub fn close_idle(mut self, after: impl Into<Option<Duration>>) -> Self {
+        self.net.close_idle = after.into().map_or(CloseIdle::Never, CloseIdle::After);
+        self
+    }
+
+    /// Sets whether this node connects to the visible peers of its peers, and introduces its peers to each other.
+    ///
+    /// With a full mesh, a node needs to connect to only one other node to become connected to all. If either of two nodes
+    /// turns it off, they connect only when the program or a message asks for it. It is on by default, unless the node has
+    /// [`NodeBuilder::gossip`], [`NodeBuilder::close_idle`], or an [`NodeBuilder::auto_connect`] other than
+    /// [`AutoConnect::Always`].
+    ///
+    /// The mesh tries to restore a lost session for up to a day, and no session is closed as idle. It does not restore
+    /// a session that was closed deliberately, by a disconnect or a shutdown. Modelled on the option `connect_all` of
+    /// Erlang's kernel, which does not restore lost sessions.
+    pub fn full_mesh(mut self, is_wanted: bool) -> Self {
+        self.net.full_mesh = Some(is_wanted);
+        self
+    }
+
+    /// Sets the address at which other nodes reach this one, and which they pass on to each other.
+    ///
+    /// Use it when that address differs from the listening address, as with a wildcard address or a forwarded port.
+    ///
+    /// By default, the node advertises its listening address as an IP address. It uses the host name that was given to
+    /// [`NodeBuilder::listen`] instead if its certificate has that name and is verified against it. A node that listens
+    /// on all interfaces advertises the address at which its peers see it, but with gossip it must call this method.
+    pub fn advertise(mut self, address: impl Into<String>) -> Self {
+        self.net.advertise = Some(address.into());
+        self
+    }
+
+    /// Runs connections and heartbeats on the program's threads, so that they follow tokio's paused clock.
+    ///
+    /// Use it on all nodes of a test that pauses the clock and connects several nodes. Otherwise, handshakes and heartbeats
+    /// run in real time, and the clock jumps ahead while the test waits for them. Do not use it in production, where a
+    /// handler that blocks its thread could then make the node look dead to its peers.
+    pub fn without_own_threads(mut self) -> Self {
+        self.net.has_own_threads = false;
+        self
+    }
+
+    /// Runs the node in a simulator. This takes precedence over other settings, even those that are made later.
+    #[doc(hidden)]
+    pub fn simulated(mut self, simulation: NodeSimulation) -> Self {
+        self.net.simulation = Some(simulation);
+        self
+    }
+
+    /// Sets the transport to use instead of TCP: see [`pipe`](crate::pipe). All nodes of a cluster must use the same
+    /// transport, which also determines the form of addresses.
+    ///
+    /// ```no_run
+    /// # #[cfg(unix)]
+    /// # async fn doc() -> Result<(), Box<dyn std::error::Error>> {
+    /// use starlings::pipe::UnixPipe;
+    /// use starlings::prelude::*;
+    ///
+    /// let builder = Node::builder("a@localhost").pipe(UnixPipe);
+    /// let builder = builder.cookie(std::fs::read("cookie")?);
+    /// let node = builder.listen("unix:/run/shop/a.sock").start().await?;
+    /// # Ok(()) }
+    /// ```
+    pub fn pipe(mut self, pipe: impl Pipe) -> Self {
+        self.net.pipe = Arc::new(pipe);
+        self
+    }
+}
+
+impl NetOptions {
+    /// In a simulation, replaces the options that would reach outside of it, and returns the simulator.
+    pub(crate) fn take_simulator(
+        &mut self,
+        name: &NodeId,
+    ) -> Result<Option<Arc<dyn Simulator>>, StartNodeError> {
+        let Some(NodeSimulation { simulator, pipe, peers }) = self.simulation.take() else {
+            return Ok(None);
+        };
+        if self.gossip.is_some() {
+            return Err(StartNodeError::SimulatedGossip);
+        }
+        let kept = |node: NodeId| Peer {
+            node: node.to_string(),
+            address: node.to_string(),
+            is_kept: true,
+        };
+        self.peers = peers.into_iter().map(kept).collect();
+        self.pipe = pipe;
+        self.listen = Some(name.to_string());
+        self.advertise = None;
+        self.cookie = Some(Cookie::new(b"the cookie of a simulation"));
+        Ok(Some(simulator))
+    }
+
+    /// Checks the options and fills in their defaults. Returns `None` for a node without a cookie, which runs alone.
+    pub(crate) fn into_config(self) -> Result<Option<NetConfig>, StartNodeError> {
+        let mut peers = Vec::new();
+        for Peer { node, address, is_kept } in self.peers {
+            peers.push(super::Peer { node: node.parse()?, address, is_kept });
+        }
+        let has_gossip = self.gossip.is_some();
+        let Some(cookie) = self.cookie else {
+            let is_networked = self.listen.is_some()
+                || !peers.is_empty()
+                || has_gossip
+                || self.discovery.is_enabled();
+            return if is_networked { Err(StartNodeError::NoCookie) } else { Ok(None) };
+        };
+        let mut config = TransportConfig::new(cookie);
+        if !self.has_own_threads {
+            config.threads = 0;
+        }
+        config.listen = self.listen;
+        config.hidden = self.hidden;
+        config.version_max = self.version_max.unwrap_or(config.version_max);
+        config.close_idle = self.close_idle.timeout(has_gossip);
+        config.membership = self.gossip.map(|mut gossip| {
+            gossip.advertise = gossip.advertise.or_else(|| self.advertise.clone());
+            gossip
+        });
+        if let Some(Heartbeat { interval, missed_max }) = self.heartbeat {
+            config.heartbeat = interval;
+            config.missed_max = missed_max;
+        }
+        config.user_lanes = self.user_lanes.unwrap_or(config.user_lanes);
+        config.compress = self.compress;
+        config.auto_connect = self.auto_connect;
+        config.allow_peers = self.allow_peers;
+        let keeps_sessions = !has_gossip && config.close_idle.is_none();
+        let mesh_by_default = keeps_sessions && self.auto_connect == AutoConnect::Always;
+        Ok(Some(NetConfig {
+            transport: config,
+            pipe: self.pipe,
+            peers,
+            full_mesh: self.full_mesh.unwrap_or(mesh_by_default),
+            advertise: self.advertise,
+            discovery: self.discovery,
+        }))
+    }
+}

@@ -1,0 +1,295 @@
+//! The methods that this crate adds to a running node.
+
+use std::future::Future;
+
+#[cfg(feature = "registry")]
+use starlings_registry::{Groups, Names};
+use starlings_runtime::Node;
+#[cfg(feature = "reports")]
+use {
+    crate::inspector::{self, Inspector},
+    starlings_replication::{Holding, Query, Report, ReportError},
+    starlings_runtime::{CallError, NodeId, Pid},
+};
+#[cfg(feature = "net")]
+use {
+    crate::net::{self, HeartbeatError, connect::ConnectTo},
+    starlings_discovery::StrategyStatus,
+    std::{fmt, time::Duration},
+};
+#[cfg(feature = "tables")]
+use {
+    serde::{Serialize, de::DeserializeOwned},
+    starlings_runtime::AnyPid,
+    starlings_tables::{Lock, Locking, Table, TableError, TableKey, Tables, Tx},
+};
+
+/// Extends a [`Node`] that was started by [`Node::builder`](crate::StartNode::builder) with the cluster's features:
+/// connecting by name, readiness, scopes, tables, locks and reports.
+///
+/// The prelude imports this trait. Do not implement it: it is meant only for [`Node`], and later releases add methods.
+pub trait NodeExt {
+    /// Connects to the node with this name, given as text or as a [`NodeId`]. Succeeds immediately if that node is already
+    /// connected. Like [`Node::connect`], it also waits for that node's names and groups.
+    ///
+    /// ```
+    /// # use starlings::prelude::*;
+    /// # async fn doc(node: Node) -> Result<(), starlings::ConnectError> {
+    /// // A node of this machine, or one whose address is known.
+    /// node.connect_to("bank@localhost").await?;
+    /// node.connect_to("bank@h2").at("h2.example.org:4040").await?;
+    /// # Ok(()) }
+    /// ```
+    ///
+    /// # Errors
+    /// Awaiting it can fail with any [`ConnectError`](crate::ConnectError), including `BadName` for a name that is not
+    /// `name@host`. No session exists then.
+    #[cfg(feature = "net")]
+    fn connect_to(&self, peer: impl fmt::Display) -> ConnectTo;
+
+    /// Returns the cluster names of a scope, which is an independent namespace. Two nodes see each other's names only if
+    /// both run the scope: see [`Names::child`].
+    #[cfg(feature = "registry")]
+    #[must_use]
+    fn names_in(&self, scope: &str) -> Names;
+
+    /// Returns the process groups of a scope, which is an independent namespace. Two nodes see each other's members only if
+    /// both run the scope: see [`Groups::child`].
+    #[cfg(feature = "registry")]
+    #[must_use]
+    fn groups_in(&self, scope: &str) -> Groups;
+
+    /// The address at which other nodes can dial this one, as `host:port`, or `None` if it does not listen.
+    #[must_use]
+    fn address(&self) -> Option<String>;
+
+    /// Waits until this node has found its peers, and has received their names and groups.
+    ///
+    /// That is the case when every discovery strategy has been polled, every `keep_connected` peer has been tried, and
+    /// the data that the connected peers share has arrived. A node that is alone is ready immediately. If several nodes
+    /// start together, the first to be ready may therefore find no peer, but all later ones find it.
+    ///
+    /// A connected peer that does not answer delays this; use `tokio::time::timeout` to limit the wait.
+    fn ready(&self) -> impl Future<Output = ()> + Send;
+
+    /// Returns what each discovery strategy has found: see [`NodeBuilder::discover`](crate::NodeBuilder::discover).
+    #[cfg(feature = "net")]
+    #[must_use]
+    fn discovery(&self) -> Vec<StrategyStatus>;
+
+    /// Changes the heartbeat interval, and the number of missed heartbeats after which a peer is considered dead.
+    ///
+    /// The change applies to existing and future sessions, and does not itself close any. If the two ends of a session
+    /// differ, the longer times apply, as with [`NodeBuilder::heartbeat`](crate::NodeBuilder::heartbeat).
+    ///
+    /// # Errors
+    /// Any [`HeartbeatError`]; nothing has changed.
+    #[cfg(feature = "net")]
+    fn set_heartbeat(&self, interval: Duration, missed_max: u32) -> Result<(), HeartbeatError>;
+
+    /// Returns the inspector of this node or another: the actor that answers questions about that node's actors,
+    /// supervision tree and counters.
+    ///
+    /// If another node's program has blocked all its threads, this returns a substitute after 1 s. [`NodeExt::report`]
+    /// provides more detail.
+    ///
+    /// # Errors
+    /// Fails if there is no session with that node, or if it has no inspector.
+    #[cfg(feature = "reports")]
+    fn inspector(
+        &self,
+        of: &NodeId,
+    ) -> impl Future<Output = Result<Pid<Inspector>, CallError>> + Send;
+
+    /// Returns this node's [`Tables`], for operations that have no shortcut in this trait, such as leases, `voters` and
+    /// `reform`.
+    #[cfg(feature = "tables")]
+    #[must_use]
+    fn tables(&self) -> Tables;
+
+    /// Opens a table: see [`Tables::open`].
+    ///
+    /// # Errors
+    /// The same as [`Tables::open`].
+    #[cfg(feature = "tables")]
+    fn open_table<K: TableKey, V: Serialize + DeserializeOwned>(
+        &self,
+        name: &str,
+    ) -> impl Future<Output = Result<Table<K, V>, TableError>> + Send {
+        let tables = self.tables();
+        async move { tables.open(name).await }
+    }
+
+    /// Runs a transaction over any tables: see [`Tables::transaction`].
+    ///
+    /// # Errors
+    /// The same as [`Tables::transaction`].
+    #[cfg(feature = "tables")]
+    fn transaction<T: Send>(
+        &self,
+        body: impl FnMut(&mut Tx<'_>) -> Result<T, TableError> + Send,
+    ) -> impl Future<Output = Result<T, TableError>> + Send {
+        let tables = self.tables();
+        async move { tables.transaction(body).await }
+    }
+
+    /// Acquires a distributed lock on one or more keys: see [`Tables::lock`].
+    #[cfg(feature = "tables")]
+    fn lock(&self, keys: impl IntoIterator<Item = impl Into<String>>) -> Locking {
+        self.tables().lock(keys)
+    }
+
+    /// Gives a local actor a strong name, which never has more than one owner: see [`Tables::register_strong`].
+    ///
+    /// # Errors
+    /// The same as [`Tables::register_strong`].
+    #[cfg(feature = "tables")]
+    fn register_strong(
+        &self,
+        name: &str,
+        pid: &impl AsRef<AnyPid>,
+    ) -> impl Future<Output = Result<Lock, TableError>> + Send {
+        let tables = self.tables();
+        let pid = pid.as_ref().clone();
+        async move { tables.register_strong(name, &pid).await }
+    }
+
+    /// Requests a report, which is a table of diagnostic rows, from this node or another. A node answers even while its
+    /// program has blocked all its threads.
+    ///
+    /// Every node has the reports `node`, `actors`, `tree`, `events`, `sessions` and more: see `docs/reports.md`. A program
+    /// can add its own with [`Reports`](crate::inspection::Reports).
+    ///
+    /// ```
+    /// # use starlings::prelude::*;
+    /// use starlings::inspection::Query;
+    ///
+    /// # async fn doc(node: Node, other: NodeId) -> Result<(), Box<dyn std::error::Error>> {
+    /// let fullest = node.report(&other, Query::new("actors").sort_by("mailbox").limit(5)).await?;
+    /// for (pid, waiting) in fullest.column("pid").zip(fullest.column("mailbox")) {
+    ///     println!("{pid} {waiting}");
+    /// }
+    /// # Ok(()) }
+    /// ```
+    ///
+    /// # Errors
+    /// Any [`ReportError`].
+    #[cfg(feature = "reports")]
+    fn report(
+        &self,
+        of: &NodeId,
+        query: impl Into<Query>,
+    ) -> impl Future<Output = Result<Report, ReportError>> + Send;
+
+    /// Returns the replicated state that the services of this node or another hold: the names and groups of each scope,
+    /// and which peers have not received all of them yet.
+    ///
+    /// # Errors
+    /// Any [`CallError`] of the request.
+    #[cfg(feature = "reports")]
+    fn holdings(&self, of: &NodeId)
+    -> impl Future<Output = Result<Vec<Holding>, CallError>> + Send;
+}
+
+impl NodeExt for Node {
+    #[cfg(feature = "net")]
+    fn connect_to(&self, peer: impl fmt::Display) -> ConnectTo {
+        ConnectTo::new(self.clone(), peer.to_string())
+    }
+
+    #[cfg(feature = "registry")]
+    fn names_in(&self, scope: &str) -> Names {
+        Names::in_scope(self, scope)
+    }
+
+    #[cfg(feature = "registry")]
+    fn groups_in(&self, scope: &str) -> Groups {
+        Groups::in_scope(self, scope)
+    }
+
+    fn address(&self) -> Option<String> {
+        listen_address(self)
+    }
+
+    #[cfg(feature = "net")]
+    fn discovery(&self) -> Vec<StrategyStatus> {
+        net::discovery::report(self)
+    }
+
+    async fn ready(&self) {
+        #[cfg(feature = "reports")]
+        crate::system::ready(self).await;
+    }
+
+    #[cfg(feature = "net")]
+    fn set_heartbeat(&self, interval: Duration, missed_max: u32) -> Result<(), HeartbeatError> {
+        net::set_heartbeat(self, interval, missed_max)
+    }
+
+    #[cfg(feature = "reports")]
+    async fn inspector(&self, of: &NodeId) -> Result<Pid<Inspector>, CallError> {
+        inspector::inspector(self, of).await
+    }
+
+    #[cfg(feature = "reports")]
+    fn report(
+        &self,
+        of: &NodeId,
+        query: impl Into<Query>,
+    ) -> impl Future<Output = Result<Report, ReportError>> + Send {
+        crate::reports::ask(self, of, query.into())
+    }
+
+    #[cfg(feature = "tables")]
+    fn tables(&self) -> Tables {
+        Tables::of(self)
+    }
+
+    #[cfg(feature = "reports")]
+    async fn holdings(&self, of: &NodeId) -> Result<Vec<Holding>, CallError> {
+        starlings_replication::holdings(self, of).await
+    }
+}
+
+/// The address on which a node listens.
+#[cfg(feature = "net")]
+pub(crate) fn listen_address(node: &Node) -> Option<String> {
+    net::transport(node)?.local_address().map(ToOwned::to_owned)
+}
+
+#[cfg(not(feature = "net"))]
+pub(crate) const fn listen_address(_node: &Node) -> Option<String> {
+    None
+}
+
+/// The address of a node.
+#[cfg(feature = "net")]
+#[deprecated = "use the method `address` of the node"]
+#[must_use]
+pub fn address(node: &Node) -> Option<String> {
+    node.address()
+}
+
+/// Changes the heartbeat of a node.
+///
+/// # Errors
+/// Any [`HeartbeatError`]; nothing has changed.
+#[cfg(feature = "net")]
+#[deprecated = "use the method `set_heartbeat` of the node"]
+pub fn set_heartbeat(
+    node: &Node,
+    interval: Duration,
+    missed_max: u32,
+) -> Result<(), HeartbeatError> {
+    node.set_heartbeat(interval, missed_max)
+}
+
+/// The inspector of a node.
+///
+/// # Errors
+/// There is no session with that node, or it has no inspector.
+#[cfg(feature = "reports")]
+#[deprecated = "use the method `inspector` of the node"]
+pub async fn inspector(node: &Node, of: &NodeId) -> Result<Pid<Inspector>, CallError> {
+    node.inspector(of).await
+}

@@ -1,0 +1,175 @@
+//! Installs the registry in a node, and implements the runtime's `RegistryPort` on top of it, the keyed actors and the
+//! tables.
+
+use std::sync::Arc;
+
+use starlings_registry::{
+    DEFAULT_SCOPE, Groups, NameError, Names, NamesError, Registry, STANDBYS_SCOPE, candidates,
+    fanout,
+};
+use starlings_replication::Services;
+use starlings_runtime::{
+    AnyPid, Candidacy, ChildSpec, Handoff, Locator, Namespace, Node, NodeInstance, OnConflict,
+    RegistryPort, SpawnError,
+};
+#[cfg(feature = "tables")]
+use {
+    starlings_runtime::{BoxFuture, STRONG_NAME_WAIT},
+    starlings_tables::Tables,
+};
+
+/// Adds the registry and its reports to a node, and returns the child specs of its servers.
+pub(crate) fn install(node: &Node) -> [ChildSpec; 4] {
+    node.set_groups(Arc::new(NodeRegistry));
+    starlings_registry::add_reports(node);
+    [
+        fanout(),
+        Groups::child(DEFAULT_SCOPE),
+        Groups::child(STANDBYS_SCOPE),
+        Names::child(DEFAULT_SCOPE),
+    ]
+}
+
+#[derive(Debug)]
+struct NodeRegistry;
+
+impl RegistryPort for NodeRegistry {
+    fn join(
+        &self,
+        node: &Node,
+        scope: Option<&str>,
+        group: &str,
+        pid: &AnyPid,
+    ) -> Result<(), String> {
+        let groups = Groups::in_scope(node, scope.unwrap_or(DEFAULT_SCOPE));
+        groups.join(group, pid).map_err(|error| error.to_string())
+    }
+
+    fn register(&self, node: &Node, name: &str, pid: &AnyPid) -> Result<(), SpawnError> {
+        self.register_with(node, name, pid, OnConflict::Exit)
+    }
+
+    fn register_with(
+        &self,
+        node: &Node,
+        name: &str,
+        pid: &AnyPid,
+        on_conflict: OnConflict,
+    ) -> Result<(), SpawnError> {
+        self.register_successor(node, name, pid, on_conflict).map(drop)
+    }
+
+    fn register_successor(
+        &self,
+        node: &Node,
+        name: &str,
+        pid: &AnyPid,
+        on_conflict: OnConflict,
+    ) -> Result<Option<Arc<Handoff>>, SpawnError> {
+        node.names().register_successor(name, pid, on_conflict).map(Some).map_err(|error| {
+            if let NamesError::Refused(NameError::Taken { .. }) = error {
+                return SpawnError::NameTaken(name.to_owned());
+            }
+            SpawnError::BadArguments(format!("cannot register the name {name:?}: {error}"))
+        })
+    }
+
+    #[cfg(feature = "tables")]
+    fn register_strong(
+        &self,
+        node: &Node,
+        name: &str,
+        pid: &AnyPid,
+    ) -> BoxFuture<'static, Result<(), SpawnError>> {
+        let tables = Tables::of(node);
+        let name = name.to_owned();
+        let pid = pid.clone();
+        Box::pin(async move {
+            match tables.register_within(&name, &pid, STRONG_NAME_WAIT).await {
+                Ok(_kept_by_the_actor) => Ok(()),
+                Err(_) => Err(SpawnError::NameTaken(name)),
+            }
+        })
+    }
+
+    fn owner(&self, node: &Node, name: &str) -> Option<AnyPid> {
+        node.names().whereis(name)
+    }
+
+    fn locator(
+        &self,
+        node: &Node,
+        namespace: &Namespace,
+        actor: &'static str,
+    ) -> Option<Arc<dyn Locator>> {
+        let _ = actor;
+        match namespace {
+            Namespace::Scope(scope) => Some(Names::in_scope(node, scope).locator()),
+            #[cfg(feature = "keyed")]
+            Namespace::Kind(kind) => Some(starlings_keyed::locator(node, kind, actor)),
+            #[cfg(not(feature = "keyed"))]
+            Namespace::Kind(_) => None,
+        }
+    }
+
+    #[cfg(feature = "keyed")]
+    fn is_handing_over_keys(&self, node: &Node) -> bool {
+        starlings_keyed::is_leaving_shards(node)
+    }
+
+    #[cfg(feature = "tables")]
+    fn is_voter(&self, node: &Node) -> bool {
+        Tables::is_voter(node)
+    }
+
+    fn stand(
+        &self,
+        node: &Node,
+        name: &str,
+        supervisor: &AnyPid,
+        on_change: Box<dyn Fn() + Send + Sync>,
+    ) -> Option<Box<dyn Candidacy>> {
+        node.names().stand(name, supervisor, on_change)
+    }
+
+    fn candidates(&self, node: &Node, name: &str) -> Vec<(AnyPid, u8)> {
+        candidates(node, name)
+    }
+
+    fn is_in_doubt(&self, node: &Node, name: &str, last: &NodeInstance) -> bool {
+        node.names().is_in_doubt(name, last)
+    }
+
+    fn count_values(&self, node: &Node) -> usize {
+        let count = node.names().count_values();
+        #[cfg(feature = "keyed")]
+        let count = count + starlings_keyed::count_values(node);
+        count
+    }
+
+    fn drop_backlogs(&self, node: &Node) {
+        node.names().drop_backlogs();
+        #[cfg(feature = "keyed")]
+        starlings_keyed::drop_backlogs(node);
+    }
+
+    fn is_handing_on(&self, node: &Node) -> bool {
+        #[cfg(feature = "keyed")]
+        if starlings_keyed::is_handing_on(node) {
+            return true;
+        }
+        node.names().is_handing_on()
+    }
+
+    fn withdraw(&self, node: &Node, ends: &dyn Fn(&AnyPid) -> bool) {
+        Groups::retire(node, ends);
+        #[cfg(feature = "keyed")]
+        if node.is_leaving() {
+            starlings_keyed::withdraw(node);
+        }
+    }
+
+    fn is_known(&self, node: &Node) -> bool {
+        Services::of(node).are_actors_known()
+    }
+}

@@ -1,0 +1,43 @@
+//! Deprecated names of types, which existing programs still use.
+//!
+//! A deprecated `use` produces no warning, and a type alias has no constructor. So the alias provides the type, and a
+//! glob import provides the constructor of the same name, for expressions and patterns.
+
+mod constructors {
+    #[cfg(feature = "net")]
+    pub use starlings_discovery::LookError;
+    #[cfg(feature = "registry")]
+    pub use starlings_registry::Full;
+}
+
+pub use constructors::*;
+
+/// The earlier name of [`LocalNode`](crate::discovery::LocalNode).
+#[cfg(feature = "net")]
+#[deprecated = "renamed to `LocalNode`"]
+pub type Here = starlings_discovery::LocalNode;
+
+/// The earlier name of [`DiscoveryError`](crate::discovery::DiscoveryError).
+#[cfg(feature = "net")]
+#[deprecated = "renamed to `DiscoveryError`"]
+pub type LookError = starlings_discovery::DiscoveryError;
+
+/// The earlier name of [`StrategyStatus`](crate::discovery::StrategyStatus).
+#[cfg(feature = "net")]
+#[deprecated = "renamed to `StrategyStatus`"]
+pub type Looking = starlings_discovery::StrategyStatus;
+
+/// The earlier name of [`NamedNode`](crate::discovery::NamedNode).
+#[cfg(feature = "net")]
+#[deprecated = "renamed to `NamedNode`"]
+pub type Named = starlings_discovery::NamedNode;
+
+/// The earlier name of [`Claim`](crate::names::Claim).
+#[cfg(feature = "registry")]
+#[deprecated = "renamed to `Claim`"]
+pub type Claiming = starlings_registry::Claim;
+
+/// The earlier name of [`TooManyFacts`](crate::names::TooManyFacts).
+#[cfg(feature = "registry")]
+#[deprecated = "renamed to `TooManyFacts`"]
+pub type Full = starlings_registry::TooManyFacts;

@@ -1,0 +1,116 @@
+//! The report `node`: the node's counters, its process's resource usage, and the scheduling lag of the program's
+//! threads.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use starlings_replication::{Cell, Reports};
+use starlings_runtime::Node;
+use tokio::sync::watch;
+use tokio::time::{Instant, timeout};
+
+use crate::inspector::{self, NodeStats};
+
+/// How long the report waits for the program's threads. If they take longer, the next report shows by how much.
+const LAG_WAIT_MAX: Duration = Duration::from_millis(100);
+
+/// The unit of the times in `/proc`, on every platform that Linux supports.
+const TICK: Duration = Duration::from_millis(10);
+
+pub(super) const NODE: &[&str] = &[
+    "actors",
+    "spawned",
+    "exited",
+    "refused",
+    "undeliverable",
+    "peers",
+    "address",
+    "messages",
+    "overflows",
+    "given_up",
+    "over_limit",
+    "refused_connections",
+    "is_leaving",
+    "lag",
+    "uptime",
+    "resident",
+    "cpu",
+    "timers",
+    "awaited",
+    "version",
+    "has_gossip",
+];
+
+/// The last probe task that was spawned on the program's threads: when it was spawned and, once it has run, its delay.
+#[derive(Default)]
+struct Probe(Mutex<Option<(Instant, watch::Receiver<Option<Duration>>)>>);
+
+pub(super) fn add(reports: &Reports) {
+    let probe = Arc::new(Probe::default());
+    reports.add("node", NODE, move |node, rows| {
+        let probe = Arc::clone(&probe);
+        async move {
+            let lag = probe.lag(&node).await;
+            rows.aside_on(&node.platform().here(), move |rows| rows.push(row(&node, lag))).await
+        }
+    });
+}
+
+fn row(node: &Node, lag: Duration) -> Vec<Cell> {
+    let counts = node.counters().read();
+    let mut row = stats_row(inspector::stats(node));
+    row.extend([counts.messages, counts.overflows, counts.given_up].map(Cell::from));
+    row.extend([counts.over_limit, counts.refused_connections].map(Cell::from));
+    row.extend([node.is_leaving().into(), lag.into(), node.journal().began().elapsed().into()]);
+    row.extend([resident_bytes().into(), processor_time().into()]);
+    row.extend([node.timers_count(), node.answers_awaited()].map(Cell::from));
+    row.push(env!("CARGO_PKG_VERSION").into());
+    #[cfg(feature = "net")]
+    row.push(crate::net::transport(node).is_some_and(|it| it.has_gossip()).into());
+    #[cfg(not(feature = "net"))]
+    row.push(false.into());
+    row
+}
+
+/// The cells that are also available from a build without reports.
+pub(super) fn stats_row(stats: NodeStats) -> Vec<Cell> {
+    let NodeStats { actors, spawned, exited, refused, undeliverable, nodes, address } = stats;
+    let counts = [actors, spawned, exited, refused, undeliverable].map(Cell::from);
+    counts.into_iter().chain([nodes.len().into(), address.into()]).collect()
+}
+
+impl Probe {
+    /// Measures how long a new task waits for one of the program's threads. At most one probe task is pending.
+    async fn lag(&self, node: &Node) -> Duration {
+        let (since, mut waited) = {
+            let mut last = self.0.lock();
+            last.take_if(|(_, waited)| waited.has_changed().is_err());
+            let begin = || {
+                let since = Instant::now();
+                let (done, waited) = watch::channel(None);
+                node.run(async move { done.send_replace(Some(since.elapsed())) });
+                (since, waited)
+            };
+            last.get_or_insert_with(begin).clone()
+        };
+        let waited = timeout(LAG_WAIT_MAX, waited.wait_for(Option::is_some)).await;
+        waited.ok().and_then(|it| *it.ok()?).unwrap_or_else(|| since.elapsed())
+    }
+}
+
+/// Returns `None` on systems without `/proc`.
+fn resident_bytes() -> Option<u64> {
+    let status = std::fs::read_to_string("/proc/self/status").ok()?;
+    let line = status.lines().find_map(|line| line.strip_prefix("VmRSS:"))?;
+    Some(line.split_whitespace().next()?.parse::<u64>().ok()? << 10)
+}
+
+/// The CPU time of all threads, in user and system mode. Source: proc_pid_stat(5), fields 14 and 15.
+fn processor_time() -> Option<Duration> {
+    let stat = std::fs::read_to_string("/proc/self/stat").ok()?;
+    // The name of the program, the second field, may hold spaces and brackets.
+    let ticks = stat.rsplit_once(')')?.1.split_whitespace().skip(11).take(2);
+    let ticks = ticks.map(|ticks| ticks.parse::<u64>().ok()).sum::<Option<u64>>()?;
+    Some(TICK.mul_f64(ticks as f64))
+}

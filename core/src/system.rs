@@ -1,0 +1,97 @@
+//! The supervision tree of the node's own services, which `ARCHITECTURE.md` shows.
+//!
+//! Children start in order, so no peer is admitted before the services are up. They stop in reverse order, after the
+//! program's actors: discovery stops, the services announce that the node is leaving, the sessions close, and finally
+//! the services stop. Each child may be killed at any time, because its state lives outside the actor. This applies to
+//! the registry, the caches and the bound socket.
+
+use starlings_replication::{Services, until_ready};
+use starlings_runtime::{ExitReason, Monitor, Node, Supervisor, SupervisorSpec};
+
+use crate::LOG_TARGET;
+use crate::builder::{PartsConfig, StartNodeError};
+#[cfg(feature = "net")]
+use crate::net::{self, Network};
+
+/// The local name of the supervisor of a node's own services.
+const SYSTEM: &str = "starlings.node";
+
+/// Starts the node's services. If that fails or is cancelled, the node is shut down.
+pub(crate) async fn start_or_shut_down(
+    node: &Node,
+    config: PartsConfig,
+) -> Result<(), StartNodeError> {
+    let mut guard = StartGuard(Some(node.clone()));
+    let started = start(node, config).await;
+    if started.is_err() {
+        node.shutdown().await;
+    }
+    guard.0 = None;
+    started
+}
+
+/// Shuts a partly started node down if the future that starts it is dropped.
+struct StartGuard(Option<Node>);
+
+impl Drop for StartGuard {
+    fn drop(&mut self) {
+        if let Some(node) = self.0.take() {
+            node.clone().task(async move { node.shutdown().await });
+        }
+    }
+}
+
+/// Installs each part that this build has, and starts their children.
+async fn start(node: &Node, config: PartsConfig) -> Result<(), StartNodeError> {
+    #[cfg(not(any(feature = "net", feature = "tables")))]
+    let PartsConfig {} = config;
+    // This comes first, because the transport starts the service thread, on which reports run.
+    #[cfg(feature = "net")]
+    let mut network = match config.net {
+        Some(config) => Some(Network::open(node, config).await?),
+        None => None,
+    };
+
+    let mut children = vec![Services::child()];
+    #[cfg(feature = "registry")]
+    children.extend(crate::registry::install(node));
+    #[cfg(feature = "keyed")]
+    children.push(starlings_keyed::child());
+    #[cfg(feature = "cache")]
+    children.push(starlings_cache::install(node));
+    children.extend(crate::reports::install(node));
+    #[cfg(feature = "tables")]
+    if let Some(config) = config.tables {
+        children.extend(starlings_tables::children(node, config).await?);
+    }
+    #[cfg(feature = "net")]
+    {
+        net::add_reports(node);
+        children.extend(network.iter_mut().flat_map(Network::take_children));
+    }
+
+    let system = Supervisor::one_for_one().name(SYSTEM);
+    let system = children.into_iter().fold(system, SupervisorSpec::child).start(node).await?;
+    node.set_system(&system);
+    #[cfg(feature = "net")]
+    if let Some(network) = network {
+        network.join(node, &system)?;
+    }
+    node.run(shut_down_with(node.clone(), node.monitor(&system)));
+    Ok(())
+}
+
+/// Shuts the node down when its system supervisor exits, since it cannot keep its guarantees without its services.
+async fn shut_down_with(node: Node, system: Monitor) {
+    let down = system.await;
+    if down.reason != ExitReason::Shutdown && !node.is_leaving() {
+        tracing::error!(target: LOG_TARGET, node = %node.name(), reason = %down.reason, "shutting the node down: its system services have failed");
+    }
+    node.shutdown().await;
+}
+
+/// Waits until all known nodes have been tried, and the data that the connected ones share has arrived.
+pub(crate) async fn ready(node: &Node) {
+    let services = Services::of(node);
+    until_ready(|| services.have_searched() && node.is_informed() && services.are_ready()).await;
+}

@@ -1,0 +1,516 @@
+//! The public items by topic.
+
+#[cfg(doc)]
+use crate::*;
+
+/// Actors, their pids, and the messages that they exchange.
+///
+/// Write an actor with [`#[actor]`](macro@crate::actor), and start it with [`Node::spawn`]. Its [`Pid`] sends one-way
+/// casts and [`Call`]s that wait for a reply. Inside a handler, [`Cx`] links, monitors, spawns and stops.
+///
+/// Mailboxes are bounded: a full one applies backpressure, as [`Overflow`] describes. A call that gets no reply fails
+/// with a [`CallError`], which says whether it is safe to retry.
+///
+/// `Counter` is the actor from the first example of the crate `starlings`.
+///
+/// ```
+/// use starlings::prelude::*;
+///
+/// # struct Counter(i64);
+/// # #[actor(name = "shop.counter")]
+/// # impl Counter {
+/// #     fn init(start: i64) -> Self {
+/// #         Self(start)
+/// #     }
+/// #     #[call]
+/// #     fn add(&mut self, amount: i64) -> i64 {
+/// #         self.0 += amount;
+/// #         self.0
+/// #     }
+/// # }
+/// # #[tokio::main]
+/// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+/// let node = Node::builder("shop@localhost").start().await?;
+/// let counter = node.spawn::<Counter>(40).await?;
+/// assert_eq!(counter.add(2).await?, 42);
+///
+/// let monitor = node.monitor(&counter);
+/// node.stop(&counter, ExitReason::Normal);
+/// assert_eq!(monitor.await.reason, ExitReason::Normal);
+/// assert_eq!(counter.add(1).await, Err(CallError::NoProc));
+/// # Ok(()) }
+/// ```
+#[doc(alias("mailbox", "backpressure", "link", "monitor"))]
+pub mod actors {
+    pub use starlings_runtime::{
+        Actor, Addressable, AnyPid, CALL_TIMEOUT_DEFAULT, CALL_TIMEOUT_MAX, CAPACITY_DEFAULT, Call,
+        CallError, CastError, Cx, DeadLetter, DeadLetterReason, Down, Event, Exit, ExitReason,
+        HAND_ON_BYTES_MAX, HandOnError, HandedOn, Info, Monitor, MonitorRef, Overflow, PendingCall,
+        Pid, PidParseError, PidText, PidTextError, REASON_BYTES_MAX, REF_TIMEOUT_DEFAULT,
+        REMOTE_BYTES_MAX, Ref, RefCall, RefError, RegisterError, Remote, Reply, Result, Spawnable,
+        TRACE_TARGET, Trace, TraceContext, TraceContextError,
+    };
+}
+
+/// The building blocks of the code that `#[actor]` and `#[remote]` generate.
+///
+/// Most programs never need this module. Use it to implement [`Remote`] by hand, so that other nodes can reach an
+/// actor that the macro cannot express, such as a generic one. An actor that stays on its own node needs only the
+/// trait [`Actor`], whose documentation has an example.
+#[doc(alias("generic actor", "without macro"))]
+pub mod by_hand {
+    pub use starlings_runtime::{
+        CallRef, DecodeReply, Envelope, FunctionArgs, InitOutcome, LaneKey, Method, MethodKey,
+        Origin, Outcome, ReplyTo, Requeue, Wire, WireError, append, decode, decode_reply,
+        function_key, method_key, shape,
+    };
+}
+
+/// Timers and background tasks of an actor.
+///
+/// [`Cx::send_after`] and [`Cx::send_every`] send the actor an event later, and [`Cx::timeout`] returns a [`Timeout`]
+/// that cancels its event when dropped. [`Cx::task`] runs a future while the actor handles other messages, and delivers
+/// the result as a [`TaskDone`]. Timers and tasks are cancelled when their actor exits.
+///
+/// ```
+/// use std::time::Duration;
+///
+/// use starlings::prelude::*;
+///
+/// #[derive(Debug)]
+/// struct Expired;
+///
+/// struct Session;
+///
+/// #[actor]
+/// impl Session {
+///     fn init(cx: &mut Cx<Self>) -> Self {
+///         cx.send_after(Duration::from_millis(10), Expired);
+///         Self
+///     }
+///
+///     #[info]
+///     fn expired(&mut self, _: Expired, cx: &mut Cx<Self>) {
+///         cx.stop(ExitReason::Normal);
+///     }
+/// }
+///
+/// # #[tokio::main]
+/// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+/// let node = Node::builder("shop@localhost").start().await?;
+/// let session = node.spawn::<Session>(()).await?;
+/// node.monitor(&session).await;
+/// # Ok(()) }
+/// ```
+#[doc(alias("schedule", "interval"))]
+pub mod timers {
+    pub use starlings_runtime::{DelayedCast, INTERVAL_MIN, TaskDone, TaskRef, Timeout, TimerRef};
+}
+
+/// Spawning actors and calling functions (RPC), on this node or another.
+///
+/// [`Node::spawn`] returns a [`Spawn`], whose options name, link or monitor the new actor. [`Node::on`] selects another
+/// node, where you can spawn an actor or run a [`#[remote]`](macro@crate::remote) function. Nodes exchange no code, so
+/// that node must have registered the type or function on its [`NodeBuilder`].
+///
+/// ```
+/// use starlings::prelude::*;
+///
+/// #[remote(name = "shop.total")]
+/// fn total(prices: Vec<u32>) -> u32 {
+///     prices.iter().sum()
+/// }
+///
+/// # #[tokio::main]
+/// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+/// let builder = |name| Node::builder(name).listen("127.0.0.1:0").cookie("an example secret");
+/// let a = builder("a@localhost").start().await?;
+/// let b = builder("b@localhost").function(total).start().await?;
+/// a.connect(b.name(), b.address().as_deref()).await?;
+///
+/// assert_eq!(a.on(b.name()).run(total, vec![40, 2]).await?, 42);
+/// # Ok(()) }
+/// ```
+#[doc(alias("rpc", "remote spawn"))]
+pub mod spawning {
+    pub use starlings_runtime::{
+        MonitoredSpawn, MultiRun, On, RemoteFunction, Run, RunError, Running,
+        SPAWN_TIMEOUT_DEFAULT, Spawn, SpawnError, Spawning,
+    };
+}
+
+/// Supervisors, which restart actors that fail.
+///
+/// Describe each child with [`spec`], or with [`spec_on`] if it may run on another node. Add the resulting
+/// [`ChildSpec`]s to a [`Supervisor`], whose strategy decides which children restart together.
+/// [`ChildSpec::cluster_name`] makes a child a cluster singleton, which fails over to another node.
+///
+/// `Counter` is the actor from the first example of the crate `starlings`.
+///
+/// ```
+/// use starlings::prelude::*;
+///
+/// # struct Counter(i64);
+/// # #[actor(name = "shop.counter")]
+/// # impl Counter {
+/// #     fn init(start: i64) -> Self {
+/// #         Self(start)
+/// #     }
+/// #     #[call]
+/// #     fn add(&mut self, amount: i64) -> i64 {
+/// #         self.0 += amount;
+/// #         self.0
+/// #     }
+/// # }
+/// # #[tokio::main]
+/// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+/// let node = Node::builder("shop@localhost").start().await?;
+/// let child = spec::<Counter>(40).name("counter");
+/// Supervisor::one_for_one().child(child).start(&node).await?;
+///
+/// let counter = node.named::<Counter>("counter").ok_or("not running")?;
+/// assert_eq!(counter.add(2).await?, 42);
+/// # Ok(()) }
+/// ```
+#[doc(alias("restart", "otp"))]
+pub mod supervision {
+    pub use starlings_runtime::{
+        AutoShutdown, Backoff, Candidate, ChildCounts, ChildError, ChildInfo, ChildSpec,
+        ChildState, Choice, Intensity, Placement, Restart, SentSpec, Shutdown, SpecError,
+        StartChildError, Strategy, Supervisor, SupervisorMethods, SupervisorSpec, spec, spec_on,
+    };
+}
+
+/// Starting nodes, and connecting them into a cluster.
+///
+/// [`NodeBuilder`] configures a [`Node`]. Nodes that share a secret cookie can connect, and form a full mesh by
+/// default; larger clusters use gossip ([`MembershipConfig`]). [`NodeExt`] adds methods to a running node, and
+/// [`NodeEvent`] reports peers that connect and disconnect.
+///
+/// ```
+/// use starlings::prelude::*;
+///
+/// # #[tokio::main]
+/// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+/// let builder = |name| Node::builder(name).listen("127.0.0.1:0").cookie("an example secret");
+/// let a = builder("a@localhost").start().await?;
+/// let b = builder("b@localhost").start().await?;
+/// a.connect(b.name(), b.address().as_deref()).await?;
+///
+/// assert_eq!(a.nodes(), [b.name().clone()]);
+/// a.shutdown().await;
+/// b.shutdown().await;
+/// # Ok(()) }
+/// ```
+#[doc(alias("cluster", "membership"))]
+pub mod nodes {
+    pub use starlings_runtime::{
+        ConnectError, DownReason, DuplicateType, Hold, Incarnation, NodeEvent, NodeId, NodeIdError,
+        NodeInstance, PeerLimits,
+    };
+    /// How quickly gossip probes members, suspects them and spreads news: the field `timings` of [`MembershipConfig`].
+    #[cfg(feature = "net")]
+    pub use starlings_transport::proto::membership::Config as GossipTimings;
+    /// Which optional refinements of the gossip protocol are enabled: the field `parts` of [`GossipTimings`].
+    #[cfg(feature = "net")]
+    pub use starlings_transport::proto::membership::Parts as GossipParts;
+    #[cfg(feature = "net")]
+    pub use starlings_transport::{
+        AutoConnect, Compress, Cookie, MembershipConfig, MembershipError, StartError,
+    };
+
+    pub use crate::builder::{NodeBuilder, StartNode, StartNodeError};
+    #[cfg(feature = "net")]
+    pub use crate::net::HeartbeatError;
+    #[cfg(feature = "net")]
+    pub use crate::net::connect::ConnectTo;
+    pub use crate::node_ext::NodeExt;
+}
+
+/// Finding the other nodes of a cluster through DNS, Kubernetes, a list of hosts or multicast.
+///
+/// Use discovery when addresses are not known in advance. [`NodeBuilder::discover`] selects a built-in strategy by a
+/// URL such as `dns:shop:4040`. To use another source, implement [`Strategy`](discovery::Strategy), and pass it to
+/// [`NodeBuilder::discover_by`].
+///
+/// ```
+/// use starlings::prelude::*;
+///
+/// # #[tokio::main]
+/// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+/// let builder = |name| Node::builder(name).listen("127.0.0.1:0").cookie("an example secret");
+/// let seed = builder("seed@localhost").start().await?;
+/// let address = seed.address().ok_or("not listening")?;
+///
+/// let node = builder("shop@localhost").discover(format!("hosts:{address}")).start().await?;
+/// node.ready().await;
+/// assert_eq!(node.nodes(), [seed.name().clone()]);
+/// # Ok(()) }
+/// ```
+#[cfg(feature = "net")]
+#[doc(alias("service discovery", "libcluster"))]
+pub mod discovery {
+    #[cfg(feature = "dns")]
+    pub use starlings_discovery::DnsQuery;
+    pub use starlings_discovery::proto::places::Place;
+    pub use starlings_discovery::{
+        DiscoveryError, Dns, Hosts, LocalNode, Machine, Multicast, NAMES_PORT, NamedNode, Strategy,
+        StrategyStatus, UrlError, names_at,
+    };
+    #[cfg(feature = "kubernetes")]
+    pub use starlings_discovery::{Kubernetes, Rancher};
+    pub use starlings_runtime::BoxFuture;
+
+    #[doc(hidden)]
+    #[expect(deprecated, reason = "programs import them from here")]
+    pub use crate::renamed::{Here, LookError, Looking, Named};
+}
+
+/// The cluster's registry, in which a name identifies one actor on any node.
+///
+/// [`Names`] registers and looks up names. [`Names::get`] returns a [`Ref`], which sends each message to the
+/// current owner of a name, so it keeps working when the actor restarts or moves. For an actor type that has no `name`
+/// or is written by hand, use a [`Via`] instead.
+///
+/// The registry stays available in a network partition, so each side can have an owner (split brain). When the sides
+/// meet, one owner loses the name; see [`OnConflict`]. [`ChildSpec::strong_name`] prevents two owners.
+///
+/// `Counter` is the actor from the first example of the crate `starlings`.
+///
+/// ```
+/// use starlings::prelude::*;
+///
+/// # struct Counter(i64);
+/// # #[actor(name = "shop.counter")]
+/// # impl Counter {
+/// #     fn init(start: i64) -> Self {
+/// #         Self(start)
+/// #     }
+/// #     #[call]
+/// #     fn add(&mut self, amount: i64) -> i64 {
+/// #         self.0 += amount;
+/// #         self.0
+/// #     }
+/// # }
+/// # #[tokio::main]
+/// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+/// let node = Node::builder("shop@localhost").start().await?;
+/// node.spawn::<Counter>(40).cluster_name("visits").await?;
+///
+/// let visits = node.names().get::<Counter>("visits");
+/// assert_eq!(visits.add(2).await?, 42);
+/// # Ok(()) }
+/// ```
+#[cfg(feature = "registry")]
+#[doc(alias("registry", "global"))]
+pub mod names {
+    pub use starlings_registry::{
+        Claim, DEFAULT_SCOPE, FACTS_BYTES_MAX, FACTS_MAX, KEY_BYTES_MAX, Key, KeyError,
+        METADATA_BYTES_MAX, Metadata, NameConflict, NameError, Names, NamesError, OnConflict,
+        RESOLVE_MAX, Registry, Standbys, TooManyFacts, Via,
+    };
+
+    #[doc(hidden)]
+    #[expect(deprecated, reason = "programs import them from here")]
+    pub use crate::renamed::{Claiming, Full};
+}
+
+/// Keyed actors, also known as virtual actors or cluster sharding: one actor for each key.
+///
+/// The first message to a key starts its actor on one of the nodes, and an idle actor is stopped (passivated). Declare
+/// the actors with [`Keyed`] on each node that should run them, and reach them from any node through
+/// [`KeyedActors::keyed`]. [`Kind::get`] returns a [`Ref`] to the actor of one key, which
+/// stays valid when that actor is passivated, restarts or moves.
+///
+/// `Counter` is the actor from the first example of the crate `starlings`.
+///
+/// ```
+/// use starlings::prelude::*;
+///
+/// # struct Counter(i64);
+/// # #[actor(name = "shop.counter")]
+/// # impl Counter {
+/// #     fn init(start: i64) -> Self {
+/// #         Self(start)
+/// #     }
+/// #     #[call]
+/// #     fn add(&mut self, amount: i64) -> i64 {
+/// #         self.0 += amount;
+/// #         self.0
+/// #     }
+/// # }
+/// # #[tokio::main]
+/// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+/// let node = Node::builder("shop@localhost").start().await?;
+/// let counters = Keyed::<Counter>::by(|_page| 0).into_child("visits");
+/// Supervisor::one_for_one().child(counters).start(&node).await?;
+///
+/// let visits = node.keyed::<Counter>("visits");
+/// assert_eq!(visits.get("home").add(2).await?, 2);
+/// assert_eq!(visits.get("about").add(1).await?, 1);
+/// # Ok(()) }
+/// ```
+#[cfg(feature = "keyed")]
+#[doc(alias("sharding", "virtual actor"))]
+pub mod keyed {
+    pub use starlings_keyed::{
+        Evacuate, Evening, HostStats, Keyed, KeyedActors, KeyedError, Kind, KindInfo, Move,
+        MoveCause, ViaKey,
+    };
+}
+
+/// Process groups: named sets of actors on any nodes, for worker pools, pub/sub and presence.
+///
+/// [`Groups`] lists the members of a group, broadcasts to them, or [`Pick`]s one for load balancing. An actor leaves
+/// its groups when it exits. Membership is eventually consistent, and lookups never wait for the network.
+///
+/// `Counter` is the actor from the first example of the crate `starlings`.
+///
+/// ```
+/// use starlings::prelude::*;
+///
+/// # struct Counter(i64);
+/// # #[actor(name = "shop.counter")]
+/// # impl Counter {
+/// #     fn init(start: i64) -> Self {
+/// #         Self(start)
+/// #     }
+/// #     #[call]
+/// #     fn add(&mut self, amount: i64) -> i64 {
+/// #         self.0 += amount;
+/// #         self.0
+/// #     }
+/// # }
+/// # #[tokio::main]
+/// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+/// let node = Node::builder("shop@localhost").start().await?;
+/// node.spawn::<Counter>(0).group("counters").await?;
+/// node.spawn::<Counter>(0).group("counters").await?;
+///
+/// let replies = node.groups().call_all("counters", |counter: &Pid<Counter>| counter.add(1)).await;
+/// assert_eq!(replies.len(), 2);
+/// # Ok(()) }
+/// ```
+#[cfg(feature = "registry")]
+#[doc(alias("pubsub", "pg"))]
+pub mod groups {
+    pub use starlings_registry::{
+        Change, GroupError, GroupEvent, GroupLagged, Groups, GroupsError, Members, MonitorId, Pick,
+        TooManyFacts, TooManyMonitors,
+    };
+
+    #[doc(hidden)]
+    #[expect(deprecated, reason = "programs import them from here")]
+    pub use crate::renamed::Full;
+}
+
+/// Replicated caches, which are eventually consistent and stay available in a partition.
+///
+/// Each node that opens a [`Cache`] reads and writes its own replica, and changes reach the others in the background.
+/// Of two concurrent writes to a key, the last writer wins; counters, [`CacheSet`] and [`CacheMap`] merge instead.
+/// Entries can have a time to live. If a conflicting write must be refused, use [`tables`].
+///
+/// ```
+/// use starlings::prelude::*;
+///
+/// # #[tokio::main]
+/// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+/// let node = Node::builder("shop@localhost").start().await?;
+/// let prices = node.open_cache("prices").await?;
+/// prices.put("tea", &7_u32)?;
+/// assert_eq!(prices.get("tea")?, Some(7_u32));
+/// # Ok(()) }
+/// ```
+#[cfg(feature = "cache")]
+#[doc(alias("crdt", "ttl"))]
+pub mod caches {
+    pub use starlings_cache::{
+        CACHE_NAME_BYTES_MAX, Cache, CacheChange, CacheChanged, CacheEntry, CacheError,
+        CacheLagged, CacheMap, CacheOpening, CacheSet, CacheStats, Changes, Confirm,
+        KEY_BYTES_MAX as CACHE_KEY_BYTES_MAX, KEYS_MAX as CACHE_KEYS_MAX, LoadError, OpenCaches,
+        PutError, Snapshot, VALUE_BYTES_MAX as CACHE_VALUE_BYTES_MAX, WATCHES_MAX, WatchId,
+    };
+}
+
+/// Strongly consistent data: transactional tables, distributed locks and persistent actor state.
+///
+/// A [`Table`](tables::Table) is a sorted map with serializable transactions. A [`Lock`](tables::Lock) has one holder,
+/// and a fencing token. [`SaveState`](tables::SaveState) keeps an actor's state across crashes and moves.
+///
+/// By default, a node has its own tables, in memory. With [`NodeBuilder::tables`], nodes replicate them through Raft,
+/// and a write needs a quorum of the voters. The feature `durable` stores them on disk.
+///
+/// ```
+/// use starlings::prelude::*;
+///
+/// # #[tokio::main]
+/// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+/// let node = Node::builder("shop@localhost").start().await?;
+/// let stock: Table<String, u32> = node.open_table("stock").await?;
+/// stock.put("tea", &7).await?;
+///
+/// let sale = node.transaction(|tx| {
+///     let left = tx.get(&stock, "tea")?.unwrap_or(0);
+///     tx.put(&stock, "tea", &left.checked_sub(1).ok_or(Abort("sold out"))?)
+/// });
+/// sale.await?;
+/// assert_eq!(stock.get("tea")?, Some(6));
+/// # Ok(()) }
+/// ```
+#[cfg(feature = "tables")]
+#[doc(alias("raft", "consensus", "mnesia", "persistence"))]
+pub mod tables {
+    pub use starlings_tables::{
+        Abort, ActorTx, Cause, Halt, Index, KEY_BYTES_MAX, Lock, Locking, Member, ReformError,
+        SaveState, SavedRows, SavedStates, TRANSACTION_BYTES_MAX, Table, TableChanged, TableError,
+        TableKey, TableLagged, TableRows, TableSnapshot, TableStats, TableWatch, Tables,
+        TablesConfig, TextKey, ToKey, Token, Tx, Unsettled, VALUE_BYTES_MAX, Voters, WRITES_MAX,
+    };
+
+    #[cfg(feature = "keyed")]
+    pub use crate::kind_ext::KindExt;
+}
+
+/// Inspecting a running node, this one or another.
+///
+/// [`Node::actor_info`] and [`Node::counters`] describe the local node. [`NodeExt::report`] queries any node for tables
+/// of its actors, supervision trees, connections and recent failures. The shell and the crate `starlings-observer`
+/// are built on these reports.
+///
+/// `Counter` is the actor from the first example of the crate `starlings`.
+///
+/// ```
+/// use starlings::prelude::*;
+///
+/// # struct Counter(i64);
+/// # #[actor(name = "shop.counter")]
+/// # impl Counter {
+/// #     fn init(start: i64) -> Self {
+/// #         Self(start)
+/// #     }
+/// #     #[call]
+/// #     fn add(&mut self, amount: i64) -> i64 {
+/// #         self.0 += amount;
+/// #         self.0
+/// #     }
+/// # }
+/// # #[tokio::main]
+/// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+/// let node = Node::builder("shop@localhost").start().await?;
+/// let counter = node.spawn::<Counter>(0).await?;
+/// println!("{:?}", node.actor_info(counter.any()));
+/// println!("{:?}", node.counters());
+/// # Ok(()) }
+/// ```
+#[doc(alias("introspection", "observability"))]
+pub mod inspection {
+    #[cfg(feature = "reports")]
+    pub use starlings_replication::{Cell, Holding, Query, Report, ReportError, Reports, Rows};
+    pub use starlings_runtime::{ActorInfo, Counters, Counts, Plain};
+
+    #[cfg(feature = "reports")]
+    pub use crate::inspector::{Inspector, InspectorMethods, NodeStats, TreeNode};
+    #[cfg(feature = "net")]
+    #[doc(hidden)]
+    pub use crate::net::reports::peers_in;
+}

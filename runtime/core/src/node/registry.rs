@@ -1,0 +1,301 @@
+//! The runtime's interface to process groups and cluster names, which the registry crate implements.
+//!
+//! Through it, a spawned actor joins a group or takes a name, standbys are elected, state is handed off, and a draining
+//! node gives up its work.
+
+use std::fmt;
+use std::sync::Arc;
+use std::time::Duration;
+
+use super::Node;
+use crate::error::SpawnError;
+use crate::identity::NodeInstance;
+use crate::life::handoff::Handoff;
+use crate::node::names::RegisterError;
+use crate::pid::AnyPid;
+use crate::remote::carrier::BoxFuture;
+use crate::routing::locator::{Locator, Namespace};
+
+const NO_REGISTRY: &str =
+    "this node has no registry, which needs the feature `registry` of `starlings-core`";
+
+/// The operations on process groups and cluster names that the runtime needs.
+pub trait RegistryPort: Send + Sync + fmt::Debug + 'static {
+    /// Joins a local actor to a group of a scope; `None` is the default scope.
+    ///
+    /// # Errors
+    /// Returns the reason why the scope or the group was refused. Nothing has changed.
+    fn join(
+        &self,
+        node: &Node,
+        scope: Option<&str>,
+        group: &str,
+        pid: &AnyPid,
+    ) -> Result<(), String>;
+
+    /// Gives a cluster name, in the default scope, to a local actor that is about to start.
+    ///
+    /// # Errors
+    /// `NameTaken`, or `BadArguments`. Nothing has changed.
+    fn register(&self, node: &Node, name: &str, pid: &AnyPid) -> Result<(), SpawnError> {
+        let _ = (node, pid);
+        Err(SpawnError::BadArguments(format!("cannot register the name {name:?}: {NO_REGISTRY}")))
+    }
+
+    /// Returns the actor that owns a cluster name in the default scope.
+    fn owner(&self, node: &Node, name: &str) -> Option<AnyPid> {
+        let _ = (node, name);
+        None
+    }
+
+    /// Returns the locator of a namespace. `actor` is the wire name of the actor type that senders expect.
+    #[doc(hidden)]
+    fn locator(
+        &self,
+        node: &Node,
+        namespace: &Namespace,
+        actor: &'static str,
+    ) -> Option<Arc<dyn Locator>> {
+        let _ = (node, namespace, actor);
+        None
+    }
+
+    /// Whether keyed actors on this node are still being handed over to other nodes.
+    #[doc(hidden)]
+    fn is_handing_over_keys(&self, node: &Node) -> bool {
+        let _ = node;
+        false
+    }
+
+    /// Whether this node is a voter of replicated tables.
+    #[doc(hidden)]
+    fn is_voter(&self, node: &Node) -> bool {
+        let _ = node;
+        false
+    }
+
+    /// Like [`RegistryPort::register`], with a choice of what happens if the actor loses a conflict.
+    ///
+    /// # Errors
+    /// The same as for [`RegistryPort::register`].
+    fn register_with(
+        &self,
+        node: &Node,
+        name: &str,
+        pid: &AnyPid,
+        on_conflict: OnConflict,
+    ) -> Result<(), SpawnError> {
+        let _ = on_conflict;
+        self.register(node, name, pid)
+    }
+
+    /// Like [`RegistryPort::register_with`], and also returns the actor's handoff.
+    ///
+    /// # Errors
+    /// The same as for [`RegistryPort::register`].
+    #[doc(hidden)]
+    fn register_successor(
+        &self,
+        node: &Node,
+        name: &str,
+        pid: &AnyPid,
+        on_conflict: OnConflict,
+    ) -> Result<Option<Arc<Handoff>>, SpawnError> {
+        self.register_with(node, name, pid, on_conflict).map(|()| None)
+    }
+
+    /// Gives a strong name to a local actor that is about to start, within [`STRONG_NAME_WAIT`]. It fails with
+    /// `NameTaken` if the name is taken, and also if there is no quorum.
+    fn register_strong(
+        &self,
+        node: &Node,
+        name: &str,
+        pid: &AnyPid,
+    ) -> BoxFuture<'static, Result<(), SpawnError>> {
+        let _ = (node, pid);
+        Box::pin(std::future::ready(Err(SpawnError::BadArguments(format!(
+            "cannot register the strong name {name:?}: this node has no tables, which need the feature `tables` of `starlings-core`"
+        )))))
+    }
+
+    /// Whether the last owner of a seemingly free name may still hold it. That is so if the owner's node is unreachable
+    /// from here but another candidate's node can see it, or if it has reconnected and its claims have not arrived yet.
+    fn is_in_doubt(&self, node: &Node, name: &str, last: &NodeInstance) -> bool {
+        let _ = (node, name, last);
+        false
+    }
+
+    /// The number of handoff values that this node holds, and that are not known to be on another node.
+    fn count_values(&self, node: &Node) -> usize {
+        let _ = node;
+        0
+    }
+
+    /// Reports the casts that are waiting on this node for an actor's next instance as dead letters. Called at
+    /// shutdown.
+    fn drop_backlogs(&self, node: &Node) {
+        let _ = node;
+    }
+
+    /// Whether any handoff state from this node's actors is waiting for a successor that is expected to appear.
+    fn is_handing_on(&self, node: &Node) -> bool {
+        let _ = node;
+        false
+    }
+
+    /// Makes a supervisor a candidate for a cluster name. `on_change` is called whenever the owner changes, and must
+    /// not block.
+    fn stand(
+        &self,
+        node: &Node,
+        name: &str,
+        supervisor: &AnyPid,
+        on_change: Box<dyn Fn() + Send + Sync>,
+    ) -> Option<Box<dyn Candidacy>> {
+        let _ = (node, name, supervisor, on_change);
+        None
+    }
+
+    /// Returns the candidates for a cluster name on all connected nodes, each with the standing that it has published.
+    fn candidates(&self, node: &Node, name: &str) -> Vec<(AnyPid, u8)> {
+        let _ = (node, name);
+        Vec::new()
+    }
+
+    /// Removes the local actors that are about to exit, as selected by `ends`, from those groups that have other
+    /// members.
+    fn withdraw(&self, node: &Node, ends: &dyn Fn(&AnyPid) -> bool) {
+        let _ = (node, ends);
+    }
+
+    /// Whether all connected nodes have the current state of this node's names and groups.
+    fn is_known(&self, node: &Node) -> bool {
+        let _ = node;
+        true
+    }
+}
+
+/// A supervisor is a candidate for a cluster name until this is dropped.
+pub trait Candidacy: Send + Sync + fmt::Debug {
+    /// Announces the candidate and its standing to the other candidates.
+    fn publish(&mut self, standing: u8);
+}
+
+/// What happens to an actor that loses its cluster name in a conflict (split brain).
+///
+/// A conflict arises when another actor has registered the same name on a node that was unreachable at the time.
+/// `Names::claim` offers more options.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub enum OnConflict {
+    /// The actor stops after its current message with the exit reason `NameConflict`, and `terminate` runs. It is
+    /// killed if it has not stopped within 5 s. An actor that traps exits receives an `Exit` event instead, unless it
+    /// is a supervisor.
+    #[default]
+    Exit,
+    /// The actor receives a `NameConflict` event, and keeps running.
+    Notify,
+}
+
+/// A name that an actor is given before its `init` runs. On the wire it is a single string, because a spawn request has
+/// one field for it: cluster names are marked by a prefix.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) enum SpawnName {
+    /// A name on the actor's own node.
+    Local(String),
+    /// A cluster name.
+    Cluster(String, OnConflict),
+    /// A cluster name that a quorum agrees on before `init`. It is never sent to another node.
+    Strong(String),
+}
+
+/// How long a start waits for its strong name, in addition to its own timeout. 4 s is enough, because a node that takes
+/// over keeps retrying until the lost node's name is free.
+pub const STRONG_NAME_WAIT: Duration = Duration::from_secs(4);
+
+/// The prefixes of cluster names. They are part of the wire format, and must not change.
+const PREFIXES: [(&str, OnConflict); 2] =
+    [("\u{1}cluster:", OnConflict::Exit), ("\u{1}cluster-notify:", OnConflict::Notify)];
+
+impl SpawnName {
+    pub(crate) fn in_cluster(&self) -> Option<&str> {
+        match self {
+            Self::Local(_) => None,
+            Self::Cluster(name, _) | Self::Strong(name) => Some(name),
+        }
+    }
+
+    /// Returns the wire form of the name, or `None` for a strong name, which is never sent.
+    pub(crate) fn encode(&self) -> Option<String> {
+        match self {
+            Self::Local(name) => Some(name.clone()),
+            Self::Strong(_) => None,
+            Self::Cluster(name, on_conflict) => {
+                let prefix = PREFIXES.iter().find(|(_, it)| it == on_conflict);
+                prefix.map(|(prefix, _)| format!("{prefix}{name}"))
+            }
+        }
+    }
+
+    pub(crate) fn decode(text: String) -> Self {
+        let in_cluster = |(prefix, on_conflict)| {
+            Some(Self::Cluster(text.strip_prefix::<&str>(prefix)?.to_owned(), on_conflict))
+        };
+        PREFIXES.into_iter().find_map(in_cluster).unwrap_or(Self::Local(text))
+    }
+}
+
+/// A group that a spawned actor joins: the scope (`None` for the default scope), and the group's name.
+pub(crate) type GroupName = (Option<String>, String);
+
+impl Node {
+    /// Sets the node's registry. Returns `false` if it is already set.
+    #[doc(hidden)]
+    pub fn set_groups(&self, groups: Arc<dyn RegistryPort>) -> bool {
+        self.0.registry.set(groups).is_ok()
+    }
+
+    /// Registers the local or cluster name of an actor that is about to start. For a cluster name, returns the actor's
+    /// handoff.
+    pub(crate) fn register_spawn_name(
+        &self,
+        name: &SpawnName,
+        pid: &AnyPid,
+    ) -> Result<Option<Arc<Handoff>>, SpawnError> {
+        let (text, on_conflict) = match name {
+            SpawnName::Local(name) => return self.name_locally(name, pid).map(|()| None),
+            SpawnName::Cluster(name, on_conflict) => (name, *on_conflict),
+            SpawnName::Strong(name) => (name, OnConflict::Exit),
+        };
+        let none = || {
+            SpawnError::BadArguments(format!("cannot register the name {text:?}: {NO_REGISTRY}"))
+        };
+        let registry = self.registry().ok_or_else(none)?;
+        let handoff =
+            registry.register_successor(self, text, pid, on_conflict)?.unwrap_or_default();
+        handoff.set_name(Arc::default(), text.as_str().into());
+        if matches!(name, SpawnName::Strong(_)) {
+            handoff.start_if(registry.register_strong(self, text, pid));
+        }
+        Ok(Some(handoff))
+    }
+
+    fn name_locally(&self, name: &str, pid: &AnyPid) -> Result<(), SpawnError> {
+        self.register(name, pid).map_err(|error| match error {
+            RegisterError::BadName => SpawnError::BadArguments(error.to_string()),
+            RegisterError::Taken(_) | RegisterError::NoProc | RegisterError::NotLocal(_) => {
+                SpawnError::NameTaken(name.to_owned())
+            }
+        })
+    }
+
+    pub(crate) fn registry(&self) -> Option<&dyn RegistryPort> {
+        self.0.registry.get().map(Arc::as_ref)
+    }
+
+    pub(crate) fn join(&self, (scope, group): &GroupName, pid: &AnyPid) -> Result<(), SpawnError> {
+        let refused =
+            |why: &str| SpawnError::BadArguments(format!("cannot join the group {group:?}: {why}"));
+        let groups = self.registry().ok_or_else(|| refused(NO_REGISTRY))?;
+        groups.join(self, scope.as_deref(), group, pid).map_err(|why| refused(&why))
+    }
+}

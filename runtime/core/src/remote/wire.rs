@@ -1,0 +1,433 @@
+//! The bytes of envelopes: a postcard header, then the payload as the tail of the frame.
+//!
+//! The format is append-only: a new kind of envelope is a new variant at the end. Pids inside headers are just serials,
+//! because a header names only actors of the sending or the receiving node, and the session identifies those nodes and
+//! their incarnations.
+
+use std::time::Duration;
+
+use postcard::ser_flavors::Flavor;
+use serde::{Deserialize, Serialize};
+
+mod arguments;
+mod check;
+mod copy;
+mod encoder;
+pub(crate) mod form;
+mod method;
+#[cfg_attr(not(feature = "named-values"), path = "wire/named/absent.rs")]
+pub(crate) mod named;
+mod nesting;
+mod refused;
+mod tails;
+
+pub use arguments::nothing_left;
+pub(crate) use arguments::{append_argument, append_checked, take_argument};
+pub use check::Check;
+pub use copy::append_bytes;
+use encoder::Encoder;
+pub(crate) use encoder::Observer;
+pub use form::{Form, NAMED_FORM, decode_kept, encode_kept};
+pub use method::MethodKey;
+pub(crate) use method::{MethodId, MethodRef};
+pub(crate) use refused::Refused;
+pub(crate) use tails::{append_tail, tail_key, take_fixed};
+pub use tails::{skip_tails, take_tail};
+
+use crate::actor::info::MonitorRef;
+use crate::error::{CallError, SpawnError};
+use crate::function::error::RunError;
+use crate::message::trace::{Trace, TraceContext};
+use crate::panics::catch_panic;
+use crate::reason::ExitReason;
+use crate::routing::returns::ReturnAddress;
+
+/// Identifies a call or spawn that is waiting for its reply. It is unique on the node that made the request.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+pub struct CallRef(pub u64);
+
+/// The first part of every envelope.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum Header {
+    /// Tail: the encoded arguments.
+    Cast {
+        to: u64,
+        method: MethodRef,
+    },
+    /// A cast to the actor that holds a local name on the receiving node. Tail: the encoded arguments.
+    CastNamed {
+        to: String,
+        method: MethodRef,
+    },
+    /// Tail: the encoded arguments.
+    Call {
+        to: u64,
+        method: MethodRef,
+        call: CallRef,
+        deadline_ms: u32,
+    },
+    /// Tail: the encoded reply.
+    Reply {
+        call: CallRef,
+    },
+    ReplyError {
+        call: CallRef,
+        error: CallError,
+    },
+    /// Tail: the encoded arguments. The request is boxed, because it would otherwise make every `Header` as large.
+    Spawn(Box<SpawnRequest>),
+    Spawned {
+        call: CallRef,
+        serial: u64,
+    },
+    SpawnFailed {
+        call: CallRef,
+        error: SpawnError,
+    },
+    Link {
+        from: u64,
+        to: u64,
+    },
+    Unlink {
+        from: u64,
+        to: u64,
+        unlink: u64,
+    },
+    Exit {
+        from: u64,
+        to: u64,
+        reason: ExitReason,
+        linked: bool,
+    },
+    Stop {
+        to: u64,
+        reason: ExitReason,
+    },
+    Kill {
+        to: u64,
+    },
+    Monitor {
+        watcher: u64,
+        monitor: MonitorRef,
+        to: u64,
+    },
+    Demonitor {
+        watcher: u64,
+        monitor: MonitorRef,
+        to: u64,
+    },
+    Down {
+        watcher: u64,
+        monitor: MonitorRef,
+        from: u64,
+        reason: ExitReason,
+    },
+    /// Asks for the serial of the actor with a local name. The tail of the reply is an `Option<u64>`.
+    WhereIs {
+        call: CallRef,
+        name: String,
+    },
+    Drain {
+        to: u64,
+        reason: ExitReason,
+    },
+    UnlinkAck {
+        from: u64,
+        to: u64,
+        unlink: u64,
+    },
+    /// Tail: the encoded arguments. The output comes back as a `Reply`.
+    Run(RunRequest),
+    RunFailed {
+        call: CallRef,
+        error: RunError,
+    },
+    /// Tail: another envelope, which belongs to this trace: see [`Header::has_trace`].
+    Traced(Trace),
+    /// The receiver with this key has a full mailbox. Send nothing more to it until `Resume`.
+    Pause {
+        key: u64,
+    },
+    Resume {
+        key: u64,
+    },
+    /// Like `Traced`, with a trace id of more than 64 bits. Only for peers that announce support: see `node/types.rs`.
+    TracedWide(TraceContext),
+    /// Tells an actor's parent that the actor is being drained. Only for peers that announce support.
+    Drained {
+        from: u64,
+        to: u64,
+    },
+    /// The sending node is draining, and will shut down. Only for peers that announce support.
+    Leaving,
+    /// Tail: a [`Check`] as bytes, then the envelope that it belongs to. Only for peers that announce support.
+    /// [`Check::put`] writes it, and [`Check::split`] reads it.
+    Checked,
+    /// Like `Cast`, but comes back as `Returned` if the mailbox is closed. This header and the next four are only for
+    /// peers that return casts: see `routing/returns.rs`.
+    RoutedCast {
+        to: u64,
+        method: MethodRef,
+        back: ReturnAddress,
+    },
+    /// Tail: the encoded arguments of a `RoutedCast`.
+    Returned {
+        back: ReturnAddress,
+        method: MethodKey,
+    },
+    /// Asks for an empty `Reply`, which arrives after all casts that have been returned so far.
+    Flush {
+        call: CallRef,
+    },
+    /// The sending node is about to close the session. The empty `Reply` says that no `RoutedCast` is in flight to it.
+    Farewell {
+        call: CallRef,
+    },
+    /// The sending node is shutting down. It sends this again when its program's actors have stopped.
+    Stopping {
+        has_actors: bool,
+    },
+}
+
+impl Header {
+    /// Returns the trace context, if this header wraps a traced envelope.
+    pub(crate) fn context(&self) -> Option<TraceContext> {
+        if let Self::Traced(trace) = self {
+            return Some((*trace).into());
+        }
+        if let Self::TracedWide(context) = self { Some(*context) } else { None }
+    }
+
+    /// Whether this header makes user code run. Only such a header may belong to a trace and have a check.
+    pub(crate) fn has_trace(&self) -> bool {
+        matches!(
+            self,
+            Self::Cast { .. }
+                | Self::CastNamed { .. }
+                | Self::RoutedCast { .. }
+                | Self::Call { .. }
+                | Self::Spawn(_)
+                | Self::Run(_)
+        )
+    }
+}
+
+/// A request to run a remote function.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct RunRequest {
+    pub(crate) call: CallRef,
+    pub(crate) name: String,
+    /// Fingerprint of the schemas of arguments and output; a mismatch is `BadArguments`.
+    pub(crate) key: MethodKey,
+}
+
+/// A request to spawn an actor.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct SpawnRequest {
+    pub(crate) call: CallRef,
+    pub(crate) type_name: String,
+    /// Fingerprint of the arguments' schema; a mismatch is `BadArguments`.
+    pub(crate) args: MethodKey,
+    /// The serial of the requesting actor, if the request comes from an actor.
+    pub(crate) parent: Option<u64>,
+    pub(crate) link: bool,
+    pub(crate) monitor: Option<MonitorRef>,
+    pub(crate) name: Option<String>,
+    pub(crate) timeout_ms: u32,
+    /// The scope (`None` for the default scope) and the name of the group to join.
+    pub(crate) group: Option<(Option<String>, String)>,
+}
+
+/// Appends `header` to `out`.
+pub(crate) fn put(header: &Header, out: &mut Vec<u8>) -> Result<(), postcard::Error> {
+    // The most frequent headers bypass the general encoder.
+    if let Header::Cast { to, method: MethodRef::Listed(index) } = header {
+        out.push(CAST);
+        put_varint(*to, out);
+        put_varint(u64::from(*index) + 1, out);
+    } else if let Header::Call { to, method: MethodRef::Listed(index), call, deadline_ms } = header
+    {
+        out.push(CALL);
+        put_varint(*to, out);
+        put_varint(u64::from(*index) + 1, out);
+        put_varint(call.0, out);
+        put_varint(u64::from(*deadline_ms), out);
+    } else if let Header::Reply { call } = header {
+        out.push(REPLY);
+        put_varint(call.0, out);
+    } else {
+        append(header, out)?;
+    }
+    Ok(())
+}
+
+/// The variant indices of the most frequent headers, which are their first bytes.
+const CAST: u8 = 0;
+const CALL: u8 = 2;
+const REPLY: u8 = 3;
+
+/// Appends a varint as postcard does: seven bits per byte, least significant first.
+fn put_varint(mut number: u64, out: &mut Vec<u8>) {
+    while let Some(rest) = Some(number >> 7).filter(|rest| *rest > 0) {
+        out.push(number.to_le_bytes()[0] | 0x80);
+        number = rest;
+    }
+    out.push(number.to_le_bytes()[0]);
+}
+
+/// Reads a varint as postcard does. Returns `None` if it is truncated or too long.
+fn take_varint(mut bytes: &[u8]) -> Option<(u64, &[u8])> {
+    let mut number: u64 = 0;
+    for shift in (0..63).step_by(7) {
+        let (byte, rest) = bytes.split_first()?;
+        number |= u64::from(byte & 0x7f) << shift;
+        bytes = rest;
+        if byte & 0x80 == 0 {
+            return Some((number, rest));
+        }
+    }
+    None
+}
+
+/// Splits an envelope into its header and tail. Every byte of an envelope without a payload must be
+/// consumed.
+pub(crate) fn split(envelope: &[u8]) -> Result<(Header, &[u8]), postcard::Error> {
+    if let Some(split) = split_frequent(envelope) {
+        return Ok(split);
+    }
+    let (header, tail) = postcard::take_from_bytes::<Header>(envelope)?;
+    let has_payload = matches!(
+        header,
+        Header::Cast { .. }
+            | Header::CastNamed { .. }
+            | Header::RoutedCast { .. }
+            | Header::Returned { .. }
+            | Header::Call { .. }
+            | Header::Reply { .. }
+            | Header::Spawn(_)
+            | Header::Traced(_)
+            | Header::TracedWide(_)
+            | Header::Run(_)
+    );
+    if has_payload || tail.is_empty() {
+        Ok((header, tail))
+    } else {
+        Err(postcard::Error::DeserializeBadEncoding)
+    }
+}
+
+/// If the envelope is a call, subtracts the time that it was buffered from its deadline.
+pub(crate) fn shorten_call(envelope: &mut Vec<u8>, waited: Duration) {
+    let (_, unchecked) = Check::split(envelope);
+    let traced = split(unchecked).ok().filter(|(header, _)| header.context().is_some());
+    let inner = traced.map_or(unchecked, |(_, tail)| tail);
+    let Ok((Header::Call { to, method, call, deadline_ms }, tail)) = split(inner) else { return };
+    let header_range = envelope.len() - inner.len()..envelope.len() - tail.len();
+    let waited_ms = u32::try_from(waited.as_millis()).unwrap_or(u32::MAX);
+    let deadline_ms = deadline_ms.saturating_sub(waited_ms);
+    let mut header = Vec::new();
+    if put(&Header::Call { to, method, call, deadline_ms }, &mut header).is_ok() {
+        envelope.splice(header_range, header);
+    }
+}
+
+/// Splits a cast, the most frequent envelope, without the general decoder. Returns `None` if the envelope is of another
+/// kind, or is malformed.
+pub(crate) fn split_cast(envelope: &[u8]) -> Option<(u64, MethodRef, &[u8])> {
+    let (&CAST, rest) = envelope.split_first()? else {
+        return None;
+    };
+    let (to, rest) = take_varint(rest)?;
+    let (method, rest) = take_varint(rest)?;
+    match u32::try_from(method).ok()?.checked_sub(1) {
+        Some(index) => Some((to, MethodRef::Listed(index), rest)),
+        None => {
+            let (key, payload) = rest.split_first_chunk()?;
+            Some((to, MethodRef::Keyed(MethodKey(*key)), payload))
+        }
+    }
+}
+
+/// Like [`split_cast`], for calls and replies.
+fn split_frequent(envelope: &[u8]) -> Option<(Header, &[u8])> {
+    let (kind, rest) = envelope.split_first()?;
+    let (first, rest) = take_varint(rest)?;
+    match *kind {
+        CALL => {
+            let (method, rest) = take_varint(rest)?;
+            let index = u32::try_from(method).ok()?.checked_sub(1)?;
+            let (call, rest) = take_varint(rest)?;
+            let (deadline_ms, rest) = take_varint(rest)?;
+            let deadline_ms = u32::try_from(deadline_ms).ok()?;
+            let method = MethodRef::Listed(index);
+            let call = CallRef(call);
+            Some((Header::Call { to: first, method, call, deadline_ms }, rest))
+        }
+        REPLY => Some((Header::Reply { call: CallRef(first) }, rest)),
+        _ => None,
+    }
+}
+
+/// Encodes a value, and appends it to `out`.
+///
+/// # Errors
+/// Fails if the value cannot be serialized. `out` may then contain part of it.
+pub fn append<T: Serialize + ?Sized>(value: &T, out: &mut Vec<u8>) -> Result<(), postcard::Error> {
+    Ok(append_observed(value, out, ())?)
+}
+
+/// Like [`append`], and also reports the value's structure to `observer`.
+#[inline]
+pub(crate) fn append_observed<T: Serialize + ?Sized, N: Observer>(
+    value: &T,
+    out: &mut Vec<u8>,
+    observer: N,
+) -> Result<(), Refused> {
+    value.serialize(&mut Encoder { to: postcard::Serializer { output: Append(out) }, observer })
+}
+
+/// Decodes a value that must take up all of `bytes`.
+///
+/// # Errors
+/// Fails if the bytes are not a `T`, if bytes are left over, or if the value is nested so deeply that decoding it takes
+/// 512 KiB of stack.
+pub fn decode<'a, T: Deserialize<'a>>(bytes: &'a [u8]) -> Result<T, postcard::Error> {
+    let (value, rest) = nesting::take(bytes)?;
+    nothing_left(rest)?;
+    Ok(value)
+}
+
+/// Runs `encode` on a value of the program, and turns a panic into an error. Otherwise, a caller that waits for the
+/// message would wait forever.
+#[inline]
+pub(crate) fn encoded(
+    encode: impl FnOnce() -> Result<(), postcard::Error>,
+) -> Result<(), postcard::Error> {
+    catch_panic(encode).unwrap_or_else(|reason| {
+        tracing::warn!(%reason, "cannot encode a value: its `Serialize` panicked");
+        Err(postcard::Error::SerdeSerCustom)
+    })
+}
+
+struct Append<'a>(&'a mut Vec<u8>);
+
+impl Flavor for Append<'_> {
+    type Output = ();
+
+    fn try_push(&mut self, byte: u8) -> postcard::Result<()> {
+        self.0.push(byte);
+        Ok(())
+    }
+
+    fn try_extend(&mut self, bytes: &[u8]) -> postcard::Result<()> {
+        append_bytes(bytes, self.0);
+        Ok(())
+    }
+
+    fn finalize(self) -> postcard::Result<()> {
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests;

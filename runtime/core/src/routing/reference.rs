@@ -1,0 +1,253 @@
+//! The typed address of a keyed actor or of a cluster name.
+
+use std::cmp::Ordering;
+use std::fmt;
+use std::hash::{Hash, Hasher};
+use std::ops::Deref;
+use std::sync::Arc;
+
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
+
+use super::address::{Address, bad_address};
+use super::error::RefError;
+use super::locator::{Namespace, Need};
+use super::ref_call::{REF_TIMEOUT_DEFAULT, RefCall};
+use super::router::Router;
+use crate::actor::{Actor, Remote};
+use crate::error::CastError;
+use crate::message::call::DecodeReply;
+use crate::message::reply::Reply;
+use crate::node::Node;
+use crate::pid::Pid;
+use crate::plain::Plain;
+use crate::remote::decoding::decoding_node;
+
+/// The address of a keyed actor or of a cluster singleton, with the actor's methods on it.
+///
+/// A [`Pid`] identifies one instance of an actor. A `Ref` identifies the key or the name, so it stays valid when the
+/// actor is restarted, passivated or moved to another node. Get one from `node.keyed(kind).get(key)` or
+/// `node.names().get(name)`. It is cheap to clone, and can be sent in a message or stored.
+///
+/// - A **call** waits for the actor to start or move, within one timeout of 10 s by default: see [`RefCall`].
+/// - A **cast** never waits. While there is no instance, it is queued on this node for up to 30 s, and then becomes a
+///   [dead letter](Node::dead_letters).
+///
+/// Casts and awaited calls of one sender are handled in the order sent, and at most once. A sender is one task, or one
+/// instance of an actor. Messages that an instance has
+/// not begun to handle go to the next instance. Casts are lost if the node that holds them is lost, or if the connection
+/// that carries them breaks.
+///
+/// If a partition or a long pause lets a second instance take over, the
+/// casts that the first one held when the connection was lost become dead letters.
+///
+/// If the actor has a method named `pid`, `bind` or `cast_wait`, call it as `(*cart).pid()`.
+///
+/// # Examples
+///
+#[cfg_attr(not(doctest), doc = include_str!("../examples/ref.md"))]
+#[doc(alias("EntityRef", "GrainReference", "virtual actor"))]
+pub struct Ref<A: Addressable> {
+    methods: A::Methods,
+}
+
+/// An actor type that can be reached through a [`Ref`]. `#[actor(name = ..)]` implements this trait.
+#[diagnostic::on_unimplemented(
+    message = "`{Self}` cannot be reached through a `Ref`",
+    note = "give the actor type a name: `#[actor(name = \"shop.cart\")]`",
+    note = "for an actor that is written by hand, use `via` instead of `get`"
+)]
+pub trait Addressable: Remote {
+    /// The type that has the actor's methods, and to which a [`Ref`] dereferences.
+    type Methods: From<Target> + AsRef<Target>;
+}
+
+/// What a [`Ref`] refers to, without its actor type.
+#[derive(Debug, Clone)]
+pub struct Target(Place);
+
+#[derive(Debug, Clone)]
+enum Place {
+    Bound(Address),
+    /// The `Ref` was decoded outside of a node.
+    Unbound(Arc<Parts>),
+}
+
+/// The encoding of a [`Ref`].
+#[derive(Debug, Serialize, Deserialize)]
+#[serde(rename = "Ref")]
+struct Parts<N = Namespace, K = String> {
+    namespace: N,
+    key: K,
+}
+
+impl Target {
+    /// Sends a cast. The macro's methods call this.
+    ///
+    /// # Errors
+    /// `Overloaded`, `BadMessage` or `TooLarge`, or `NoProc` if this node has shut down.
+    pub fn cast<A: Actor>(&self, message: A::Message) -> Result<(), CastError> {
+        self.router::<A>().map_err(|error| bad_address(&error))?.cast(message)
+    }
+
+    /// Builds a call. The macro's methods call this.
+    pub fn call<A: Actor, R>(
+        &self,
+        decode: DecodeReply<R>,
+        make: impl FnOnce(Reply<R>) -> A::Message,
+    ) -> RefCall<A, R> {
+        RefCall::new(self.clone(), make(Reply::nowhere()), decode)
+    }
+
+    pub(super) fn router<A: Actor>(&self) -> Result<Arc<Router<A>>, RefError> {
+        match &self.0 {
+            Place::Bound(address) => address.router(),
+            Place::Unbound(_) => Err(RefError::BadAddress(format!(
+                "the `Ref` to {self} was decoded outside of a node: call `bind` on it first. \
+                 With `starlings-core`, the node also needs the feature `registry` for a name, or `keyed` for a key"
+            ))),
+        }
+    }
+
+    fn parts(&self) -> (&Namespace, &str) {
+        match &self.0 {
+            Place::Bound(address) => (address.namespace(), address.key()),
+            Place::Unbound(parts) => (&parts.namespace, &parts.key),
+        }
+    }
+
+    fn on<A: Remote>(node: Option<&Node>, Parts { namespace, key }: Parts) -> Self {
+        let bound = node.and_then(|node| {
+            let locator = node.registry()?.locator(node, &namespace, A::NAME)?;
+            Some(node.address_space::<A>(namespace.clone(), || locator).address(&key))
+        });
+        Self(bound.map_or_else(|| Place::Unbound(Arc::new(Parts { namespace, key })), Place::Bound))
+    }
+}
+
+impl<A: Addressable> Ref<A> {
+    /// Wraps an address in a `Ref`, which has the actor's methods.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn from_address(address: Address) -> Self {
+        Self::of(Target(Place::Bound(address)))
+    }
+
+    /// Returns the pid of the current instance, for a link or a monitor. A keyed actor is started if necessary.
+    ///
+    /// # Errors
+    /// `Unavailable` if there is no instance within 10 s, and any other [`RefError`] except `Call`.
+    pub async fn pid(&self) -> Result<Pid<A>, RefError> {
+        let router = self.target().router::<A>()?;
+        let found = router.context.node.timeout(REF_TIMEOUT_DEFAULT, router.pid(Need::Started));
+        found.await.unwrap_or_else(|| Err(RefError::Unavailable(self.to_string())))
+    }
+
+    /// Sends a cast, and waits for room instead of failing with `Overloaded` (backpressure). It waits while 256 casts or
+    /// 256 KiB are queued for this address on this node.
+    ///
+    /// # Errors
+    /// `BadMessage` or `TooLarge`, or `NoProc` if this node has shut down; the message was not sent.
+    ///
+    /// # Cancel safety
+    /// If the future is dropped early, the message is not sent.
+    #[doc(alias = "backpressure")]
+    pub async fn cast_wait(&self, message: A::Message) -> Result<(), CastError> {
+        let router = self.target().router::<A>().map_err(|error| bad_address(&error))?;
+        router.cast_wait(message).await
+    }
+
+    /// Returns the same address for use from `node`.
+    ///
+    /// A `Ref` that a node has created, received in a message or read from a table is already bound. One that was decoded
+    /// elsewhere, for example from JSON, fails with `BadAddress` until it is bound.
+    #[must_use]
+    pub fn bind(&self, node: &Node) -> Self {
+        let (namespace, key) = self.target().parts();
+        let parts = Parts { namespace: namespace.clone(), key: key.to_owned() };
+        Self::of(Target::on::<A>(Some(node), parts))
+    }
+
+    fn of(target: Target) -> Self {
+        Self { methods: target.into() }
+    }
+
+    fn target(&self) -> &Target {
+        self.methods.as_ref()
+    }
+}
+
+impl<A: Addressable> Deref for Ref<A> {
+    type Target = A::Methods;
+
+    fn deref(&self) -> &A::Methods {
+        &self.methods
+    }
+}
+
+impl<A: Addressable> Clone for Ref<A> {
+    fn clone(&self) -> Self {
+        Self::of(self.target().clone())
+    }
+}
+
+impl<A: Addressable> PartialEq for Ref<A> {
+    fn eq(&self, other: &Self) -> bool {
+        self.target().parts() == other.target().parts()
+    }
+}
+
+impl<A: Addressable> Eq for Ref<A> {}
+
+impl<A: Addressable> Ord for Ref<A> {
+    fn cmp(&self, other: &Self) -> Ordering {
+        self.target().parts().cmp(&other.target().parts())
+    }
+}
+
+impl<A: Addressable> PartialOrd for Ref<A> {
+    fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
+        Some(self.cmp(other))
+    }
+}
+
+impl<A: Addressable> Hash for Ref<A> {
+    fn hash<H: Hasher>(&self, state: &mut H) {
+        self.target().parts().hash(state);
+    }
+}
+
+impl<A: Addressable> Serialize for Ref<A> {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let (namespace, key) = self.target().parts();
+        Parts { namespace, key }.serialize(serializer)
+    }
+}
+
+impl<'de, A: Addressable> Deserialize<'de> for Ref<A> {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        let parts = Parts::deserialize(deserializer)?;
+        Ok(Self::of(Target::on::<A>(decoding_node().as_ref(), parts)))
+    }
+}
+
+impl fmt::Display for Target {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self.parts() {
+            (Namespace::Kind(kind), key) => write!(f, "{}/{}", Plain(kind), Plain(key)),
+            (Namespace::Scope(_), name) => write!(f, "{}", Plain(name)),
+        }
+    }
+}
+
+/// Prints `kind/key` for a keyed actor, and the name for a cluster name.
+impl<A: Addressable> fmt::Display for Ref<A> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.target().fmt(f)
+    }
+}
+
+impl<A: Addressable> fmt::Debug for Ref<A> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "Ref({self})")
+    }
+}
