@@ -20,8 +20,9 @@ static LOADS: AtomicU32 = AtomicU32::new(0);
 async fn main() -> Result<(), Box<dyn std::error::Error>> {
     // The system chooses a free port, and Redis then listens on it.
     let address = TcpListener::bind("127.0.0.1:0")?.local_addr()?;
-    let _server = Redis::start(address)
-        .map_err(|error| format!("this example needs the program redis-server: {error}"))?;
+    let _server = Redis::start(address).map_err(|error| {
+        format!("skipped: this example needs the program redis-server: {error}")
+    })?;
     until(SOON, async || ask(address, "SET tea 7").await.is_ok()).await?;
 
     let (a, b) = (start("a@localhost").await?, start("b@localhost").await?);

@@ -222,9 +222,13 @@ fn arguments(params: &[Param]) -> impl Iterator<Item = &Type> {
 /// Returns the names of the arguments as written. An argument that is a pattern is named by its position.
 fn written_names(function: &ItemFn, params: &[Param]) -> Vec<String> {
     let inputs = function.sig.inputs.iter().zip(params).filter(|(_, param)| !param.is_node());
-    let names = inputs.enumerate().map(|(position, (input, _))| match input {
-        FnArg::Typed(typed) if let Pat::Ident(name) = &*typed.pat => name.ident.to_string(),
-        FnArg::Typed(_) | FnArg::Receiver(_) => position.to_string(),
+    let names = inputs.enumerate().map(|(position, (input, _))| {
+        if let FnArg::Typed(typed) = input
+            && let Pat::Ident(name) = &*typed.pat
+        {
+            return name.ident.to_string();
+        }
+        position.to_string()
     });
     names.collect()
 }

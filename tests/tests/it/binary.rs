@@ -26,8 +26,17 @@ fn build() -> PathBuf {
         other => other,
     };
     let mut cargo = Command::new(env!("CARGO"));
-    cargo.args(["build", "--quiet", "--package", "starlings-shell", "--profile", name]);
-    cargo.arg("--all-features");
+    // With a test among the targets, cargo selects the same features as for `cargo test --workspace`, and so reuses
+    // the libraries of that build.
+    cargo.args(["build", "--quiet", "--workspace", "--bin", "starlings", "--test", "tidy"]);
+    cargo.args(["--profile", name]);
+    // Some build scripts run again if these variables, which cargo has set for this test, differ from their last run.
+    for (name, _) in std::env::vars_os() {
+        let text = name.to_string_lossy();
+        if text.starts_with("CARGO_PKG_") || text.starts_with("CARGO_MANIFEST_") {
+            cargo.env_remove(&name);
+        }
+    }
     cargo.arg("--target-dir").arg(target).current_dir(env!("CARGO_MANIFEST_DIR"));
     let built = cargo.output().unwrap();
     assert!(built.status.success(), "{}", String::from_utf8_lossy(&built.stderr));

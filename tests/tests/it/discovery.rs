@@ -239,7 +239,7 @@ fn ip(words: &str) -> Result<(), String> {
 fn nodes_in_containers_become_one_mesh() {
     let containers = match Containers::start() {
         Ok(containers) => containers,
-        Err(why) => return eprintln!("SKIPPED: no network namespaces here: {why}"),
+        Err(why) => return starlings_tests::skip(format!("no network namespaces here: {why}")),
     };
     for url in ["hosts:10.214.0.1:4040", "multicast:"] {
         let [mut first, mut second, mut third] =
@@ -256,7 +256,7 @@ fn multicast_is_heard_on_more_than_twenty_interfaces() {
     let name = |at| format!("starlings-{}-many-{at}", std::process::id());
     let hosts = Containers(vec![name(0), name(1)]);
     if let Err(why) = hosts.0.iter().try_for_each(|host| ip(&format!("netns add {host}"))) {
-        return eprintln!("SKIPPED: no network namespaces here: {why}");
+        return starlings_tests::skip(format!("no network namespaces here: {why}"));
     }
     let run = |at: usize, words: &str| ip(&format!("-n {} {words}", name(at))).unwrap();
     for (at, net) in (0..2).flat_map(|at| (0..45).map(move |net| (at, net))) {

@@ -49,7 +49,7 @@ fn until<T: Debug>(mut look: impl FnMut() -> T, fits: impl Fn(&T) -> bool) -> T 
 fn has(program: &str) -> bool {
     let is_there = Command::new(program).arg("--version").output().is_ok();
     if !is_there {
-        eprintln!("skipped: there is no {program}");
+        starlings_tests::skip(format!("there is no {program}"));
     }
     is_there
 }

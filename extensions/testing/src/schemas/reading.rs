@@ -59,10 +59,10 @@ impl<'a> Reading<'a> {
                 Verdict::Breaks,
                 "is not optional any more; reading a stored `None` fails with BadValue",
             ),
-            (_, "option") if let Some(content) = new.parts.first() => {
+            (_, "option") if !new.parts.is_empty() => {
                 let text = "became optional; old builds fail with BadValue on `None`";
                 let mut found = self.found(Verdict::OldBuildsCannotRead, text);
-                found.extend(self.compare(old, content));
+                found.extend(new.parts.iter().flat_map(|content| self.compare(old, content)));
                 found
             }
             ("enum", "enum") => self.variants(old, new),

@@ -28,7 +28,7 @@ impl Dnsmasq {
         let is_here =
             Command::new("dnsmasq").arg("--version").stdout(Stdio::null()).status().is_ok();
         if !is_here {
-            eprintln!("SKIPPED: there is no dnsmasq here");
+            starlings_tests::skip("there is no dnsmasq here");
         }
         is_here
     }
@@ -169,7 +169,9 @@ fn the_servers_of_the_system_are_asked() {
     };
     let _folder = match make() {
         Ok(folder) => folder,
-        Err::<_, String>(why) => return eprintln!("SKIPPED: no network namespaces here: {why}"),
+        Err::<_, String>(why) => {
+            return starlings_tests::skip(format!("no network namespaces here: {why}"));
+        }
     };
     let within = |program: &Path| {
         let mut command = Command::new("ip");

@@ -64,7 +64,7 @@ impl Drop for Namespaces {
 fn nodes_whose_cable_is_pulled_give_each_other_up_and_meet_again() {
     let namespaces = match Namespaces::new() {
         Ok(namespaces) => namespaces,
-        Err(why) => return eprintln!("SKIPPED: no network namespaces here: {why}"),
+        Err(why) => return starlings_tests::skip(format!("no network namespaces here: {why}")),
     };
     let (mut a, mut b) = (namespaces.node(0, "a@10.213.0.1"), namespaces.node(1, "b@10.213.0.2"));
     let address = b.started.address.clone();
