@@ -56,7 +56,7 @@ async fn start(node: &Node, config: PartsConfig) -> Result<(), StartNodeError> {
     #[cfg(feature = "registry")]
     children.extend(crate::registry::install(node));
     #[cfg(feature = "keyed")]
-    children.push(starlings_keyed::child());
+    children.push(starlings_keyed::install(node));
     #[cfg(feature = "cache")]
     children.push(starlings_cache::install(node));
     children.extend(crate::reports::install(node));

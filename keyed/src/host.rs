@@ -39,6 +39,7 @@ use crate::proto::window::TICK;
 use crate::proto::{Order, Shard, kind_of, shard_of};
 use crate::service::{self, Keying};
 use crate::spec::Rules;
+use crate::stats::Stats;
 use keeping::{Keeping, RecordsChanged, RecordsWritten};
 pub(crate) use leaving::Leave;
 use leaving::{Leaving, Stop};
@@ -99,6 +100,10 @@ pub(crate) struct Host {
     starts: Starts,
     checks: Checks,
     troubles: Troubles,
+    /// How many actors have been passivated.
+    passivations: u64,
+    /// How many shards have been drained and given up.
+    moves: u64,
     leaving: Option<Leaving>,
     /// The callers that wait until the host is empty.
     evacuations: Vec<Reply<bool>>,
@@ -140,6 +145,8 @@ impl Host {
             starts: Starts::new(rules.concurrency),
             checks: Checks::new(),
             troubles: Troubles::new(kind.clone()),
+            passivations: 0,
+            moves: 0,
             keeping: Keeping::new(&kind, kept, cx),
             leaving: None,
             evacuations: Vec::new(),
@@ -184,12 +191,10 @@ impl Host {
         self.service.apply(|state, now, outbox| state.spread(now, &self.kind, outbox));
     }
 
-    /// The fields of [`HostStats`](crate::HostStats), in their order. Later builds add to them.
+    /// Returns the host's [`Stats`], encoded.
     #[call]
     fn counts(&self) -> Vec<u64> {
-        let Counts { actors, values, value_bytes } = self.table.counts();
-        let sizes = [actors, values, value_bytes].map(|count| count as u64);
-        sizes.into_iter().chain(self.troubles.counts()).collect()
+        self.stats().encode()
     }
 
     /// Returns the pid of a key at once. The instance has a mailbox, and may still be waiting to start.
@@ -347,6 +352,25 @@ impl Host {
     fn open_shard_of(&self, key: &str) -> Option<Shard> {
         let shard = self.shard_of(key);
         (self.table.stage(shard) == Stage::Open && Key::check(key).is_ok()).then_some(shard)
+    }
+
+    fn stats(&self) -> Stats {
+        let Counts { actors, values, value_bytes } = self.table.counts();
+        Stats {
+            actors: actors as u64,
+            values: values as u64,
+            value_bytes: value_bytes as u64,
+            failed_starts: self.troubles.count(Trouble::FailedStart),
+            dropped_values: self.troubles.count(Trouble::DroppedValue),
+            refused: self.troubles.count(Trouble::NoRoom),
+            overruns: self.troubles.count(Trouble::Overrun),
+            crashes: self.troubles.count(Trouble::Crash),
+            kills: self.troubles.count(Trouble::Kill),
+            skews: self.troubles.count(Trouble::Skew),
+            starts: self.starts.count(),
+            passivations: self.passivations,
+            moves: self.moves,
+        }
     }
 
     /// Sets the timer for the next [`Tick`], if anything waits for one.

@@ -13,6 +13,7 @@ use crate::host::{Host, HostMethods as _};
 use crate::locator::KeyLocator;
 use crate::proto::{KindInfo, kind_of};
 use crate::service;
+use crate::stats::{HostStats, Stats};
 use crate::via::ViaKey;
 
 /// Adds methods to `Node` that reach and inspect the cluster's keyed actors.
@@ -33,33 +34,12 @@ pub trait KeyedActors {
         kind: &str,
     ) -> impl Future<Output = Vec<(NodeId, Result<(), CallError>)>> + Send;
 
-    /// Returns the statistics of a kind from each node that hosts it.
+    /// Returns the statistics of a kind from each node that hosts it. The report `keyed` has these and more, for all
+    /// kinds on one node.
     fn kind_stats(
         &self,
         kind: &str,
     ) -> impl Future<Output = Vec<(NodeId, Result<HostStats, CallError>)>> + Send;
-}
-
-/// Statistics of one keyed actor type (kind) on one node.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-#[non_exhaustive]
-pub struct HostStats {
-    /// The number of actors, including those that are starting or stopping, and keys whose actor has just failed to start.
-    pub actors: u64,
-    /// The number of handoff values (`hand_on`) that are stored for keys without a running actor.
-    pub values: u64,
-    /// The total size of those handoff values, in bytes.
-    pub value_bytes: u64,
-    /// The number of failed starts since the kind was declared.
-    pub failed_starts: u64,
-    /// The number of handoff values dropped because of `max_idle_bytes` since the kind was declared.
-    pub dropped_values: u64,
-    /// The number of starts refused because of `max_actors` since the kind was declared.
-    pub refused: u64,
-    /// The number of actors that did not exit within their `shutdown` time since the kind was declared.
-    pub overruns: u64,
-    /// The number of actors that exited with an error or a panic since the kind was declared.
-    pub crashes: u64,
 }
 
 /// A handle that addresses the actors of one keyed actor type (kind) by key. [`KeyedActors::keyed`] returns it, and it
@@ -181,20 +161,7 @@ impl KeyedActors for Node {
     }
 
     async fn kind_stats(&self, kind: &str) -> Vec<(NodeId, Result<HostStats, CallError>)> {
-        let stats = |counts: Vec<u64>| {
-            let mut counts = counts.into_iter();
-            let mut next = || counts.next().unwrap_or_default();
-            HostStats {
-                actors: next(),
-                values: next(),
-                value_bytes: next(),
-                failed_starts: next(),
-                dropped_values: next(),
-                refused: next(),
-                overruns: next(),
-                crashes: next(),
-            }
-        };
+        let stats = |counts: Vec<u64>| Stats::decode(&counts).to_host_stats();
         let answers = ask_hosts(self, kind, |host| host.counts().send()).await;
         answers.into_iter().map(|(node, counts)| (node, counts.map(stats))).collect()
     }

@@ -17,6 +17,7 @@
 //! | `routes` | the table of shards that senders read |
 //! | `locator` | finds the instance of a key for the runtime's routers, which deliver the messages |
 //! | `kind`, `via`, `evacuate` | the handles |
+//! | `stats`, `report` | what a host counts, and the report `keyed` |
 
 mod error;
 mod evacuate;
@@ -24,18 +25,23 @@ mod host;
 mod kind;
 mod locator;
 pub mod proto;
+mod report;
 mod routes;
 mod service;
 mod spec;
+mod stats;
 mod via;
 
 pub use error::KeyedError;
 pub use evacuate::Evacuate;
-pub use kind::{HostStats, KeyedActors, Kind};
+pub use kind::{KeyedActors, Kind};
 #[doc(hidden)]
 pub use locator::locator;
 pub use proto::{Evening, KindInfo, Move, MoveCause};
 #[doc(hidden)]
-pub use service::{child, count_values, drop_backlogs, is_handing_on, is_leaving_shards, withdraw};
+pub use service::{
+    child, count_values, drop_backlogs, install, is_handing_on, is_leaving_shards, withdraw,
+};
 pub use spec::Keyed;
+pub use stats::HostStats;
 pub use via::ViaKey;

@@ -61,6 +61,13 @@ pub(crate) fn of(node: &Node) -> Keying {
     Arc::clone(&*node.extension::<Keying>(make))
 }
 
+/// Adds the report `keyed` to a node, and returns the child spec of the service's server.
+#[must_use]
+pub fn install(node: &Node) -> ChildSpec {
+    crate::report::add(node);
+    child()
+}
+
 /// The server of the service, to stand under the node's own supervisor.
 #[must_use]
 pub fn child() -> ChildSpec {

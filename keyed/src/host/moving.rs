@@ -78,6 +78,7 @@ impl Host {
     /// Gives up a shard that is drained.
     pub(super) fn release(&mut self, shard: Shard) {
         if self.table.stage(shard) == Stage::Draining {
+            self.moves += 1;
             let values = self.pack(shard);
             let shard = (&self.kind, shard);
             self.service.apply(|state, now, outbox| state.drained(now, shard, values, outbox));

@@ -102,6 +102,11 @@ impl Starts {
         }
     }
 
+    /// How many instances have been created.
+    pub(super) const fn count(&self) -> u64 {
+        self.last_id
+    }
+
     pub(super) fn has_queue(&self) -> bool {
         !self.queue.is_empty()
     }

@@ -80,6 +80,9 @@ impl Host {
 
     pub(super) fn on_exited(&mut self, exited: Exited, cx: &Cx<Self>) {
         let Exited { key, id, reason, has_taken_messages } = exited;
+        if reason.as_ref().is_some_and(|reason| reason.kind() == "Idle") {
+            self.passivations += 1;
+        }
         if let Some(reason @ (ExitReason::Error(_) | ExitReason::Panic(_))) = reason {
             self.troubles.note(Trouble::Crash, 1, (Some(&key), &reason), cx.node());
         }

@@ -1,5 +1,6 @@
 //! What goes wrong on a host: each trouble is counted, and logged now and then.
 
+use std::collections::BTreeMap;
 use std::fmt::Display;
 use std::time::Duration;
 
@@ -11,8 +12,7 @@ use tracing::field::display;
 /// Shortest time between two warnings of one trouble.
 const WARNING_PAUSE: Duration = Duration::from_secs(10);
 
-/// The first five are in the order of the counts in [`HostStats`](crate::HostStats).
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Trouble {
     FailedStart,
     DroppedValue,
@@ -26,17 +26,22 @@ pub(super) enum Trouble {
 #[derive(Debug)]
 pub(super) struct Troubles {
     kind: Key,
-    /// For each trouble: how often it has happened, and when that was logged last.
-    all: [(u64, Option<Instant>); 7],
+    all: BTreeMap<Trouble, Occurrences>,
+}
+
+#[derive(Debug, Default)]
+struct Occurrences {
+    total: u64,
+    logged_at: Option<Instant>,
 }
 
 impl Troubles {
     pub(super) fn new(kind: Key) -> Self {
-        Self { kind, all: Default::default() }
+        Self { kind, all: BTreeMap::new() }
     }
 
-    pub(super) fn counts(&self) -> [u64; 7] {
-        self.all.map(|(count, _)| count)
+    pub(super) fn count(&self, trouble: Trouble) -> u64 {
+        self.all.get(&trouble).map_or(0, |occurrences| occurrences.total)
     }
 
     pub(super) fn note(
@@ -46,7 +51,7 @@ impl Troubles {
         (key, why): (Option<&str>, &dyn Display),
         node: &Node,
     ) {
-        let Some((total, logged_at)) = self.all.get_mut(trouble as usize) else { return };
+        let Occurrences { total, logged_at } = self.all.entry(trouble).or_default();
         *total += count as u64;
         if count == 0 || logged_at.is_some_and(|at| at.elapsed() < WARNING_PAUSE) {
             return;
