@@ -1,20 +1,23 @@
 //! The inspector, which tells other nodes about this node's actors, supervision tree and counters.
 //!
-//! Its replies are frozen, since their schemas are part of the method keys. Anything that may grow belongs in
-//! `reports`.
+//! Reports replace it, but every node must still answer its calls, because peers and shells of earlier releases make
+//! them. Its replies are frozen, since their schemas are part of the method keys.
+
+#![expect(deprecated, reason = "this module implements the deprecated types")]
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use starlings_runtime::{
-    ActorInfo, AnyPid, BoxFuture, CallError, ChildInfo, Cx, Node, NodeId, Pid, Reply, Supervisor,
-    SupervisorMethods as _, actor,
+    ActorInfo, AnyPid, CallError, ChildSpec, Cx, Node, NodeId, Pid, Reply, actor, spec,
 };
 use tokio::sync::Semaphore;
 
+use crate::reports::walk::{self, Line};
+
 /// The local name of each node's inspector.
-pub(crate) const INSPECTOR: &str = "starlings.inspector";
+const INSPECTOR: &str = "starlings.inspector";
 
 /// The local name of the fallback inspector, [`InspectorApart`].
 const FALLBACK: &str = "starlings.inspector.apart";
@@ -22,9 +25,6 @@ const FALLBACK: &str = "starlings.inspector.apart";
 /// How long to wait for the inspector before also trying the fallback. A node that takes longer than 1 s has blocked
 /// its threads.
 const FALLBACK_AFTER: Duration = Duration::from_secs(1);
-
-/// Supervisors deeper than this are listed without their children.
-const DEPTH_MAX: u32 = 16;
 
 /// How long the call `tree` waits for a supervisor. This must be less than the 5 s that its caller waits.
 const SUPERVISOR_WAIT_MAX: Duration = Duration::from_secs(3);
@@ -35,6 +35,10 @@ const WALKS_MAX: usize = 256;
 /// The actor that answers questions about its node. Each node has one, which [`inspector`](crate::NodeExt::inspector)
 /// returns.
 #[derive(Debug)]
+#[deprecated(
+    since = "0.1.3",
+    note = "use `node.report` with the reports `actor`, `tree`, `node` and `sessions`"
+)]
 pub struct Inspector;
 
 /// A fallback inspector with the same wire interface. It runs on the service thread, so it answers while the program
@@ -45,6 +49,7 @@ pub(crate) struct InspectorApart;
 
 /// One actor in the listing of a supervision tree.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[deprecated(since = "0.1.3", note = "use `node.report` with the report `tree`")]
 pub struct TreeNode {
     /// The actor's depth in the tree, which is 0 for a root.
     pub depth: u32,
@@ -62,6 +67,7 @@ pub struct TreeNode {
 
 /// A snapshot of a node's statistics.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[deprecated(since = "0.1.3", note = "use `node.report` with the reports `node` and `sessions`")]
 pub struct NodeStats {
     /// The number of running actors.
     pub actors: u64,
@@ -78,6 +84,10 @@ pub struct NodeStats {
     pub nodes: Vec<NodeId>,
     /// The address that the node listens on, if any.
     pub address: Option<String>,
+}
+
+pub(crate) fn child() -> ChildSpec {
+    spec::<Inspector>(()).id("inspector")
 }
 
 pub(crate) async fn inspector(node: &Node, of: &NodeId) -> Result<Pid<Inspector>, CallError> {
@@ -134,10 +144,15 @@ fn answer_with_tree(node: Node, reply: Reply<Vec<TreeNode>>) {
         return reply.fail(CallError::Overloaded);
     };
     node.platform().here().spawn(Box::pin(async move {
-        let lines = tree(&node, SUPERVISOR_WAIT_MAX).await;
+        let lines = walk::tree(&node, SUPERVISOR_WAIT_MAX).await;
         drop(permit);
-        reply.send(lines.into_iter().map(|line| line.actor).collect());
+        reply.send(lines.into_iter().map(tree_node).collect());
     }));
+}
+
+fn tree_node(line: Line) -> TreeNode {
+    let Line { depth, id, pid, type_name, restarts, mailbox_len, .. } = line;
+    TreeNode { depth, id, pid, type_name, restarts, mailbox_len }
 }
 
 /// The permits for the tree walks that a node's inspector runs concurrently.
@@ -149,7 +164,7 @@ impl Default for Walks {
     }
 }
 
-pub(crate) fn stats(node: &Node) -> NodeStats {
+fn stats(node: &Node) -> NodeStats {
     let counts = node.counters().read();
     NodeStats {
         actors: node.actors_count() as u64,
@@ -160,76 +175,4 @@ pub(crate) fn stats(node: &Node) -> NodeStats {
         nodes: node.nodes(),
         address: crate::node_ext::listen_address(node),
     }
-}
-
-/// One line of a supervision tree.
-#[derive(Debug)]
-pub(crate) struct Line {
-    pub(crate) actor: TreeNode,
-    /// Whether the supervisor failed to answer, or `None` if the actor was not queried.
-    pub(crate) is_silent: Option<bool>,
-}
-
-/// Lists all supervision trees, depth first. Supervisors are queried concurrently, and each has `wait` to answer.
-pub(crate) async fn tree(node: &Node, wait: Duration) -> Vec<Line> {
-    let root = |pid: AnyPid| {
-        let info = node.actor_info(&pid);
-        let name = info.as_ref().and_then(|info| info.names.first().cloned());
-        let line = TreeNode {
-            depth: 0,
-            id: name.unwrap_or_else(|| pid.to_string()),
-            pid: Some(pid),
-            type_name: "starlings.supervisor".to_owned(),
-            restarts: 0,
-            mailbox_len: info.map(|info| info.mailbox_len),
-        };
-        (line, true)
-    };
-    siblings(node.clone(), node.supervision_roots().into_iter().map(root).collect(), wait).await
-}
-
-/// Returns these lines, with each supervisor followed by its descendants. The flag marks the supervisors.
-fn siblings(
-    node: Node,
-    lines: Vec<(TreeNode, bool)>,
-    wait: Duration,
-) -> BoxFuture<'static, Vec<Line>> {
-    let ask = |(line, is_supervisor): (TreeNode, bool)| {
-        let node = node.clone();
-        let depth = line.depth + 1;
-        let supervisor = line.pid.clone().filter(|_| is_supervisor && depth <= DEPTH_MAX);
-        (
-            line,
-            supervisor.map(|pid| {
-                node.platform().here().spawn(Box::pin(descendants(node, pid, depth, wait)))
-            }),
-        )
-    };
-    let asked: Vec<_> = lines.into_iter().map(ask).collect();
-    Box::pin(async move {
-        let mut tree = Vec::new();
-        for (line, asked) in asked {
-            let below = match asked {
-                Some(asked) => Some(asked.await.ok().flatten()),
-                None => None,
-            };
-            tree.push(Line { actor: line, is_silent: below.as_ref().map(Option::is_none) });
-            tree.extend(below.flatten().into_iter().flatten());
-        }
-        tree
-    })
-}
-
-/// Returns `None` if the supervisor does not answer.
-async fn descendants(node: Node, pid: AnyPid, depth: u32, wait: Duration) -> Option<Vec<Line>> {
-    // A call's own timeout would run on the program's threads, which may be blocked.
-    let asked = tokio::time::timeout(wait, node.pid::<Supervisor>(&pid).which_children());
-    let line = |child: ChildInfo| {
-        let ChildInfo { id, pid, type_name, restarts, is_supervisor, .. } = child;
-        let info = pid.as_ref().and_then(|pid| node.actor_info(pid));
-        let mailbox_len = info.map(|info| info.mailbox_len);
-        (TreeNode { depth, id, pid, type_name, restarts, mailbox_len }, is_supervisor)
-    };
-    let lines = asked.await.ok()?.ok()?.into_iter().map(line).collect();
-    Some(siblings(node, lines, wait).await)
 }

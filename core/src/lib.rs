@@ -88,6 +88,7 @@ pub use node_ext::{address, set_heartbeat};
 pub use caches::*;
 #[cfg(feature = "reports")]
 #[doc(hidden, no_inline)]
+#[expect(deprecated, reason = "programs import them from here")]
 pub use inspection::{Holding, Inspector, InspectorMethods, NodeStats, TreeNode};
 #[cfg(feature = "keyed")]
 #[doc(hidden, no_inline)]

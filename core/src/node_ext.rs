@@ -5,12 +5,6 @@ use std::future::Future;
 #[cfg(feature = "registry")]
 use starlings_registry::{Groups, Names};
 use starlings_runtime::Node;
-#[cfg(feature = "reports")]
-use {
-    crate::inspector::{self, Inspector},
-    starlings_replication::{Holding, Query, Report, ReportError},
-    starlings_runtime::{CallError, NodeId, Pid},
-};
 #[cfg(feature = "net")]
 use {
     crate::net::{self, HeartbeatError, connect::ConnectTo},
@@ -22,6 +16,11 @@ use {
     serde::{Serialize, de::DeserializeOwned},
     starlings_runtime::AnyPid,
     starlings_tables::{Lock, Locking, Table, TableError, TableKey, Tables, Tx},
+};
+#[cfg(feature = "reports")]
+use {
+    starlings_replication::{Holding, Query, Report, ReportError},
+    starlings_runtime::{CallError, NodeId, Pid},
 };
 
 /// Extends a [`Node`] that was started by [`Node::builder`](crate::StartNode::builder) with the cluster's features:
@@ -90,16 +89,20 @@ pub trait NodeExt {
     /// Returns the inspector of this node or another: the actor that answers questions about that node's actors,
     /// supervision tree and counters.
     ///
-    /// If another node's program has blocked all its threads, this returns a substitute after 1 s. [`NodeExt::report`]
-    /// provides more detail.
+    /// If another node's program has blocked all its threads, this returns a substitute after 1 s.
     ///
     /// # Errors
     /// Fails if there is no session with that node, or if it has no inspector.
     #[cfg(feature = "reports")]
+    #[deprecated(
+        since = "0.1.3",
+        note = "use `report` with the reports `actor`, `tree`, `node` and `sessions`"
+    )]
+    #[expect(deprecated, reason = "it returns the deprecated inspector")]
     fn inspector(
         &self,
         of: &NodeId,
-    ) -> impl Future<Output = Result<Pid<Inspector>, CallError>> + Send;
+    ) -> impl Future<Output = Result<Pid<crate::inspector::Inspector>, CallError>> + Send;
 
     /// Returns this node's [`Tables`], for operations that have no shortcut in this trait, such as leases, `voters` and
     /// `reform`.
@@ -187,6 +190,7 @@ pub trait NodeExt {
     /// # Errors
     /// Any [`CallError`] of the request.
     #[cfg(feature = "reports")]
+    #[deprecated(since = "0.1.3", note = "use `report` with the report `services`")]
     fn holdings(&self, of: &NodeId)
     -> impl Future<Output = Result<Vec<Holding>, CallError>> + Send;
 }
@@ -227,8 +231,9 @@ impl NodeExt for Node {
     }
 
     #[cfg(feature = "reports")]
-    async fn inspector(&self, of: &NodeId) -> Result<Pid<Inspector>, CallError> {
-        inspector::inspector(self, of).await
+    #[expect(deprecated, reason = "it returns the deprecated inspector")]
+    async fn inspector(&self, of: &NodeId) -> Result<Pid<crate::inspector::Inspector>, CallError> {
+        crate::inspector::inspector(self, of).await
     }
 
     #[cfg(feature = "reports")]
@@ -289,7 +294,11 @@ pub fn set_heartbeat(
 /// # Errors
 /// There is no session with that node, or it has no inspector.
 #[cfg(feature = "reports")]
-#[deprecated = "use the method `inspector` of the node"]
-pub async fn inspector(node: &Node, of: &NodeId) -> Result<Pid<Inspector>, CallError> {
-    node.inspector(of).await
+#[deprecated = "use `node.report` with the reports `actor`, `tree`, `node` and `sessions`"]
+#[expect(deprecated, reason = "it returns the deprecated inspector")]
+pub async fn inspector(
+    node: &Node,
+    of: &NodeId,
+) -> Result<Pid<crate::inspector::Inspector>, CallError> {
+    crate::inspector::inspector(node, of).await
 }

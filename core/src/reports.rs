@@ -1,17 +1,14 @@
 //! The reports that every node has; `docs/reports.md` lists them.
-//!
-//! For a node whose build has no reports, three of them are assembled from calls to its inspector.
 
+mod actor;
 mod actors;
+mod fallback;
 mod process;
 mod trees;
+pub(crate) mod walk;
 
-use starlings_replication::{
-    Cell, Holding, Query, Report, ReportError, Reports, Rows, Services, holdings,
-};
-use starlings_runtime::{CallError, ChildSpec, Entry, Node, NodeId, spec};
-
-use crate::inspector::{self, Inspector, InspectorMethods as _};
+use starlings_replication::{Cell, Holding, Query, Report, ReportError, Reports, Services};
+use starlings_runtime::{CallError, ChildSpec, Entry, Node, NodeId};
 
 const SERVICES: &[&str] = &["service", "version", "own", "copied", "behind"];
 const EVENTS: &[&str] = &["ago", "topic", "kind", "about", "pid", "why"];
@@ -20,10 +17,12 @@ const TOTALS: &[&str] = &["topic", "kind", "count"];
 /// Adds the reports about actors to a node, and returns the child specs of the actors that answer other nodes.
 pub(crate) fn install(node: &Node) -> Vec<ChildSpec> {
     add(node);
-    let mut children = vec![spec::<Inspector>(()).id("inspector"), Reports::child()];
+    let mut children = vec![crate::inspector::child(), Reports::child()];
     #[cfg(feature = "net")]
     if crate::net::transport(node).is_some() {
-        children.push(spec::<inspector::InspectorApart>(()).id("inspector-apart"));
+        children.push(
+            starlings_runtime::spec::<crate::inspector::InspectorApart>(()).id("inspector-apart"),
+        );
     }
     children
 }
@@ -31,6 +30,7 @@ pub(crate) fn install(node: &Node) -> Vec<ChildSpec> {
 fn add(node: &Node) {
     let reports = Reports::of(node);
     process::add(&reports);
+    actor::add(&reports);
     actors::add(&reports);
     trees::add(&reports);
     reports.add_blocking("services", SERVICES, |node, rows| {
@@ -59,35 +59,15 @@ fn add(node: &Node) {
 /// Asks a node for a report.
 pub(crate) async fn ask(node: &Node, of: &NodeId, query: Query) -> Result<Report, ReportError> {
     match Reports::of(node).ask(of, &query).await {
-        Err(ReportError::Call(CallError::NoProc)) => ask_earlier_build(node, of, query).await,
+        Err(ReportError::Call(CallError::NoProc)) => fallback::ask(node, of, query).await,
+        Err(ReportError::NoReport { .. }) if query.name() == "actor" => {
+            fallback::ask(node, of, query).await
+        }
         answer => answer,
     }
 }
 
-async fn ask_earlier_build(node: &Node, of: &NodeId, query: Query) -> Result<Report, ReportError> {
-    let inspector = inspector::inspector(node, of).await?;
-    let (columns, all): (_, Vec<_>) = match query.name() {
-        "node" => (process::NODE, vec![process::stats_row(inspector.stats().await?)]),
-        "tree" => {
-            let lines = inspector.tree().await?.into_iter();
-            (
-                trees::TREE,
-                lines.map(|actor| trees::row(inspector::Line { actor, is_silent: None })).collect(),
-            )
-        }
-        "services" => (SERVICES, holdings(node, of).await?.into_iter().map(service_row).collect()),
-        _ => {
-            let known = ["node", "services", "tree"].map(ToOwned::to_owned).into();
-            return Err(ReportError::NoReport { known });
-        }
-    };
-    let mut rows = Rows::new(columns, query)?;
-    for row in all {
-        rows.push(row);
-    }
-    Ok(rows.finish())
-}
-
+/// The shell parses the cell `behind`, so its format must not change.
 fn service_row(held: Holding) -> Vec<Cell> {
     let behind = held.behind.iter().map(|(node, lacks)| format!("{node} lacks {lacks}"));
     let behind = (!held.behind.is_empty()).then(|| behind.collect::<Vec<_>>().join(", "));

@@ -505,12 +505,21 @@ pub mod tables {
 #[doc(alias("introspection", "observability"))]
 pub mod inspection {
     #[cfg(feature = "reports")]
-    pub use starlings_replication::{Cell, Holding, Query, Report, ReportError, Reports, Rows};
+    pub use starlings_replication::{Cell, Query, Report, ReportError, Reports, Rows};
     pub use starlings_runtime::{ActorInfo, Counters, Counts, Plain};
 
     #[cfg(feature = "reports")]
+    #[expect(deprecated, reason = "programs import them from here")]
     pub use crate::inspector::{Inspector, InspectorMethods, NodeStats, TreeNode};
     #[cfg(feature = "net")]
     #[doc(hidden)]
     pub use crate::net::reports::peers_in;
+
+    /// How much data one replicated service holds on a node, as [`holdings`](crate::NodeExt::holdings) returns it.
+    #[cfg(feature = "reports")]
+    #[deprecated(
+        since = "0.1.3",
+        note = "use `node.report` with the report `services`; to implement a service, use `starlings_replication::Holding`"
+    )]
+    pub type Holding = starlings_replication::Holding;
 }

@@ -10,7 +10,7 @@ use starlings_runtime::Node;
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout};
 
-use crate::inspector::{self, NodeStats};
+use crate::node_ext::listen_address;
 
 /// How long the report waits for the program's threads. If they take longer, the next report shows by how much.
 const LAG_WAIT_MAX: Duration = Duration::from_millis(100);
@@ -59,7 +59,11 @@ pub(super) fn add(reports: &Reports) {
 
 fn row(node: &Node, lag: Duration) -> Vec<Cell> {
     let counts = node.counters().read();
-    let mut row = stats_row(inspector::stats(node));
+    let mut row = vec![node.actors_count().into()];
+    row.extend(
+        [counts.spawned, counts.exited, counts.refused, counts.undeliverable].map(Cell::from),
+    );
+    row.extend([node.nodes().len().into(), listen_address(node).into()]);
     row.extend([counts.messages, counts.overflows, counts.given_up].map(Cell::from));
     row.extend([counts.over_limit, counts.refused_connections].map(Cell::from));
     row.extend([node.is_leaving().into(), lag.into(), node.journal().began().elapsed().into()]);
@@ -71,13 +75,6 @@ fn row(node: &Node, lag: Duration) -> Vec<Cell> {
     #[cfg(not(feature = "net"))]
     row.push(false.into());
     row
-}
-
-/// The cells that are also available from a build without reports.
-pub(super) fn stats_row(stats: NodeStats) -> Vec<Cell> {
-    let NodeStats { actors, spawned, exited, refused, undeliverable, nodes, address } = stats;
-    let counts = [actors, spawned, exited, refused, undeliverable].map(Cell::from);
-    counts.into_iter().chain([nodes.len().into(), address.into()]).collect()
 }
 
 impl Probe {

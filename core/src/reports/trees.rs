@@ -7,7 +7,7 @@ use std::time::Duration;
 use starlings_replication::{Cell, Reports, Rows};
 use starlings_runtime::Node;
 
-use crate::inspector::{self, Line, TreeNode};
+use super::walk::{self, Line};
 
 /// How long these reports wait for a supervisor. One that takes longer than 500 ms deserves the operator's attention.
 const SUPERVISOR_WAIT_MAX: Duration = Duration::from_millis(500);
@@ -45,13 +45,13 @@ pub(super) fn add(reports: &Reports) {
 }
 
 async fn walk(node: &Node, rows: &mut Rows) -> Vec<Line> {
-    let lines = inspector::tree(node, SUPERVISOR_WAIT_MAX).await;
+    let lines = walk::tree(node, SUPERVISOR_WAIT_MAX).await;
     rows.note_cost(LINE_COST.mul_f64(lines.len() as f64));
     lines
 }
 
-pub(super) fn row(Line { actor, is_silent }: Line) -> Vec<Cell> {
-    let TreeNode { depth, id, pid, type_name, restarts, mailbox_len } = actor;
+pub(super) fn row(line: Line) -> Vec<Cell> {
+    let Line { depth, id, pid, type_name, restarts, mailbox_len, is_silent } = line;
     let restarts = restarts.into();
     let mailbox = mailbox_len.into();
     vec![depth.into(), id.into(), pid.into(), type_name.into(), restarts, mailbox, is_silent.into()]
@@ -63,10 +63,10 @@ fn fold(lines: Vec<Line>) -> Vec<(Line, u64)> {
     let mut parents = Vec::new();
     let mut families = Vec::new();
     let mut worst: BTreeMap<_, (u64, _, usize)> = BTreeMap::new();
-    for (at, Line { actor: line, is_silent }) in lines.iter().enumerate() {
+    for (at, line) in lines.iter().enumerate() {
         parents.truncate(line.depth as usize);
         let family = (parents.last().copied(), &*line.type_name);
-        let severity = (*is_silent, line.restarts, line.mailbox_len);
+        let severity = (line.is_silent, line.restarts, line.mailbox_len);
         let (count, worst_severity, worst_at) = worst.entry(family).or_insert((0, severity, at));
         *count += 1;
         if severity > *worst_severity {
@@ -84,10 +84,10 @@ fn fold(lines: Vec<Line>) -> Vec<(Line, u64)> {
     // When a line is omitted, so are its descendants.
     let mut left_out = u32::MAX;
     let kept = lines.into_iter().zip(counts).filter_map(|(line, count)| {
-        if line.actor.depth > left_out {
+        if line.depth > left_out {
             return None;
         }
-        left_out = if count.is_some() { u32::MAX } else { line.actor.depth };
+        left_out = if count.is_some() { u32::MAX } else { line.depth };
         Some((line, count?))
     });
     kept.collect()
@@ -100,8 +100,7 @@ mod tests {
     fn line(depth: u32, id: &str, type_name: &str, restarts: u64) -> Line {
         let id = id.to_owned();
         let type_name = type_name.to_owned();
-        let actor = TreeNode { depth, id, pid: None, type_name, restarts, mailbox_len: None };
-        Line { actor, is_silent: None }
+        Line { depth, id, pid: None, type_name, restarts, mailbox_len: None, is_silent: None }
     }
 
     #[test]
@@ -113,7 +112,7 @@ mod tests {
         }
         lines.push(line(1, "prices", "prices", 0));
         let folded = fold(lines);
-        let folded: Vec<_> = folded.iter().map(|(line, count)| (&*line.actor.id, *count)).collect();
+        let folded: Vec<_> = folded.iter().map(|(line, count)| (&*line.id, *count)).collect();
         assert_eq!(folded, [("shop", 1), ("cart-7", 20), ("item-7", 1), ("prices", 1)]);
     }
 }

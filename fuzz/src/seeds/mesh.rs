@@ -1,5 +1,7 @@
 //! What the services of the facade say.
 
+#![expect(deprecated, reason = "nodes still send the answers of the inspector")]
+
 use std::time::Duration;
 
 use starlings::runtime::{ActorInfo, AnyPid};

@@ -1,5 +1,7 @@
 //! What the nodes of a mesh say to each other, and what an inspector answers.
 
+#![expect(deprecated, reason = "nodes still send the answers of the inspector")]
+
 use starlings::runtime::{ActorInfo, append, decode};
 use starlings::{NodeStats, TreeNode};
 use starlings_discovery::fuzzing::Mesh;

@@ -108,7 +108,7 @@ function unseen({ nodes, observer }) {
 /** No finding is no good news about a node that has not given the reports. */
 const blind = ({ unchecked }) => unchecked.length ? [{
   level: 'warn', state: 'not checked', nodes: unchecked, title: `The actors, sessions and events of ${some(unchecked)} are not checked`, place: { view: 'more' },
-  detail: 'A node older than 0.1.2 does not have these reports, and a very large node is slow to produce them. Peers that only this node knows are not shown.',
+  detail: 'A node older than 0.1.2 does not have these reports, and a very large node is slow to produce them. Peers that only this node knows may be missing.',
 }] : [];
 
 /** Parts that have started apart have lost no session. With gossip, nodes have sessions only while they need them. */

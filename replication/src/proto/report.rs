@@ -113,7 +113,8 @@ impl Query {
         self
     }
 
-    /// Selects the rows in which a text or pid cell contains `text`.
+    /// Selects the rows in which a text or pid cell contains `text`. For the report `actor`, `text` is the pid of the
+    /// actor.
     pub fn filter(mut self, text: impl Into<String>) -> Self {
         self.filter = Some(text.into());
         self
@@ -223,6 +224,12 @@ impl Rows {
                 self.cut();
             }
         }
+    }
+
+    /// Returns the filter of the query, and stops applying it to rows. It is for a report that looks its subject up.
+    #[doc(hidden)]
+    pub const fn take_filter(&mut self) -> Option<String> {
+        self.filter.take()
     }
 
     /// Adds to the [cost](Report::cost) of the report.

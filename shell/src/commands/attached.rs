@@ -8,7 +8,7 @@ use starlings::by_hand::Origin;
 use starlings::commands::{
     COMMANDS, CommandServer, CommandServerMethods as _, Listed, Refusal, Typed,
 };
-use starlings::inspection::{Cell, Query};
+use starlings::inspection::{Cell, Query, ReportError};
 use starlings::{AnyPid, CallError, DEFAULT_SCOPE, NodeExt as _, NodeId, Pid, Plain};
 
 use super::control::{two_columns, usage};
@@ -196,7 +196,12 @@ pub(crate) async fn holder(
     name: &str,
 ) -> Result<Option<AnyPid>, Failure> {
     session.ensure_connected(on).await?;
-    let names = session.node.report(on, Query::new("names").filter(name).limit(NAMES_MAX)).await?;
+    let query = Query::new("names").filter(name).limit(NAMES_MAX);
+    let names = match session.node.report(on, query).await {
+        // A node that was built without the registry still has local names.
+        Err(ReportError::NoReport { .. }) => return Ok(session.node.on(on).whereis(name).await?),
+        names => names?,
+    };
     let in_scope = |scope: Cell| {
         let is_match = |row: &usize| {
             names.cell(*row, "name") == Some(&name.into())

@@ -1,23 +1,51 @@
-//! Commands that ask the inspector of a node, this one or another.
+//! The commands `tree`, `info`, `stats` and `holdings`, which present reports of a node, this one or another.
 
 use std::collections::BTreeMap;
 use std::iter::Peekable;
+use std::time::Duration;
 
 use serde::Serialize;
-use serde_json::{Value, json};
-use starlings::Plain;
+use serde_json::{Map, Value, json};
+use starlings::inspection::{Cell, Query, Report, ReportError, peers_in};
 use starlings::nodes::NodeExt as _;
-use starlings::{InspectorMethods as _, NodeStats, TreeNode};
+use starlings::{AnyPid, Node, NodeId, Plain};
+use tokio::time::{Instant, timeout};
 
+use super::reports::to_json;
 use crate::failure::Failure;
 use crate::pids::Pids;
 use crate::session::{Answer, Outcome, Session};
 use crate::words::Words;
 
+/// How long a command waits for this shell's earlier messages to arrive. A node that takes longer than 1 s has blocked
+/// its threads, and still serves reports.
+const DELIVERY_WAIT_MAX: Duration = Duration::from_secs(1);
+
+/// How long `tree` asks again while a supervisor is silent. One report gives a supervisor only 500 ms.
+const SUPERVISOR_WAIT_MAX: Duration = Duration::from_secs(3);
+
+/// The shortest interval between two such queries.
+const TREE_INTERVAL: Duration = Duration::from_millis(500);
+
+/// Deeper lines are shown at this depth, because the depth comes from another node and cannot be trusted.
+const DEPTH_MAX: u64 = 64;
+
+/// One row of the report `tree`.
+struct TreeLine {
+    depth: u64,
+    id: String,
+    pid: Option<AnyPid>,
+    type_name: String,
+    restarts: u64,
+    mailbox_len: Option<u64>,
+}
+
 pub(super) async fn tree(session: &mut Session, mut words: Words<'_>) -> Outcome {
     let target = session.target_node(&mut words).await?;
     words.end()?;
-    let lines = session.node.inspector(&target).await?.tree().await?;
+    await_delivery(&session.node, &target).await;
+    let tree = ask_for_tree(&session.node, &target).await?;
+    let lines: Vec<_> = (0..tree.rows.len()).map(|row| TreeLine::read(&tree, row)).collect();
     let text = render_tree(&lines, &mut session.pids);
     let value = nested(&mut lines.into_iter().peekable(), 0, &mut session.pids);
     Ok(Answer { value, text: Some(text) })
@@ -26,58 +54,130 @@ pub(super) async fn tree(session: &mut Session, mut words: Words<'_>) -> Outcome
 pub(super) async fn info(session: &mut Session, mut words: Words<'_>) -> Outcome {
     let pid = session.pid(&mut words).await?;
     words.end()?;
-    let inspector = session.node.inspector(pid.node()).await?;
-    let Some(info) = inspector.info(pid).await? else {
+    await_delivery(&session.node, pid.node()).await;
+    let actor = session.node.report(pid.node(), actor_query(&pid).limit(usize::MAX)).await?;
+    if actor.rows.is_empty() {
         return Ok(Value::Null.into());
-    };
+    }
     let pids = &mut session.pids;
-    Ok(json!({
-        "pid": pids.show(&info.pid),
-        "node": info.pid.node().as_str(),
-        "type": info.type_name,
-        "mailbox": info.mailbox_len,
-        "links": pids.show_all(&info.links),
-        "monitors": info.monitors,
-        "watchers": info.watchers,
-        "names": info.names,
-    })
-    .into())
+    let mut info = to_object(&actor, 0, &["pid", "type", "mailbox", "monitors", "watchers"], pids);
+    info.insert("node".to_owned(), pid.node().as_str().into());
+    for (key, column) in [("links", "link"), ("names", "name")] {
+        let cells = actor.column(column).filter(|cell| **cell != Cell::Empty);
+        info.insert(key.to_owned(), cells.map(|cell| to_json(cell, pids)).collect());
+    }
+    Ok(info.into())
 }
 
 pub(super) async fn stats(session: &mut Session, mut words: Words<'_>) -> Outcome {
     let target = session.target_node(&mut words).await?;
     words.end()?;
-    let stats: NodeStats = session.node.inspector(&target).await?.stats().await?;
-    let mut stats = to_value(&stats)?;
-    if let Value::Object(stats) = &mut stats {
-        stats.insert("node".to_owned(), target.as_str().into());
-    }
+    await_delivery(&session.node, &target).await;
+    let counts = session.node.report(&target, "node").await?;
+    let mut peers = peers_in(&session.node.report(&target, all_rows("sessions")).await?);
+    peers.sort();
+    let columns = ["actors", "spawned", "exited", "refused", "undeliverable", "address"];
+    let mut stats = to_object(&counts, 0, &columns, &mut session.pids);
+    stats.insert("nodes".to_owned(), peers.iter().map(|(peer, _)| peer.as_str()).collect());
+    stats.insert("node".to_owned(), target.as_str().into());
     Ok(stats.into())
 }
 
 pub(super) async fn holdings(session: &mut Session, mut words: Words<'_>) -> Outcome {
     let target = session.target_node(&mut words).await?;
     words.end()?;
-    let holdings = session.node.holdings(&target).await?;
-    let value = holdings.into_iter().map(|held| {
-        let behind = held.behind.iter().map(|(node, lacks)| (node.as_str(), *lacks));
-        let behind: BTreeMap<_, _> = behind.collect();
-        json!({ "service": held.service, "own": held.own, "copied": held.copied, "behind": behind })
+    await_delivery(&session.node, &target).await;
+    let services = session.node.report(&target, all_rows("services")).await?;
+    let holdings = (0..services.rows.len()).map(|row| {
+        let mut held = to_object(&services, row, &["service", "own", "copied"], &mut session.pids);
+        let behind = text(&services, row, "behind").unwrap_or_default();
+        held.insert("behind".to_owned(), json!(parse_behind(behind)));
+        Value::Object(held)
     });
-    Ok(Value::Array(value.collect()).into())
+    Ok(Value::Array(holdings.collect()).into())
+}
+
+/// Returns the type of an actor, or `None` if the actor does not exist.
+pub(super) async fn type_name(node: &Node, pid: &AnyPid) -> Result<Option<String>, ReportError> {
+    let actor = node.report(pid.node(), actor_query(pid).limit(1)).await?;
+    Ok(text(&actor, 0, "type").map(ToOwned::to_owned))
 }
 
 pub(super) fn to_value(value: &impl Serialize) -> Result<Value, Failure> {
     serde_json::to_value(value).map_err(|error| Failure::new("BadValue", error))
 }
 
-/// Deeper lines are shown at this depth, because the depth comes from another node and cannot be trusted.
-const DEPTH_MAX: u32 = 64;
+/// Makes a round trip behind this shell's earlier messages. A query would overtake them on the service lane, and then
+/// `cast PID …; info PID` would not show the cast. If the node is unreachable, the query reports that.
+async fn await_delivery(node: &Node, target: &NodeId) {
+    let _ = timeout(DELIVERY_WAIT_MAX, node.on(target).whereis("starlings.node")).await;
+}
+
+async fn ask_for_tree(node: &Node, target: &NodeId) -> Result<Report, ReportError> {
+    let deadline = Instant::now() + SUPERVISOR_WAIT_MAX;
+    loop {
+        let next_at = Instant::now() + TREE_INTERVAL;
+        let tree = node.report(target, all_rows("tree")).await?;
+        let is_complete = tree.column("is_silent").all(|cell| *cell != Cell::Flag(true));
+        if is_complete || next_at >= deadline {
+            return Ok(tree);
+        }
+        tokio::time::sleep_until(next_at).await;
+    }
+}
+
+fn all_rows(report: &str) -> Query {
+    Query::new(report).limit(usize::MAX)
+}
+
+/// The `Debug` form of a pid has its node's incarnation, so it never matches an actor of a restarted node.
+fn actor_query(pid: &AnyPid) -> Query {
+    Query::new("actor").filter(format!("{pid:?}"))
+}
+
+/// Parses a cell such as `b@h lacks 3, c@h lacks 1`. Node names contain no spaces.
+fn parse_behind(text: &str) -> BTreeMap<&str, u64> {
+    let peers = text.split(", ").filter_map(|peer| peer.split_once(" lacks "));
+    peers.filter_map(|(peer, lacks)| Some((peer, lacks.parse().ok()?))).collect()
+}
+
+/// Converts some cells of a row into an object whose keys are their columns.
+fn to_object(report: &Report, row: usize, columns: &[&str], pids: &mut Pids) -> Map<String, Value> {
+    let entry = |column: &&str| {
+        let cell = report.cell(row, column).unwrap_or(&Cell::Empty);
+        ((*column).to_owned(), to_json(cell, pids))
+    };
+    columns.iter().map(entry).collect()
+}
+
+fn text<'a>(report: &'a Report, row: usize, column: &str) -> Option<&'a str> {
+    let Cell::Text(text) = report.cell(row, column)? else { return None };
+    Some(text)
+}
+
+fn count(report: &Report, row: usize, column: &str) -> Option<u64> {
+    let Cell::Count(count) = report.cell(row, column)? else { return None };
+    Some(*count)
+}
+
+impl TreeLine {
+    fn read(tree: &Report, row: usize) -> Self {
+        let pid = if let Some(Cell::Pid(pid)) = tree.cell(row, "pid") { Some(pid) } else { None };
+        Self {
+            depth: count(tree, row, "depth").unwrap_or_default(),
+            id: text(tree, row, "id").unwrap_or_default().to_owned(),
+            pid: pid.cloned(),
+            type_name: text(tree, row, "type").unwrap_or_default().to_owned(),
+            restarts: count(tree, row, "restarts").unwrap_or_default(),
+            mailbox_len: count(tree, row, "mailbox"),
+        }
+    }
+}
 
 /// Converts the lines from `depth` on into a list of objects with nested children.
 fn nested(
-    lines: &mut Peekable<impl Iterator<Item = TreeNode>>,
-    depth: u32,
+    lines: &mut Peekable<impl Iterator<Item = TreeLine>>,
+    depth: u64,
     pids: &mut Pids,
 ) -> Value {
     let mut level = Vec::new();
@@ -96,8 +196,8 @@ fn nested(
 }
 
 /// The tree as text, with one line for each actor and the pids aligned.
-fn render_tree(lines: &[TreeNode], pids: &mut Pids) -> String {
-    let name = |line: &TreeNode| {
+fn render_tree(lines: &[TreeLine], pids: &mut Pids) -> String {
+    let name = |line: &TreeLine| {
         let type_name = line.type_name.rsplit("::").next().unwrap_or_default();
         let indent = "  ".repeat(line.depth.min(DEPTH_MAX) as usize);
         format!("{indent}{} ({})", Plain(&line.id), Plain(type_name))
@@ -119,4 +219,16 @@ fn render_tree(lines: &[TreeNode], pids: &mut Pids) -> String {
         text.push('\n');
     }
     text
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_peers_that_are_behind_are_read_from_their_cell() {
+        let behind = parse_behind("b@h lacks 3, lacks@[::1] lacks 12");
+        assert_eq!(behind, BTreeMap::from([("b@h", 3), ("lacks@[::1]", 12)]));
+        assert!(parse_behind("").is_empty());
+    }
 }

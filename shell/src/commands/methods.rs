@@ -5,8 +5,7 @@ use std::time::Duration;
 
 use serde_json::Value;
 use starlings::commands::Typed;
-use starlings::nodes::NodeExt as _;
-use starlings::{AnyPid, CallError, InspectorMethods as _, NodeId, Pid, Remote as _};
+use starlings::{AnyPid, CallError, NodeId, Pid, Remote as _};
 
 use super::attached;
 use crate::failure::Failure;
@@ -199,7 +198,7 @@ pub(super) fn as_arguments(failure: Failure) -> Failure {
     Failure::bad_arguments(failure.message)
 }
 
-/// The type of an actor. Asks the inspector of its node, once for each actor.
+/// The type of an actor. Asks its node, once for each actor.
 async fn type_of(session: &mut Session, pid: &AnyPid) -> Result<String, Failure> {
     let node = session.node.clone();
     let pid = node.bind(pid);
@@ -210,8 +209,7 @@ async fn type_of(session: &mut Session, pid: &AnyPid) -> Result<String, Failure>
     if let Some(type_name) = session.pids.type_of(&pid) {
         return Ok(type_name.to_owned());
     }
-    let inspector = node.inspector(pid.node()).await?;
-    let info = inspector.info(pid.clone()).await?.ok_or(CallError::NoProc)?;
-    session.pids.set_type(&pid, &info.type_name);
-    Ok(info.type_name)
+    let type_name = super::inspect::type_name(&node, &pid).await?.ok_or(CallError::NoProc)?;
+    session.pids.set_type(&pid, &type_name);
+    Ok(type_name)
 }

@@ -1,12 +1,17 @@
 //! The reports of a node, this one or another.
 
 use serde_json::{Map, Value, json};
-use starlings::inspection::{Cell, Query, Report};
-use starlings::{NodeExt as _, Plain};
+use starlings::inspection::{Cell, Query, Report, ReportError};
+use starlings::{NodeExt as _, NodeId, Plain};
 
+use crate::failure::Failure;
 use crate::pids::Pids;
 use crate::session::{Answer, Outcome, Session};
 use crate::words::Words;
+
+/// The reports that a node has only if it was built with a feature of `starlings-core`, each with that feature.
+const FEATURES: &[(&str, &str)] =
+    &[("names", "registry"), ("groups", "registry"), ("caches", "cache"), ("keyed", "keyed")];
 
 pub(super) async fn report(session: &mut Session, mut words: Words<'_>) -> Outcome {
     named(session, &words.need("NAME")?, words).await
@@ -34,8 +39,22 @@ pub(super) async fn named(session: &mut Session, name: &str, mut words: Words<'_
         };
     }
     words.end()?;
-    let report = session.node.report(&target, query).await?;
+    let report = session.node.report(&target, query).await;
+    let report = report.map_err(|error| explain(error, &target, name))?;
     Ok(answer(&report, &mut session.pids))
+}
+
+/// Adds the likely cause to the error for a missing report that belongs to an optional part of a node.
+fn explain(error: ReportError, target: &NodeId, name: &str) -> Failure {
+    let is_missing = matches!(error, ReportError::NoReport { .. });
+    let mut failure = Failure::from(error);
+    if is_missing && let Some((_, feature)) = FEATURES.iter().find(|(report, _)| *report == name) {
+        failure.message = format!(
+            "{target} was built without the feature `{feature}`, or runs an earlier release: {}",
+            failure.message
+        );
+    }
+    failure
 }
 
 pub(super) fn answer(report: &Report, pids: &mut Pids) -> Answer {
@@ -48,7 +67,7 @@ pub(super) fn answer(report: &Report, pids: &mut Pids) -> Answer {
 }
 
 /// Converts a cell to JSON. Durations are in milliseconds, as in commands.
-fn to_json(cell: &Cell, pids: &mut Pids) -> Value {
+pub(super) fn to_json(cell: &Cell, pids: &mut Pids) -> Value {
     match cell {
         Cell::Empty => Value::Null,
         Cell::Flag(flag) => (*flag).into(),

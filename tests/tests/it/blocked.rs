@@ -38,6 +38,7 @@ fn block(runtime: &Runtime) -> Vec<mpsc::Sender<()>> {
 /// the services on its service thread go on. Its names, groups and caches wait, and lose nothing.
 // promise: node.blocked
 #[test]
+#[expect(deprecated, reason = "shells of earlier releases rely on the inspector")]
 fn a_program_that_blocks_all_threads_stops_only_what_runs_on_them() {
     let runtime = || Builder::new_multi_thread().worker_threads(THREADS).enable_all().build();
     let (program, others) = (runtime().unwrap(), runtime().unwrap());

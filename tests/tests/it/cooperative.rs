@@ -58,6 +58,7 @@ macro_rules! starving {
 
 // promise: node.cooperative
 #[tokio::test]
+#[expect(deprecated, reason = "`inspector` and `holdings` must yield too")]
 async fn a_loop_over_a_future_that_is_ready_at_once_lets_other_tasks_run() {
     let network = MemoryNetwork::default();
     let start = |name: &str| {

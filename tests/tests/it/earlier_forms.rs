@@ -66,3 +66,32 @@ async fn earlier_methods_of_caches_work() {
     cache.clear();
     assert!(cache.keys().is_empty());
 }
+
+#[tokio::test]
+async fn the_inspector_and_holdings_agree_with_the_reports() {
+    use starlings::inspection::{
+        Cell, Holding, Inspector, InspectorMethods as _, NodeStats, Query, TreeNode,
+    };
+
+    let node = Node::builder("a@localhost").start().await.unwrap();
+    let column = async |query: Query, column: &str| -> Vec<Cell> {
+        node.report(node.name(), query).await.unwrap().column(column).cloned().collect()
+    };
+    let inspector: Pid<Inspector> = node.inspector(node.name()).await.unwrap();
+    assert_eq!(starlings::inspector(&node, node.name()).await.unwrap(), inspector);
+
+    let info = inspector.info(inspector.any().clone()).await.unwrap().unwrap();
+    let actor = Query::new("actor").filter(inspector.to_string());
+    assert_eq!(column(actor, "type").await, [info.type_name.into()]);
+
+    let NodeStats { spawned, .. } = inspector.stats().await.unwrap();
+    assert_eq!(column("node".into(), "spawned").await, [spawned.into()]);
+
+    let tree = inspector.tree().await.unwrap().into_iter();
+    let ids: Vec<_> = tree.map(|TreeNode { id, .. }| Cell::from(id)).collect();
+    assert_eq!(column("tree".into(), "id").await, ids);
+
+    let holdings = node.holdings(node.name()).await.unwrap().into_iter();
+    let services: Vec<_> = holdings.map(|Holding { service, .. }| Cell::from(service)).collect();
+    assert_eq!(column("services".into(), "service").await, services);
+}

@@ -4,7 +4,7 @@ use std::process::{Command, Stdio};
 use std::sync::Arc;
 
 use serde_json::json;
-use starlings::inspection::{Cell, Inspector, InspectorMethods as _, Query, ReportError};
+use starlings::inspection::{Cell, InspectorMethods as _, Query, Report, ReportError};
 use starlings::pipe::MemoryNetwork;
 use starlings::prelude::*;
 use starlings::{Remote, until};
@@ -25,6 +25,157 @@ impl Stuck {
     #[cast]
     async fn hang(&mut self) {
         std::future::pending::<()>().await;
+    }
+}
+
+struct Cart;
+
+#[actor(name = "it.reports.cart", spawnable = false)]
+impl Cart {
+    fn init(key: String) -> Result<Self> {
+        if key == "broken" { Err(ExitReason::error("no such customer")) } else { Ok(Self) }
+    }
+
+    #[call]
+    fn ping(&self) {}
+
+    #[call]
+    fn crash(&self) {
+        panic!("on purpose");
+    }
+}
+
+/// Returns the counts in these columns of the first row.
+fn counts<const N: usize>(report: &Report, columns: [&str; N]) -> [Option<u64>; N] {
+    columns.map(|column| {
+        let Cell::Count(count) = report.cell(0, column)? else { return None };
+        Some(*count)
+    })
+}
+
+async fn host_carts(node: &Node) {
+    let carts = Keyed::<Cart>::by(|key| key).slots(8).into_child("carts");
+    Supervisor::one_for_one().child(carts).start(node).await.unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_report_keyed_counts_what_happens_to_the_kinds_that_a_node_hosts() {
+    let [a, b] = cluster(&MemoryNetwork::default(), ["a", "b"]).await;
+    host_carts(&b).await;
+    let carts = a.keyed::<Cart>("carts");
+    for key in ["running", "idle", "crashing"] {
+        carts.via(key).call(|cart| cart.ping()).await.unwrap();
+    }
+    assert!(carts.passivate("idle").await.unwrap());
+    carts.via("crashing").call(|cart| cart.crash()).await.unwrap_err();
+    let keyed = async || a.report(b.name(), "keyed").await.unwrap();
+    let columns = ["shards", "moving", "actors", "starts", "passivations", "crashes", "moves"];
+    let expected = [8, 0, 1, 3, 1, 1, 0].map(Some);
+    until(DEADLINE, async || counts(&keyed().await, columns) == expected).await.unwrap();
+    assert_eq!(keyed().await.column("kind").collect::<Vec<_>>(), [&"carts".into()]);
+    assert_eq!(a.report(a.name(), "keyed").await.unwrap().total, 0, "it hosts no kind");
+
+    carts.via("broken").call(|cart| cart.ping()).await.unwrap_err();
+    let has_failed = async || counts(&keyed().await, ["failed_starts"]) >= [Some(1)];
+    until(DEADLINE, has_failed).await.unwrap();
+
+    host_carts(&a).await;
+    until(DEADLINE, async || b.kinds()[0].nodes.len() == 2).await.unwrap();
+    b.spread("carts").await;
+    let is_even = async || counts(&keyed().await, ["shards", "moves"]) == [Some(4); 2];
+    until(DEADLINE, is_even).await.unwrap();
+}
+
+/// Method: the second round asks without the server of reports, and so gets its rows from the inspector.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_report_actor_describes_one_actor_with_all_its_names_and_links() {
+    let [a, b] = cluster(&MemoryNetwork::default(), ["a", "b"]).await;
+    let children = ["one", "two", "three"].map(|id| spec::<Stuck>(()).id(id));
+    let tree = children.into_iter().fold(Supervisor::one_for_one(), |tree, it| tree.child(it));
+    let pid = tree.name("my tree").start(&b).await.unwrap().any().clone();
+    let _monitor = b.monitor(&pid);
+    let info = b.actor_info(&pid).unwrap();
+    assert_eq!(info.links.len(), 3);
+    let ask =
+        async |text: &str| a.report(b.name(), Query::new("actor").filter(text)).await.unwrap();
+    for has_reports in [true, false] {
+        if !has_reports {
+            let system = b.pid::<Supervisor>(b.system().unwrap());
+            system.terminate_child("reports".into()).await.unwrap().unwrap();
+        }
+        for text in [format!("{pid:?}"), pid.to_string(), a.bind(&pid).to_string()] {
+            let actor = ask(&text).await;
+            assert_eq!(actor.cell(0, "pid"), Some(&pid.clone().into()), "{text}");
+            assert_eq!(actor.cell(0, "type"), Some(&info.type_name.as_str().into()));
+            assert_eq!(counts(&actor, ["monitors", "watchers"]), [info.monitors, 1].map(Some));
+            let names: Vec<_> = actor.column("name").cloned().collect();
+            assert_eq!(names, ["my tree".into(), Cell::Empty, Cell::Empty]);
+            let links: Vec<_> = info.links.iter().cloned().map(Cell::from).collect();
+            assert_eq!(actor.column("link").cloned().collect::<Vec<_>>(), links);
+        }
+        let of_another_incarnation = format!("<{}#1.{}>", b.name(), pid.serial());
+        let of_another_node = format!("<{}.{}>", a.name(), pid.serial());
+        for text in [&of_another_incarnation, &of_another_node, "<0.99999>", "my tree"] {
+            assert_eq!(ask(text).await.total, 0, "{text}");
+        }
+        assert_eq!(a.report(b.name(), "actor").await.unwrap().total, 0);
+    }
+}
+
+/// Method: the shell looks at one node twice, the second time without the node's server of reports.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_shell_shows_a_node_in_the_same_way_with_and_without_its_reports() {
+    let mut shell = Shell::start("b@localhost");
+    let a = Node::builder("a@localhost").cookie(COOKIE).port_mapper(None).start().await.unwrap();
+    a.connect_to("b@localhost").at(shell.address.clone()).await.unwrap();
+    let tree = Supervisor::one_for_one().child(spec::<Stuck>(()).id("child")).name("my tree");
+    let pid = tree.start(&a).await.unwrap().any().clone();
+    let child = a.actor_info(&pid).unwrap().links.remove(0);
+    let shown = |pid: &AnyPid| format!("<a@localhost.{}>", pid.serial());
+    let info = json!({
+        "pid": shown(&pid), "node": "a@localhost", "type": "starlings.supervisor", "mailbox": 0,
+        "links": [shown(&child)], "monitors": 0, "watchers": 0, "names": ["my tree"],
+    });
+    let tree = json!({
+        "id": "my tree", "pid": shown(&pid), "type": "starlings.supervisor", "restarts": 0, "mailbox": 0,
+        "children": [
+            {"id": "child", "pid": shown(&child), "type": "it.stuck", "restarts": 0, "mailbox": 0, "children": []},
+        ],
+    });
+    let names = json!({"service": "starlings.names/default", "own": 0, "copied": 0, "behind": {}});
+    for has_reports in [true, false] {
+        if !has_reports {
+            let system = a.pid::<Supervisor>(a.system().unwrap());
+            system.terminate_child("reports".into()).await.unwrap().unwrap();
+        }
+        assert_eq!(shell.ok(&format!("info {}", shown(&pid))), info);
+        assert_eq!(shell.ok("info <a@localhost.99999>"), json!(null));
+        assert!(shell.ok("tree a@localhost").as_array().unwrap().contains(&tree));
+        assert!(shell.ok("holdings a@localhost").as_array().unwrap().contains(&names));
+        let mut stats = shell.ok("stats a@localhost");
+        for count in ["actors", "spawned", "exited"] {
+            assert!(stats.as_object_mut().unwrap().remove(count).unwrap().is_u64());
+        }
+        let rest = json!({
+            "node": "a@localhost", "nodes": ["b@localhost"], "address": null, "refused": 0, "undeliverable": 0,
+        });
+        assert_eq!(stats, rest);
+    }
+    let missing = shell.ask("report keyed a@localhost").unwrap_err();
+    assert_eq!(missing["kind"], "NoReport");
+    assert!(missing["message"].as_str().unwrap().contains("without the feature `keyed`"));
+}
+
+/// Goal: the query of `info` does not overtake the commands before it.
+#[test]
+fn the_shell_shows_the_effect_of_its_earlier_commands() {
+    let (mut a, _b) = Shell::pair();
+    let pid = a.text("spawn counter 0 on b@localhost");
+    for count in 1..=100 {
+        a.send(&format!("monitor {pid}"));
+        a.send(&format!("info {pid}"));
+        a.answer().unwrap();
+        assert_eq!(a.answer().unwrap()["watchers"], count);
     }
 }
 
@@ -59,11 +210,11 @@ async fn the_fullest_mailboxes_of_another_node_are_found() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_wrong_query_is_told_what_there_is() {
     let [a, b] = cluster(&MemoryNetwork::default(), ["a", "b"]).await;
-    let error = a.report(b.name(), "actor").await.unwrap_err();
+    let error = a.report(b.name(), "actress").await.unwrap_err();
     assert!(
         error
             .to_string()
-            .starts_with("the node has no such report; its reports are: actors, caches, ")
+            .starts_with("the node has no such report; its reports are: actor, actors, caches, ")
     );
     let error = a.report(b.name(), Query::new("services").sort_by("size")).await;
     assert!(matches!(error, Err(ReportError::NoColumn { known }) if known[0] == "service"));
@@ -116,6 +267,7 @@ async fn a_report_that_hangs_or_panics_gives_its_place_back_and_replaces_none() 
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[expect(deprecated, reason = "shells of earlier releases rely on the inspector")]
 async fn the_inspector_sees_what_its_caller_has_sent() {
     let [a, b] = cluster(&MemoryNetwork::default(), ["a", "b"]).await;
     let inspector = a.inspector(b.name()).await.unwrap();
@@ -155,6 +307,7 @@ async fn a_server_that_was_restarted_is_asked_again() {
 
 /// Goal: the start and the end of a node wait for no other thread with a timeout, which would be over at once.
 #[test]
+#[expect(deprecated, reason = "the inspector must work under a paused clock too")]
 fn a_node_starts_and_ends_under_a_paused_clock() {
     let mut runtime = tokio::runtime::Builder::new_current_thread();
     runtime.enable_all().start_paused(true).build().unwrap().block_on(async {
@@ -171,12 +324,13 @@ fn a_node_starts_and_ends_under_a_paused_clock() {
 
 /// The keys must not be changed: nodes that know them are in the field.
 #[test]
+#[expect(deprecated, reason = "nodes of earlier releases call the inspector")]
 fn methods_of_inspector_and_servers_have_their_keys() {
     fn keys<A: Remote>() -> Vec<u64> {
         A::methods().iter().map(|method| u64::from_be_bytes(method.key.0)).collect()
     }
     let inspector = [16089624543154733410, 6676284909963357235, 2070934144718185716];
-    assert_eq!(keys::<Inspector>(), inspector);
+    assert_eq!(keys::<starlings::Inspector>(), inspector);
     assert_eq!(keys::<Server>(), [4061710467816963709, 18179345579548102748]);
     assert_eq!(keys::<ServerApart>(), keys::<Server>());
 }

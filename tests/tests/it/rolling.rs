@@ -123,7 +123,8 @@ async fn a_node_that_was_suspended_past_its_silence_carries_out_nothing_that_cam
     let clerk = client.groups().pick_as::<Clerk>("clerks", Pick::InTurn).unwrap();
     clerk.rest(Duration::from_secs(3)).unwrap();
     let _in_the_mailbox = clerk.serve(0, Duration::ZERO).timeout(DEADLINE).send();
-    client.inspector(clerk.any().node()).await.unwrap();
+    // A lookup travels behind those messages, whereas a report would overtake them.
+    client.on(clerk.any().node()).whereis("starlings.node").await.unwrap();
     shop.signal("-STOP").await;
     let stands = async || clerk.begun().timeout(Duration::from_millis(500)).await.is_err();
     until(DEADLINE, stands).await.unwrap();

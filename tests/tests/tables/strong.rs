@@ -4,7 +4,6 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
-use starlings::inspection::InspectorMethods as _;
 use starlings::prelude::*;
 use starlings::until;
 use tokio::time::sleep;
@@ -40,9 +39,8 @@ fn a_strong_name_has_one_owner_until_that_ends() {
 #[tokio::test(start_paused = true)]
 async fn an_actor_is_monitored_only_while_it_has_a_strong_name() {
     let node = alone().await;
-    let (pid, inspector) =
-        (node.spawn::<Idle>(()).await.unwrap(), node.inspector(node.name()).await.unwrap());
-    let watchers = async || inspector.info(pid.any().clone()).await.unwrap().unwrap().watchers;
+    let pid = node.spawn::<Idle>(()).await.unwrap();
+    let watchers = async || node.actor_info(pid.any()).unwrap().watchers;
     let name = node.register_strong("billing", &pid).await.unwrap();
     assert_eq!(watchers().await, 1);
     name.unlock().await.unwrap();

@@ -180,7 +180,7 @@ fn a_node_that_has_shut_down_starts_again_with_another_function() {
 }
 
 #[test]
-fn reports_and_the_inspector_answer_across_nodes() {
+fn reports_answer_across_nodes() {
     World::seeds(3).run(async |world| {
         let [a, b] = world.start(["a", "b"], plain).await?;
         assert!(!a.report(b.name(), "tree").await?.rows.is_empty());

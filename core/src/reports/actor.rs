@@ -1,0 +1,65 @@
+//! The report `actor`, which describes the one actor whose pid is the filter of the query.
+//!
+//! A cell cannot hold a list, so the actor's names and links continue in the rows after the first.
+
+use starlings_replication::{Cell, Reports, Rows};
+use starlings_runtime::{ActorInfo, AnyPid, NodeInstance, PidText};
+
+pub(super) const ACTOR: &[&str] = &[
+    "name",
+    "link",
+    "pid",
+    "type",
+    "mailbox",
+    "capacity",
+    "oldest",
+    "handled",
+    "postponed",
+    "dropped",
+    "parent",
+    "traps_exits",
+    "monitors",
+    "watchers",
+];
+
+pub(super) fn add(reports: &Reports) {
+    reports.add_blocking("actor", ACTOR, |node, rows| {
+        if let Some(info) = take_pid(rows, node.instance()).and_then(|pid| node.actor_info(&pid)) {
+            push(rows, info);
+        }
+    });
+}
+
+/// Takes the filter of the query, and returns it if it is a pid of this incarnation of the queried node.
+pub(super) fn take_pid(rows: &mut Rows, queried: &NodeInstance) -> Option<AnyPid> {
+    let PidText { node, incarnation, serial } = rows.take_filter()?.parse().ok()?;
+    let is_local = node.is_none_or(|node| node == queried.node)
+        && incarnation.is_none_or(|incarnation| incarnation == queried.incarnation);
+    is_local.then(|| AnyPid::unbound(queried.clone(), serial))
+}
+
+pub(super) fn push(rows: &mut Rows, info: ActorInfo) {
+    let len = info.names.len().max(info.links.len());
+    let mut names = info.names.into_iter();
+    let mut links = info.links.into_iter();
+    let mut next_row = || vec![Cell::from(names.next()), links.next().into()];
+    let mut first = next_row();
+    first.extend([
+        info.pid.into(),
+        info.type_name.into(),
+        info.mailbox_len.into(),
+        info.mailbox_capacity.into(),
+        info.oldest.into(),
+        info.handled.into(),
+        info.postponed.into(),
+        info.dropped.into(),
+        info.parent.into(),
+        info.traps_exits.into(),
+        info.monitors.into(),
+        info.watchers.into(),
+    ]);
+    rows.push(first);
+    for _ in 1..len {
+        rows.push(next_row());
+    }
+}
