@@ -354,6 +354,7 @@ impl Cache {
     ///
     /// # Errors
     /// The same as [`Cache::put`].
+    #[doc(hidden)]
     #[deprecated = "use `put_with_ttl`, or `put` for an entry that does not expire"]
     pub fn put_for<T: Serialize + ?Sized>(
         &self,
@@ -445,6 +446,7 @@ impl Cache {
     ///
     /// # Errors
     /// `NotOpen`.
+    #[doc(hidden)]
     #[deprecated = "use `set_ttl`, or `clear_ttl` to remove the expiry"]
     pub fn touch(&self, key: &str, ttl: Option<Duration>) -> Result<bool, CacheError> {
         self.put_again(key, ttl)
@@ -508,7 +510,7 @@ impl Cache {
     /// ```
     /// # use std::time::Duration;
     /// # fn f(cache: &starlings_cache::Cache, id: &str) -> Result<(), starlings_cache::CacheError> {
-    /// if cache.put_if_absent_for(id, &true, Duration::from_secs(3600))? {
+    /// if cache.put_if_absent_with_ttl(id, &true, Duration::from_secs(3600))? {
     ///     println!("{id} is carried out once");
     /// }
     /// # Ok(())
@@ -517,7 +519,7 @@ impl Cache {
     ///
     /// # Errors
     /// The same as [`Cache::put`].
-    pub fn put_if_absent_for<T: Serialize + ?Sized>(
+    pub fn put_if_absent_with_ttl<T: Serialize + ?Sized>(
         &self,
         key: &str,
         value: &T,
@@ -525,6 +527,18 @@ impl Cache {
     ) -> Result<bool, CacheError> {
         let (value, form) = self.encode(value)?;
         self.write_new(key.as_bytes(), &Put { value: &value, form, ttl: Some(ttl) })
+    }
+
+    /// The earlier name of [`Self::put_if_absent_with_ttl`].
+    #[doc(hidden)]
+    #[deprecated = "renamed to `put_if_absent_with_ttl`"]
+    pub fn put_if_absent_for<T: Serialize + ?Sized>(
+        &self,
+        key: &str,
+        value: &T,
+        ttl: Duration,
+    ) -> Result<bool, CacheError> {
+        self.put_if_absent_with_ttl(key, value, ttl)
     }
 
     /// Like [`Cache::put_if_absent`], for raw bytes.
@@ -549,11 +563,11 @@ impl Cache {
     /// If `change` returns `None`, the key is removed. `change` may run more than once, because others may write to the
     /// key meanwhile. The entry keeps its remaining time to live.
     ///
-    /// A counter stays a counter: the difference is added to it, as by [`Cache::count`].
+    /// A counter stays a counter: the difference is added to it, as by [`Cache::increment`].
     ///
     /// # Errors
     /// The errors of [`Cache::put`], and `BadValue` if the stored value is not a `T`. For a counter, the errors of
-    /// [`Cache::count`].
+    /// [`Cache::increment`].
     pub fn update<T: Serialize + DeserializeOwned>(
         &self,
         key: &str,
@@ -595,7 +609,7 @@ impl Cache {
         Ok(self.apply(|state, now, outbox| state.count_to(now, counter, sum, outbox))??)
     }
 
-    /// Adds `change` to a replicated counter, and returns the counter's new value on this node.
+    /// Adds `change`, which may be negative, to a replicated counter, and returns its new value on this node.
     ///
     /// Concurrent additions from different nodes are all counted, even across a partition. [`Cache::get`] reads a counter
     /// as an `i64`, and [`Cache::put`] replaces it. If the total of all nodes exceeds the range of `i64`, it saturates.
@@ -603,26 +617,46 @@ impl Cache {
     /// # Errors
     /// The errors of [`Cache::put`]. `BadValue` if the key holds a value that is not a counter. `Refused` if this node's
     /// own share of the counter would overflow an `i64`.
-    pub fn count(&self, key: &str, change: i64) -> Result<i64, CacheError> {
+    #[doc(alias("counter", "incr", "decrement"))]
+    pub fn increment(&self, key: &str, change: i64) -> Result<i64, CacheError> {
         self.add(key, change, None)
     }
 
-    /// Like [`Cache::count`], but a counter that this call creates expires after `ttl`. An existing counter keeps its
+    /// The earlier name of [`Self::increment`].
+    #[doc(hidden)]
+    #[deprecated = "renamed to `increment`"]
+    pub fn count(&self, key: &str, change: i64) -> Result<i64, CacheError> {
+        self.increment(key, change)
+    }
+
+    /// Like [`Cache::increment`], but a counter that this call creates expires after `ttl`. An existing counter keeps its
     /// remaining time to live. Use it for a rate limit:
     ///
     /// ```
     /// # use std::time::Duration;
     /// # fn f(cache: &starlings_cache::Cache, user: &str) -> Result<bool, starlings_cache::CacheError> {
-    /// let requests = cache.count_for(user, 1, Duration::from_secs(60))?;
+    /// let requests = cache.increment_with_ttl(user, 1, Duration::from_secs(60))?;
     /// let is_allowed = requests <= 100;
     /// # Ok(is_allowed)
     /// # }
     /// ```
     ///
     /// # Errors
-    /// The same as [`Cache::count`].
-    pub fn count_for(&self, key: &str, change: i64, ttl: Duration) -> Result<i64, CacheError> {
+    /// The same as [`Cache::increment`].
+    pub fn increment_with_ttl(
+        &self,
+        key: &str,
+        change: i64,
+        ttl: Duration,
+    ) -> Result<i64, CacheError> {
         self.add(key, change, Some(ttl))
+    }
+
+    /// The earlier name of [`Self::increment_with_ttl`].
+    #[doc(hidden)]
+    #[deprecated = "renamed to `increment_with_ttl`"]
+    pub fn count_for(&self, key: &str, change: i64, ttl: Duration) -> Result<i64, CacheError> {
+        self.increment_with_ttl(key, change, ttl)
     }
 
     fn add(&self, key: &str, change: i64, ttl: Option<Duration>) -> Result<i64, CacheError> {
@@ -702,6 +736,7 @@ impl Cache {
     }
 
     /// Removes every entry that this node has seen. Does nothing if the cache is closed.
+    #[doc(hidden)]
     #[deprecated = "use `try_clear`, which reports a closed cache"]
     pub fn clear(&self) {
         let _ = self.try_clear();

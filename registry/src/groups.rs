@@ -158,6 +158,7 @@ impl GroupsEffects {
 impl Groups {
     /// Returns the process groups of a scope, which is an independent namespace. Two nodes see each other's members if
     /// both run the scope: see [`Groups::child`].
+    #[doc(hidden)]
     #[deprecated = "use `node.groups_in(scope)`"]
     #[must_use]
     pub fn of(node: &Node, scope: &str) -> Self {
@@ -296,6 +297,7 @@ impl Groups {
     }
 
     /// Returns the sorted names of all groups that have members.
+    #[doc(hidden)]
     #[deprecated = "renamed to `list`"]
     #[must_use]
     pub fn groups(&self) -> Vec<String> {

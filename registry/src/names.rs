@@ -172,6 +172,7 @@ impl NamesEffects {
 impl Names {
     /// Returns the registry of a scope, which is an independent namespace of names. Two nodes see each other's names if
     /// both run the scope: see [`Names::child`].
+    #[doc(hidden)]
     #[deprecated = "use `node.names_in(scope)`"]
     #[must_use]
     pub fn of(node: &Node, scope: &str) -> Self {
@@ -213,6 +214,7 @@ impl Names {
     ///
     /// # Errors
     /// Any [`NamesError`]; nothing is changed.
+    #[doc(hidden)]
     #[deprecated = "use `claim(name, pid).metadata(metadata).notify().await`, with the options that apply"]
     pub fn register_with(
         &self,
@@ -371,6 +373,7 @@ impl Names {
     }
 
     /// Returns all names with their owners, sorted by name.
+    #[doc(hidden)]
     #[deprecated = "renamed to `list`"]
     #[must_use]
     pub fn names(&self) -> Vec<(String, AnyPid)> {

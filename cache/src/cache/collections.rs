@@ -90,8 +90,15 @@ impl<T: Serialize + DeserializeOwned> CacheSet<T> {
     ///
     /// # Errors
     /// The same as [`CacheSet::insert`].
-    pub fn insert_for(&self, element: &T, ttl: Duration) -> Result<bool, CacheError> {
+    pub fn insert_with_ttl(&self, element: &T, ttl: Duration) -> Result<bool, CacheError> {
         self.add(element, Some(ttl))
+    }
+
+    /// The earlier name of [`Self::insert_with_ttl`].
+    #[doc(hidden)]
+    #[deprecated = "renamed to `insert_with_ttl`"]
+    pub fn insert_for(&self, element: &T, ttl: Duration) -> Result<bool, CacheError> {
+        self.insert_with_ttl(element, ttl)
     }
 
     fn add(&self, element: &T, ttl: Option<Duration>) -> Result<bool, CacheError> {
@@ -144,6 +151,7 @@ impl<T: Serialize + DeserializeOwned> CacheSet<T> {
     }
 
     /// Removes every element that this node has seen. Does nothing if the cache is closed.
+    #[doc(hidden)]
     #[deprecated = "use `try_clear`, which reports a closed cache"]
     pub fn clear(&self) {
         let _ = self.try_clear();
@@ -168,9 +176,16 @@ impl<V: Serialize + DeserializeOwned> CacheMap<V> {
     ///
     /// # Errors
     /// The same as [`Cache::put`].
-    pub fn put_for(&self, field: &str, value: &V, ttl: Duration) -> Result<(), CacheError> {
+    pub fn put_with_ttl(&self, field: &str, value: &V, ttl: Duration) -> Result<(), CacheError> {
         let (value, form) = self.cache.encode(value)?;
         self.cache.write(&self.key(field), &value, form, Some(ttl))
+    }
+
+    /// The earlier name of [`Self::put_with_ttl`].
+    #[doc(hidden)]
+    #[deprecated = "renamed to `put_with_ttl`"]
+    pub fn put_for(&self, field: &str, value: &V, ttl: Duration) -> Result<(), CacheError> {
+        self.put_with_ttl(field, value, ttl)
     }
 
     /// The value of a field.
@@ -217,6 +232,7 @@ impl<V: Serialize + DeserializeOwned> CacheMap<V> {
     }
 
     /// Removes every field that this node has seen. Does nothing if the cache is closed.
+    #[doc(hidden)]
     #[deprecated = "use `try_clear`, which reports a closed cache"]
     pub fn clear(&self) {
         let _ = self.try_clear();

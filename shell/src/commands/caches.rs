@@ -90,7 +90,7 @@ fn write(cache: &Cache, key: &str, value: &Value, ttl: Option<Duration>) -> Resu
     if let Some((current, wanted)) = signed.zip(value.as_i64()) {
         // Apply the difference, so that a counter remains a counter.
         let change = wanted.checked_sub(current).filter(|_| ttl.is_none());
-        if change.is_none_or(|change| cache.count(key, change).is_err()) {
+        if change.is_none_or(|change| cache.increment(key, change).is_err()) {
             put_typed(cache, key, &wanted, ttl)?;
         }
     } else if let Some(wanted) = unsigned.and(value.as_u64()) {
@@ -146,7 +146,7 @@ pub(super) fn count(session: &mut Session, mut words: Words<'_>) -> Outcome {
     let key = words.need("KEY")?;
     let change = words.parse("N")?;
     words.end()?;
-    Ok(session.node.cache(&name)?.count(&key, change)?.into())
+    Ok(session.node.cache(&name)?.increment(&key, change)?.into())
 }
 
 pub(super) async fn fill(session: &mut Session, mut words: Words<'_>) -> Outcome {

@@ -379,7 +379,7 @@ fn a_counter_that_ends_takes_along_what_it_had_replaced() {
         // Of two writes in one millisecond, either may be the later one.
         let begun = tokio::time::Instant::now();
         until(DEADLINE, async || begun.elapsed() > Duration::from_millis(5)).await.unwrap();
-        there.count_for("key", 1, Duration::from_secs(1)).unwrap();
+        there.increment_with_ttl("key", 1, Duration::from_secs(1)).unwrap();
         connect(&a, &b).await;
         until(DEADLINE, async || here.get("key") == Ok(Some(1_i64))).await.unwrap();
         let are_empty = async || !here.contains("key") && !there.contains("key");
@@ -396,7 +396,7 @@ fn counters_sets_and_maps_keep_the_changes_of_all() {
         let (here, there) = (a.open_cache("c").await.unwrap(), b.open_cache("c").await.unwrap());
         for cache in [&here, &there] {
             for _ in 0..10 {
-                cache.count("visits", 1).unwrap();
+                cache.increment("visits", 1).unwrap();
             }
         }
         let (tags, others) = (here.set::<String>("tags"), there.set::<String>("tags"));
@@ -421,8 +421,8 @@ fn counters_sets_and_maps_keep_the_changes_of_all() {
         until(DEADLINE, async || user.fields() == Ok(vec![])).await.unwrap();
         assert_eq!(here.update::<i64>("visits", |visits| Some(visits? * 2)), Ok(Some(40)));
         // It is still a counter, to which all nodes add.
-        there.count("visits", 1).unwrap();
-        here.count("visits", 1).unwrap();
+        there.increment("visits", 1).unwrap();
+        here.increment("visits", 1).unwrap();
         let is_summed =
             async || [&here, &there].iter().all(|it| it.get("visits") == Ok(Some(42_i64)));
         until(DEADLINE, is_summed).await.unwrap();
@@ -525,10 +525,10 @@ fn collections_with_zero_bytes_in_their_names_do_not_mix() {
 fn a_counter_at_its_end_refuses_more() {
     simulate(async |world| {
         let cache = start(&world, "a").await.open_cache("c").await.unwrap();
-        assert_eq!(cache.count("bytes", i64::MAX - 1), Ok(i64::MAX - 1));
-        assert_eq!(cache.count("bytes", 2), Err(CacheError::Refused(PutError::CountTooLarge)));
+        assert_eq!(cache.increment("bytes", i64::MAX - 1), Ok(i64::MAX - 1));
+        assert_eq!(cache.increment("bytes", 2), Err(CacheError::Refused(PutError::CountTooLarge)));
         assert_eq!(
-            (cache.count("bytes", 1), cache.get("bytes")),
+            (cache.increment("bytes", 1), cache.get("bytes")),
             (Ok(i64::MAX), Ok(Some(i64::MAX)))
         );
     });
@@ -622,7 +622,7 @@ async fn what_changes_while_a_stream_begins_is_not_missed() {
         }
     };
     (0..50_000).for_each(|number| write(&cache, number));
-    cache.count("visits", 1).unwrap();
+    cache.increment("visits", 1).unwrap();
     let (writing, begun) = (cache.clone(), Arc::new(AtomicUsize::new(0)));
     let is_begun = Arc::clone(&begun);
     let writer = std::thread::spawn(move || {
@@ -632,7 +632,7 @@ async fn what_changes_while_a_stream_begins_is_not_missed() {
             write(&writing, number.wrapping_mul(7919));
             number += 1;
         }
-        writing.count("visits", 1).unwrap();
+        writing.increment("visits", 1).unwrap();
     });
     let mut changes = cache.changes("").await.unwrap();
     begun.store(1, Ordering::Relaxed);
@@ -690,7 +690,7 @@ fn times_may_be_as_long_as_they_can_be() {
         assert_eq!(there.set_ttl("key", Duration::MAX), Ok(true));
         there.confirm(Confirm::All, Duration::MAX).await.unwrap();
         assert_eq!(
-            here.get_or_load_for("other", Duration::MAX, async { Ok::<_, u8>(2) }).await.ok(),
+            here.get_or_load_with_ttl("other", Duration::MAX, async { Ok::<_, u8>(2) }).await.ok(),
             Some(2)
         );
     });

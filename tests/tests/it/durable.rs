@@ -35,7 +35,7 @@ async fn a_node_comes_back_with_its_entries_and_gets_what_changed() {
         here.put(&format!("key-{number}"), &number).unwrap();
     }
     here.put_with_ttl("short", &1, Duration::from_millis(1)).unwrap();
-    here.count("visits", 3).unwrap();
+    here.increment("visits", 3).unwrap();
     until(DEADLINE, async || there.len() >= 1001).await.unwrap();
     a.shutdown().await;
     there.remove("key-1");
@@ -301,7 +301,7 @@ async fn the_first_format_is_read() {
         let cache = open(&a, &file).await.unwrap();
         cache.put("text", "value").unwrap();
         cache.put_bytes(b"bytes", &[1, 2, 3], None).unwrap();
-        cache.count("visits", 3).unwrap();
+        cache.increment("visits", 3).unwrap();
         cache.put_with_ttl("long", &1, Duration::from_secs(u64::from(u32::MAX))).unwrap();
         cache.put("gone", &1).unwrap();
         cache.remove("gone");

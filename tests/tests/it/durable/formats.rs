@@ -88,9 +88,9 @@ async fn is_read(bytes: &[u8]) {
         let fields = cache.map::<u32>("user").fields();
         assert_eq!(fields, Ok(vec![("age".to_owned(), 7), ("size".to_owned(), 9)]));
         // It is used on: what is written is there when the next node opens it.
-        cache.count("visits", 5).unwrap();
+        cache.increment("visits", 5).unwrap();
         assert_eq!(cache.get("visits"), Ok(Some(17_i64)));
-        cache.count("visits", -5).unwrap();
+        cache.increment("visits", -5).unwrap();
         node.shutdown().await;
     }
 }
