@@ -18,7 +18,7 @@ struct Fragile {
 #[actor]
 impl Fragile {
     fn init(name: String, cx: &mut Cx<Self>) -> Self {
-        let jobs = cx.handed_over().unwrap_or(0);
+        let jobs = cx.take_local_restart_state().unwrap_or(0);
         println!("  {name} starts as {} after {jobs} jobs", cx.pid());
         Self { name, jobs }
     }
@@ -30,7 +30,7 @@ impl Fragile {
     }
     fn terminate(&mut self, reason: &ExitReason, cx: &mut Cx<Self>) {
         println!("  {} ends: {reason}", self.name);
-        cx.hand_over(self.jobs);
+        cx.set_local_restart_state(self.jobs);
     }
 }
 
@@ -98,7 +98,7 @@ async fn main() -> Result<(), Failure> {
 
     println!("two restarts are allowed, after 50 ms and after 100 ms; jobs are handed over");
     let backoff = Backoff::new(Duration::from_millis(50), Duration::from_secs(1)).jitter(0.0);
-    let patient = fragile("patient").backoff(backoff).handover();
+    let patient = fragile("patient").backoff(backoff).keep_local_restart_state();
     let spec = Supervisor::one_for_one().intensity(2, Duration::from_secs(60)).child(patient);
     let supervisor = spec.start(&node).await?;
     let (ended, began) = (node.monitor(&supervisor), Instant::now());

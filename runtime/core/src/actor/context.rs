@@ -41,7 +41,7 @@ use crate::supervisor::handover::LentSlot;
 /// | learn of another actor's exit | [`monitor`](Self::monitor), [`link`](Self::link) |
 /// | do something later | [`send_after`](Self::send_after), [`send_every`](Self::send_every) |
 /// | run slow work without blocking the mailbox | [`task`](Self::task), [`task_blocking`](Self::task_blocking) |
-/// | pass state to the next instance | [`hand_over`](Self::hand_over), [`hand_on`](Self::hand_on) |
+/// | pass state to the next instance | [`set_local_restart_state`](Self::set_local_restart_state), [`hand_on`](Self::hand_on) |
 ///
 /// # Examples
 ///
@@ -203,22 +203,37 @@ impl<A: Actor> Cx<A> {
 
     /// Keeps a value across a local restart, for the next instance of this actor. It replaces any earlier value.
     ///
-    /// The child spec must set [`handover`](crate::ChildSpec::handover); otherwise the value is dropped. The value is kept
-    /// until the next `init` takes it, the child is deleted, or the supervisor exits. For a successor on another node, use
-    /// [`Cx::hand_on`].
-    pub fn hand_over<T: Any + Send>(&self, value: T) {
+    /// The child spec must set [`keep_local_restart_state`](crate::ChildSpec::keep_local_restart_state); otherwise the
+    /// value is dropped. The value is kept until the next `init` takes it, the child is deleted, or the supervisor exits.
+    /// For a successor on another node, use [`Cx::hand_on`].
+    pub fn set_local_restart_state<T: Any + Send>(&self, value: T) {
         if let Some(slot) = self.cell.core().slot() {
             slot.leave(value);
         }
     }
 
-    /// Takes the value that an earlier instance last passed to [`Cx::hand_over`]. A value that is not a `T` is left in
-    /// place.
+    /// The earlier name of [`Self::set_local_restart_state`].
+    #[doc(hidden)]
+    #[deprecated = "renamed to `set_local_restart_state`"]
+    pub fn hand_over<T: Any + Send>(&self, value: T) {
+        self.set_local_restart_state(value);
+    }
+
+    /// Takes the value that an earlier instance last passed to [`Cx::set_local_restart_state`]. A value that is not a
+    /// `T` is left in place.
     ///
-    /// Call this in `init`. If `init` fails afterwards, the value is lost unless it is handed over again.
+    /// Call this in `init`. If `init` fails afterwards, the value is lost unless it is set again.
+    #[must_use]
+    pub fn take_local_restart_state<T: Any + Send>(&self) -> Option<T> {
+        self.cell.core().slot().and_then(LentSlot::take)
+    }
+
+    /// The earlier name of [`Self::take_local_restart_state`].
+    #[doc(hidden)]
+    #[deprecated = "renamed to `take_local_restart_state`"]
     #[must_use]
     pub fn handed_over<T: Any + Send>(&self) -> Option<T> {
-        self.cell.core().slot().and_then(LentSlot::take)
+        self.take_local_restart_state()
     }
 
     /// Hands a value off to this actor's successor on any node (state handoff). It replaces any earlier value.

@@ -193,12 +193,21 @@ impl ChildSpec {
         self
     }
 
-    /// Lets the child keep state across a local restart: see [`Cx::hand_over`](crate::Cx::hand_over). This is refused for a
-    /// child that may run on a different node than its supervisor.
+    /// Lets the child keep state across a local restart: see
+    /// [`Cx::set_local_restart_state`](crate::Cx::set_local_restart_state). This is refused for a child that may run on a
+    /// different node than its supervisor.
     #[must_use]
-    pub fn handover(mut self) -> Self {
+    pub fn keep_local_restart_state(mut self) -> Self {
         self.handover = true;
         self
+    }
+
+    /// The earlier name of [`Self::keep_local_restart_state`].
+    #[doc(hidden)]
+    #[deprecated = "renamed to `keep_local_restart_state`"]
+    #[must_use]
+    pub fn handover(self) -> Self {
+        self.keep_local_restart_state()
     }
 
     /// Limits how long the child's `init` may take before the start fails. The default is 5 s, or 60 s for a supervisor,

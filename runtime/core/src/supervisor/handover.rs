@@ -1,4 +1,4 @@
-//! State that a child keeps across a local restart (`hand_over`).
+//! State that a child keeps across a local restart (`set_local_restart_state`).
 
 use std::any::Any;
 use std::fmt;

@@ -96,7 +96,7 @@ pub(crate) struct ChildRules {
     pub(crate) shutdown: Shutdown,
     pub(crate) significant: bool,
     pub(crate) is_supervisor: bool,
-    /// Whether the child sets `handover` and may run on another node, which is an invalid combination.
+    /// Whether the child sets `keep_local_restart_state` and may run on another node, which is an invalid combination.
     pub(crate) hands_over_elsewhere: bool,
     /// Whether each instance of the child registers a cluster name.
     pub(crate) has_cluster_name: bool,
@@ -190,10 +190,10 @@ pub enum SpecError {
         "the backoff of the child {0:?} is invalid: the base must be above zero, the maximum must be at least the base, and the jitter must be between 0 and 1"
     )]
     BadBackoff(String),
-    /// A child sets `handover` but may run on another node, where it could not reach the state that its supervisor
+    /// A child sets `keep_local_restart_state` but may run on another node, where it could not reach the state that its supervisor
     /// keeps.
     #[error(
-        "the child {0:?} may run on another node, but `handover` works only on the supervisor's node"
+        "the child {0:?} may run on another node, but `keep_local_restart_state` works only on the supervisor's node"
     )]
     HandoverElsewhere(String),
 }

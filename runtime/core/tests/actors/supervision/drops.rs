@@ -44,7 +44,7 @@ struct Leaver;
 #[actor(crate = starlings_runtime)]
 impl Leaver {
     fn init(dropped: Arc<AtomicUsize>, cx: &mut Cx<Self>) -> Self {
-        cx.hand_over(Bomb(Some(dropped)));
+        cx.set_local_restart_state(Bomb(Some(dropped)));
         Self
     }
 }
@@ -56,7 +56,7 @@ pub(super) fn armed(id: &str) -> ChildSpec {
 
 fn children(dropped: &Arc<AtomicUsize>) -> [ChildSpec; 2] {
     let holder = spec::<Holder>(Bomb(Some(Arc::clone(dropped)))).id("holder");
-    [holder, spec::<Leaver>(Arc::clone(dropped)).id("leaver").handover()]
+    [holder, spec::<Leaver>(Arc::clone(dropped)).id("leaver").keep_local_restart_state()]
 }
 
 async fn start(node: &Node, log: &Log, dropped: &Arc<AtomicUsize>) -> Pid<Supervisor> {

@@ -17,8 +17,8 @@ struct Keeper(Arc<u64>);
 #[actor(name = "test.keeper", crate = starlings_runtime)]
 impl Keeper {
     fn init(cx: &mut Cx<Self>) -> Self {
-        assert_eq!(cx.handed_over::<String>(), None, "a value of another type stays");
-        Self(cx.handed_over::<Arc<u64>>().unwrap_or_default())
+        assert_eq!(cx.take_local_restart_state::<String>(), None, "a value of another type stays");
+        Self(cx.take_local_restart_state::<Arc<u64>>().unwrap_or_default())
     }
 
     #[call]
@@ -29,7 +29,7 @@ impl Keeper {
 
     #[cast]
     fn leave_and_be_killed(&mut self, cx: &mut Cx<Self>) {
-        cx.hand_over(Arc::clone(&self.0));
+        cx.set_local_restart_state(Arc::clone(&self.0));
         cx.node().kill(&cx.pid());
     }
 
@@ -39,7 +39,7 @@ impl Keeper {
     }
 
     fn terminate(&mut self, _reason: &ExitReason, cx: &mut Cx<Self>) {
-        cx.hand_over(Arc::clone(&self.0));
+        cx.set_local_restart_state(Arc::clone(&self.0));
     }
 }
 
@@ -60,7 +60,7 @@ async fn start(node: &Node, child: ChildSpec) -> Pid<Supervisor> {
 #[tokio::test]
 async fn what_a_child_hands_over_is_taken_by_its_next_life() {
     let node = node("a@h");
-    let supervisor = start(&node, spec::<Keeper>(()).handover()).await;
+    let supervisor = start(&node, spec::<Keeper>(()).keep_local_restart_state()).await;
     let first = keeper(&node, &supervisor, 0).await;
     assert_eq!(first.count().await, Ok(1));
     first.crash().unwrap();
@@ -91,7 +91,7 @@ struct Leaver;
 #[actor(crate = starlings_runtime)]
 impl Leaver {
     fn init(value: Arc<()>, cx: &mut Cx<Self>) -> Self {
-        cx.hand_over(value);
+        cx.set_local_restart_state(value);
         Self
     }
 }
@@ -100,7 +100,8 @@ impl Leaver {
 async fn what_was_handed_over_goes_with_the_child_and_with_the_supervisor() {
     let (node, value) = (node("a@h"), Arc::new(()));
     let supervisor = Supervisor::one_for_one().start(&node).await.unwrap();
-    let leaver = |value: &Arc<()>| spec::<Leaver>(Arc::clone(value)).id("leaver").handover();
+    let leaver =
+        |value: &Arc<()>| spec::<Leaver>(Arc::clone(value)).id("leaver").keep_local_restart_state();
     let pid = supervisor.start_child(leaver(&value)).await.unwrap();
     let kept = node.pid::<Leaver>(&pid);
     supervisor.terminate_child("leaver".to_owned()).await.unwrap().unwrap();
@@ -117,7 +118,7 @@ async fn what_was_handed_over_goes_with_the_child_and_with_the_supervisor() {
 #[tokio::test]
 async fn a_child_that_may_live_on_another_node_cannot_hand_over() {
     let node = super::placement::node_with::<Keeper>("a@h");
-    let placed = |at| spec_on::<Keeper>(at, ()).id("keeper").handover();
+    let placed = |at| spec_on::<Keeper>(at, ()).id("keeper").keep_local_restart_state();
     let supervisor = Supervisor::one_for_one().start(&node).await.unwrap();
     let first_of = Placement::FirstOf(vec!["b@h".parse().unwrap()]);
     let choice = Placement::choose(|candidates| Some(candidates[0].node.clone()));
