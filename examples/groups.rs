@@ -69,7 +69,7 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
     let end = a.monitor(&gone);
     a.kill(&gone);
     end.await;
-    println!("{} members are left", groups.look("workers").len());
+    println!("{} members are left", groups.snapshot("workers").len());
     a.shutdown().await;
     b.shutdown().await;
     Ok(())

@@ -87,7 +87,7 @@ async fn answer(node: Node, stream: TcpStream) -> std::io::Result<()> {
     while stream.read_line(&mut line).await? > "\r\n".len() {
         line.clear();
     }
-    let served = match node.groups().pick_as::<Clerk>("clerks", Pick::InTurn) {
+    let served = match node.groups().pick_as::<Clerk>("clerks", Pick::RoundRobin) {
         Some(clerk) => clerk.serve().await,
         None => Err(CallError::NoProc),
     };

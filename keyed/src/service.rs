@@ -36,7 +36,7 @@ impl Effects<State> for Kinds {
             Event::Shaped(kind, shape) => {
                 if let Some(Err(why)) = &shape {
                     tracing::error!(node = %node.name(), kind = %Plain(&kind), %why,
-                        "two nodes declare the same keyed actor type differently: use the same actor and `slots` on all nodes; the node that declared it later will stop hosting it, and its actors are unreachable for a few seconds until then");
+                        "two nodes declare the same keyed actor type differently: use the same actor and `shards` on all nodes; the node that declared it later will stop hosting it, and its actors are unreachable for a few seconds until then");
                 }
                 self.routes(&kind).set_shape(shape);
             }

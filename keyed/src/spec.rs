@@ -37,7 +37,7 @@ const SHUTDOWN_DEFAULT: Duration = Duration::from_secs(5);
 /// Declares keyed actors, also known as virtual actors or cluster sharding: one actor for each key.
 ///
 /// Use keyed actors for many independent entities, such as carts or games. The first message to a key starts its actor,
-/// and an [idle](Self::idle) actor is stopped (passivated). Keys are hashed to [shards](Self::slots), which are
+/// and an [idle](Self::idle) actor is stopped (passivated). Keys are hashed to [shards](Self::shards), which are
 /// rebalanced when nodes join or leave.
 ///
 /// Add [`into_child`](Self::into_child) to a supervisor on each node that should run the actors. Any node can then reach
@@ -104,14 +104,22 @@ impl<A: Remote> Keyed<A> {
         self
     }
 
-    /// Sets the number of shards (slots) that keys are hashed to: 1 to 16,384, and 1,024 by default.
+    /// Sets the number of shards that keys are hashed to: 1 to 16,384, and 1,024 by default.
     ///
     /// A shard moves between nodes as a whole. All nodes must use the same number, so to change it, first stop the kind
     /// on every node.
     #[must_use]
-    pub const fn slots(mut self, count: u16) -> Self {
+    pub const fn shards(mut self, count: u16) -> Self {
         self.rules.shape.slots = count;
         self
+    }
+
+    /// The earlier name of [`Self::shards`].
+    #[doc(hidden)]
+    #[deprecated = "renamed to `shards`"]
+    #[must_use]
+    pub const fn slots(self, count: u16) -> Self {
+        self.shards(count)
     }
 
     /// Limits how many actors of this keyed actor type run on this node. At the limit, a call that would start another
@@ -188,7 +196,7 @@ impl Rules {
     /// What is wrong with the settings.
     pub(crate) fn fault(&self) -> Option<String> {
         if !(1..=SHARDS_MAX).contains(&self.shape.slots) {
-            return Some(format!("`slots` must be 1 to {SHARDS_MAX}, not {}", self.shape.slots));
+            return Some(format!("`shards` must be 1 to {SHARDS_MAX}, not {}", self.shape.slots));
         }
         if self.concurrency == 0 {
             return Some("`concurrency` must be at least 1".to_owned());

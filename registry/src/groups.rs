@@ -264,14 +264,22 @@ impl Groups {
     ///
     /// The cost does not depend on the size of the group, even while other actors are joining.
     #[must_use]
-    pub fn look(&self, group: &str) -> Members {
+    pub fn snapshot(&self, group: &str) -> Members {
         let found = self.0.effects().table.get(group);
         found.map(|group| group.members()).unwrap_or_default()
     }
 
+    /// The earlier name of [`Self::snapshot`].
+    #[doc(hidden)]
+    #[deprecated = "renamed to `snapshot`"]
+    #[must_use]
+    pub fn look(&self, group: &str) -> Members {
+        self.snapshot(group)
+    }
+
     /// Returns the members of a group on all connected nodes, without duplicates and sorted by pid.
     ///
-    /// The first reader after each change rebuilds the list, so [`Groups::look`] is faster for large groups that change
+    /// The first reader after each change rebuilds the list, so [`Groups::snapshot`] is faster for large groups that change
     /// often. This corresponds to Erlang's `pg:get_members/2`.
     #[must_use]
     pub fn members(&self, group: &str) -> Arc<[AnyPid]> {
@@ -281,13 +289,13 @@ impl Groups {
     /// Returns the members of a group as pids of actors of type `A`.
     #[must_use]
     pub fn members_as<A: Actor>(&self, group: &str) -> Vec<Pid<A>> {
-        self.look(group).iter().map(|pid| self.0.node().pid(&pid)).collect()
+        self.snapshot(group).iter().map(|pid| self.0.node().pid(&pid)).collect()
     }
 
     /// Returns the members that run on this node. This corresponds to Erlang's `pg:get_local_members/2`.
     #[must_use]
     pub fn local_members(&self, group: &str) -> Vec<AnyPid> {
-        self.look(group).on(self.0.node().instance()).iter().collect()
+        self.snapshot(group).on(self.0.node().instance()).iter().collect()
     }
 
     /// Returns the sorted names of all groups that have members. This corresponds to Erlang's `pg:which_groups/1`.
@@ -359,7 +367,7 @@ impl Groups {
             check: check_of::<A>(message),
             payload: &payload,
         };
-        let members = self.look(group);
+        let members = self.snapshot(group);
         let sent = members.nodes().filter(|node| cast.send(self.0.node(), node).is_ok());
         Ok(sent.count())
     }

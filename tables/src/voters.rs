@@ -67,7 +67,7 @@ impl Tables {
     ///
     /// # Errors
     /// `Halted`, `Storage` or `Closed`.
-    pub async fn whole(&self) -> Result<(), TableError> {
+    pub async fn all_voters_ready(&self) -> Result<(), TableError> {
         loop {
             // This returns with a configuration that is committed, or with a later one.
             self.ready().await?;
@@ -76,6 +76,13 @@ impl Tables {
             }
             until_ready(|| self.driver().read(is_whole) || self.has_failed()).await;
         }
+    }
+
+    /// The earlier name of [`Self::all_voters_ready`].
+    #[doc(hidden)]
+    #[deprecated = "renamed to `all_voters_ready`"]
+    pub async fn whole(&self) -> Result<(), TableError> {
+        self.all_voters_ready().await
     }
 
     fn has_failed(&self) -> bool {

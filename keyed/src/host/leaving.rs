@@ -137,7 +137,7 @@ impl Host {
     /// Exits once the host has neither shards nor late actors.
     pub(super) fn exit_if_done(&self, cx: &Cx<Self>) {
         if !self.is_candidate && self.checks.is_empty() {
-            let gave_way = "another node declared this keyed actor type first, with a different actor or number of shards (`slots`): use the same declaration on all nodes";
+            let gave_way = "another node declared this keyed actor type first, with a different actor or number of shards: use the same declaration on all nodes";
             let asked = self.stop.as_ref().map(|stop| stop.reason.clone());
             cx.stop(asked.unwrap_or_else(|| ExitReason::error(gave_way)));
         }

@@ -12,8 +12,8 @@ use crate::proto::groups::Members;
 pub enum Pick<'a> {
     /// A random member.
     Random,
-    /// Round-robin. Each node keeps its own position in the rotation.
-    InTurn,
+    /// Each member in turn. Each node keeps its own position in the rotation.
+    RoundRobin,
     /// A random member on this node, or on any node if there is no local member.
     Nearest,
     /// Consistent hashing: all nodes choose the same member for a key, as long as they see the same members.
@@ -21,6 +21,10 @@ pub enum Pick<'a> {
     /// When a member joins or leaves, only the keys that it gains or had move. The cost is linear in the number of
     /// members.
     ByKey(&'a str),
+    /// The earlier name of [`Pick::RoundRobin`].
+    #[doc(hidden)]
+    #[deprecated = "renamed to `RoundRobin`"]
+    InTurn,
 }
 
 impl Groups {
@@ -34,7 +38,8 @@ impl Groups {
         let turn = if let Pick::ByKey(_) = pick { 0 } else { group.next_turn() };
         let among = |members: &Members| match pick {
             Pick::Random => random_member(members, turn),
-            Pick::InTurn => members.get(turn % members.len().max(1)),
+            #[expect(deprecated, reason = "both names mean the same")]
+            Pick::RoundRobin | Pick::InTurn => members.get(turn % members.len().max(1)),
             Pick::Nearest => {
                 let local = members.on(self.0.node().instance());
                 random_member(if local.is_empty() { members } else { &local }, turn)

@@ -23,7 +23,7 @@ pub const STANDBYS_SCOPE: &str = "starlings.standbys";
 #[doc(hidden)]
 #[must_use]
 pub fn candidates(node: &Node, name: &str) -> Vec<(AnyPid, u8)> {
-    let members = Groups::in_scope(node, STANDBYS_SCOPE).look(name);
+    let members = Groups::in_scope(node, STANDBYS_SCOPE).snapshot(name);
     let all = members.with_metadata();
     all.filter_map(|(pid, metadata)| Some((pid, *metadata.as_bytes().first()?))).collect()
 }

@@ -59,7 +59,7 @@ fn view(node: &Node, without: &Node) -> BTreeSet<String> {
     let (groups, names) = (node.groups(), node.names());
     let mut lines = BTreeSet::new();
     for group in groups.list() {
-        let members = groups.look(&group);
+        let members = groups.snapshot(&group);
         for (pid, data) in members.with_metadata().filter(|(pid, _)| pid.node() != without.name()) {
             lines.insert(format!("{pid:?} in {group} {:?}", data.as_bytes()));
         }

@@ -287,7 +287,7 @@ fn nothing_that_ends_with_a_draining_node_is_picked_or_cut_short() {
         supervise(&a, child.group("clerks")).await;
         let leaving = b.on(a.name()).spawn::<Clerk>(()).group("clerks").await.unwrap();
         let staying = b.spawn::<Clerk>(()).group("clerks").await.unwrap();
-        let members = || b.groups().look("clerks");
+        let members = || b.groups().snapshot("clerks");
         until(DEADLINE, async || members().len() == 3).await.unwrap();
         let serve =
             |pid: &Pid<Clerk>, n| pid.serve(n, Duration::from_secs(n)).timeout(DEADLINE).send();
@@ -295,7 +295,7 @@ fn nothing_that_ends_with_a_draining_node_is_picked_or_cut_short() {
         let meanwhile = async {
             until(DEADLINE, async || members().len() < 3).await.unwrap();
             assert!(members().contains(leaving.any()));
-            for pick in [Pick::InTurn, Pick::InTurn, Pick::Random, Pick::ByKey("k")] {
+            for pick in [Pick::RoundRobin, Pick::RoundRobin, Pick::Random, Pick::ByKey("k")] {
                 assert_eq!(b.groups().pick("clerks", pick).as_ref(), Some(staying.any()));
             }
         };

@@ -111,14 +111,14 @@ async fn workers(node: &Node, count: usize) -> Vec<Pid<Worker>> {
 }
 
 fn has(count: usize) -> impl Fn(&Node) -> bool {
-    move |node| node.groups().look(GROUP).len() == count
+    move |node| node.groups().snapshot(GROUP).len() == count
 }
 
 /// Who is a member of what, as a node's tables say.
 fn members(node: &Node) -> BTreeSet<(String, AnyPid)> {
     let groups = node.groups();
     let of = |group: String| {
-        groups.look(&group).iter().map(|pid| (group.clone(), pid)).collect::<Vec<_>>()
+        groups.snapshot(&group).iter().map(|pid| (group.clone(), pid)).collect::<Vec<_>>()
     };
     groups.list().into_iter().flat_map(of).collect()
 }
@@ -134,11 +134,11 @@ fn a_member_has_the_metadata_of_its_last_join_on_all_nodes() {
             let metadata = Metadata::new(text.as_bytes()).unwrap();
             a.groups().join_with(GROUP, &worker, metadata.clone()).unwrap();
             on_all(&nodes, |node| {
-                node.groups().look(GROUP).metadata(worker.any()).as_ref() == Some(&metadata)
+                node.groups().snapshot(GROUP).metadata(worker.any()).as_ref() == Some(&metadata)
             })
             .await;
         }
-        assert_eq!(b.groups().look(GROUP).len(), 1);
+        assert_eq!(b.groups().snapshot(GROUP).len(), 1);
         let refused = b.groups().join(GROUP, &worker);
         assert_eq!(refused, Err(GroupError::NotLocal.into()), "it joins on its own node");
     });
@@ -195,7 +195,7 @@ fn members_are_picked_in_turn_at_random_or_nearby() {
                 .map(|pid| pid.any().clone())
                 .collect::<BTreeSet<_>>()
         };
-        assert_eq!(picks(a, Pick::InTurn, 5).len(), 5);
+        assert_eq!(picks(a, Pick::RoundRobin, 5).len(), 5);
         assert_eq!(picks(a, Pick::Random, 1000).len(), 5);
         assert_eq!(
             picks(a, Pick::Nearest, 1000),
@@ -315,7 +315,7 @@ fn a_scope_that_is_stopped_leaves_and_comes_back_with_its_living_members() {
         }
         let [living, ended] = [worker, a.spawn::<Worker>(()).await.unwrap()];
         a.groups_in(SCOPE).join_all(GROUP, &[&living, &ended], Metadata::EMPTY).unwrap();
-        let seen = |count| move || async move { b.groups_in(SCOPE).look(GROUP).len() == count };
+        let seen = |count| move || async move { b.groups_in(SCOPE).snapshot(GROUP).len() == count };
         until(DEADLINE, seen(2)).await.unwrap();
 
         let id = format!("groups/{SCOPE}");

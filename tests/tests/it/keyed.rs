@@ -197,7 +197,7 @@ fn casts_and_values_are_kept_in_order_over_moves() {
     simulate(async |world| {
         let log = Log::default();
         let nodes = cluster(&world, ["a", "b", "c", "client"]).await;
-        share(&nodes[..2], log.carts().slots(64)).await;
+        share(&nodes[..2], log.carts().shards(64)).await;
         let (stop, mut senders) = (tokio::sync::watch::Sender::new(false), Vec::new());
         for key in 0..40 {
             let (cart, stop) = (carts(&nodes[3]).via(key.to_string()), stop.subscribe());
@@ -214,7 +214,7 @@ fn casts_and_values_are_kept_in_order_over_moves() {
             }));
         }
         log.reaches("", "init", 40).await;
-        declare(&nodes[2], log.carts().slots(64)).await.unwrap();
+        declare(&nodes[2], log.carts().shards(64)).await.unwrap();
         even(&nodes[..3]).await;
         tokio::join!(nodes[0].shutdown(), nodes[1].shutdown());
         until(DEADLINE, async || stats(&nodes[2]).await.actors == 40).await.unwrap();
@@ -233,11 +233,11 @@ fn casts_and_values_are_kept_in_order_over_moves() {
 fn keys_that_call_each_other_move_without_a_loss() {
     simulate(async |world| {
         let (nodes, log) = (cluster(&world, ["a", "b", "c"]).await, Log::default());
-        declare(&nodes[0], log.carts().slots(1)).await.unwrap();
+        declare(&nodes[0], log.carts().shards(1)).await.unwrap();
         let (alice, mut shared) = (carts(&nodes[2]).via("game/alice"), 0);
         let is_on = async |node: &Node| alice.pid().await.unwrap().any().node() == node.name();
         assert!(is_on(&nodes[0]).await);
-        declare(&nodes[1], log.carts().slots(1)).await.unwrap();
+        declare(&nodes[1], log.carts().shards(1)).await.unwrap();
         let pid = alice.pid().await.unwrap();
         let calls = async {
             // By its pid, so that it is at work while its slot is closed.
@@ -264,9 +264,9 @@ fn keys_that_call_each_other_move_without_a_loss() {
 fn a_slow_actor_holds_up_its_own_key_alone() {
     simulate(async |world| {
         let (nodes, log) = (cluster(&world, ["a", "b", "c"]).await, Log::default());
-        declare(&nodes[0], log.carts().slots(1)).await.unwrap();
+        declare(&nodes[0], log.carts().shards(1)).await.unwrap();
         carts(&nodes[0]).via("busy").cast(|cart| cart.dawdle(7)).await.unwrap();
-        let second = declare(&nodes[1], log.carts().slots(1)).await.unwrap();
+        let second = declare(&nodes[1], log.carts().shards(1)).await.unwrap();
         on_all(&nodes, |node| !node.kinds().is_empty()).await;
         let meanwhile = async {
             on_all(&nodes[1..], |node| node.kinds()[0].nodes.get(nodes[1].name()) == Some(&1))
@@ -275,7 +275,7 @@ fn a_slow_actor_holds_up_its_own_key_alone() {
                 (add(&nodes[2], "other", 1).await, log.count("busy", "Shutdown")),
                 (Ok(1), 0)
             );
-            declare(&nodes[2], log.carts().slots(1)).await.unwrap();
+            declare(&nodes[2], log.carts().shards(1)).await.unwrap();
             nodes[1].stop_within(&second, ExitReason::Shutdown, DEADLINE).await;
             assert_eq!(items(&nodes[2], "busy").await, [7]);
         };
@@ -318,7 +318,7 @@ fn no_cast_meets_an_idle_end_and_the_next_life_has_the_value() {
 fn an_actor_that_owes_a_reply_is_not_idle() {
     simulate(async |world| {
         let (a, log) = (start(&world, "a").await, Log::default());
-        declare(&a, log.carts().slots(1).idle(Duration::from_secs(1))).await.unwrap();
+        declare(&a, log.carts().shards(1).idle(Duration::from_secs(1))).await.unwrap();
         let poll = carts(&a).via("polled").pid().await.unwrap().next_put().timeout(DEADLINE).send();
         for round in 1..=2 {
             add(&a, "other", 1).await.unwrap();
@@ -334,7 +334,7 @@ fn an_actor_that_owes_a_reply_is_not_idle() {
 fn an_actor_with_more_work_than_its_time_allows_still_hands_on() {
     simulate(async |world| {
         let ([a, b], log) = (cluster(&world, ["a", "b"]).await, Log::default());
-        let carts_of_a_slot = log.carts().slots(1).shutdown(DEADLINE);
+        let carts_of_a_slot = log.carts().shards(1).shutdown(DEADLINE);
         declare(&a, carts_of_a_slot.clone()).await.unwrap();
         for item in 0..10 {
             carts(&a).via("busy").cast(|cart| cart.dawdle(item)).await.unwrap();
@@ -353,14 +353,14 @@ fn a_node_that_shuts_down_waits_for_a_successor_whose_session_was_reset() {
     simulate(async |world| {
         let log = Log::default();
         let [a, b] = cluster(&world, ["a", "b"]).await;
-        let supervisor = declare(&a, log.carts().slots(1)).await.unwrap();
+        let supervisor = declare(&a, log.carts().shards(1)).await.unwrap();
         add(&a, "alice", 1).await.unwrap();
         world.reset(&a, &b);
         on_all(&[a.clone(), b.clone()], |node| node.nodes().is_empty()).await;
         let meanwhile = async {
             a.monitor(&supervisor).await;
             connect(&b, &a).await;
-            declare(&b, log.carts().slots(1)).await.unwrap();
+            declare(&b, log.carts().shards(1)).await.unwrap();
         };
         tokio::join!(a.shutdown(), meanwhile);
         assert_eq!(items(&b, "alice").await, [1]);
@@ -372,7 +372,7 @@ fn a_host_that_is_drained_hands_on_and_the_kind_may_come_back_with_other_slots()
     simulate(async |world| {
         let (a, log) = (start(&world, "a").await, Log::default());
         for (round, slots) in (1..).zip([16, 64, 5]) {
-            let supervisor = declare(&a, log.carts().slots(slots)).await.unwrap();
+            let supervisor = declare(&a, log.carts().shards(slots)).await.unwrap();
             until(DEADLINE, async || round == 1 || stats(&a).await.values == 100).await.unwrap();
             for key in 0..100 {
                 assert_eq!(add(&a, key, 1).await, Ok(round));
@@ -437,7 +437,7 @@ fn a_kept_key_runs_without_messages_until_it_is_released() {
     simulate(async |world| {
         let log = Log::default();
         let nodes = cluster(&world, ["a", "b", "client"]).await;
-        share(&nodes[..2], log.carts().slots(16).idle(Duration::from_secs(1))).await;
+        share(&nodes[..2], log.carts().shards(16).idle(Duration::from_secs(1))).await;
         for key in 0..20 {
             carts(&nodes[2]).keep(&format!("kept{key}")).await.unwrap();
         }
@@ -462,7 +462,7 @@ fn the_items_of_both_parts_are_there_after_a_partition() {
     simulate(async |world| {
         let log = Log::default();
         let nodes = cluster(&world, ["a", "b"]).await;
-        share(&nodes, log.carts().slots(16)).await;
+        share(&nodes, log.carts().shards(16)).await;
         sever(&world, &nodes[0], &nodes[1]);
         on_all(&nodes, |node| node.nodes().is_empty() && node.kinds()[0].nodes.len() == 1).await;
         on_all(&nodes, |node| node.kinds()[0].evening == Evening::Even).await;
@@ -520,8 +520,8 @@ fn keys_kinds_and_settings_out_of_bounds_are_refused() {
     simulate(async |world| {
         let (a, log) = (start(&world, "a").await, Log::default());
         let refusals = [
-            (log.carts().slots(0).into_child("carts"), "1 to 16384, not 0"),
-            (log.carts().slots(16_385).into_child("carts"), "not 16385"),
+            (log.carts().shards(0).into_child("carts"), "1 to 16384, not 0"),
+            (log.carts().shards(16_385).into_child("carts"), "not 16385"),
             (log.carts().idle(Duration::ZERO).into_child("carts"), "`idle` must be at least 1s"),
             (log.carts().into_child("a/b"), "must not contain a slash"),
             (log.carts().into_child("x".repeat(129)), "1 to 128 bytes"),
@@ -593,7 +593,7 @@ fn an_init_that_always_fails_costs_its_key_alone_and_runs_once_a_second() {
     simulate(async |world| {
         let (a, log) = (start(&world, "a").await, Log::default());
         let supervisor =
-            declare(&a, log.carts().slots(1).idle(Duration::from_secs(1))).await.unwrap();
+            declare(&a, log.carts().shards(1).idle(Duration::from_secs(1))).await.unwrap();
         let failed =
             KeyedError::Start(SpawnError::InitFailed(ExitReason::error("no such customer")));
         let (began, mut added) = (tokio::time::Instant::now(), 0);
@@ -640,14 +640,14 @@ fn nodes_with_different_slots_are_refused_or_one_gives_way() {
     simulate(async |world| {
         let log = Log::default();
         let [a, b] = cluster(&world, ["a", "b"]).await;
-        let earlier = declare(&a, log.carts().slots(16)).await.unwrap();
+        let earlier = declare(&a, log.carts().shards(16)).await.unwrap();
         assert_eq!(add(&b, "k", 1).await, Ok(1));
-        let refused = declare(&b, log.carts().slots(8)).await.unwrap_err().to_string();
+        let refused = declare(&b, log.carts().shards(8)).await.unwrap_err().to_string();
         let why = "b@h has 8 slots of test.cart, and a@h has 16 slots of test.cart";
         assert!(refused.contains(why), "{refused}");
 
         let c = start(&world, "c").await;
-        let later = declare(&c, log.carts().slots(8)).await.unwrap();
+        let later = declare(&c, log.carts().shards(8)).await.unwrap();
         connect(&c, &a).await;
         until(DEADLINE, async || matches!(a.kinds()[0].evening, Evening::Mismatch(_)))
             .await

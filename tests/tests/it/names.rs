@@ -316,7 +316,7 @@ async fn the_names_of_thousands_that_end_at_once_become_free() {
             leaders.push(leader);
         }
     }
-    let counts = |node: &Node| (node.names().list().len(), node.groups().look("all").len());
+    let counts = |node: &Node| (node.names().list().len(), node.groups().snapshot("all").len());
     on_all(&nodes, |node| counts(node) == (3 * COUNT, 3 * COUNT)).await;
     leaders.iter().for_each(|leader| nodes[0].kill(leader));
     on_all(&nodes, |node| counts(node) == (0, 0)).await;
@@ -365,6 +365,6 @@ async fn an_actor_that_ends_while_it_is_registered_leaves_nothing() {
         let _ = a.groups().join("all", &leader);
         let _ = a.names().register(NAME, &leader);
         killing.await.unwrap();
-        on_all(&nodes, |node| is_free(node) && node.groups().look("all").is_empty()).await;
+        on_all(&nodes, |node| is_free(node) && node.groups().snapshot("all").is_empty()).await;
     }
 }

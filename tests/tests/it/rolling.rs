@@ -28,7 +28,7 @@ impl Shop {
         let mut process = command.stdout(Stdio::piped()).kill_on_drop(true).spawn().unwrap();
         let mut lines = BufReader::new(process.stdout.take().unwrap()).lines();
         let address = lines.next_line().await.unwrap().unwrap();
-        let is_seen = async || client.groups().look("clerks").len() == others.len() + 1;
+        let is_seen = async || client.groups().snapshot("clerks").len() == others.len() + 1;
         until(DEADLINE, is_seen).await.unwrap();
         Self { process, name: name.to_owned(), address }
     }
@@ -47,7 +47,7 @@ async fn client() -> Node {
 /// Calls the group or the name, once. Some calls take longer than the others need to hear that a node leaves.
 async fn order(client: Node, number: u64) -> Result<(), (CallError, Instant)> {
     let answer = if number.is_multiple_of(2) {
-        let clerk = client.groups().pick_as::<Clerk>("clerks", Pick::InTurn).unwrap();
+        let clerk = client.groups().pick_as::<Clerk>("clerks", Pick::RoundRobin).unwrap();
         clerk.serve(number, Duration::from_millis(number * 37 % 500)).await
     } else {
         let serve = |head: &Pid<Clerk>| head.serve(number, Duration::from_millis(20));
@@ -67,7 +67,7 @@ async fn roll(signal: &str) -> Vec<(CallError, String)> {
     let restarts = async {
         for _ in 0..3 * rounds {
             let newest = client.connected_instance(&shops[2].name.parse().unwrap()).unwrap();
-            let clerk = client.groups().look("clerks").on(&newest).get(0).unwrap();
+            let clerk = client.groups().snapshot("clerks").on(&newest).get(0).unwrap();
             let has_load = async || client.pid::<Clerk>(&clerk).begun().await.unwrap() > 30;
             until(DEADLINE, has_load).await.unwrap();
             until(DEADLINE, async || client.names().whereis("head").is_some()).await.unwrap();
@@ -120,7 +120,7 @@ async fn only_calls_to_a_node_that_is_killed_fail() {
 async fn a_node_that_was_suspended_past_its_silence_carries_out_nothing_that_came_meanwhile() {
     let client = client().await;
     let shop = Shop::start("a@localhost", &client, &[]).await;
-    let clerk = client.groups().pick_as::<Clerk>("clerks", Pick::InTurn).unwrap();
+    let clerk = client.groups().pick_as::<Clerk>("clerks", Pick::RoundRobin).unwrap();
     clerk.rest(Duration::from_secs(3)).unwrap();
     let _in_the_mailbox = clerk.serve(0, Duration::ZERO).timeout(DEADLINE).send();
     client.inspector(clerk.any().node()).await.unwrap();

@@ -125,7 +125,7 @@ fn voters_that_wait_to_leave_do_not_take_a_broken_connection_for_a_departure() {
         let list = ["a@h", "b@h", "c@h", "d@h", "e@h"];
         let nodes = world.start(list, async move |it| it.tables(list).start().await).await.unwrap();
         let [staying, one, other, first, second] = &nodes;
-        staying.tables().whole().await.unwrap();
+        staying.tables().all_voters_ready().await.unwrap();
         put(staying, 1, 1).await;
         sleep(Duration::from_secs(2)).await;
         first.shutdown().await;
@@ -153,7 +153,7 @@ fn voters_that_wait_to_leave_remember_that_a_disconnected_voter_has_restarted() 
         let list = ["a@h", "b@h", "c@h"];
         let nodes = world.start(list, async move |it| it.tables(list).start().await).await.unwrap();
         let [first, second, third] = &nodes;
-        first.tables().whole().await.unwrap();
+        first.tables().all_voters_ready().await.unwrap();
         put(first, 1, 1).await;
         sleep(Duration::from_secs(2)).await;
         first.shutdown().await;
@@ -189,7 +189,7 @@ fn voters_that_wait_to_leave_remember_that_a_disconnected_voter_has_restarted() 
 async fn three_voters_without_the_first(world: &World) -> [Node; 3] {
     let list = ["a@h", "b@h", "c@h"];
     let mut nodes = world.start(list, async move |it| it.tables(list).start().await).await.unwrap();
-    nodes[0].tables().whole().await.unwrap();
+    nodes[0].tables().all_voters_ready().await.unwrap();
     put(&nodes[0], 1, 1).await;
     sleep(Duration::from_secs(2)).await;
     nodes[0].shutdown().await;
@@ -264,7 +264,7 @@ fn a_voter_without_a_file_waits_for_one_that_has_shut_down_with_its_file() {
         let names = ["b@h", "c@h", "d@h", "e@h"];
         let nodes = world.start(names, async move |it| it.tables(list).start().await).await;
         let [first, second, leaving, staying] = nodes.unwrap();
-        staying.tables().whole().await.unwrap();
+        staying.tables().all_voters_ready().await.unwrap();
         put(&staying, 1, 1).await;
         sleep(Duration::from_secs(2)).await;
         for node in [&first, &second, &with_file] {
@@ -293,11 +293,11 @@ fn readiness_waits_until_a_restarted_voter_votes_again() {
         until(DEADLINE, async || restarted.tables().check_ready().is_err()).await.unwrap();
         assert_fails!(restarted.tables().check_ready(), TableError::NoQuorum(Cause::CatchingUp));
         assert!(timeout(Duration::from_secs(2), restarted.ready()).await.is_err());
-        assert!(timeout(Duration::ZERO, leader.tables().whole()).await.is_err());
+        assert!(timeout(Duration::ZERO, leader.tables().all_voters_ready()).await.is_err());
         heal(&world).await;
         restarted.ready().await;
         restarted.tables().check_ready().unwrap();
-        restarted.tables().whole().await.unwrap();
+        restarted.tables().all_voters_ready().await.unwrap();
         assert!(
             restarted.tables().voters().members.iter().all(|member| member.votes && member.is_up)
         );
@@ -316,7 +316,7 @@ fn a_listed_node_that_has_not_joined_is_shown_and_awaited() {
             members.iter().map(|it| (it.node.as_ref().unwrap().as_str(), it.votes, it.is_up));
         assert!(shown.eq([("a@h", true, true), ("b@h", false, true), ("c@h", false, false)]));
         b.tables().check_ready().unwrap();
-        assert!(timeout(DEADLINE, b.tables().whole()).await.is_err());
+        assert!(timeout(DEADLINE, b.tables().all_voters_ready()).await.is_err());
     });
 }
 

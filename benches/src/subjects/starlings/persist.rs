@@ -95,7 +95,7 @@ pub fn measure(keys: u64, count: u64) -> child::Result<f64> {
         for (name, server) in VOTERS.iter().zip(&servers) {
             node.connect_to(name).at(server.address()).await?;
         }
-        tokio::time::timeout(PATIENCE, node.tables().whole()).await??;
+        tokio::time::timeout(PATIENCE, node.tables().all_voters_ready()).await??;
         let place: NodeId = second.parse()?;
         let is_declared = node.on(&place).run(declare, ()).await?;
         check("whether the kind is declared", is_declared, true)?;

@@ -50,7 +50,7 @@ impl Observer {
     #[call]
     async fn has_members(&self, count: u64, cx: &mut Cx<Self>) -> bool {
         let groups = cx.node().groups();
-        while groups.look(GROUP).len() as u64 != count {
+        while groups.snapshot(GROUP).len() as u64 != count {
             tokio::time::sleep(LOOK).await;
         }
         true
@@ -170,7 +170,7 @@ impl Three {
         });
         let start = Instant::now();
         for _ in 0..READS {
-            black_box(groups.look(GROUP));
+            black_box(groups.snapshot(GROUP));
         }
         let rate = rate(READS, start);
         joins.abort();
@@ -192,7 +192,7 @@ impl Three {
         }
         self.all_see(3 * each).await?;
         let groups = self.node.groups();
-        while groups.look(GROUP).len() as u64 != 3 * each {
+        while groups.snapshot(GROUP).len() as u64 != 3 * each {
             tokio::time::sleep(LOOK).await;
         }
         let start = Instant::now();
@@ -266,7 +266,7 @@ impl Three {
             }
             tokio::task::yield_now().await;
         }
-        check("the members that are left", groups.look(GROUP).len(), 0)?;
+        check("the members that are left", groups.snapshot(GROUP).len(), 0)?;
         Ok(longest.as_secs_f64())
     }
 
@@ -275,7 +275,7 @@ impl Three {
         self.hold(count).await?;
         let lost = self.observers[0].any().node();
         check("whether it was connected", self.node.disconnect(lost), true)?;
-        while !self.node.groups().look(GROUP).is_empty() {
+        while !self.node.groups().snapshot(GROUP).is_empty() {
             tokio::time::sleep(LOOK).await;
         }
         let start = Instant::now();
@@ -301,7 +301,7 @@ impl Three {
     async fn see_held(&self, count: u64) {
         let last = format!("held-{}", count - 1);
         let (names, groups) = (self.node.names(), self.node.groups());
-        while groups.look(GROUP).len() as u64 != count || names.whereis(&last).is_none() {
+        while groups.snapshot(GROUP).len() as u64 != count || names.whereis(&last).is_none() {
             tokio::time::sleep(LOOK).await;
         }
     }

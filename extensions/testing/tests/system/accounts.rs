@@ -132,7 +132,7 @@ pub(crate) fn kind(company: &Company) -> ChildSpec {
         book: Book::Account(key.parse().unwrap()),
         company: company.clone(),
     };
-    Keyed::<Keeper>::by(args).slots(32).idle(idle).into_child(KIND)
+    Keyed::<Keeper>::by(args).shards(32).idle(idle).into_child(KIND)
 }
 
 pub(crate) fn ledger(company: &Company) -> ChildSpec {

@@ -240,7 +240,7 @@ impl Faults {
         self.repair().await?;
         let nodes = self.world.nodes();
         for node in &nodes {
-            let whole = timeout(RECOVERY, node.tables().whole()).await;
+            let whole = timeout(RECOVERY, node.tables().all_voters_ready()).await;
             whole.map_err(|_| {
                 format!("the voters do not recover: {:?}", node.tables().voters())
             })??;

@@ -63,7 +63,7 @@ pub(crate) fn workers() -> ChildSpec {
 }
 
 pub(crate) async fn work(node: &Node) -> Answer {
-    let Some(worker) = node.groups().pick_as::<Worker>(GROUP, Pick::InTurn) else {
+    let Some(worker) = node.groups().pick_as::<Worker>(GROUP, Pick::RoundRobin) else {
         return Answer::NotDone;
     };
     if worker.work().await.is_ok() { Answer::Done } else { Answer::Unknown }

@@ -124,7 +124,7 @@ async fn this_build_is_recorded_if_that_is_asked_for() {
     writer.names().re_register(OWNED, &workers[1]).unwrap();
     writer.names().unregister("other").await.unwrap();
     let cast = WorkerMessage::Work { number: 7 };
-    until(PATIENCE, async || writer.groups().look(WORKERS).nodes().count() == 2).await.unwrap();
+    until(PATIENCE, async || writer.groups().snapshot(WORKERS).nodes().count() == 2).await.unwrap();
     assert_eq!(writer.groups().cast_all::<Worker>(WORKERS, &cast), Ok(2));
 
     // The player does not understand it, so the name stays until the player gives it up.

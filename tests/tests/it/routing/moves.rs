@@ -204,7 +204,7 @@ fn a_shard_that_is_being_rebalanced_is_reported_with_its_destination() {
 fn a_node_that_joins_after_a_rebalancing_learns_of_thousands_of_shards() {
     simulate(async |world| {
         let [a, b] = start(&world, ["a", "b"]).await;
-        host_all(&world, &[&a, &b], Setup::default().keyed().slots(4096)).await;
+        host_all(&world, &[&a, &b], Setup::default().keyed().shards(4096)).await;
         rebalance(&b).await;
         sleep(secs(1)).await;
         let [late] = timeout(DEADLINE, start(&world, ["late"])).await.unwrap();

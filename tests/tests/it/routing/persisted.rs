@@ -44,7 +44,7 @@ fn tallies(node: &Node) -> Kind<Tally> {
 }
 
 async fn host_tallies(node: &Node) {
-    supervise(node, Keyed::<Tally>::by(|_| ()).slots(4).shutdown(secs(1)).into_child(KIND)).await;
+    supervise(node, Keyed::<Tally>::by(|_| ()).shards(4).shutdown(secs(1)).into_child(KIND)).await;
 }
 
 /// Starts the nodes, and returns them with the leader first.
@@ -139,7 +139,7 @@ fn idle_voters_stay_for_a_draining_node_under_a_short_deadline() {
             builder.tables(tables).drain_within(secs(5)).start().await
         };
         let nodes = world.start(["a", "b", "c"], startup).await.unwrap();
-        nodes[2].tables().whole().await.unwrap();
+        nodes[2].tables().all_voters_ready().await.unwrap();
         host_tallies(&nodes[2]).await;
         let tally = tallies(&nodes[2]).get("x");
         tally.count().await.unwrap();
@@ -195,7 +195,8 @@ fn the_old_casts_of_a_replaced_instance_do_not_undo_a_later_write() {
     for is_behind_guard in [false, true] {
         simulate(async |world| {
             let [sender, old, new] = start_leader_first(&world, ["a", "b", "c"]).await;
-            let child = |is_open| Keyed::<Register>::by(move |_| is_open).slots(1).into_child(KIND);
+            let child =
+                |is_open| Keyed::<Register>::by(move |_| is_open).shards(1).into_child(KIND);
             let register = sender.keyed::<Register>(KIND).get("x");
             supervise(&old, child(false)).await;
             register.value().await.unwrap();

@@ -119,7 +119,7 @@ pub(super) struct Setup {
 impl Setup {
     pub(super) fn keyed(&self) -> Keyed<Worker> {
         let setup = self.clone();
-        Keyed::by(move |key| (key, setup.clone())).slots(SHARDS)
+        Keyed::by(move |key| (key, setup.clone())).shards(SHARDS)
     }
 
     pub(super) fn singleton(&self, name: &str) -> ChildSpec {
