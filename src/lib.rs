@@ -164,6 +164,6 @@ pub use starlings_core::{
     names, nodes, pipe, prelude, remote, spawning, supervision, tables, timers, until,
 };
 
-// The items of the modules, for programs that import them from the root.
+// The items that existing programs import from the root.
 #[doc(hidden, no_inline)]
 pub use starlings_core::*;

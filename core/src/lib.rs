@@ -82,7 +82,9 @@ pub use node_ext::inspector;
 #[expect(deprecated, reason = "programs import them from here")]
 pub use node_ext::{address, set_heartbeat};
 
-// The items of the modules, for programs that import them from the root. Without `no_inline`, rustdoc lists them all.
+// The items that existing programs import from the root. Others are only in their modules, because a name such as `Lock`
+// or `Query` would make `use starlings::*` ambiguous beside another glob import. Without `no_inline`, rustdoc lists
+// them all.
 #[cfg(feature = "cache")]
 #[doc(hidden, no_inline)]
 pub use caches::*;
@@ -91,7 +93,10 @@ pub use caches::*;
 pub use inspection::{Holding, Inspector, InspectorMethods, NodeStats, TreeNode};
 #[cfg(feature = "keyed")]
 #[doc(hidden, no_inline)]
-pub use keyed::*;
+pub use keyed::{
+    Evacuate, Evening, HostStats, Keyed, KeyedActors, KeyedError, Kind, KindInfo, Move, MoveCause,
+    ViaKey,
+};
 #[doc(hidden, no_inline)]
 pub use {
     actors::*,

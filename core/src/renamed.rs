@@ -2,6 +2,9 @@
 //!
 //! A deprecated `use` produces no warning, and a type alias has no constructor. So the alias provides the type, and a
 //! glob import provides the constructor of the same name, for expressions and patterns.
+//!
+//! Enums and traits keep their earlier names through a plain `use`, without a warning: a program cannot import variants
+//! through a type alias, and a trait has no alias.
 
 mod constructors {
     #[cfg(feature = "net")]
@@ -11,6 +14,12 @@ mod constructors {
 }
 
 pub use constructors::*;
+#[cfg(feature = "net")]
+pub use starlings_discovery::DiscoveryStrategy as Strategy;
+#[cfg(feature = "keyed")]
+pub use starlings_keyed::RebalanceStatus as Evening;
+#[cfg(feature = "tables")]
+pub use starlings_tables::{HaltReason as Halt, NoQuorumCause as Cause};
 
 /// The earlier name of [`LocalNode`](crate::discovery::LocalNode).
 #[cfg(feature = "net")]
@@ -41,3 +50,13 @@ pub type Claiming = starlings_registry::Claim;
 #[cfg(feature = "registry")]
 #[deprecated = "renamed to `TooManyFacts`"]
 pub type Full = starlings_registry::TooManyFacts;
+
+/// The earlier name of [`DiscoveredNode`](crate::discovery::DiscoveredNode).
+#[cfg(feature = "net")]
+#[deprecated = "renamed to `DiscoveredNode`"]
+pub type Place = starlings_discovery::proto::places::DiscoveredNode;
+
+/// The earlier name of [`PendingWrite`](crate::tables::PendingWrite).
+#[cfg(feature = "tables")]
+#[deprecated = "renamed to `PendingWrite`"]
+pub type Unsettled = starlings_tables::PendingWrite;

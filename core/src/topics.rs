@@ -230,8 +230,8 @@ pub mod nodes {
 /// Finding the other nodes of a cluster through DNS, Kubernetes, a list of hosts or multicast.
 ///
 /// Use discovery when addresses are not known in advance. [`NodeBuilder::discover`] selects a built-in strategy by a
-/// URL such as `dns:shop:4040`. To use another source, implement [`Strategy`](discovery::Strategy), and pass it to
-/// [`NodeBuilder::discover_by`].
+/// URL such as `dns:shop:4040`. To use another source, implement
+/// [`DiscoveryStrategy`](discovery::DiscoveryStrategy), and pass it to [`NodeBuilder::discover_by`].
 ///
 /// ```
 /// use starlings::prelude::*;
@@ -252,10 +252,10 @@ pub mod nodes {
 pub mod discovery {
     #[cfg(feature = "dns")]
     pub use starlings_discovery::DnsQuery;
-    pub use starlings_discovery::proto::places::Place;
+    pub use starlings_discovery::proto::places::DiscoveredNode;
     pub use starlings_discovery::{
-        DiscoveryError, Dns, Hosts, LocalNode, Machine, Multicast, NAMES_PORT, NamedNode, Strategy,
-        StrategyStatus, UrlError, names_at,
+        DiscoveryError, DiscoveryStrategy, Dns, Hosts, LocalNode, Machine, Multicast, NAMES_PORT,
+        NamedNode, StrategyStatus, UrlError, names_at,
     };
     #[cfg(feature = "kubernetes")]
     pub use starlings_discovery::{Kubernetes, Rancher};
@@ -263,7 +263,7 @@ pub mod discovery {
 
     #[doc(hidden)]
     #[expect(deprecated, reason = "programs import them from here")]
-    pub use crate::renamed::{Here, LookError, Looking, Named};
+    pub use crate::renamed::{Here, LookError, Looking, Named, Place, Strategy};
 }
 
 /// The cluster's registry, in which a name identifies one actor on any node.
@@ -354,9 +354,12 @@ pub mod names {
 #[doc(alias("sharding", "virtual actor"))]
 pub mod keyed {
     pub use starlings_keyed::{
-        Evacuate, Evening, HostStats, Keyed, KeyedActors, KeyedError, Kind, KindInfo, Move,
-        MoveCause, ViaKey,
+        Evacuate, HostStats, Keyed, KeyedActors, KeyedError, Kind, KindInfo, Move, MoveCause,
+        RebalanceStatus, ViaKey,
     };
+
+    #[doc(hidden)]
+    pub use crate::renamed::Evening;
 }
 
 /// Process groups: named sets of actors on any nodes, for worker pools, pub/sub and presence.
@@ -461,14 +464,18 @@ pub mod caches {
 #[doc(alias("raft", "consensus", "mnesia", "persistence"))]
 pub mod tables {
     pub use starlings_tables::{
-        Abort, ActorTx, Cause, Halt, Index, KEY_BYTES_MAX, Lock, Locking, Member, ReformError,
-        SaveState, SavedRows, SavedStates, TRANSACTION_BYTES_MAX, Table, TableChanged, TableError,
-        TableKey, TableLagged, TableRows, TableSnapshot, TableStats, TableWatch, Tables,
-        TablesConfig, TextKey, ToKey, Token, Tx, Unsettled, VALUE_BYTES_MAX, Voters, WRITES_MAX,
+        Abort, ActorTx, HaltReason, Index, KEY_BYTES_MAX, Lock, Locking, Member, NoQuorumCause,
+        PendingWrite, ReformError, SaveState, SavedRows, SavedStates, TRANSACTION_BYTES_MAX, Table,
+        TableChanged, TableError, TableKey, TableLagged, TableRows, TableSnapshot, TableStats,
+        TableWatch, Tables, TablesConfig, TextKey, ToKey, Token, Tx, VALUE_BYTES_MAX, Voters,
+        WRITES_MAX,
     };
 
     #[cfg(feature = "keyed")]
     pub use crate::kind_ext::KindExt;
+    #[doc(hidden)]
+    #[expect(deprecated, reason = "programs import them from here")]
+    pub use crate::renamed::{Cause, Halt, Unsettled};
 }
 
 /// Inspecting a running node, this one or another.

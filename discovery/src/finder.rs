@@ -12,8 +12,8 @@ use starlings_runtime::{
 use starlings_transport::Transport;
 use tokio::time::Instant;
 
-use crate::proto::places::{Input, Output, Place, State};
-use crate::strategy::{DiscoveryError, LocalNode, Strategy};
+use crate::proto::places::{DiscoveredNode, Input, Output, State};
+use crate::strategy::{DiscoveryError, DiscoveryStrategy, LocalNode};
 
 /// Timeout of one poll of a strategy.
 const LOOK_MAX: Duration = Duration::from_secs(10);
@@ -23,7 +23,7 @@ const LOOK_MAX: Duration = Duration::from_secs(10);
 pub struct Discovery {
     transport: Arc<Transport>,
     here: LocalNode,
-    strategies: Vec<Arc<dyn Strategy>>,
+    strategies: Vec<Arc<dyn DiscoveryStrategy>>,
     /// Each strategy as it is written in a configuration.
     urls: Vec<String>,
     /// The delays before a node is dialled again.
@@ -54,7 +54,7 @@ impl Discovery {
     pub fn new(
         here: LocalNode,
         transport: Arc<Transport>,
-        strategies: Vec<Arc<dyn Strategy>>,
+        strategies: Vec<Arc<dyn DiscoveryStrategy>>,
         backoff: Backoff,
     ) -> Arc<Self> {
         let state = State::new(here.node.node.clone(), strategies.len());
@@ -89,7 +89,7 @@ impl Discovery {
         let (state, now) = (self.state.lock(), self.start.elapsed());
         let all = self.urls.iter().zip(state.sources());
         let report = all.map(|(url, source)| {
-            let place = |place: &Place| {
+            let place = |place: &DiscoveredNode| {
                 let node = place.node.as_ref().or_else(|| state.node_at(&place.address));
                 (place.address.clone(), node.cloned())
             };
@@ -111,7 +111,7 @@ struct Elapsed;
 /// The outcome of a successful poll.
 #[derive(Debug)]
 struct Polled {
-    places: Vec<Place>,
+    places: Vec<DiscoveredNode>,
     /// The reason, if some of the reported addresses were rejected.
     refused: Option<String>,
     /// The delay until the next poll.
@@ -255,7 +255,7 @@ impl Finder {
                 DiscoveryError(format!("the discovery strategy did not answer within {LOOK_MAX:?}"))
             })??;
             let mut refused = None;
-            found.retain(|Place { address, .. }| {
+            found.retain(|DiscoveredNode { address, .. }| {
                 let checked = transport.check(address);
                 if let Err(why) = &checked {
                     refused = Some(format!("{address:?}: {why}"));

@@ -34,7 +34,8 @@ pub use mesh::mesh;
 #[cfg(feature = "dns")]
 pub use strategy::DnsQuery;
 pub use strategy::{
-    DiscoveryError, Dns, Hosts, LocalNode, Machine, Multicast, PURPOSE, Strategy, UrlError, parse,
+    DiscoveryError, DiscoveryStrategy, Dns, Hosts, LocalNode, Machine, Multicast, PURPOSE,
+    UrlError, parse,
 };
 #[cfg(feature = "kubernetes")]
 pub use strategy::{Kubernetes, Rancher};
@@ -42,5 +43,6 @@ pub use strategy::{Kubernetes, Rancher};
 // Aliases for backward compatibility.
 #[doc(hidden)]
 pub use {
-    DiscoveryError as LookError, LocalNode as Here, NamedNode as Named, StrategyStatus as Looking,
+    DiscoveryError as LookError, DiscoveryStrategy as Strategy, LocalNode as Here,
+    NamedNode as Named, StrategyStatus as Looking,
 };

@@ -9,7 +9,7 @@ use starlings_runtime::{BoxFuture, NodeInstance, Plain};
 use starlings_transport::{Seal, text};
 
 use crate::mapper::Mapper;
-use crate::proto::places::Place;
+use crate::proto::places::DiscoveredNode;
 
 mod dns;
 mod hosts;
@@ -68,7 +68,7 @@ impl LocalNode {
 }
 
 /// A discovery strategy: a source of the addresses of other nodes. Implement it to add your own.
-pub trait Strategy: Send + Sync + fmt::Debug + 'static {
+pub trait DiscoveryStrategy: Send + Sync + fmt::Debug + 'static {
     /// Returns the strategy as it is written in a configuration, such as `dns:shop.internal:4040`. This identifies it
     /// in logs.
     fn url(&self) -> String;
@@ -77,7 +77,10 @@ pub trait Strategy: Send + Sync + fmt::Debug + 'static {
     ///
     /// # Errors
     /// Fails if the source cannot be read. The previous results are kept, and the strategy is polled again.
-    fn look(&self, here: &LocalNode) -> BoxFuture<'static, Result<Vec<Place>, DiscoveryError>>;
+    fn look(
+        &self,
+        here: &LocalNode,
+    ) -> BoxFuture<'static, Result<Vec<DiscoveredNode>, DiscoveryError>>;
 
     /// How long to wait after one poll returns before polling again.
     fn interval(&self) -> Duration {

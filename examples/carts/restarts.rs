@@ -5,8 +5,9 @@ use std::path::Path;
 use std::process::Stdio;
 use std::time::Duration;
 
+use starlings::keyed::RebalanceStatus;
 use starlings::prelude::*;
-use starlings::{Evening, KindInfo, until};
+use starlings::{KindInfo, until};
 use tokio::io::{AsyncBufReadExt as _, BufReader};
 use tokio::process::{Child, Command};
 use tokio::time::Instant;
@@ -59,7 +60,10 @@ impl Shop {
         if at_once {
             self.client.spread("carts").await;
         }
-        until(PATIENCE, async || self.kind().is_some_and(|it| it.evening == Evening::Even)).await?;
+        until(PATIENCE, async || {
+            self.kind().is_some_and(|it| *it.rebalance_status() == RebalanceStatus::Even)
+        })
+        .await?;
         Ok(self.kind().into_iter().flat_map(|kind| kind.nodes.into_values()).collect())
     }
 
@@ -74,7 +78,9 @@ impl Shop {
         let mut lines = BufReader::new(process.stdout.take().ok_or("no output")?).lines();
         let address = lines.next_line().await?.ok_or("a node did not start")?;
         self.nodes.push((process, [name, address]));
-        let is_known = |kind: KindInfo| kind.nodes.len() > len && kind.evening != Evening::Parted;
+        let is_known = |kind: KindInfo| {
+            kind.nodes.len() > len && *kind.rebalance_status() != RebalanceStatus::Parted
+        };
         Ok(until(PATIENCE, async || self.kind().is_some_and(is_known)).await?)
     }
 

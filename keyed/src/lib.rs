@@ -34,8 +34,12 @@ pub use evacuate::Evacuate;
 pub use kind::{HostStats, KeyedActors, Kind};
 #[doc(hidden)]
 pub use locator::locator;
-pub use proto::{Evening, KindInfo, Move, MoveCause};
+pub use proto::{KindInfo, Move, MoveCause, RebalanceStatus};
 #[doc(hidden)]
 pub use service::{child, count_values, drop_backlogs, is_handing_on, is_leaving_shards, withdraw};
 pub use spec::Keyed;
 pub use via::ViaKey;
+
+// An alias for backward compatibility.
+#[doc(hidden)]
+pub use RebalanceStatus as Evening;

@@ -35,7 +35,11 @@ use starlings_runtime::{AnyPid, DeadLetterReason, NodeInstance};
 
 use candidates::Candidates;
 pub use candidates::{Mismatch, Shape};
-pub use report::{Evening, KindInfo, Move, MoveCause};
+pub use report::{KindInfo, Move, MoveCause, RebalanceStatus};
+
+// An alias for backward compatibility.
+#[doc(hidden)]
+pub use RebalanceStatus as Evening;
 use shards::{Context, Shards};
 pub use wire::{
     KIND_BYTES_MAX, SHARDS_MAX as SLOTS_MAX, Shard as Slot, kind_of, shard_of as slot_of,

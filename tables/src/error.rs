@@ -12,7 +12,7 @@ use tokio::time::{Instant, timeout_at};
 
 use crate::effects::Reply;
 use crate::proto::wire::Outcome;
-use crate::proto::{Answer, Cause, Halt, ReformError, WAIT_MAX};
+use crate::proto::{Answer, HaltReason, NoQuorumCause, ReformError, WAIT_MAX};
 
 /// The error of an operation on tables. Nothing has changed, unless the error is `Unknown` or `Forgotten`.
 ///
@@ -30,13 +30,13 @@ pub enum TableError {
     /// No leader was reached within 5 s. Reads also fail with this error until the local replica has caught up for the
     /// first time.
     #[error("no quorum: {0}")]
-    NoQuorum(Cause),
+    NoQuorum(NoQuorumCause),
     /// The write reached a leader, but no outcome arrived within 5 s. It may have been committed: call
-    /// [`Unsettled::settle`] to find out.
+    /// [`PendingWrite::settle`] to find out.
     #[error(
-        "it is not known yet whether the write was committed: call `settle` on this error's `Unsettled` to find out"
+        "it is not known yet whether the write was committed: call `settle` on this error's `PendingWrite` to find out"
     )]
-    Unknown(Unsettled),
+    Unknown(PendingWrite),
     /// The write may have been committed, and unlike with `Unknown`, there is no way to find out. The node has shut down
     /// or changed its Raft group, or the write was a `save` that was merged into a later one whose outcome is unknown, or
     /// the error is an `Unknown` that was received from another node.
@@ -132,7 +132,7 @@ pub enum TableError {
     },
     /// This node has stopped participating in its Raft group.
     #[error(transparent)]
-    Halted(#[from] Halt),
+    Halted(#[from] HaltReason),
     /// `reform` did not form a new Raft group.
     #[error(transparent)]
     Reform(#[from] ReformError),
@@ -232,9 +232,9 @@ impl TableError {
 /// A write whose outcome is not known yet. Its node has asked the Raft group to reject it, unless it is already
 /// committed.
 #[derive(Debug)]
-pub struct Unsettled(pub(crate) oneshot::Receiver<Reply>);
+pub struct PendingWrite(pub(crate) oneshot::Receiver<Reply>);
 
-impl Unsettled {
+impl PendingWrite {
     /// Waits for the outcome: `true` if the write is committed, `false` if it never will be.
     ///
     /// # Errors

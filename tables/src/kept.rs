@@ -16,7 +16,7 @@ use crate::proto::row::Row;
 use crate::proto::rows::Rows;
 use crate::proto::tree::Item as _;
 use crate::proto::wire::Group;
-use crate::proto::{Cause, View};
+use crate::proto::{NoQuorumCause, View};
 use crate::service::Tables;
 
 /// The hosts of keyed actors on this node, by kind.
@@ -92,7 +92,7 @@ impl KeptStore for KeptKeys {
     }
 
     fn awaits_rows(&self) -> bool {
-        matches!(self.0.view(), Err(TableError::NoQuorum(cause)) if cause != Cause::NoCopy)
+        matches!(self.0.view(), Err(TableError::NoQuorum(cause)) if cause != NoQuorumCause::NoCopy)
     }
 
     fn is_replicated_on(&self, nodes: &[AnyPid]) -> bool {

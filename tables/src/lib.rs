@@ -44,11 +44,11 @@ mod watch;
 mod write_window;
 
 pub use config::TablesConfig;
-pub use error::{Abort, TableError, Unsettled};
+pub use error::{Abort, PendingWrite, TableError};
 pub use index::Index;
 pub use lock::{Lock, Locking, Token};
 pub use proto::keys::{TableKey, TextKey, ToKey};
-pub use proto::{Cause, Halt, ReformError};
+pub use proto::{HaltReason, NoQuorumCause, ReformError};
 #[doc(hidden)]
 pub use reform::RemoteReformError;
 pub use saved::{ActorTx, SaveState, SavedRows, SavedStates, StateHosts};
@@ -57,3 +57,7 @@ pub use table::{Table, TableRows, TableSnapshot, TableStats};
 pub use transaction::{KEY_BYTES_MAX, TRANSACTION_BYTES_MAX, Tx, VALUE_BYTES_MAX, WRITES_MAX};
 pub use voters::{Member, Voters};
 pub use watch::{TableChanged, TableLagged, TableWatch};
+
+// Aliases for backward compatibility.
+#[doc(hidden)]
+pub use {HaltReason as Halt, NoQuorumCause as Cause, PendingWrite as Unsettled};

@@ -125,9 +125,9 @@ pub enum Event {
     /// This is to be saved, and [`State::saved`] called then.
     Save(Box<Save>),
     /// The node takes no part any more.
-    Halted(Halt),
+    Halted(HaltReason),
     /// The node has another leader; or has had none for 10 s, and why.
-    Leader(Result<NodeId, Cause>),
+    Leader(Result<NodeId, NoQuorumCause>),
     /// The node shuts down.
     Leaving,
     /// A node has tables that have nothing to do with those of this one.
@@ -139,7 +139,7 @@ pub enum Event {
 /// Why a node has stopped participating in its Raft group. Its tables file is left unchanged.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
-pub enum Halt {
+pub enum HaltReason {
     /// This node's file is an old copy, such as a restored backup: other nodes have seen a later state of it.
     #[error(
         "the tables file is an old copy, and lacks votes or writes that this node has acknowledged: move the file away and restart the node, which will then rejoin"
@@ -163,7 +163,7 @@ pub enum Halt {
 /// Why a node has no leader.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
-pub enum Cause {
+pub enum NoQuorumCause {
     /// These voters are not connected to this node, or do not run tables.
     #[error("these voters are not connected to this node, or do not run tables: {}", names(.0))]
     Missing(Vec<NodeId>),
@@ -201,6 +201,10 @@ pub enum Cause {
     )]
     NoGroup,
 }
+
+// Aliases for backward compatibility.
+#[doc(hidden)]
+pub use {HaltReason as Halt, NoQuorumCause as Cause};
 
 fn names(nodes: &[NodeId]) -> String {
     nodes.iter().map(NodeId::as_str).collect::<Vec<_>>().join(", ")

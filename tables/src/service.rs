@@ -13,7 +13,7 @@ use tokio::time::timeout;
 
 use crate::config::TablesConfig;
 use crate::effects::{Reply, Shared, Writer};
-use crate::error::{TableError, Unsettled};
+use crate::error::{PendingWrite, TableError};
 use crate::kept::KeptKeys;
 use crate::lock::Holder;
 use crate::proto::wire::{Group, Outcome};
@@ -263,8 +263,8 @@ impl Tables {
             Ok(Ok(Reply::Now(Answer::Forgotten | Answer::Unknown)) | Err(_)) => {
                 Err(TableError::Forgotten)
             }
-            Ok(Ok(Reply::Later(later))) => Err(TableError::Unknown(Unsettled(later))),
-            Err(_) => Err(TableError::Unknown(Unsettled(reply))),
+            Ok(Ok(Reply::Later(later))) => Err(TableError::Unknown(PendingWrite(later))),
+            Err(_) => Err(TableError::Unknown(PendingWrite(reply))),
         }
     }
 }

@@ -7,7 +7,7 @@ use crate::catalog::{LOCKS, NAMES};
 use crate::error::TableError;
 use crate::proto::keys::Span;
 use crate::proto::tree::Item as _;
-use crate::proto::{Cause, State, is_of};
+use crate::proto::{NoQuorumCause, State, is_of};
 use crate::service::Tables;
 
 /// The members of the Raft group, as one node sees them.
@@ -98,11 +98,11 @@ impl Tables {
     pub fn check_ready(&self) -> Result<(), TableError> {
         let trouble = self.trouble();
         let TableError::NoQuorum(cause) = &trouble else { return Err(trouble) };
-        if *cause == Cause::Stuck(self.node().name().clone()) {
+        if *cause == NoQuorumCause::Stuck(self.node().name().clone()) {
             return Err(trouble);
         }
         if self.driver().read(State::lacks_vote) {
-            return Err(TableError::NoQuorum(Cause::CatchingUp));
+            return Err(TableError::NoQuorum(NoQuorumCause::CatchingUp));
         }
         Ok(())
     }

@@ -4,7 +4,7 @@ use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 
 use starlings_discovery::{
-    Discovery, LocalNode, Locator, Machine, Mapper, NAMES_PURPOSE, PURPOSE, Strategy,
+    Discovery, DiscoveryStrategy, LocalNode, Locator, Machine, Mapper, NAMES_PURPOSE, PURPOSE,
     StrategyStatus, UrlError, parse,
 };
 use starlings_runtime::{ChildSpec, Node};
@@ -20,7 +20,7 @@ const NAMES: &str = "STARLINGS_NAMES";
 #[derive(Debug, Default)]
 pub(crate) struct DiscoveryConfig {
     pub(crate) urls: Vec<String>,
-    pub(crate) strategies: Vec<Arc<dyn Strategy>>,
+    pub(crate) strategies: Vec<Arc<dyn DiscoveryStrategy>>,
     pub(crate) port_mapper: PortMapper,
 }
 

@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use starlings_discovery::Strategy;
+use starlings_discovery::DiscoveryStrategy;
 use starlings_runtime::{NodeId, Simulator};
 use starlings_transport::{
     AllowPeers, AutoConnect, Compress, Cookie, MembershipConfig, Pipe, TcpPipe, TransportConfig,
@@ -177,7 +177,7 @@ impl NodeBuilder {
 
     /// Like [`NodeBuilder::discover`], but takes a strategy as a value: your own, or one from
     /// [`discovery`](crate::discovery).
-    pub fn discover_by(mut self, strategy: impl Strategy) -> Self {
+    pub fn discover_by(mut self, strategy: impl DiscoveryStrategy) -> Self {
         self.net.discovery.strategies.push(Arc::new(strategy));
         self
     }

@@ -34,15 +34,19 @@ const LEFT_WAIT: Duration = Duration::from_secs(30);
 
 /// An address at which a discovery strategy expects a node.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Place {
+pub struct DiscoveredNode {
     /// The address to dial.
     pub address: String,
     /// The node's name, if the strategy knows it.
     pub node: Option<NodeId>,
 }
 
-impl Place {
-    /// Creates a place from an IP address and a port, without a node name.
+// An alias for backward compatibility.
+#[doc(hidden)]
+pub use DiscoveredNode as Place;
+
+impl DiscoveredNode {
+    /// Creates one from an IP address and a port, without a node name.
     #[must_use]
     pub fn at(ip: IpAddr, port: u16) -> Self {
         Self { address: SocketAddr::new(ip, port).to_string(), node: None }
@@ -57,7 +61,7 @@ pub enum Input {
         /// The index of the strategy.
         strategy: usize,
         /// All addresses that the strategy knows.
-        places: Vec<Place>,
+        places: Vec<DiscoveredNode>,
         /// The reason, if some of the reported addresses were rejected.
         refused: Option<String>,
         /// The delay until the next poll.
@@ -105,7 +109,7 @@ pub enum Output {
 #[derive(Debug, Clone, Default)]
 pub struct Source {
     /// The places of its last answer.
-    pub places: BTreeSet<Place>,
+    pub places: BTreeSet<DiscoveredNode>,
     /// Why the last poll failed, or why part of its result was ignored.
     pub error: Option<String>,
     /// When the next poll is due, or `None` while a poll is in progress.
@@ -221,7 +225,7 @@ impl State {
         &mut self,
         now: Duration,
         strategy: usize,
-        mut places: Vec<Place>,
+        mut places: Vec<DiscoveredNode>,
         refused: Option<String>,
         again_after: Duration,
     ) {

@@ -3,8 +3,8 @@
 use starlings_runtime::BoxFuture;
 
 use super::url::with_port;
-use super::{DiscoveryError, LocalNode, Strategy};
-use crate::proto::places::Place;
+use super::{DiscoveryError, DiscoveryStrategy, LocalNode};
+use crate::proto::places::DiscoveredNode;
 
 #[cfg(feature = "dns")]
 mod query;
@@ -38,16 +38,19 @@ impl Dns {
     }
 }
 
-impl Strategy for Dns {
+impl DiscoveryStrategy for Dns {
     fn url(&self) -> String {
         format!("dns:{}:{}", self.name, self.port)
     }
 
-    fn look(&self, _: &LocalNode) -> BoxFuture<'static, Result<Vec<Place>, DiscoveryError>> {
+    fn look(
+        &self,
+        _: &LocalNode,
+    ) -> BoxFuture<'static, Result<Vec<DiscoveredNode>, DiscoveryError>> {
         let Self { name, port } = self.clone();
         Box::pin(async move {
             let found = tokio::net::lookup_host((name, port)).await.map_err(DiscoveryError::of)?;
-            Ok(found.map(|at| Place::at(at.ip(), at.port())).collect())
+            Ok(found.map(|at| DiscoveredNode::at(at.ip(), at.port())).collect())
         })
     }
 }

@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use starlings_runtime::BoxFuture;
 
-use super::{DiscoveryError, INTERVAL_LOCAL, LocalNode, Strategy, read};
-use crate::proto::places::Place;
+use super::{DiscoveryError, DiscoveryStrategy, INTERVAL_LOCAL, LocalNode, read};
+use crate::proto::places::DiscoveredNode;
 
 /// Discovers nodes from a fixed list, or from a file.
 ///
@@ -56,14 +56,14 @@ fn words(text: &str) -> impl Iterator<Item = &str> {
     words.filter(|word| !word.is_empty())
 }
 
-fn place(word: &str) -> Result<Place, DiscoveryError> {
+fn place(word: &str) -> Result<DiscoveredNode, DiscoveryError> {
     let (node, address) = word.split_once('=').map_or((None, word), |(node, at)| (Some(node), at));
     let node =
         node.map(|node| node.parse().map_err(|error| DiscoveryError(format!("{node:?}: {error}"))));
-    Ok(Place { address: address.to_owned(), node: node.transpose()? })
+    Ok(DiscoveredNode { address: address.to_owned(), node: node.transpose()? })
 }
 
-impl Strategy for Hosts {
+impl DiscoveryStrategy for Hosts {
     fn url(&self) -> String {
         match &self.0 {
             Source::List(text) => format!("hosts:{text}"),
@@ -71,7 +71,10 @@ impl Strategy for Hosts {
         }
     }
 
-    fn look(&self, _: &LocalNode) -> BoxFuture<'static, Result<Vec<Place>, DiscoveryError>> {
+    fn look(
+        &self,
+        _: &LocalNode,
+    ) -> BoxFuture<'static, Result<Vec<DiscoveredNode>, DiscoveryError>> {
         let from = self.0.clone();
         Box::pin(async move {
             match from {
@@ -79,7 +82,8 @@ impl Strategy for Hosts {
                 Source::File(path) => {
                     let text = read(&path).await?;
                     // An entry with an invalid name is reported as an invalid address. The other entries are used.
-                    let wrong = |word: &str| Place { address: word.to_owned(), node: None };
+                    let wrong =
+                        |word: &str| DiscoveredNode { address: word.to_owned(), node: None };
                     Ok(words(&text)
                         .map(|word| place(word).unwrap_or_else(|_| wrong(word)))
                         .collect())

@@ -27,8 +27,8 @@ use tokio::time::{Instant, timeout_at};
 
 use super::http::{Answer, Server};
 use super::url::{options, with_port};
-use super::{DiscoveryError, INTERVAL, LocalNode, Strategy, read};
-use crate::proto::places::Place;
+use super::{DiscoveryError, DiscoveryStrategy, INTERVAL, LocalNode, read};
+use crate::proto::places::DiscoveredNode;
 use objects::{List, Objects};
 
 mod objects;
@@ -177,7 +177,7 @@ impl Query {
         &self,
         watch_state: &mut Option<WatchState>,
         is_watching: &AtomicBool,
-    ) -> Result<Vec<Place>, DiscoveryError> {
+    ) -> Result<Vec<DiscoveredNode>, DiscoveryError> {
         let is_first = watch_state.is_none();
         if let Some(known) = watch_state {
             let Err(error) = self.watch(known).await else {
@@ -279,7 +279,7 @@ impl Query {
     }
 }
 
-impl Strategy for Kubernetes {
+impl DiscoveryStrategy for Kubernetes {
     fn url(&self) -> String {
         let Query { kind, port, namespace, .. } = &self.query;
         let (Kind::Service(name) | Kind::Pods(name)) = kind;
@@ -288,7 +288,10 @@ impl Strategy for Kubernetes {
         format!("kubernetes:{name}{port}{}", namespace.unwrap_or_default())
     }
 
-    fn look(&self, _: &LocalNode) -> BoxFuture<'static, Result<Vec<Place>, DiscoveryError>> {
+    fn look(
+        &self,
+        _: &LocalNode,
+    ) -> BoxFuture<'static, Result<Vec<DiscoveredNode>, DiscoveryError>> {
         let query = self.query.clone();
         let watch_state = Arc::clone(&self.watch_state);
         let is_watching = Arc::clone(&self.is_watching);

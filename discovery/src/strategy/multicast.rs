@@ -22,9 +22,9 @@ use tokio::net::UdpSocket;
 use tokio::sync::Mutex;
 use tokio::time::{Instant, sleep_until};
 
-use super::{DiscoveryError, LocalNode, Strategy};
+use super::{DiscoveryError, DiscoveryStrategy, LocalNode};
 use crate::interfaces::interfaces;
-use crate::proto::places::{PLACES_MAX, Place};
+use crate::proto::places::{DiscoveredNode, PLACES_MAX};
 
 /// The domain separator of the seal that authenticates multicast datagrams.
 pub const PURPOSE: &str = "starlings multicast 1 ";
@@ -85,7 +85,7 @@ impl Multicast {
     }
 }
 
-impl Strategy for Multicast {
+impl DiscoveryStrategy for Multicast {
     fn url(&self) -> String {
         if self.group == GROUP {
             "multicast:".to_owned()
@@ -94,7 +94,10 @@ impl Strategy for Multicast {
         }
     }
 
-    fn look(&self, here: &LocalNode) -> BoxFuture<'static, Result<Vec<Place>, DiscoveryError>> {
+    fn look(
+        &self,
+        here: &LocalNode,
+    ) -> BoxFuture<'static, Result<Vec<DiscoveredNode>, DiscoveryError>> {
         let group = self.group;
         let listener = Arc::clone(&self.listener);
         let here = here.clone();
@@ -213,7 +216,7 @@ impl Listener {
     }
 
     /// Announces this node, and listens for one round.
-    async fn round(&mut self, here: &LocalNode) -> Vec<Place> {
+    async fn round(&mut self, here: &LocalNode) -> Vec<DiscoveredNode> {
         let is_first = self.number == 0;
         if !is_first {
             // An interface may have come or gone.
@@ -247,7 +250,7 @@ impl Listener {
         }
         self.heard.retain(|_, heard| heard.at.elapsed() < SILENCE_MAX);
         let place = |(node, heard): (&NodeId, &Heard)| {
-            Some(Place { address: heard.address.clone()?, node: Some(node.clone()) })
+            Some(DiscoveredNode { address: heard.address.clone()?, node: Some(node.clone()) })
         };
         self.heard.iter().filter_map(place).collect()
     }
@@ -368,7 +371,7 @@ mod tests {
     #[tokio::test]
     async fn nodes_with_one_cookie_hear_each_other() {
         let group = group();
-        let place = |name: &str| Place {
+        let place = |name: &str| DiscoveredNode {
             address: format!("127.0.0.1:{}", name.len()),
             node: Some(format!("{name}@h").parse().unwrap()),
         };

@@ -7,8 +7,8 @@ use starlings_runtime::BoxFuture;
 
 use super::http::Server;
 use super::url::{options, with_port};
-use super::{DiscoveryError, LocalNode, Strategy};
-use crate::proto::places::Place;
+use super::{DiscoveryError, DiscoveryStrategy, LocalNode};
+use crate::proto::places::DiscoveredNode;
 
 /// The default address of the metadata service.
 const SERVER: (&str, u16) = ("rancher-metadata", 80);
@@ -58,12 +58,15 @@ impl Rancher {
     }
 }
 
-impl Strategy for Rancher {
+impl DiscoveryStrategy for Rancher {
     fn url(&self) -> String {
         format!("rancher:{}", self.port)
     }
 
-    fn look(&self, _: &LocalNode) -> BoxFuture<'static, Result<Vec<Place>, DiscoveryError>> {
+    fn look(
+        &self,
+        _: &LocalNode,
+    ) -> BoxFuture<'static, Result<Vec<DiscoveredNode>, DiscoveryError>> {
         let Self { port, server: (host, at) } = self.clone();
         Box::pin(async move {
             let server = Server { host, port: at, tls: None };
@@ -71,7 +74,7 @@ impl Strategy for Rancher {
             // A container that is still starting has no address yet.
             let ip = |it: Container| it.primary_ip.or_else(|| it.ips?.into_iter().flatten().next());
             let found = service.containers.into_iter().filter_map(ip);
-            Ok(found.map(|ip| Place::at(ip, port)).collect())
+            Ok(found.map(|ip| DiscoveredNode::at(ip, port)).collect())
         })
     }
 }

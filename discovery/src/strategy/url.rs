@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use super::{Dns, Hosts, Machine, Multicast, Strategy};
+use super::{DiscoveryStrategy, Dns, Hosts, Machine, Multicast};
 
 /// Why a string could not be parsed as a discovery strategy.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -30,7 +30,7 @@ pub enum UrlError {
 ///
 /// # Errors
 /// Any [`UrlError`].
-pub fn parse(url: &str) -> Result<Arc<dyn Strategy>, UrlError> {
+pub fn parse(url: &str) -> Result<Arc<dyn DiscoveryStrategy>, UrlError> {
     let url = url.trim();
     let unknown = || UrlError::Unknown(url.to_owned());
     let (kind, rest) = url.split_once(':').ok_or_else(unknown)?;
@@ -47,9 +47,9 @@ pub fn parse(url: &str) -> Result<Arc<dyn Strategy>, UrlError> {
     parsed.map_err(|why| UrlError::Bad { url: url.to_owned(), why })
 }
 
-type Parsed = Result<Arc<dyn Strategy>, String>;
+type Parsed = Result<Arc<dyn DiscoveryStrategy>, String>;
 
-fn shared(strategy: impl Strategy) -> Arc<dyn Strategy> {
+fn shared(strategy: impl DiscoveryStrategy) -> Arc<dyn DiscoveryStrategy> {
     Arc::new(strategy)
 }
 

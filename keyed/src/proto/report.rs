@@ -23,8 +23,19 @@ pub struct KindInfo {
     pub free: usize,
     /// The shards that are moving to or from a node.
     pub moves: Vec<Move>,
-    /// The state of rebalancing.
-    pub evening: Evening,
+    /// What [`KindInfo::rebalance_status`] returns.
+    #[doc(hidden)]
+    #[deprecated = "use the method `rebalance_status`"]
+    pub evening: RebalanceStatus,
+}
+
+impl KindInfo {
+    /// Returns whether the shards are balanced, are moving, or are waiting to be rebalanced.
+    #[must_use]
+    #[expect(deprecated, reason = "the field is deprecated only for programs")]
+    pub const fn rebalance_status(&self) -> &RebalanceStatus {
+        &self.evening
+    }
 }
 
 /// A shard (slot) that is moving between nodes. Calls to its keys wait until the move is complete.
@@ -54,7 +65,7 @@ pub enum MoveCause {
 /// The state of rebalancing for the shards (slots) of a keyed actor type.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
-pub enum Evening {
+pub enum RebalanceStatus {
     /// The shards are balanced: each node has its share.
     Even,
     /// Shards are moving, or are about to move.
@@ -69,14 +80,17 @@ pub enum Evening {
     Mismatch(String),
 }
 
+#[expect(deprecated, reason = "the field `evening` is deprecated only for programs")]
 pub(super) fn of(now: Duration, names: &names::State, name: &Key, kind: &Kind) -> KindInfo {
     let nodes = kind.candidates.hosts().map(|host| (host.node().clone(), 0)).collect();
     let moves = Vec::new();
-    let evening = Evening::Even;
+    let evening = RebalanceStatus::Even;
     let mut info = KindInfo { name: name.as_str().to_owned(), nodes, free: 0, moves, evening };
     let shards = match kind.candidates.shape() {
         Some(Ok(shape)) => shape.slots,
-        Some(Err(why)) => return KindInfo { evening: Evening::Mismatch(why.to_string()), ..info },
+        Some(Err(why)) => {
+            return KindInfo { evening: RebalanceStatus::Mismatch(why.to_string()), ..info };
+        }
         None => 0,
     };
     for shard in 0..shards {
@@ -105,11 +119,11 @@ pub(super) fn of(now: Duration, names: &names::State, name: &Key, kind: &Kind) -
     let spread = counts().max().zip(counts().min());
     let is_still = info.free == 0 && info.moves.is_empty();
     info.evening = if !kind.candidates.see_each_other() {
-        Evening::Parted
+        RebalanceStatus::Parted
     } else if is_still && spread.is_none_or(|(most, least)| most - least <= 1) {
-        Evening::Even
+        RebalanceStatus::Even
     } else {
-        quiet_in.filter(|_| is_still).map_or(Evening::UnderWay, Evening::After)
+        quiet_in.filter(|_| is_still).map_or(RebalanceStatus::UnderWay, RebalanceStatus::After)
     };
     info
 }
@@ -128,7 +142,7 @@ impl fmt::Display for MoveCause {
     }
 }
 
-impl fmt::Display for Evening {
+impl fmt::Display for RebalanceStatus {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Even => f.write_str("the shards are balanced"),

@@ -3,8 +3,9 @@
 use std::time::Duration;
 
 use serde_json::{Map, Value, json};
+use starlings::keyed::RebalanceStatus;
 use starlings::prelude::*;
-use starlings::{AnyPid, Evening, KindInfo, MoveCause, Standbys};
+use starlings::{AnyPid, KindInfo, MoveCause, Standbys};
 
 use super::methods::as_arguments;
 use crate::failure::Failure;
@@ -40,7 +41,8 @@ pub(super) async fn placed(session: &mut Session, mut words: Words<'_>) -> Outco
             kind.name.clone(),
             kind_to_json(&kind, &nodes, cause_in_json, rebalancing_in_json),
         );
-        let readable = kind_to_json(&kind, &nodes, MoveCause::to_string, Evening::to_string);
+        let readable =
+            kind_to_json(&kind, &nodes, MoveCause::to_string, RebalanceStatus::to_string);
         for_people.insert(kind.name, readable);
     }
     if wanted.is_some() && names.is_empty() && kinds.is_empty() {
@@ -86,7 +88,7 @@ fn kind_to_json(
     kind: &KindInfo,
     nodes: &Map<String, Value>,
     cause_text: fn(&MoveCause) -> String,
-    rebalancing_text: fn(&Evening) -> String,
+    rebalancing_text: fn(&RebalanceStatus) -> String,
 ) -> Value {
     let moves = kind.moves.iter().take(MOVES_SHOWN).map(|it| {
         let to = if let MoveCause::EvenedOutTo(to) = &it.cause { Some(to.as_str()) } else { None };
@@ -97,7 +99,7 @@ fn kind_to_json(
         "free": kind.free,
         "moving": kind.moves.len(),
         "moves": moves.collect::<Vec<_>>(),
-        "evening": rebalancing_text(&kind.evening),
+        "evening": rebalancing_text(kind.rebalance_status()),
     })
 }
 
@@ -112,14 +114,14 @@ fn cause_in_json(cause: &MoveCause) -> String {
 }
 
 /// Scripts compare these texts too.
-fn rebalancing_in_json(evening: &Evening) -> String {
-    match evening {
-        Evening::Even => "even".to_owned(),
-        Evening::UnderWay => "slots move, or are about to".to_owned(),
-        Evening::After(time) => format!("slots move in {} s", time.as_secs() + 1),
-        Evening::Parted => "some nodes do not see each other".to_owned(),
-        Evening::Mismatch(why) => format!("declared differently: {why}"),
-        _ => evening.to_string(),
+fn rebalancing_in_json(status: &RebalanceStatus) -> String {
+    match status {
+        RebalanceStatus::Even => "even".to_owned(),
+        RebalanceStatus::UnderWay => "slots move, or are about to".to_owned(),
+        RebalanceStatus::After(time) => format!("slots move in {} s", time.as_secs() + 1),
+        RebalanceStatus::Parted => "some nodes do not see each other".to_owned(),
+        RebalanceStatus::Mismatch(why) => format!("declared differently: {why}"),
+        _ => status.to_string(),
     }
 }
 

@@ -7,7 +7,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use starlings_runtime::NodeId;
 
 use super::{TableError, counted};
-use crate::proto::{Cause, Halt, ReformError};
+use crate::proto::{HaltReason, NoQuorumCause, ReformError};
 
 #[derive(Serialize, Deserialize)]
 #[serde(rename = "TableError")]
@@ -117,49 +117,49 @@ fn error_from(kind: &str, details: &[&str]) -> Option<TableError> {
     })
 }
 
-fn details_of_cause(cause: &Cause) -> Vec<String> {
+fn details_of_cause(cause: &NoQuorumCause) -> Vec<String> {
     use std::slice::from_ref;
     let (name, nodes): (_, &[NodeId]) = match cause {
-        Cause::Missing(nodes) => ("Missing", nodes),
-        Cause::ListsDiffer(node) => ("ListsDiffer", from_ref(node)),
-        Cause::OtherGroup(node) => ("OtherGroup", from_ref(node)),
-        Cause::MajorityLost => ("MajorityLost", &[]),
-        Cause::NoCopy => ("NoCopy", &[]),
-        Cause::Stuck(node) => ("Stuck", from_ref(node)),
-        Cause::Electing => ("Electing", &[]),
-        Cause::CatchingUp => ("CatchingUp", &[]),
-        Cause::NoGroup => ("NoGroup", &[]),
+        NoQuorumCause::Missing(nodes) => ("Missing", nodes),
+        NoQuorumCause::ListsDiffer(node) => ("ListsDiffer", from_ref(node)),
+        NoQuorumCause::OtherGroup(node) => ("OtherGroup", from_ref(node)),
+        NoQuorumCause::MajorityLost => ("MajorityLost", &[]),
+        NoQuorumCause::NoCopy => ("NoCopy", &[]),
+        NoQuorumCause::Stuck(node) => ("Stuck", from_ref(node)),
+        NoQuorumCause::Electing => ("Electing", &[]),
+        NoQuorumCause::CatchingUp => ("CatchingUp", &[]),
+        NoQuorumCause::NoGroup => ("NoGroup", &[]),
     };
     [name].into_iter().chain(nodes.iter().map(NodeId::as_str)).map(str::to_owned).collect()
 }
 
-fn cause_from(name: &str, nodes: &[&str]) -> Option<Cause> {
+fn cause_from(name: &str, nodes: &[&str]) -> Option<NoQuorumCause> {
     let mut nodes = nodes.iter().map(|node| node.parse().ok());
     Some(match name {
-        "Missing" => Cause::Missing(nodes.collect::<Option<_>>()?),
-        "ListsDiffer" => Cause::ListsDiffer(nodes.next()??),
-        "OtherGroup" => Cause::OtherGroup(nodes.next()??),
-        "MajorityLost" => Cause::MajorityLost,
-        "NoCopy" => Cause::NoCopy,
-        "Stuck" => Cause::Stuck(nodes.next()??),
-        "Electing" => Cause::Electing,
-        "CatchingUp" => Cause::CatchingUp,
-        "NoGroup" => Cause::NoGroup,
+        "Missing" => NoQuorumCause::Missing(nodes.collect::<Option<_>>()?),
+        "ListsDiffer" => NoQuorumCause::ListsDiffer(nodes.next()??),
+        "OtherGroup" => NoQuorumCause::OtherGroup(nodes.next()??),
+        "MajorityLost" => NoQuorumCause::MajorityLost,
+        "NoCopy" => NoQuorumCause::NoCopy,
+        "Stuck" => NoQuorumCause::Stuck(nodes.next()??),
+        "Electing" => NoQuorumCause::Electing,
+        "CatchingUp" => NoQuorumCause::CatchingUp,
+        "NoGroup" => NoQuorumCause::NoGroup,
         _ => return None,
     })
 }
 
-const fn name_of_halt(halt: Halt) -> &'static str {
+const fn name_of_halt(halt: HaltReason) -> &'static str {
     match halt {
-        Halt::Backup => "Backup",
-        Halt::Diverged => "Diverged",
-        Halt::LaterBuild => "LaterBuild",
-        Halt::Twin => "Twin",
+        HaltReason::Backup => "Backup",
+        HaltReason::Diverged => "Diverged",
+        HaltReason::LaterBuild => "LaterBuild",
+        HaltReason::Twin => "Twin",
     }
 }
 
-fn halt_from(name: &str) -> Option<Halt> {
-    let all = [Halt::Backup, Halt::Diverged, Halt::LaterBuild, Halt::Twin];
+fn halt_from(name: &str) -> Option<HaltReason> {
+    let all = [HaltReason::Backup, HaltReason::Diverged, HaltReason::LaterBuild, HaltReason::Twin];
     all.into_iter().find(|halt| name_of_halt(*halt) == name)
 }
 

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use starlings_runtime::NodeId;
 
-use super::{Cause, Event};
+use super::{Event, NoQuorumCause};
 
 /// How long a node has had no leader before that is logged. 10 s: longer than an election after a silent leader.
 const LEADERLESS_MAX: Duration = Duration::from_secs(10);
@@ -16,9 +16,9 @@ const CAUSE_AGE_MIN: Duration = Duration::from_secs(2);
 pub(super) struct LeaderChanges {
     /// When a leader was last known, or the node began.
     led_at: Duration,
-    latest: Option<Result<NodeId, Cause>>,
+    latest: Option<Result<NodeId, NoQuorumCause>>,
     changed_at: Duration,
-    told: Option<Result<NodeId, Cause>>,
+    told: Option<Result<NodeId, NoQuorumCause>>,
 }
 
 impl LeaderChanges {
@@ -27,7 +27,11 @@ impl LeaderChanges {
     }
 
     /// Records the leader, or why there is none. Returns an event if that has changed.
-    pub(super) fn note(&mut self, now: Duration, leader: Result<NodeId, Cause>) -> Option<Event> {
+    pub(super) fn note(
+        &mut self,
+        now: Duration,
+        leader: Result<NodeId, NoQuorumCause>,
+    ) -> Option<Event> {
         self.led_at = if leader.is_ok() { now } else { self.led_at };
         if self.latest.as_ref() != Some(&leader) {
             self.latest = Some(leader.clone());
@@ -51,10 +55,10 @@ mod tests {
         let mut changes = LeaderChanges::new(Duration::ZERO);
         let mut is_logged =
             |second, cause| changes.note(Duration::from_secs(second), Err(cause)).is_some();
-        assert!(!is_logged(0, Cause::Electing));
-        assert!(is_logged(10, Cause::Electing));
-        assert!(!is_logged(12, Cause::MajorityLost));
-        assert!(!is_logged(13, Cause::NoCopy));
-        assert!(is_logged(15, Cause::NoCopy));
+        assert!(!is_logged(0, NoQuorumCause::Electing));
+        assert!(is_logged(10, NoQuorumCause::Electing));
+        assert!(!is_logged(12, NoQuorumCause::MajorityLost));
+        assert!(!is_logged(13, NoQuorumCause::NoCopy));
+        assert!(is_logged(15, NoQuorumCause::NoCopy));
     }
 }

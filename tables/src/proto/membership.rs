@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use starlings_runtime::{NodeId, NodeInstance};
 
 use super::wire::{Config, Group, Hello, HelloTail, Mark, MemberId, Position, Standing};
-use super::{Cause, Random};
+use super::{NoQuorumCause, Random};
 
 /// Most voters of a Raft group. Each write waits for a quorum of them.
 pub const VOTERS_MAX: usize = 7;
@@ -354,7 +354,12 @@ impl Membership {
     }
 
     /// Why this node has no leader.
-    pub(super) fn cause(&self, me: MemberId, config: Option<&Config>, has_leader: bool) -> Cause {
+    pub(super) fn cause(
+        &self,
+        me: MemberId,
+        config: Option<&Config>,
+        has_leader: bool,
+    ) -> NoQuorumCause {
         let missing = self.listed(&self.list).filter(|(_, hello)| hello.is_none());
         let missing: Vec<_> = missing.map(|(name, _)| name.clone()).collect();
         let is_led = self
@@ -372,14 +377,16 @@ impl Membership {
         ) {
             // A majority that has a leader of which this node does not hear elects no other.
             _ if has_quorum && (has_leader || !is_led || (is_voter && missing.is_empty())) => {
-                Cause::Electing
+                NoQuorumCause::Electing
             }
-            (Some(node), _) if self.group.is_some() => Cause::OtherGroup(node.clone()),
-            (_, Some(node)) => Cause::ListsDiffer(node.clone()),
-            _ if !missing.is_empty() => Cause::Missing(missing),
-            _ if is_led => Cause::NoCopy,
-            (stranger, _) if stranger.is_some() || self.group.is_some() => Cause::MajorityLost,
-            _ => Cause::Electing,
+            (Some(node), _) if self.group.is_some() => NoQuorumCause::OtherGroup(node.clone()),
+            (_, Some(node)) => NoQuorumCause::ListsDiffer(node.clone()),
+            _ if !missing.is_empty() => NoQuorumCause::Missing(missing),
+            _ if is_led => NoQuorumCause::NoCopy,
+            (stranger, _) if stranger.is_some() || self.group.is_some() => {
+                NoQuorumCause::MajorityLost
+            }
+            _ => NoQuorumCause::Electing,
         }
     }
 }

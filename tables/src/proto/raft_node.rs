@@ -9,7 +9,7 @@ use super::log::Outgoing;
 use super::membership::Membership;
 use super::replica::Replica;
 use super::wire::{Body, Group, MemberId, Position, Standing};
-use super::{Halt, Random, SILENCE_MAX, Sizes};
+use super::{HaltReason, Random, SILENCE_MAX, Sizes};
 
 /// Messages with a higher term are ignored: no correct member reaches it.
 const TERM_MAX: u64 = 1 << 62;
@@ -142,7 +142,7 @@ impl RaftNode {
         from: MemberId,
         body: Body,
         outgoing: &mut Outgoing,
-    ) -> Result<(), Halt> {
+    ) -> Result<(), HaltReason> {
         let term_before = self.replica.log.term();
         let log = &mut self.replica.log;
         match body {

@@ -4,7 +4,7 @@ use super::log::{Diverged, HardState, Log};
 use super::snapshot_transfer::SnapshotReceiver;
 use super::store::{Snapshot, Store, UnknownOp};
 use super::wire::{Append, Appended, Echo, Entry, MemberId, Piece};
-use super::{Halt, Sizes};
+use super::{HaltReason, Sizes};
 
 /// Terms and indexes above this are of no honest member: the core would overflow.
 const NUMBER_MAX: u64 = 1 << 62;
@@ -84,7 +84,7 @@ impl Replica {
         &mut self,
         from: MemberId,
         append: &Append,
-    ) -> Result<Option<Appended>, Halt> {
+    ) -> Result<Option<Appended>, HaltReason> {
         let Append { term, saved, echo, before, ref entries, .. } = *append;
         let terms = entries
             .iter()
@@ -98,9 +98,9 @@ impl Replica {
         let is_current = term >= self.log.term();
         let has_fitted =
             is_current && (self.log.has(before) || before.index < self.log.snapshot_index());
-        self.log.on_append(from, append).map_err(|Diverged| Halt::Diverged)?;
+        self.log.on_append(from, append).map_err(|Diverged| HaltReason::Diverged)?;
         if self.log.stable_index() < self.last_applied {
-            return Err(Halt::Diverged);
+            return Err(HaltReason::Diverged);
         }
         let last = self.log.last();
         let me = self.log.me();
@@ -140,17 +140,17 @@ impl Replica {
     }
 
     /// Applies the entries that are committed.
-    pub(super) fn apply(&mut self) -> Result<(), Halt> {
+    pub(super) fn apply(&mut self) -> Result<(), HaltReason> {
         self.commit_index = self.commit_index.max(self.commit_index());
         self.apply_up_to(self.commit_index())
     }
 
     /// Applies the entries up to one, committed or not.
-    pub(super) fn apply_up_to(&mut self, last: u64) -> Result<(), Halt> {
+    pub(super) fn apply_up_to(&mut self, last: u64) -> Result<(), HaltReason> {
         for (index, entry) in (self.last_applied + 1..=last).zip(self.log.after(self.last_applied))
         {
             if let Entry::Ops(batches) = entry {
-                self.store.apply(index, batches).map_err(|UnknownOp| Halt::LaterBuild)?;
+                self.store.apply(index, batches).map_err(|UnknownOp| HaltReason::LaterBuild)?;
             }
             self.last_applied = index;
             self.bytes_since_snapshot =

@@ -23,7 +23,7 @@ use super::store::Snapshot;
 use super::wire::{
     Body, Config, Group, HELLO, Hello, HelloTail, MEMBER, Mark, MemberId, OP_MAX, Route, Standing,
 };
-use super::{Cause, Event, HEARTBEAT, Halt, Random, Sizes, View};
+use super::{Event, HEARTBEAT, HaltReason, NoQuorumCause, Random, Sizes, View};
 
 type Outbox = Vec<Output<Event>>;
 
@@ -66,7 +66,7 @@ pub struct State {
     client: Client,
     file: Option<Persistence>,
     opened: Mark,
-    halt: Option<Halt>,
+    halt: Option<HaltReason>,
     is_halt_reported: bool,
     last_hello: LastHello,
     /// Its latest round: see [`HelloTail`].
@@ -301,23 +301,23 @@ impl State {
 
     /// Why it takes no part any more, if so.
     #[must_use]
-    pub const fn halt(&self) -> Option<Halt> {
+    pub const fn halt(&self) -> Option<HaltReason> {
         self.halt
     }
 
     /// Why it has no leader.
     #[must_use]
-    pub fn cause(&self) -> Cause {
+    pub fn cause(&self) -> NoQuorumCause {
         if self.last_hello.standing.is_stuck {
-            return Cause::Stuck(self.me.node.clone());
+            return NoQuorumCause::Stuck(self.me.node.clone());
         }
         if !self.may_bootstrap && self.raft.is_none() && self.membership.are_all_without_group() {
-            return Cause::NoGroup;
+            return NoQuorumCause::NoGroup;
         }
         let config = self.config().filter(|config| !config.is_quorum(|id| self.is_up(id)));
         let voters = config.into_iter().flat_map(|it| it.members().filter(|id| it.is_voter(*id)));
         match voters.filter(|id| !self.is_up(*id)).find_map(|id| self.node_of(id)) {
-            Some(stuck) => Cause::Stuck(stuck.clone()),
+            Some(stuck) => NoQuorumCause::Stuck(stuck.clone()),
             None => self.membership.cause(self.id, self.config(), self.leader().is_some()),
         }
     }
@@ -425,7 +425,7 @@ impl State {
             self.send_hello(vec![from.clone()], false, outbox);
         }
         if hello.marks.iter().any(|(id, mark)| *id == self.id && is_behind(self.opened, *mark)) {
-            self.halt.get_or_insert(Halt::Backup);
+            self.halt.get_or_insert(HaltReason::Backup);
         }
         let standing = hello.standing;
         if before == Some(standing) {
@@ -446,7 +446,7 @@ impl State {
         if !self.membership.is_related_to(from) {
             outbox.extend(before.is_none().then(|| Output::Event(Event::Apart(from.node.clone()))));
         } else if standing.id == self.id && !is_of(self.id, &self.me.node) {
-            self.halt.get_or_insert(Halt::Twin);
+            self.halt.get_or_insert(HaltReason::Twin);
         } else if is_other && self.raft.as_ref().and_then(RaftNode::reformed_into).is_none() {
             outbox.push(Output::Event(Event::OtherGroup(from.node.clone())));
         }

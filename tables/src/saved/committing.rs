@@ -10,9 +10,9 @@ use starlings_runtime::AnyPid;
 use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::Instant;
 
-use crate::error::{TableError, Unsettled};
+use crate::error::{PendingWrite, TableError};
 use crate::fair_queue::{FairQueue, Limits};
-use crate::proto::Cause;
+use crate::proto::NoQuorumCause;
 use crate::service::Tables;
 use crate::transaction::Tx;
 use crate::write_window::WriteKind;
@@ -74,7 +74,9 @@ impl<'a> Room<'a> {
                 Ok(()) => true,
                 Err(TableError::Unknown(unsettled)) => settle(unsettled, deadline).await?,
                 // The voters are connected, and may only be slow with a burst or with their disks.
-                Err(TableError::NoQuorum(Cause::Electing | Cause::Stuck(_))) => false,
+                Err(TableError::NoQuorum(NoQuorumCause::Electing | NoQuorumCause::Stuck(_))) => {
+                    false
+                }
                 Err(error) => return Err(error),
             };
             if let Some(value) = value.filter(|_| is_committed) {
@@ -88,7 +90,7 @@ impl<'a> Room<'a> {
     }
 }
 
-async fn settle(mut unsettled: Unsettled, deadline: Instant) -> Result<bool, TableError> {
+async fn settle(mut unsettled: PendingWrite, deadline: Instant) -> Result<bool, TableError> {
     loop {
         match unsettled.settle().await {
             Err(TableError::Unknown(again)) if Instant::now() < deadline => unsettled = again,

@@ -5,7 +5,7 @@ use std::process::{Command, Stdio};
 
 use serde_json::json;
 use starlings::discovery::{
-    Dns, DnsQuery, Hosts, Kubernetes, Machine, Multicast, Rancher, Strategy,
+    DiscoveryStrategy, Dns, DnsQuery, Hosts, Kubernetes, Machine, Multicast, Rancher,
 };
 use starlings::prelude::*;
 use starlings::until;
@@ -118,7 +118,7 @@ fn another_cookie_on_the_machine_is_named() {
 /// Goal: each strategy can be given as a value too, and says its URL.
 #[test]
 fn strategies_are_values_too() {
-    let named: [(&dyn Strategy, &str); 8] = [
+    let named: [(&dyn DiscoveryStrategy, &str); 8] = [
         (&Hosts::list("a:1,b:2"), "hosts:a:1,b:2"),
         (&Dns::new("shop", 4040), "dns:shop:4040"),
         (&DnsQuery::srv("_shop._tcp.internal"), "dns:_shop._tcp.internal"),

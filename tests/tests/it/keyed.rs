@@ -4,11 +4,11 @@ use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use starlings::keyed::RebalanceStatus;
 use starlings::pipe::MemoryNetwork;
 use starlings::prelude::*;
 use starlings::{
-    CallError, Evening, HandOnError, HandedOn, HostStats, KeyError, KeyedError, Kind, SpawnError,
-    until,
+    CallError, HandOnError, HandedOn, HostStats, KeyError, KeyedError, Kind, SpawnError, until,
 };
 use starlings_testing::World;
 use tokio::task::JoinSet;
@@ -130,7 +130,7 @@ async fn even(nodes: &[Node]) {
     let all = |node: &Node| node.kinds().first().is_some_and(|it| it.nodes.len() == nodes.len());
     on_all(nodes, all).await;
     assert!(nodes[0].spread("carts").await.iter().all(|(_, answer)| answer.is_ok()));
-    on_all(nodes, |node| node.kinds()[0].evening == Evening::Even).await;
+    on_all(nodes, |node| *node.kinds()[0].rebalance_status() == RebalanceStatus::Even).await;
 }
 
 fn carts(node: &Node) -> Kind<Cart> {
@@ -180,9 +180,11 @@ fn only_the_first_call_to_a_key_asks_its_host() {
         let ([a, client], log) = (cluster(&world, ["a", "b"]).await, Log::default());
         let supervisor = declare(&a, log.carts()).await.unwrap();
         let host = supervisor.which_children().await.unwrap().remove(0).pid.unwrap();
-        until(DEADLINE, async || client.kinds().iter().any(|it| it.evening == Evening::Even))
-            .await
-            .unwrap();
+        until(DEADLINE, async || {
+            client.kinds().iter().any(|it| *it.rebalance_status() == RebalanceStatus::Even)
+        })
+        .await
+        .unwrap();
         for count in 1..=100 {
             assert_eq!(add(&client, "alice", 1).await, Ok(count));
         }
@@ -465,7 +467,7 @@ fn the_items_of_both_parts_are_there_after_a_partition() {
         share(&nodes, log.carts().shards(16)).await;
         sever(&world, &nodes[0], &nodes[1]);
         on_all(&nodes, |node| node.nodes().is_empty() && node.kinds()[0].nodes.len() == 1).await;
-        on_all(&nodes, |node| node.kinds()[0].evening == Evening::Even).await;
+        on_all(&nodes, |node| *node.kinds()[0].rebalance_status() == RebalanceStatus::Even).await;
         for key in 0..50 {
             assert_eq!(
                 (add(&nodes[0], key, 1).await, add(&nodes[1], key, 2).await),
@@ -649,9 +651,11 @@ fn nodes_with_different_slots_are_refused_or_one_gives_way() {
         let c = start(&world, "c").await;
         let later = declare(&c, log.carts().shards(8)).await.unwrap();
         connect(&c, &a).await;
-        until(DEADLINE, async || matches!(a.kinds()[0].evening, Evening::Mismatch(_)))
-            .await
-            .unwrap();
+        until(DEADLINE, async || {
+            matches!(a.kinds()[0].rebalance_status(), RebalanceStatus::Mismatch(_))
+        })
+        .await
+        .unwrap();
         assert!(
             matches!(add(&a, "k", 1).await, Err(KeyedError::Mismatch(why)) if why.contains("c@h"))
         );

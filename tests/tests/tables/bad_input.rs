@@ -2,7 +2,7 @@
 
 use starlings::pipe::MemoryNetwork;
 use starlings::prelude::*;
-use starlings::tables::{Cause, KEY_BYTES_MAX, VALUE_BYTES_MAX, WRITES_MAX};
+use starlings::tables::{KEY_BYTES_MAX, NoQuorumCause, VALUE_BYTES_MAX, WRITES_MAX};
 use starlings::{StartNodeError, until};
 
 use crate::common::{
@@ -143,7 +143,7 @@ fn lists_that_differ_found_no_group() {
         start(&world, "b", LIST).await;
         let c = start(&world, "c", ["a@h", "c@h"]).await;
         let refused = numbers(&a).await.put(&1, &1).await;
-        assert_fails!(refused, TableError::NoQuorum(Cause::ListsDiffer(node)) if node.as_str() == "c@h");
+        assert_fails!(refused, TableError::NoQuorum(NoQuorumCause::ListsDiffer(node)) if node.as_str() == "c@h");
         c.shutdown().await;
         put(&start(&world, "c", LIST).await, 1, 1).await;
     });

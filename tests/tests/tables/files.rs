@@ -4,7 +4,7 @@ use std::path::Path;
 
 use starlings::pipe::MemoryNetwork;
 use starlings::prelude::*;
-use starlings::tables::{Cause, Halt, ReformError, VALUE_BYTES_MAX};
+use starlings::tables::{HaltReason, NoQuorumCause, ReformError, VALUE_BYTES_MAX};
 use starlings::{StartNodeError, until};
 use tempfile::tempdir;
 
@@ -117,7 +117,10 @@ async fn a_backup_halts() {
     c.shutdown().await;
     std::fs::copy(&backup, &file).unwrap();
     let c = restart().await;
-    assert_fails!(c.open_table::<u64, i64>("numbers").await, TableError::Halted(Halt::Backup));
+    assert_fails!(
+        c.open_table::<u64, i64>("numbers").await,
+        TableError::Halted(HaltReason::Backup)
+    );
     c.shutdown().await;
     std::fs::remove_file(&file).unwrap();
     let c = restart().await;
@@ -156,7 +159,7 @@ fn a_file_of_another_group_is_named() {
         world.nodes()[2].shutdown().await;
         let c = start(&world, "c", voter_in("theirs")).await;
         let table = numbers(&c).await;
-        assert_fails!(table.get(&7), TableError::NoQuorum(Cause::OtherGroup(_)));
+        assert_fails!(table.get(&7), TableError::NoQuorum(NoQuorumCause::OtherGroup(_)));
         assert_eq!(agreed(&world.nodes()[0]).await, [(1, 1)]);
         c.shutdown().await;
         ours.iter().for_each(|node| world.kill(node));
@@ -241,7 +244,7 @@ fn a_voter_that_is_started_without_its_list_is_told_so_and_cannot_reform() {
         let c = start(&world, "c", TablesConfig::alone().stored_in("tables")).await;
         assert_fails!(
             numbers(&c).await.put(&2, &2).await,
-            TableError::NoQuorum(Cause::ListsDiffer(_))
+            TableError::NoQuorum(NoQuorumCause::ListsDiffer(_))
         );
         assert_fails!(c.tables().reform().await, TableError::Reform(ReformError::NotLost));
     });
@@ -306,7 +309,7 @@ async fn a_node_with_the_copy_of_a_file_halts_when_it_meets_the_owner() {
     let a = in_process::start(&network, "a", stored(folder.path(), "a"), &[]).await;
     let b = in_process::start(&network, "b", stored(folder.path(), "b"), &[&a]).await;
     let has_halted =
-        async || matches!(b.tables().ready().await, Err(TableError::Halted(Halt::Twin)));
+        async || matches!(b.tables().ready().await, Err(TableError::Halted(HaltReason::Twin)));
     until(DEADLINE, has_halted).await.unwrap();
     assert_eq!(agreed(&a).await, [(1, 1)]);
 }

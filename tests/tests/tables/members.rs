@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use starlings::prelude::*;
-use starlings::tables::{Cause, ReformError, VALUE_BYTES_MAX};
+use starlings::tables::{NoQuorumCause, ReformError, VALUE_BYTES_MAX};
 use starlings::until;
 use tokio::time::sleep;
 
@@ -15,7 +15,7 @@ fn a_table_opens_before_the_other_voters_have_started() {
     simulate(async |world| {
         let b = start(&world, "b", LIST).await;
         let table = numbers(&b).await;
-        assert_fails!(table.get(&1), TableError::NoQuorum(Cause::Missing(_)));
+        assert_fails!(table.get(&1), TableError::NoQuorum(NoQuorumCause::Missing(_)));
         let tables = b.tables();
         assert!(
             tables.voters().members.iter().map(|it| (it.votes, it.is_up)).eq([(true, false); 3])
@@ -97,7 +97,7 @@ fn a_survivor_reforms_a_group_whose_majority_has_lost_its_rows() {
         sleep(Duration::from_secs(60)).await;
         assert_fails!(
             numbers(&c).await.put(&2, &2).await,
-            TableError::NoQuorum(Cause::MajorityLost)
+            TableError::NoQuorum(NoQuorumCause::MajorityLost)
         );
         assert_fails!(a.tables().reform().await, TableError::Reform(ReformError::NoRows));
         c.tables().reform().await.unwrap();
@@ -153,6 +153,6 @@ fn a_voter_that_does_not_reach_the_leader_names_it() {
         world.reset(&leader, &node);
         sleep(Duration::from_secs(10)).await;
         let refused = numbers(&node).await.put(&1, &1).await;
-        assert_fails!(refused, TableError::NoQuorum(Cause::Missing(nodes)) if nodes == [leader.name().clone()]);
+        assert_fails!(refused, TableError::NoQuorum(NoQuorumCause::Missing(nodes)) if nodes == [leader.name().clone()]);
     });
 }

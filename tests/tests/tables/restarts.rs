@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use starlings::prelude::*;
-use starlings::tables::Cause;
+use starlings::tables::NoQuorumCause;
 use starlings::until;
 use starlings_testing::World;
 use tokio::time::{Instant, sleep, timeout};
@@ -291,7 +291,10 @@ fn readiness_waits_until_a_restarted_voter_votes_again() {
         world.partition(&[&leader], &[&other]);
         let restarted = world.restart(&node).await.unwrap();
         until(DEADLINE, async || restarted.tables().check_ready().is_err()).await.unwrap();
-        assert_fails!(restarted.tables().check_ready(), TableError::NoQuorum(Cause::CatchingUp));
+        assert_fails!(
+            restarted.tables().check_ready(),
+            TableError::NoQuorum(NoQuorumCause::CatchingUp)
+        );
         assert!(timeout(Duration::from_secs(2), restarted.ready()).await.is_err());
         assert!(timeout(Duration::ZERO, leader.tables().all_voters_ready()).await.is_err());
         heal(&world).await;
@@ -330,7 +333,7 @@ fn voters_that_may_not_bootstrap_do_not_start_empty() {
         for node in &world.nodes() {
             assert_fails!(
                 numbers(node).await.put(&1, &1).await,
-                TableError::NoQuorum(Cause::NoGroup)
+                TableError::NoQuorum(NoQuorumCause::NoGroup)
             );
         }
         world.nodes()[0].shutdown().await;

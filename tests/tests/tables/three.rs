@@ -5,7 +5,7 @@ use std::time::Duration;
 use starlings::inspection::Cell;
 use starlings::pipe::MemoryNetwork;
 use starlings::prelude::*;
-use starlings::tables::{Cause, Unsettled};
+use starlings::tables::{NoQuorumCause, PendingWrite};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 
@@ -95,7 +95,7 @@ fn a_minority_reads_its_copy_and_refuses_all_else() {
             put(&nodes[2], 1, 2).await;
             assert!(began.elapsed() < Duration::from_secs(1), "{:?}", began.elapsed());
             let refused = table.put(&2, &2).await;
-            assert_fails!(refused, TableError::NoQuorum(Cause::Missing(nodes)) if nodes.len() == 2);
+            assert_fails!(refused, TableError::NoQuorum(NoQuorumCause::Missing(nodes)) if nodes.len() == 2);
             assert_fails!(table.fresh().await, TableError::NoQuorum(_));
             assert_fails!(
                 apart.transaction(|tx| tx.get(&table, &1)).await,
@@ -109,7 +109,7 @@ fn a_minority_reads_its_copy_and_refuses_all_else() {
     }
 }
 
-async fn unknown(node: &Node) -> Unsettled {
+async fn unknown(node: &Node) -> PendingWrite {
     match add(node, &numbers(node).await, 0).await {
         Err(TableError::Unknown(write)) => write,
         other => panic!("{other:?}"),

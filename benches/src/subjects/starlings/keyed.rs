@@ -5,7 +5,8 @@ use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::{Duration, Instant};
 
 use starlings::prelude::*;
-use starlings::{Evening, Kind, NodeId};
+use starlings::keyed::RebalanceStatus;
+use starlings::{Kind, NodeId};
 
 use super::PATIENCE;
 use crate::child::{self, CALLERS, by_all, check, rate};
@@ -46,7 +47,7 @@ async fn kind_on(node: &Node, place: &NodeId) -> child::Result<Kind<Tally>> {
 /// Waits until the slots of the only kind are open.
 pub async fn until_even(node: &Node) -> child::Result<()> {
     let began = Instant::now();
-    while !node.kinds().iter().any(|it| it.evening == Evening::Even) {
+    while !node.kinds().iter().any(|it| *it.rebalance_status() == RebalanceStatus::Even) {
         if began.elapsed() > PATIENCE {
             return Err("the slots did not open".into());
         }

@@ -75,7 +75,7 @@ impl World {
             if self.is_calm || self.chance.below(3) > 0 {
                 let lie = self.chance.below(5) == 0;
                 let node = lie.then(|| id(99));
-                places.push(Place { address: address.to_string(), node });
+                places.push(DiscoveredNode { address: address.to_string(), node });
             }
         }
         Input::Found { strategy, places, refused: None, again_after: 5 * SECOND }
@@ -158,7 +158,7 @@ fn a_place_without_a_node_is_asked_ever_more_seldom() {
         while let Some(output) = outbox.pop() {
             let answer = match output {
                 Output::Look(strategy) => {
-                    let places = vec![Place { address: "1".to_owned(), node: None }];
+                    let places = vec![DiscoveredNode { address: "1".to_owned(), node: None }];
                     Input::Found { strategy, places, refused: None, again_after: 5 * SECOND }
                 }
                 Output::Ask(address) => {
@@ -179,7 +179,7 @@ fn a_place_without_a_node_is_asked_ever_more_seldom() {
 fn ten_thousand_places_are_too_many() {
     let mut state = State::new(id(0), 1);
     let mut outbox = Vec::new();
-    let place = |number: usize| Place { address: number.to_string(), node: None };
+    let place = |number: usize| DiscoveredNode { address: number.to_string(), node: None };
     let places = (0..10_000).map(place).collect();
     state.handle(
         Duration::ZERO,

@@ -13,9 +13,9 @@ use starlings_runtime::BoxFuture;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
-use crate::proto::places::{PLACES_MAX, Place};
+use crate::proto::places::{DiscoveredNode, PLACES_MAX};
 use crate::strategy::url::{options, with_port};
-use crate::strategy::{DiscoveryError, INTERVAL, LocalNode, Strategy};
+use crate::strategy::{DiscoveryError, DiscoveryStrategy, INTERVAL, LocalNode};
 
 /// Timeout of a query, after which it is retried once.
 const ANSWER_MAX: Duration = Duration::from_secs(2);
@@ -44,7 +44,7 @@ struct Question {
 }
 
 /// The addresses that were found, and when they expire.
-type Found = (Vec<Place>, Instant);
+type Found = (Vec<DiscoveredNode>, Instant);
 
 impl DnsQuery {
     /// Discovers the nodes in the SRV records of a name, such as `_shop._tcp.internal`.
@@ -134,7 +134,7 @@ impl Question {
             if self.server.is_none() {
                 // Keep the host name, since certificates are checked against it.
                 let dot = if is_absolute(&host, &hosts_file) { "." } else { "" };
-                places.push(Place { address: format!("{host}{dot}:{port}"), node: None });
+                places.push(DiscoveredNode { address: format!("{host}{dot}:{port}"), node: None });
             } else {
                 // Resolve the host at the same server, since the system resolver may not know it.
                 let resolver = resolver.clone();
@@ -161,7 +161,8 @@ impl Question {
             return Err(error);
         }
         // Leave the unresolved hosts to the system resolver.
-        places.extend(failed.into_iter().map(|(address, _)| Place { address, node: None }));
+        places
+            .extend(failed.into_iter().map(|(address, _)| DiscoveredNode { address, node: None }));
         Ok((places, valid_until))
     }
 }
@@ -178,11 +179,11 @@ async fn addresses(
     port: u16,
 ) -> Result<Found, DiscoveryError> {
     let found = resolver.lookup_ip(name).await.map_err(DiscoveryError::of)?;
-    let places = found.iter().map(|ip| Place::at(ip, port)).collect();
+    let places = found.iter().map(|ip| DiscoveredNode::at(ip, port)).collect();
     Ok((places, found.valid_until().into()))
 }
 
-impl Strategy for DnsQuery {
+impl DiscoveryStrategy for DnsQuery {
     fn url(&self) -> String {
         let Question { name, port, server } = &self.question;
         let port = port.map(|port| format!(":{port}")).unwrap_or_default();
@@ -190,7 +191,10 @@ impl Strategy for DnsQuery {
         format!("dns:{name}{port}{server}")
     }
 
-    fn look(&self, _: &LocalNode) -> BoxFuture<'static, Result<Vec<Place>, DiscoveryError>> {
+    fn look(
+        &self,
+        _: &LocalNode,
+    ) -> BoxFuture<'static, Result<Vec<DiscoveredNode>, DiscoveryError>> {
         let question = self.question.clone();
         let again_after = Arc::clone(&self.again_after);
         Box::pin(async move {

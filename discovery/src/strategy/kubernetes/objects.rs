@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::Deserialize;
 
-use crate::proto::places::Place;
+use crate::proto::places::DiscoveredNode;
 use crate::strategy::DiscoveryError;
 
 /// The name of the port on which nodes listen, if a service has several.
@@ -158,14 +158,17 @@ impl Objects {
     }
 
     /// Returns the addresses of the nodes, at `port` or else at the service's port.
-    pub(super) fn places(&self, port: Option<u16>) -> Result<Vec<Place>, DiscoveryError> {
+    pub(super) fn places(&self, port: Option<u16>) -> Result<Vec<DiscoveredNode>, DiscoveryError> {
         let mut places = Vec::new();
         let mut failed = None;
         for object in self.objects.values().filter(|object| !object.hosts.is_empty()) {
             match port.map_or_else(|| object.port(), Ok) {
                 Ok(port) => places.extend(object.hosts.iter().map(|host| {
-                    let ip = host.parse().map(|ip| Place::at(ip, port));
-                    ip.unwrap_or_else(|_| Place { address: format!("{host}:{port}"), node: None })
+                    let ip = host.parse().map(|ip| DiscoveredNode::at(ip, port));
+                    ip.unwrap_or_else(|_| DiscoveredNode {
+                        address: format!("{host}:{port}"),
+                        node: None,
+                    })
                 })),
                 // During a rollout that adds the port, some pods do not have it yet.
                 Err(error) => failed = Some(error),

@@ -104,7 +104,7 @@ impl Api {
         fs::write(self.account.path().join("token"), format!("{token}\n")).unwrap();
     }
 
-    fn strategy(&self, what: &str) -> Arc<dyn Strategy> {
+    fn strategy(&self, what: &str) -> Arc<dyn DiscoveryStrategy> {
         let account = self.account.path().display();
         let port = self.port;
         parse(&format!("kubernetes:{what}?account={account}&server=127.0.0.1:{port}")).unwrap()
@@ -218,14 +218,14 @@ fn pod(ip: &str) -> Option<Value> {
 }
 
 /// Looks until these addresses are found.
-async fn until(strategy: &Arc<dyn Strategy>, wanted: &[&str]) {
+async fn until(strategy: &Arc<dyn DiscoveryStrategy>, wanted: &[&str]) {
     let wanted: BTreeSet<_> = wanted.iter().map(|it| (*it).to_owned()).collect();
     let looks =
         async { while strategy.look(&here()).await.map(addresses).as_ref() != Ok(&wanted) {} };
     timeout(Duration::from_secs(60), looks).await.unwrap();
 }
 
-fn addresses(places: Vec<Place>) -> BTreeSet<String> {
+fn addresses(places: Vec<DiscoveredNode>) -> BTreeSet<String> {
     places.into_iter().map(|place| place.address).collect()
 }
 

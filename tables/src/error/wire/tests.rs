@@ -1,5 +1,5 @@
 use super::*;
-use crate::error::{Abort, Unsettled};
+use crate::error::{Abort, PendingWrite};
 
 fn received(error: &impl Serialize) -> TableError {
     postcard::from_bytes(&postcard::to_stdvec(error).unwrap()).unwrap()
@@ -15,17 +15,18 @@ fn examples() -> Vec<TableError> {
     let node = || "a@h".parse::<NodeId>().unwrap();
     let text = || "text".to_owned();
     let causes = [
-        Cause::Missing(vec![node(), node()]),
-        Cause::ListsDiffer(node()),
-        Cause::OtherGroup(node()),
-        Cause::MajorityLost,
-        Cause::NoCopy,
-        Cause::Stuck(node()),
-        Cause::Electing,
-        Cause::CatchingUp,
-        Cause::NoGroup,
+        NoQuorumCause::Missing(vec![node(), node()]),
+        NoQuorumCause::ListsDiffer(node()),
+        NoQuorumCause::OtherGroup(node()),
+        NoQuorumCause::MajorityLost,
+        NoQuorumCause::NoCopy,
+        NoQuorumCause::Stuck(node()),
+        NoQuorumCause::Electing,
+        NoQuorumCause::CatchingUp,
+        NoQuorumCause::NoGroup,
     ];
-    let halts = [Halt::Backup, Halt::Diverged, Halt::LaterBuild, Halt::Twin];
+    let halts =
+        [HaltReason::Backup, HaltReason::Diverged, HaltReason::LaterBuild, HaltReason::Twin];
     let mut all = vec![
         TableError::Forgotten,
         TableError::Contended,
@@ -76,7 +77,7 @@ fn the_bytes_are_pinned() {
 
 #[test]
 fn an_unknown_outcome_arrives_as_forgotten_and_is_never_safe_to_retry() {
-    let unknown = TableError::Unknown(Unsettled(tokio::sync::oneshot::channel().1));
+    let unknown = TableError::Unknown(PendingWrite(tokio::sync::oneshot::channel().1));
     assert!(!unknown.is_retry_safe());
     assert!(matches!(received(&unknown), TableError::Forgotten));
     let not_safe = examples().into_iter().filter(|error| !error.is_retry_safe());

@@ -5,7 +5,9 @@ use std::pin::pin;
 use std::sync::{Arc, Mutex};
 use std::task::{Context, Waker};
 
-use starlings::discovery::{BoxFuture, DiscoveryError, Hosts, LocalNode, Place, Strategy};
+use starlings::discovery::{
+    BoxFuture, DiscoveredNode, DiscoveryError, DiscoveryStrategy, Hosts, LocalNode,
+};
 use starlings::pipe::MemoryNetwork;
 use starlings::prelude::*;
 use tokio::sync::Notify;
@@ -36,12 +38,15 @@ impl io::Write for Probe {
 #[derive(Debug)]
 struct Delayed(Arc<Notify>);
 
-impl Strategy for Delayed {
+impl DiscoveryStrategy for Delayed {
     fn url(&self) -> String {
         "delayed:".to_owned()
     }
 
-    fn look(&self, here: &LocalNode) -> BoxFuture<'static, Result<Vec<Place>, DiscoveryError>> {
+    fn look(
+        &self,
+        here: &LocalNode,
+    ) -> BoxFuture<'static, Result<Vec<DiscoveredNode>, DiscoveryError>> {
         let go = Arc::clone(&self.0);
         let places = Hosts::list("memory:a").look(here);
         Box::pin(async move {

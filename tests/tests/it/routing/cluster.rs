@@ -4,7 +4,7 @@ use std::cell::Cell;
 use std::rc::Rc;
 use std::time::Duration;
 
-use starlings::keyed::{Evening, HostStats, Kind};
+use starlings::keyed::{HostStats, Kind, RebalanceStatus};
 use starlings::prelude::*;
 use starlings::{NodeBuilder, until};
 use starlings_testing::World;
@@ -109,7 +109,9 @@ pub(super) async fn host_singleton(world: &World, nodes: &[&Node], setup: &Setup
 /// Rebalances at once, and waits until this node sees that each host has its share.
 pub(super) async fn rebalance(node: &Node) {
     assert!(node.spread(KIND).await.iter().all(|(_, answer)| answer.is_ok()));
-    until(DEADLINE, async || node.kinds()[0].evening == Evening::Even).await.unwrap();
+    until(DEADLINE, async || *node.kinds()[0].rebalance_status() == RebalanceStatus::Even)
+        .await
+        .unwrap();
 }
 
 pub(super) fn workers(node: &Node) -> Kind<Worker> {

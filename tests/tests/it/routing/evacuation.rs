@@ -1,6 +1,6 @@
 //! Emptying a node of its keyed actors without stopping it.
 
-use starlings::keyed::{Evening, KeyedError};
+use starlings::keyed::{KeyedError, RebalanceStatus};
 use starlings::prelude::*;
 use starlings::until;
 use starlings_tests::simulate;
@@ -73,7 +73,7 @@ fn shards_count_as_balanced_after_an_evacuation() {
         host_all(&world, &[&a, &b], Setup::default().keyed()).await;
         a.evacuate_keys().await.unwrap();
         sleep(secs(15)).await;
-        assert_eq!(b.kinds()[0].evening, Evening::Even);
+        assert_eq!(*b.kinds()[0].rebalance_status(), RebalanceStatus::Even);
     });
 }
 

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use starlings_simulation::machines::tables::{Command, Disc, Event};
 use starlings_simulation::world::{Random, Weather, run_all, seeds};
-use starlings_tables::proto::{COPIES_MAX, Cause, Halt, ReformError};
+use starlings_tables::proto::{COPIES_MAX, HaltReason, NoQuorumCause, ReformError};
 
 use super::cluster::{Cluster, secs};
 
@@ -223,7 +223,7 @@ fn a_file_from_a_backup_halts_its_node() {
         [leader, follower].into_iter().for_each(|node| cluster.world.crash(node));
         cluster.start(follower, Disc::Backup);
         cluster.expect("it halts", secs(10), |it| {
-            it.state(follower).unwrap().halt() == Some(Halt::Backup)
+            it.state(follower).unwrap().halt() == Some(HaltReason::Backup)
         });
         cluster.world.crash(follower);
         cluster.start(follower, Disc::Wiped);
@@ -248,7 +248,9 @@ fn a_lost_majority_is_reformed_where_the_log_is_longest() {
         }
         cluster.world.heal();
         cluster.world.run_for(secs(30));
-        assert!((0..4).all(|node| cluster.state(node).unwrap().cause() == Cause::MajorityLost));
+        assert!(
+            (0..4).all(|node| cluster.state(node).unwrap().cause() == NoQuorumCause::MajorityLost)
+        );
         let behind = ReformError::Behind("n2@sim".parse().unwrap());
         assert_eq!(reform(&mut cluster, 3), Some(Event::Reformed(Err(behind))));
         let rows = |cluster: &Cluster, node| {
@@ -308,7 +310,7 @@ fn a_voter_without_its_list_is_not_reformed() {
         let [_, node, _] = settled(cluster);
         cluster.restart_without_list(node);
         cluster.world.run_for(secs(20));
-        assert!(matches!(cluster.state(node).unwrap().cause(), Cause::ListsDiffer(_)));
+        assert!(matches!(cluster.state(node).unwrap().cause(), NoQuorumCause::ListsDiffer(_)));
         let refused = Event::Reformed(Err(ReformError::NotLost));
         assert_eq!(cluster.world.command(node, Command::Reform).pop(), Some(refused));
     });
@@ -356,7 +358,7 @@ fn a_voter_whose_file_hangs_is_not_up() {
         cluster.expect("both know", secs(10), |it| is_up(it) == [false; 2]);
         assert_eq!(cluster.status(stuck).unwrap().leader, None);
         cluster.world.crash(other);
-        let named = Cause::Stuck(format!("n{stuck}@sim").parse().unwrap());
+        let named = NoQuorumCause::Stuck(format!("n{stuck}@sim").parse().unwrap());
         cluster.expect("it is named", secs(10), |it| it.state(node).unwrap().cause() == named);
         cluster.expect("it is back", secs(60), |it| is_up(it) == [true; 2]);
     });
