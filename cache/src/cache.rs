@@ -32,7 +32,7 @@ use serde::de::DeserializeOwned;
 use starlings_replication::proto::subscriptions::TooMany;
 use starlings_replication::{Closed, Driver, Effects, KeyError, Service, Services, until_ready};
 use starlings_runtime::{
-    AnyPid, ExitReason, Form, NAMED_FORM, Node, NodeId, Plain, StoreError, decode_kept,
+    AnyPid, Escaped, ExitReason, Form, NAMED_FORM, Node, NodeId, StoreError, decode_kept,
     encode_named,
 };
 use tokio::sync::Notify;
@@ -107,7 +107,7 @@ pub enum CacheError {
     #[error(transparent)]
     Refused(#[from] PutError),
     /// The value cannot be serialized, or the stored value is not of the requested type.
-    #[error("invalid cache value: {}", Plain(.0))]
+    #[error("invalid cache value: {}", Escaped(.0))]
     BadValue(String),
     /// The key of a group is invalid. Caches never return this error.
     #[error(transparent)]
@@ -116,7 +116,7 @@ pub enum CacheError {
     #[error("no such actor: the subscriber has exited, or runs on another node")]
     NoProc,
     /// The cache's file cannot be used. The file is unchanged.
-    #[error("cannot use the cache file {}: {}", Plain(path), Plain(why))]
+    #[error("cannot use the cache file {}: {}", Escaped(path), Escaped(why))]
     Storage {
         /// The file.
         path: String,

@@ -51,7 +51,6 @@ mod net;
 mod node_ext;
 #[cfg(feature = "registry")]
 mod registry;
-#[cfg(any(feature = "net", feature = "registry"))]
 mod renamed;
 #[cfg(feature = "reports")]
 mod reports;
@@ -88,6 +87,9 @@ pub use node_ext::{address, set_heartbeat};
 #[cfg(feature = "cache")]
 #[doc(hidden, no_inline)]
 pub use caches::*;
+#[doc(hidden, no_inline)]
+#[expect(deprecated, reason = "programs import it from here")]
+pub use inspection::Plain;
 #[cfg(feature = "reports")]
 #[doc(hidden, no_inline)]
 pub use inspection::{Holding, Inspector, InspectorMethods, NodeStats, TreeNode};
@@ -100,7 +102,7 @@ pub use keyed::{
 #[doc(hidden, no_inline)]
 pub use {
     actors::*,
-    inspection::{ActorInfo, Counters, Counts, Plain},
+    inspection::{ActorInfo, Counters, Counts},
     nodes::*,
     spawning::*,
     supervision::*,

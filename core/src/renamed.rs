@@ -11,6 +11,7 @@ mod constructors {
     pub use starlings_discovery::LookError;
     #[cfg(feature = "registry")]
     pub use starlings_registry::Full;
+    pub use starlings_runtime::Plain;
 }
 
 pub use constructors::*;
@@ -60,3 +61,7 @@ pub type Place = starlings_discovery::proto::places::DiscoveredNode;
 #[cfg(feature = "tables")]
 #[deprecated = "renamed to `PendingWrite`"]
 pub type Unsettled = starlings_tables::PendingWrite;
+
+/// The earlier name of [`Escaped`](crate::inspection::Escaped).
+#[deprecated = "renamed to `Escaped`"]
+pub type Plain<T> = starlings_runtime::Escaped<T>;

@@ -513,11 +513,14 @@ pub mod tables {
 pub mod inspection {
     #[cfg(feature = "reports")]
     pub use starlings_replication::{Cell, Holding, Query, Report, ReportError, Reports, Rows};
-    pub use starlings_runtime::{ActorInfo, Counters, Counts, Plain};
+    pub use starlings_runtime::{ActorInfo, Counters, Counts, Escaped};
 
     #[cfg(feature = "reports")]
     pub use crate::inspector::{Inspector, InspectorMethods, NodeStats, TreeNode};
     #[cfg(feature = "net")]
     #[doc(hidden)]
     pub use crate::net::reports::peers_in;
+    #[doc(hidden)]
+    #[expect(deprecated, reason = "programs import it from here")]
+    pub use crate::renamed::Plain;
 }

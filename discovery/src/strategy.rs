@@ -5,7 +5,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use starlings_runtime::{BoxFuture, NodeInstance, Plain};
+use starlings_runtime::{BoxFuture, Escaped, NodeInstance};
 use starlings_transport::{Seal, text};
 
 use crate::mapper::Mapper;
@@ -90,7 +90,7 @@ pub trait DiscoveryStrategy: Send + Sync + fmt::Debug + 'static {
 
 /// Why a discovery strategy failed to look up nodes.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("{}", Plain(.0))]
+#[error("{}", Escaped(.0))]
 pub struct DiscoveryError(pub String);
 
 impl DiscoveryError {

@@ -1,7 +1,7 @@
 //! The errors of keyed actors.
 
 use starlings_registry::KeyError;
-use starlings_runtime::{CallError, CastError, NodeId, Plain, SpawnError};
+use starlings_runtime::{CallError, CastError, Escaped, NodeId, SpawnError};
 
 use crate::proto::KIND_BYTES_MAX;
 
@@ -24,7 +24,7 @@ pub enum KeyedError {
     Unavailable(String),
     /// Two nodes have declared the kind with different numbers of slots or different actor types, or the caller expects
     /// another actor type.
-    #[error("this keyed actor type must be declared the same way by all nodes and callers: {}", Plain(.0))]
+    #[error("this keyed actor type must be declared the same way by all nodes and callers: {}", Escaped(.0))]
     Mismatch(String),
     /// The node that hosts the key has reached its `max_actors` limit for this kind.
     #[error(

@@ -29,7 +29,7 @@ use starlings_cache::{CacheChanged, CacheLagged, OpenCaches};
 use starlings_registry::Key;
 use starlings_replication::proto::batch::encode;
 use starlings_runtime::{
-    AnyPid, CallError, Cx, ExitReason, Need, Node, NodeEvent, Plain, RelayedCall, Reply, Result,
+    AnyPid, CallError, Cx, Escaped, ExitReason, Need, Node, NodeEvent, RelayedCall, Reply, Result,
     SpawnError, actor,
 };
 use tokio::time::Instant;
@@ -119,7 +119,7 @@ impl Host {
         let refused = |why: &dyn std::fmt::Display| {
             ExitReason::error(format_args!(
                 "cannot start the keyed actor type \"{}\": {why}",
-                Plain(&rules.kind)
+                Escaped(&rules.kind)
             ))
         };
         let kind = kind_of(&rules.kind).ok_or_else(|| refused(&KeyedError::BadKind))?;

@@ -7,7 +7,7 @@ use parking_lot::Mutex;
 use starlings_registry::proto::names::BACKLOGS_SINCE;
 use starlings_registry::{Key, log_dropped};
 use starlings_replication::{Driver, Effects, Service};
-use starlings_runtime::{AnyPid, ChildSpec, Node, Plain, Recipient};
+use starlings_runtime::{AnyPid, ChildSpec, Escaped, Node, Recipient};
 
 use crate::host::Leave;
 use crate::proto::{Event, State};
@@ -35,7 +35,7 @@ impl Effects<State> for Kinds {
         match event {
             Event::Shaped(kind, shape) => {
                 if let Some(Err(why)) = &shape {
-                    tracing::error!(node = %node.name(), kind = %Plain(&kind), %why,
+                    tracing::error!(node = %node.name(), kind = %Escaped(&kind), %why,
                         "two nodes declare the same keyed actor type differently: use the same actor and `shards` on all nodes; the node that declared it later will stop hosting it, and its actors are unreachable for a few seconds until then");
                 }
                 self.routes(&kind).set_shape(shape);

@@ -11,7 +11,8 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use prometheus_client::metrics::histogram::Histogram;
-use starlings::{Node, NodeExt as _, Plain};
+use starlings::inspection::Escaped;
+use starlings::{Node, NodeExt as _};
 use tokio::time::{Instant, timeout};
 
 /// How long the program may block all its threads and still count as alive. This is generous because a restart loses
@@ -75,7 +76,7 @@ impl Check {
                 Ok(Ok(Err(_))) | Err(_) => "has panicked",
                 Ok(Err(_)) => "did not finish in time",
             };
-            Err(format!("the health check \"{}\" {why}", Plain(&self.name)))
+            Err(format!("the health check \"{}\" {why}", Escaped(&self.name)))
         }
     }
 }

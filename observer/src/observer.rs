@@ -5,7 +5,8 @@ use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 
-use starlings::{Node, Plain};
+use starlings::Node;
+use starlings::inspection::Escaped;
 use tokio::net::TcpListener;
 use tokio::sync::{Notify, oneshot};
 
@@ -43,7 +44,7 @@ pub struct Observing {
 #[non_exhaustive]
 pub enum ObserverError {
     /// The address is invalid, or cannot be bound.
-    #[error("the observer cannot listen on {}: {source}", Plain(address))]
+    #[error("the observer cannot listen on {}: {source}", Escaped(address))]
     Listen {
         /// The address as it was given.
         address: String,

@@ -25,8 +25,8 @@ use parking_lot::Mutex;
 use starlings_replication::proto::facts::Home;
 use starlings_replication::{Closed, Driver, Effects, Scoped};
 use starlings_runtime::{
-    Actor, Addressable, AnyPid, CallError, ChildSpec, ExitReason, Node, NodeInstance, OnConflict,
-    Pid, Plain, Ref, RouteChanges, Spawn, SpawnError, Topic,
+    Actor, Addressable, AnyPid, CallError, ChildSpec, Escaped, ExitReason, Node, NodeInstance,
+    OnConflict, Pid, Ref, RouteChanges, Spawn, SpawnError, Topic,
 };
 use tokio::task::coop::consume_budget;
 
@@ -137,7 +137,7 @@ impl Effects<State> for NamesEffects {
             }
             Event::Moved { name, from, to } => {
                 self.policies.lock().remove(&name);
-                tracing::info!(name = %Plain(&name), ?from, ?to, "a cluster name moved to another actor");
+                tracing::info!(name = %Escaped(&name), ?from, ?to, "a cluster name moved to another actor");
                 let why = format_args!("{to} has taken over the name");
                 node.journal().note((Topic::Names, "Moved"), &name, Some(&from), &why);
             }

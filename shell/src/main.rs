@@ -28,7 +28,8 @@ use std::ops::ControlFlow;
 use std::process::ExitCode;
 
 use starlings::discovery::{NAMES_PORT, names_at};
-use starlings::{Node, NodeExt as _, NodeId, Plain, StartNode as _};
+use starlings::inspection::Escaped;
+use starlings::{Node, NodeExt as _, NodeId, StartNode as _};
 use starlings_observer::Observer;
 use tracing_subscriber::EnvFilter;
 
@@ -108,7 +109,7 @@ fn names(host: &str) -> ExitCode {
         Ok(found) => {
             let lines = found
                 .iter()
-                .map(|named| format!("{} {}\n", Plain(&named.node), Plain(&named.address)));
+                .map(|named| format!("{} {}\n", Escaped(&named.node), Escaped(&named.address)));
             print(&lines.collect::<String>()).map_or(ExitCode::FAILURE, |()| ExitCode::SUCCESS)
         }
         Err(error) => {

@@ -6,7 +6,7 @@ use std::io::{self, Write as _};
 use serde::Serialize;
 use serde_json::Value;
 use starlings::PidText;
-use starlings::Plain;
+use starlings::inspection::Escaped;
 
 use crate::commands::nodes::Whoami;
 use crate::failure::Failure;
@@ -49,11 +49,11 @@ impl Output {
             Err(failure) if self.json => return print_json::<Value>(n, Err(failure), note),
             Ok(answer) => print(&for_people(answer))?,
             Err(failure) => {
-                let message = Plain(&failure.message);
-                print(&format!("error {}: {message}\n", Plain(&failure.kind)))?;
+                let message = Escaped(&failure.message);
+                print(&format!("error {}: {message}\n", Escaped(&failure.kind)))?;
             }
         }
-        note.map_or(Ok(()), |note| print(&format!("note: {}\n", Plain(note))))
+        note.map_or(Ok(()), |note| print(&format!("note: {}\n", Escaped(note))))
     }
 }
 
@@ -74,7 +74,7 @@ pub(crate) fn print(text: &str) -> io::Result<()> {
 
 /// Prints an error that is not the answer of a command. If that fails, there is nothing left to do.
 pub(crate) fn print_error(text: impl Display) {
-    let _ = writeln!(io::stderr().lock(), "starlings: {}", Plain(text));
+    let _ = writeln!(io::stderr().lock(), "starlings: {}", Escaped(text));
 }
 
 fn for_people(answer: &Answer) -> String {
@@ -82,23 +82,24 @@ fn for_people(answer: &Answer) -> String {
         return text.clone();
     }
     match answer.value.as_str() {
-        Some(text) if text.parse::<PidText>().is_ok() => format!("{}\n", Plain(text)),
+        Some(text) if text.parse::<PidText>().is_ok() => format!("{}\n", Escaped(text)),
         Some(_) | None => pretty(&answer.value),
     }
 }
 
 /// Formats a value on one line if it fits, or else with one line for each element.
 pub(crate) fn pretty(value: &Value) -> String {
-    let line = Plain(value).to_string();
+    let line = Escaped(value).to_string();
     if line.chars().count() <= LINE_WIDTH {
         return line + "\n";
     }
     let (open, parts, close): (_, Vec<String>, _) = match value {
-        Value::Array(parts) => ('[', parts.iter().map(|it| Plain(it).to_string()).collect(), ']'),
+        Value::Array(parts) => ('[', parts.iter().map(|it| Escaped(it).to_string()).collect(), ']'),
         Value::Object(parts) => {
             let parts = parts.iter();
-            let parts = parts
-                .map(|(key, value)| format!("{}: {}", Plain(Value::from(&**key)), Plain(value)));
+            let parts = parts.map(|(key, value)| {
+                format!("{}: {}", Escaped(Value::from(&**key)), Escaped(value))
+            });
             ('{', parts.collect(), '}')
         }
         Value::Null | Value::Bool(_) | Value::Number(_) | Value::String(_) => return line + "\n",

@@ -6,7 +6,7 @@ mod wire;
 use std::error::Error;
 use std::path::PathBuf;
 
-use starlings_runtime::{NodeId, Plain};
+use starlings_runtime::{Escaped, NodeId};
 use tokio::sync::oneshot;
 use tokio::time::{Instant, timeout_at};
 
@@ -50,7 +50,7 @@ pub enum TableError {
     )]
     Contended,
     /// The transaction's closure returned an [`Abort`].
-    #[error("the transaction was aborted: {}", Plain(&.0.to_string()))]
+    #[error("the transaction was aborted: {}", Escaped(&.0.to_string()))]
     Aborted(Box<dyn Error + Send + Sync>),
     /// Something is larger than its limit.
     #[error("limit exceeded: {size} {what}, but the maximum is {size_max}")]
@@ -68,7 +68,7 @@ pub enum TableError {
     )]
     Overloaded,
     /// A value cannot be serialized, or the stored value is of another type.
-    #[error("cannot encode or decode a stored value: {}", Plain(.0))]
+    #[error("cannot encode or decode a stored value: {}", Escaped(.0))]
     BadValue(String),
     /// A name is empty, too long or reserved, or has a control character.
     #[error(
@@ -78,7 +78,7 @@ pub enum TableError {
     /// The table or its index was written with another key type.
     #[error(
         "wrong key type: the stored keys are {}, but the caller expects {wanted}",
-        Plain(stored)
+        Escaped(stored)
     )]
     WrongKey {
         /// The key type that is stored.
@@ -90,13 +90,13 @@ pub enum TableError {
     #[error("cannot reset a table that has rows or an index: remove them first")]
     NotEmpty,
     /// The table has an index that this node has not declared, so this node cannot update the index with its write.
-    #[error("the table has the index {}, which this node has not declared: declare the index before writing", Plain(.0))]
+    #[error("the table has the index {}, which this node has not declared: declare the index before writing", Escaped(.0))]
     UndeclaredIndex(String),
     /// The index is incomplete, because [`Index::build`](crate::Index::build) has not finished.
-    #[error("the index {} is not built: call `build` on it, and wait for that to finish", Plain(.0))]
+    #[error("the index {} is not built: call `build` on it, and wait for that to finish", Escaped(.0))]
     IndexNotBuilt(String),
     /// Another holder has the lock or the name.
-    #[error("the lock or strong name {} is held on {node}", Plain(key))]
+    #[error("the lock or strong name {} is held on {node}", Escaped(key))]
     Busy {
         /// The first key that is taken.
         key: String,
@@ -123,7 +123,7 @@ pub enum TableError {
     #[error("invalid list of voters: {0}")]
     BadList(String),
     /// The tables file cannot be opened or written. A failed save is retried every second.
-    #[error("cannot use the tables file {}: {}", Plain(&path.to_string_lossy()), Plain(why))]
+    #[error("cannot use the tables file {}: {}", Escaped(&path.to_string_lossy()), Escaped(why))]
     Storage {
         /// The path of the file.
         path: PathBuf,
@@ -151,7 +151,7 @@ pub enum TableError {
     CannotHoldReplies,
     /// The error was received from a node of a newer release, and this release does not know its variant. The text is
     /// that node's message.
-    #[error("{}", Plain(.0))]
+    #[error("{}", Escaped(.0))]
     Unrecognized(String),
 }
 

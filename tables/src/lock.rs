@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
-use starlings_runtime::{Alarm, AnyPid, Node, Plain};
+use starlings_runtime::{Alarm, AnyPid, Escaped, Node};
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout};
 
@@ -277,7 +277,7 @@ impl Holders {
 
     pub(crate) fn on_lost(&self, node: &Node, number: u64) {
         if let Some(key) = self.end(number, Hold::Lost).filter(|_| !node.is_leaving()) {
-            tracing::warn!(node = %node.name(), key = %Plain(&key), "a lock or a strong name is lost: this node could not renew the lease in time");
+            tracing::warn!(node = %node.name(), key = %Escaped(&key), "a lock or a strong name is lost: this node could not renew the lease in time");
         }
     }
 

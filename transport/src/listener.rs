@@ -4,7 +4,7 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-use starlings_runtime::Plain;
+use starlings_runtime::Escaped;
 use tokio::io::AsyncWriteExt;
 use tokio::time::{Instant, interval_at, sleep, timeout_at};
 
@@ -100,7 +100,7 @@ async fn accept<R: Receiver>(hub: Arc<Hub<R>>, connection: Connection, place: Ar
         }
         Ok(Err(error)) if is_closed_by_peer(&error) => {
             hub.refusals.add_silently();
-            tracing::debug!(remote, error = %Plain(&error), "an incoming connection closed during the handshake");
+            tracing::debug!(remote, error = %Escaped(&error), "an incoming connection closed during the handshake");
         }
         Ok(Err(error)) => {
             hub.refusals.add("the client does not follow the protocol", &remote, &error);

@@ -20,7 +20,7 @@ use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use starlings_runtime::{BoxFuture, NodeId, Plain};
+use starlings_runtime::{BoxFuture, Escaped, NodeId};
 use tokio::io::{AsyncRead, AsyncWrite};
 
 use crate::refusals::Refusals;
@@ -257,13 +257,13 @@ impl fmt::Debug for Connection {
 #[derive(Debug, thiserror::Error)]
 pub enum DialError {
     /// The address is malformed, or its host cannot be resolved.
-    #[error("cannot use the address: {}", Plain(.0))]
+    #[error("cannot use the address: {}", Escaped(.0))]
     BadAddress(String),
     /// Nothing answers at the address.
     #[error(transparent)]
     Unreachable(#[from] io::Error),
     /// The handshake of the pipe failed: the other end speaks another protocol, or one end does not trust the
     /// other.
-    #[error("{}", Plain(.0))]
+    #[error("{}", Escaped(.0))]
     Handshake(String),
 }

@@ -9,7 +9,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use starlings_runtime::Plain;
+use starlings_runtime::Escaped;
 
 /// How often the number of further rejections is logged.
 pub(crate) const REPORT_INTERVAL: Duration = Duration::from_secs(60);
@@ -53,7 +53,7 @@ impl Refusals {
     /// Counts and logs a rejected connection from `remote`. `kind` must come from a small set of strings.
     pub(crate) fn add(&self, kind: &str, remote: &str, why: &dyn Display) {
         self.add_silently();
-        let failure = Plain(why);
+        let failure = Escaped(why);
         if self.is_first(kind) {
             tracing::warn!(remote, %failure, "rejected an incoming connection");
         } else {
@@ -86,7 +86,7 @@ impl Refusals {
     /// Logs the rejections of the interval that has just ended.
     pub(crate) fn report(&self) {
         for (kind, count) in self.take_unlogged() {
-            tracing::warn!(count, failure = %Plain(kind), "rejected more incoming connections");
+            tracing::warn!(count, failure = %Escaped(kind), "rejected more incoming connections");
         }
     }
 

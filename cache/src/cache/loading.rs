@@ -14,7 +14,7 @@ use serde::de::DeserializeOwned;
 use tokio::sync::watch;
 use tokio::task::coop::consume_budget;
 
-use starlings_runtime::Plain;
+use starlings_runtime::Escaped;
 
 use super::{Cache, CacheEntry, CacheError};
 use crate::proto::Load;
@@ -39,11 +39,11 @@ pub enum LoadError<E> {
     Cache(CacheError),
 }
 
-// Not derived: thiserror infers no bound for a field within `Plain`.
+// Not derived: thiserror infers no bound for a field within `Escaped`.
 impl<E: fmt::Display> fmt::Display for LoadError<E> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Load(error) => write!(f, "loading the value failed: {}", Plain(error)),
+            Self::Load(error) => write!(f, "loading the value failed: {}", Escaped(error)),
             Self::Cache(error) => error.fmt(f),
         }
     }

@@ -11,7 +11,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use starlings_replication::disc::{self, Failure};
-use starlings_runtime::{ChildSpec, Cx, Node, Plain, Shutdown, Timeout, actor, spec};
+use starlings_runtime::{ChildSpec, Cx, Escaped, Node, Shutdown, Timeout, actor, spec};
 use tokio::sync::Mutex;
 use tokio::task::coop::consume_budget;
 use tokio::time::Instant;
@@ -103,8 +103,8 @@ impl CacheFile {
         let saved = cache.clone();
         let save = move || saves.as_mut().map_or(Ok(()), |saves| saves.save(&saved));
         blocking(cache.driver.node(), save).await.map_err(|error| {
-            let path = Plain(self.path.display());
-            tracing::error!(cache = cache.name(), %path, error = %Plain(&error),
+            let path = Escaped(self.path.display());
+            tracing::error!(cache = cache.name(), %path, error = %Escaped(&error),
                 "cannot save a cache's changes to its file");
             refused(&self.path, &error)
         })

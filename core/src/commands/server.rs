@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use starlings_runtime::{
-    AnyPid, CallError, Cx, Node, NodeId, Origin, Plain, RegisterError, Reply, actor,
+    AnyPid, CallError, Cx, Escaped, Node, NodeId, Origin, RegisterError, Reply, actor,
 };
 use tokio::sync::Semaphore;
 
@@ -179,7 +179,7 @@ impl Commands {
     fn admit(&self, node: &Node, from: &Origin, what: &str) -> Result<(), Refusal> {
         let peer: &NodeId = from.instance().map_or_else(|| node.name(), |it| &it.node);
         let node = node.name();
-        let command = Plain(what);
+        let command = Escaped(what);
         if self.rule.as_ref().is_some_and(|allows| !allows(peer, what)) {
             tracing::warn!(target: LOG_TARGET, %node, %peer, %command, "refused a shell command that the program does not allow");
             return Err(Refusal::new(

@@ -4,7 +4,7 @@ use std::fmt::Display;
 use std::time::Duration;
 
 use starlings_registry::Key;
-use starlings_runtime::{Node, Plain};
+use starlings_runtime::{Escaped, Node};
 use tokio::time::Instant;
 use tracing::field::display;
 
@@ -65,7 +65,7 @@ impl Troubles {
                 "nearly all keys of a keyed actor type are in one shard, and so on one node"
             }
         };
-        let key = key.map(|key| display(Plain(key)));
-        tracing::warn!(node = %node.name(), kind = %Plain(&self.kind), key, %why, total = *total, "{what}");
+        let key = key.map(|key| display(Escaped(key)));
+        tracing::warn!(node = %node.name(), kind = %Escaped(&self.kind), key, %why, total = *total, "{what}");
     }
 }

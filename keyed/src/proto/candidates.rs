@@ -6,7 +6,7 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 use starlings_registry::Key;
 use starlings_registry::proto::names::{self, Owner};
-use starlings_runtime::{AnyPid, NodeId, Plain};
+use starlings_runtime::{AnyPid, Escaped, NodeId};
 use xxhash_rust::xxh3::Xxh3;
 
 use super::wire::Offer;
@@ -93,6 +93,6 @@ impl Candidates {
 
 impl fmt::Display for Shape {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} slots of {}", self.slots, Plain(&self.actor))
+        write!(f, "{} slots of {}", self.slots, Escaped(&self.actor))
     }
 }

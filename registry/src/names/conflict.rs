@@ -5,7 +5,7 @@ use std::future::Future;
 use std::sync::Arc;
 use std::time::Duration;
 
-use starlings_runtime::{AnyPid, BoxFuture, ExitReason, Node, OnConflict, Plain, Topic};
+use starlings_runtime::{AnyPid, BoxFuture, Escaped, ExitReason, Node, OnConflict, Topic};
 
 use super::NamesError;
 use crate::key::Key;
@@ -71,7 +71,7 @@ impl Policy {
 
     /// Applies the policy to the loser, without blocking the caller.
     pub(super) fn apply(self, node: &Node, name: Key, loser: AnyPid, winner: AnyPid) {
-        tracing::warn!(name = %Plain(&name), %loser, %winner, "name conflict lost: two actors had registered the same cluster name, and the actor logged as `winner` keeps the name");
+        tracing::warn!(name = %Escaped(&name), %loser, %winner, "name conflict lost: two actors had registered the same cluster name, and the actor logged as `winner` keeps the name");
         let why = format_args!("{winner} had registered the same name, and won the conflict");
         node.journal().note((Topic::Names, "Conflict"), &name, Some(&loser), &why);
         let reason =

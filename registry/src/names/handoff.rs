@@ -7,7 +7,7 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use starlings_replication::until_ready;
 use starlings_runtime::{
-    AnyPid, CAST_WAIT_MAX, DeadLetterReason, Handoff, Node, OnConflict, Plain, Recipient,
+    AnyPid, CAST_WAIT_MAX, DeadLetterReason, Escaped, Handoff, Node, OnConflict, Recipient,
 };
 use tokio::time::timeout;
 
@@ -74,7 +74,7 @@ impl Successors {
 /// Logs that handoff values were lost.
 #[doc(hidden)]
 pub fn log_dropped(node: &Node, name: &Key, count: usize, why: &str) {
-    tracing::warn!(node = %node.name(), name = %Plain(name), count, why, "an actor's handoff state was lost before a successor received it");
+    tracing::warn!(node = %node.name(), name = %Escaped(name), count, why, "an actor's handoff state was lost before a successor received it");
 }
 
 impl Names {

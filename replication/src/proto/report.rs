@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
-use starlings_runtime::{AnyPid, CallError, Plain};
+use starlings_runtime::{AnyPid, CallError, Escaped};
 
 use super::batch::{self, Batch, Need};
 
@@ -76,13 +76,13 @@ pub struct Report {
 #[non_exhaustive]
 pub enum ReportError {
     /// The node has no report of that name.
-    #[error("the node has no such report; its reports are: {}", Plain(&known.join(", ")))]
+    #[error("the node has no such report; its reports are: {}", Escaped(&known.join(", ")))]
     NoReport {
         /// The reports that it has.
         known: Vec<String>,
     },
     /// The report has no column with the name given to `sort_by`.
-    #[error("the report has no such column; its columns are: {}", Plain(&known.join(", ")))]
+    #[error("the report has no such column; its columns are: {}", Escaped(&known.join(", ")))]
     NoColumn {
         /// The columns that it has.
         known: Vec<String>,
@@ -262,7 +262,7 @@ impl fmt::Display for Cell {
             Self::Flag(flag) => flag.to_string(),
             Self::Count(count) => count.to_string(),
             Self::Time(time) => format!("{time:.1?}"),
-            Self::Text(text) => Plain(text).to_string(),
+            Self::Text(text) => Escaped(text).to_string(),
             Self::Pid(pid) => pid.to_string(),
         })
     }

@@ -4,8 +4,8 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
+use crate::escaped::Escaped;
 use crate::identity::NodeId;
-use crate::plain::Plain;
 use crate::reason::ExitReason;
 use crate::remote::carrier::OutletError;
 
@@ -25,7 +25,7 @@ pub enum CastError {
     #[error("no connection to {0}")]
     NoConnection(NodeId),
     /// The message cannot be encoded, would decode to a different value, or does not match the remote actor's schema.
-    #[error("bad message: {}", Plain(.0))]
+    #[error("bad message: {}", Escaped(.0))]
     BadMessage(String),
     /// The encoded message is larger than the limit for messages between nodes.
     #[error("the message has {bytes} bytes, but the limit between nodes is {bytes_max}")]
@@ -98,7 +98,7 @@ pub enum CallError {
     Overloaded,
     /// The call or its reply could not be encoded or decoded, or the two nodes have different schemas for the method.
     /// If the call itself was refused, it was not handled.
-    #[error("bad message: {}", Plain(.0))]
+    #[error("bad message: {}", Escaped(.0))]
     BadMessage(String),
     /// The encoded call is larger than the limit for messages between nodes, and was not handled. Only the caller's own
     /// node reports this error; a reply that is too large causes `BadMessage`.
@@ -175,7 +175,7 @@ pub enum SpawnError {
     #[error("init failed: {0}")]
     InitFailed(ExitReason),
     /// The arguments cannot be decoded as the actor type's arguments, or an option of the spawn is invalid.
-    #[error("bad arguments: {}", Plain(.0))]
+    #[error("bad arguments: {}", Escaped(.0))]
     BadArguments(String),
     /// Another actor already has the requested name.
     #[error("the name {0:?} is taken")]
@@ -242,7 +242,7 @@ impl fmt::Display for Listed<'_> {
         if self.0.is_empty() {
             f.write_str("none")
         } else {
-            write!(f, "{}", Plain(self.0.join(", ")))
+            write!(f, "{}", Escaped(self.0.join(", ")))
         }
     }
 }

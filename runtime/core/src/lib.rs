@@ -20,6 +20,7 @@
 mod actor;
 mod bond;
 mod error;
+mod escaped;
 mod function;
 #[cfg(starlings_fuzz)]
 #[doc(hidden)]
@@ -32,7 +33,6 @@ mod message;
 mod node;
 mod panics;
 mod pid;
-mod plain;
 mod platform;
 mod proto;
 mod reason;
@@ -54,6 +54,7 @@ pub use actor::timing::{INTERVAL_MIN, Timeout, TimerRef};
 pub use actor::{Actor, InitOutcome, Method, Outcome, Remote, Result, Spawnable, Wire};
 pub use bond::monitor::Monitor;
 pub use error::{CallError, CastError, SpawnError};
+pub use escaped::Escaped;
 pub use function::error::RunError;
 pub use function::run::{MultiRun, Run};
 pub use function::running::{FunctionArgs, Running};
@@ -103,7 +104,6 @@ pub use node::registry::{Candidacy, OnConflict, RegistryPort, STRONG_NAME_WAIT};
 pub use node::types::DuplicateType;
 pub use node::{Node, PidTextError};
 pub use pid::{AnyPid, Pid, PidParseError, PidText};
-pub use plain::Plain;
 #[doc(hidden)]
 pub use platform::{Platform, ScheduledTask, SimulatedFile, Simulator, TaskOrigin};
 pub use postcard::Error as WireError;
@@ -172,3 +172,7 @@ pub use supervisor::{
     ChildCounts, ChildInfo, ChildState, SentSpec, StartChildError, Supervisor, SupervisorMethods,
     SupervisorSpec,
 };
+
+// An alias for backward compatibility.
+#[doc(hidden)]
+pub use Escaped as Plain;

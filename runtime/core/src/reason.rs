@@ -4,7 +4,7 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use crate::plain::Plain;
+use crate::escaped::Escaped;
 
 /// The longest message that an exit reason keeps, in bytes. Longer messages are truncated, so that a reason can always
 /// be sent to another node.
@@ -120,7 +120,7 @@ impl ExitReason {
 impl fmt::Display for ExitReason {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.message() {
-            Some(message) => write!(f, "{}: {}", Plain(self.kind()), Plain(message)),
+            Some(message) => write!(f, "{}: {}", Escaped(self.kind()), Escaped(message)),
             None => f.write_str(self.kind()),
         }
     }
@@ -202,7 +202,7 @@ impl fmt::Display for DownReason {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::HandshakeFailed(why) | Self::ProtocolError(why) => {
-                write!(f, "{}: {}", self.kind(), Plain(why))
+                write!(f, "{}: {}", self.kind(), Escaped(why))
             }
             Self::Closed
             | Self::Disconnected

@@ -8,8 +8,9 @@ use starlings::by_hand::Origin;
 use starlings::commands::{
     COMMANDS, CommandServer, CommandServerMethods as _, Listed, Refusal, Typed,
 };
+use starlings::inspection::Escaped;
 use starlings::inspection::{Cell, Query};
-use starlings::{AnyPid, CallError, DEFAULT_SCOPE, NodeExt as _, NodeId, Pid, Plain};
+use starlings::{AnyPid, CallError, DEFAULT_SCOPE, NodeExt as _, NodeId, Pid};
 
 use super::control::{two_columns, usage};
 use super::find;
@@ -163,13 +164,13 @@ async fn help(session: &Session, there: &NodeId) -> Answer {
             text += &format!("\nOffered by {there}:\n");
             for (name, args, about) in commands {
                 text += &two_columns(
-                    &Plain(usage(&name, &args)).to_string(),
-                    &Plain(about).to_string(),
+                    &Escaped(usage(&name, &args)).to_string(),
+                    &Escaped(about).to_string(),
                 );
             }
             for (name, methods) in types {
-                let about = format!("for call and cast: {}", Plain(methods.join(", ")));
-                text += &two_columns(&Plain(name).to_string(), &about);
+                let about = format!("for call and cast: {}", Escaped(methods.join(", ")));
+                text += &two_columns(&Escaped(name).to_string(), &about);
             }
         }
         Ok(None) => text += &format!("\n{there} offers no commands of its own.\n"),

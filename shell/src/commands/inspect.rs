@@ -5,7 +5,7 @@ use std::iter::Peekable;
 
 use serde::Serialize;
 use serde_json::{Value, json};
-use starlings::Plain;
+use starlings::inspection::Escaped;
 use starlings::nodes::NodeExt as _;
 use starlings::{InspectorMethods as _, NodeStats, TreeNode};
 
@@ -100,7 +100,7 @@ fn render_tree(lines: &[TreeNode], pids: &mut Pids) -> String {
     let name = |line: &TreeNode| {
         let type_name = line.type_name.rsplit("::").next().unwrap_or_default();
         let indent = "  ".repeat(line.depth.min(DEPTH_MAX) as usize);
-        format!("{indent}{} ({})", Plain(&line.id), Plain(type_name))
+        format!("{indent}{} ({})", Escaped(&line.id), Escaped(type_name))
     };
     let names: Vec<_> = lines.iter().map(name).collect();
     let width = names.iter().map(|name| name.chars().count()).max();

@@ -1,8 +1,9 @@
 //! The reports of a node, this one or another.
 
 use serde_json::{Map, Value, json};
+use starlings::NodeExt as _;
+use starlings::inspection::Escaped;
 use starlings::inspection::{Cell, Query, Report};
-use starlings::{NodeExt as _, Plain};
 
 use crate::pids::Pids;
 use crate::session::{Answer, Outcome, Session};
@@ -66,7 +67,7 @@ fn render_table(report: &Report, pids: &mut Pids) -> String {
         pids.show(pid).as_str().unwrap_or_default().to_owned()
     };
     let mut lines: Vec<Vec<_>> =
-        vec![report.columns.iter().map(|it| Plain(it).to_string()).collect()];
+        vec![report.columns.iter().map(|it| Escaped(it).to_string()).collect()];
     lines.extend(report.rows.iter().map(|row| row.iter().map(&mut shown).collect()));
     let width = |at| {
         lines.iter().filter_map(|line| line.get(at)).map(|it: &String| it.chars().count()).max()

@@ -26,7 +26,7 @@ use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
 use rustls::server::{NoServerSessionStorage, WebPkiClientVerifier};
 use rustls::version::TLS13;
 use rustls::{ClientConfig, RootCertStore, ServerConfig};
-use starlings_runtime::Plain;
+use starlings_runtime::Escaped;
 
 mod binding;
 #[cfg(test)]
@@ -268,7 +268,7 @@ fn no_certificate(path: &Path) -> CredentialsError {
 fn private_key(path: &Path) -> Result<PrivateKeyDer<'static>, CredentialsError> {
     let text = read(path)?;
     if is_public(path) {
-        tracing::warn!(path = %Plain(path.display()),
+        tracing::warn!(path = %Escaped(path.display()),
             "every user on this machine can read the private key: run `chmod 600` on the file, and consider replacing the key");
     }
     PrivateKeyDer::from_pem_slice(&text).map_err(|error| {

@@ -3,8 +3,8 @@
 use serde::{Deserialize, Serialize};
 
 use crate::error::{CallError, CastError, Listed, SpawnError};
+use crate::escaped::Escaped;
 use crate::identity::NodeId;
-use crate::plain::Plain;
 use crate::reason::ExitReason;
 
 /// Why a remote function call failed to return an output.
@@ -29,7 +29,7 @@ pub enum RunError {
     },
     /// The arguments could not be encoded or decoded, or exceed the message size limit, or the function has a different
     /// schema on the target node. The function did not run.
-    #[error("bad arguments: {}", Plain(.0))]
+    #[error("bad arguments: {}", Escaped(.0))]
     BadArguments(String),
     /// The outgoing queue to the target node is full, or this node has reached its limit of concurrent function calls
     /// on that node (`PeerLimits`). The function did not run.
@@ -41,13 +41,13 @@ pub enum RunError {
     #[error("the node is shutting down")]
     ShuttingDown,
     /// The function panicked with this message.
-    #[error("the function panicked: {}", Plain(.0))]
+    #[error("the function panicked: {}", Escaped(.0))]
     Panicked(String),
     /// The actor that ran the function was killed or stopped, with this reason. The function may have run in part.
     #[error("the function was stopped before it returned: {0}")]
     Down(ExitReason),
     /// The function ran, but its output could not be encoded or decoded, or exceeds the message size limit.
-    #[error("the function ran, but its result cannot be delivered: {}", Plain(.0))]
+    #[error("the function ran, but its result cannot be delivered: {}", Escaped(.0))]
     BadOutput(String),
     /// The session with the target node was lost before the reply arrived, or could not be established. The function
     /// may have run, or may still run.

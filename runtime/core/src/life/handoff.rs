@@ -18,11 +18,11 @@ use serde::{Deserialize, Serialize};
 
 use crate::actor::info::Info;
 use crate::error::SpawnError;
+use crate::escaped::Escaped;
 use crate::life::backlog::{FROM_STARTED, Inherit, Part, SessionLost};
 use crate::life::cell::AnyCell;
 use crate::life::crash_history::{Attempt, CrashHistory};
 use crate::node::Node;
-use crate::plain::Plain;
 use crate::reason::ExitReason;
 use crate::remote::carrier::BoxFuture;
 use crate::remote::wire::Form;
@@ -61,7 +61,7 @@ pub enum HandOnError {
         bytes_max: usize,
     },
     /// The value cannot be encoded, or does not have the requested type.
-    #[error("cannot encode or decode the actor's handoff state: {}", Plain(.0))]
+    #[error("cannot encode or decode the actor's handoff state: {}", Escaped(.0))]
     BadValue(String),
 }
 

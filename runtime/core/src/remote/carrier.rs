@@ -21,8 +21,8 @@ use std::future::Future;
 use std::pin::Pin;
 use std::sync::Arc;
 
+use crate::escaped::Escaped;
 use crate::identity::{NodeId, NodeIdError, NodeInstance};
-use crate::plain::Plain;
 use crate::reason::DownReason;
 use crate::remote::envelope::Envelope;
 
@@ -142,7 +142,7 @@ pub enum Urgency {
 #[non_exhaustive]
 pub enum OutletError {
     /// The payload could not be encoded. The lane is unchanged.
-    #[error("the message cannot be encoded: {}", Plain(.0))]
+    #[error("the message cannot be encoded: {}", Escaped(.0))]
     Encode(String),
     /// The envelope is larger than a frame may be. The lane is unchanged.
     #[error("the message has {bytes} bytes, but the limit between nodes is {bytes_max}")]
@@ -175,7 +175,7 @@ pub enum ConnectError {
     )]
     NoAddress(NodeId),
     /// The text is not an address, or cannot be resolved.
-    #[error("cannot use the address {address:?}: {}", Plain(why))]
+    #[error("cannot use the address {address:?}: {}", Escaped(why))]
     BadAddress {
         /// The address as it was given.
         address: String,
@@ -183,7 +183,7 @@ pub enum ConnectError {
         why: String,
     },
     /// No connection could be made to that address.
-    #[error("{node} cannot be reached at {}: {}", Plain(address), Plain(why))]
+    #[error("{node} cannot be reached at {}: {}", Escaped(address), Escaped(why))]
     Unreachable {
         /// The node to connect to.
         node: NodeId,
@@ -193,7 +193,7 @@ pub enum ConnectError {
         why: String,
     },
     /// A connection was made, but the handshake failed.
-    #[error("the handshake with {node} failed: {}", Plain(why))]
+    #[error("the handshake with {node} failed: {}", Escaped(why))]
     HandshakeFailed {
         /// The node to connect to.
         node: NodeId,

@@ -8,8 +8,8 @@ use parking_lot::Mutex;
 use tokio::sync::broadcast;
 use tokio::time::Instant;
 
+use crate::escaped::Escaped;
 use crate::node::Node;
-use crate::plain::Plain;
 
 /// How many dead letters a subscriber may fall behind before it misses some.
 const UNREAD_MAX: usize = 4096;
@@ -93,8 +93,8 @@ impl Node {
         }
         drop(warned_at);
         if is_due {
-            let kind = to.kind.map(|kind| tracing::field::display(Plain(kind)));
-            tracing::warn!(node = %self.name(), kind, name = %Plain(to.name), method = %Plain(method), %reason,
+            let kind = to.kind.map(|kind| tracing::field::display(Escaped(kind)));
+            tracing::warn!(node = %self.name(), kind, name = %Escaped(to.name), method = %Escaped(method), %reason,
                 "dropped a cast as a dead letter: `Node::dead_letters` reports each one");
         }
         if let Some(subscribers) = all.subscribers.get() {
@@ -112,11 +112,11 @@ impl fmt::Display for DeadLetterReason {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::NoOwner => f.write_str("no actor had the key or name for 30 s"),
-            Self::CannotStart(why) => write!(f, "cannot start the actor: {}", Plain(why)),
+            Self::CannotStart(why) => write!(f, "cannot start the actor: {}", Escaped(why)),
             Self::CannotHandOff(why) => {
-                write!(f, "cannot pass the cast to the actor's next instance: {}", Plain(why))
+                write!(f, "cannot pass the cast to the actor's next instance: {}", Escaped(why))
             }
-            Self::BadMessage(why) => write!(f, "bad message: {}", Plain(why)),
+            Self::BadMessage(why) => write!(f, "bad message: {}", Escaped(why)),
             Self::Shutdown => {
                 f.write_str("the node shut down before an actor could handle the cast")
             }

@@ -3,8 +3,8 @@
 use serde::{Deserialize, Serialize};
 
 use crate::error::{CallError, SpawnError};
+use crate::escaped::Escaped;
 use crate::identity::NodeId;
-use crate::plain::Plain;
 
 /// Why a call through a [`Ref`](crate::Ref) returned no reply. Every variant except `Call` means that the actor has not handled
 /// the call.
@@ -14,16 +14,16 @@ use crate::plain::Plain;
 #[non_exhaustive]
 pub enum RefError {
     /// The kind, key or name is invalid, or the `Ref` is not bound to a node.
-    #[error("bad address: {}", Plain(.0))]
+    #[error("bad address: {}", Escaped(.0))]
     BadAddress(String),
     /// No instance of the actor accepted the call before its timeout. The text is the address.
     #[error(
         "no actor accepted the call to {} in time: check that a connected node runs this keyed actor type or singleton",
-        Plain(.0)
+        Escaped(.0)
     )]
     Unavailable(String),
     /// Two nodes have declared the keyed actor type differently, or the caller expects another actor type.
-    #[error("this keyed actor type must be declared the same way by all nodes and callers: {}", Plain(.0))]
+    #[error("this keyed actor type must be declared the same way by all nodes and callers: {}", Escaped(.0))]
     Mismatch(String),
     /// The node that hosts the key has reached its `max_actors` limit for this kind.
     #[error(

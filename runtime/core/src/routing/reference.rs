@@ -15,11 +15,11 @@ use super::ref_call::{REF_TIMEOUT_DEFAULT, RefCall};
 use super::router::Router;
 use crate::actor::{Actor, Remote};
 use crate::error::CastError;
+use crate::escaped::Escaped;
 use crate::message::call::DecodeReply;
 use crate::message::reply::Reply;
 use crate::node::Node;
 use crate::pid::Pid;
-use crate::plain::Plain;
 use crate::remote::decoding::decoding_node;
 
 /// The address of a keyed actor or of a cluster singleton, with the actor's methods on it.
@@ -233,8 +233,8 @@ impl<'de, A: Addressable> Deserialize<'de> for Ref<A> {
 impl fmt::Display for Target {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.parts() {
-            (Namespace::Kind(kind), key) => write!(f, "{}/{}", Plain(kind), Plain(key)),
-            (Namespace::Scope(_), name) => write!(f, "{}", Plain(name)),
+            (Namespace::Kind(kind), key) => write!(f, "{}/{}", Escaped(kind), Escaped(key)),
+            (Namespace::Scope(_), name) => write!(f, "{}", Escaped(name)),
         }
     }
 }

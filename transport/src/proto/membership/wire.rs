@@ -13,7 +13,7 @@ use std::fmt;
 use std::sync::Arc;
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
-use starlings_runtime::{NodeId, NodeInstance, Plain};
+use starlings_runtime::{Escaped, NodeId, NodeInstance};
 
 /// The version of these datagrams. Datagrams of another version are ignored.
 pub const MEMBERSHIP_VERSION: u8 = 1;
@@ -60,13 +60,13 @@ impl Address {
 
 impl fmt::Debug for Address {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}", Plain(&self.0))
+        write!(f, "{}", Escaped(&self.0))
     }
 }
 
 impl fmt::Display for Address {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}", Plain(&self.0))
+        write!(f, "{}", Escaped(&self.0))
     }
 }
 

@@ -9,13 +9,13 @@ use std::fmt::{self, Write};
 ///
 /// ```
 /// let reason = "no such order\n2026-01-01 ERROR forged \u{1b}[31m";
-/// let shown = starlings_runtime::Plain(reason).to_string();
+/// let shown = starlings_runtime::Escaped(reason).to_string();
 /// assert_eq!(shown, r"no such order\n2026-01-01 ERROR forged \u{1b}[31m");
 /// ```
 #[derive(Debug, Clone, Copy)]
-pub struct Plain<T>(pub T);
+pub struct Escaped<T>(pub T);
 
-impl<T: fmt::Display> fmt::Display for Plain<T> {
+impl<T: fmt::Display> fmt::Display for Escaped<T> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(Escaping(f), "{}", self.0)
     }
