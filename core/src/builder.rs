@@ -23,22 +23,11 @@ pub trait StartNode {
 
 impl StartNode for Node {
     fn builder(name: &str) -> NodeBuilder {
-        NodeBuilder {
-            name: name.to_owned(),
-            types: Vec::new(),
-            allows: None,
-            peer_limits: PeerLimits::default(),
-            drain_time: Duration::ZERO,
-            has_named_values: false,
-            #[cfg(feature = "net")]
-            net: NetOptions::default(),
-            #[cfg(feature = "tables")]
-            tables: None,
-        }
+        NodeBuilder::new(name)
     }
 }
 
-/// Configures and starts a [`Node`]. [`Node::builder`](StartNode::builder) creates one.
+/// Configures and starts a [`Node`]. [`Node::builder`](StartNode::builder) or [`NodeBuilder::new`] creates one.
 ///
 /// A node that runs alone needs only a name. To join a cluster, it also needs an address to [`listen`](Self::listen) on,
 /// the cluster's [`cookie`](Self::cookie), and a way to find peers, such as [`discover`](Self::discover) or
@@ -146,6 +135,24 @@ pub enum StartNodeError {
 }
 
 impl NodeBuilder {
+    /// Creates a builder for a node with this name, which has the form `name@host`.
+    ///
+    /// [`Node::builder`](StartNode::builder) does the same, but needs the trait [`StartNode`] or the prelude in scope.
+    pub fn new(name: &str) -> Self {
+        Self {
+            name: name.to_owned(),
+            types: Vec::new(),
+            allows: None,
+            peer_limits: PeerLimits::default(),
+            drain_time: Duration::ZERO,
+            has_named_values: false,
+            #[cfg(feature = "net")]
+            net: NetOptions::default(),
+            #[cfg(feature = "tables")]
+            tables: None,
+        }
+    }
+
     /// Sets the voters of the Raft group that replicates [tables](crate::tables), locks and strong names.
     ///
     /// Give every node the same list, as in `.tables(["shop@h1", "shop@h2", "shop@h3"])`. Pass a [`TablesConfig`] to also
