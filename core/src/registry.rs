@@ -14,8 +14,8 @@ use starlings_runtime::{
 };
 #[cfg(feature = "tables")]
 use {
-    starlings_runtime::{BoxFuture, STRONG_NAME_WAIT},
-    starlings_tables::Tables,
+    starlings_runtime::{BoxFuture, STRONG_NAME_WAIT, Topic},
+    starlings_tables::{TableError, Tables},
 };
 
 /// Adds the registry and its reports to a node, and returns the child specs of its servers.
@@ -82,12 +82,19 @@ impl RegistryPort for NodeRegistry {
         pid: &AnyPid,
     ) -> BoxFuture<'static, Result<(), SpawnError>> {
         let tables = Tables::of(node);
+        let node = node.clone();
         let name = name.to_owned();
         let pid = pid.clone();
         Box::pin(async move {
             match tables.register_within(&name, &pid, STRONG_NAME_WAIT).await {
                 Ok(_kept_by_the_actor) => Ok(()),
-                Err(_) => Err(SpawnError::NameTaken(name)),
+                Err(TableError::Busy { .. }) => Err(SpawnError::NameTaken(name)),
+                Err(error) => {
+                    tracing::warn!(target: crate::LOG_TARGET, node = %node.name(), name, %error, "a child cannot start, because the tables did not grant its strong name");
+                    node.journal().note((Topic::Names, "NotGranted"), &name, None, &error);
+                    // `NameTaken` is the error on which the supervisor keeps the child as a standby, and tries again.
+                    Err(SpawnError::NameTaken(name))
+                }
             }
         })
     }

@@ -81,7 +81,7 @@ const METRICS: &[Metric] = metrics! {
     "starlings_queued_bytes" = "lanes" "queued" By("lane"), "Bytes waiting to be written to other nodes.";
     "starlings_answers_awaited" = "node" "awaited" Sum, "Calls, spawns and remote function calls that other nodes have not answered yet.";
     "starlings_timers" = "node" "timers" Sum, "Timers that are currently pending.";
-    "starlings_name_events_total" = "totals" "count" Topic("names"), "Cluster name events, by kind: a supervisor started a singleton, a name moved to another actor, or an actor lost a name conflict.";
+    "starlings_name_events_total" = "totals" "count" Topic("names"), "Cluster name events, by kind: a supervisor started a singleton, a name moved to another actor, an actor lost a name conflict, or a strong name was not granted.";
     "starlings_service_facts" = "services" "own" By("service"), "Names, group memberships and cache entries that originate from this node.";
     "starlings_cache_entries" = "caches" "entries" By("cache"), "Entries of a cache on this node.";
     "starlings_cache_bytes" = "caches" "bytes" By("cache"), "Size of a cache's keys and values on this node, plus 64 bytes per entry.";
@@ -100,7 +100,7 @@ const KINDS: &[(&str, &[&str])] = &[
     ("failures", &["Panic", "Error", "Killed"]),
     ("children", &["Failed", "Restarted", "NotStarted", "GaveUp"]),
     ("sessions", &["Up", "Shutdown", "Closed", "HeartbeatTimeout", "Overflow", "ProtocolError"]),
-    ("names", &["Taken", "Moved", "Conflict"]),
+    ("names", &["Taken", "Moved", "Conflict", "NotGranted"]),
 ];
 
 /// What one scrape has read.

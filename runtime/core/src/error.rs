@@ -178,6 +178,9 @@ pub enum SpawnError {
     #[error("bad arguments: {}", Escaped(.0))]
     BadArguments(String),
     /// Another actor already has the requested name.
+    ///
+    /// A child with a [strong name](crate::ChildSpec::strong_name) also fails with this error if the tables cannot grant
+    /// the name, for example without a quorum. Its node then logs the cause, and records it as the event `NotGranted`.
     #[error("the name {0:?} is taken")]
     NameTaken(String),
     /// The session with the target node was lost, or could not be established.

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
-use starlings::inspection::InspectorMethods as _;
+use starlings::inspection::{InspectorMethods as _, Query};
 use starlings::prelude::*;
 use starlings::until;
 use tokio::time::sleep;
@@ -142,6 +142,17 @@ fn a_supervisor_starts_without_a_quorum_and_its_child_with_one() {
             start(&world, name, LIST).await;
         }
         next(&a, &census, None).await;
+    });
+}
+
+#[test]
+fn a_node_records_why_a_strong_name_is_not_granted() {
+    simulate(async |world| {
+        let a = start(&world, "a", LIST).await;
+        supervise(&a, &Arc::default()).await;
+        let events = a.report(a.name(), Query::new("events").filter("NotGranted")).await.unwrap();
+        let why = events.cell(0, "why").unwrap().to_string();
+        assert!(why.contains("b@h, c@h"), "{why}");
     });
 }
 

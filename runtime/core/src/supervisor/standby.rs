@@ -54,7 +54,7 @@ impl Supervisor {
                 let node = cx.node().name();
                 let supervisor = cx.pid();
                 let child = self.id_of(key);
-                tracing::info!(%node, %supervisor, child, "another actor holds the singleton's cluster name: this child waits as a standby");
+                tracing::info!(%node, %supervisor, child, "another actor holds the singleton's name, or the name was not granted: this child waits as a standby");
             }
         } else {
             self.turns.note_failed(self.started.elapsed(), key);
