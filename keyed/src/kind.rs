@@ -28,6 +28,7 @@ pub trait KeyedActors {
     /// Rebalances the shards (slots) of a kind immediately, instead of 10 s after a node last joined or left.
     ///
     /// Returns the answer of each node that hosts the kind. The shards move afterwards.
+    #[doc(alias = "rebalance")]
     fn spread(
         &self,
         kind: &str,
