@@ -36,6 +36,7 @@ programs! {
     persist
     refs
     remote_spawn
+    renamed
     saved_state
     scopes
     services

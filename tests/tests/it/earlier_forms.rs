@@ -4,11 +4,16 @@
 
 use std::time::Duration;
 
-use starlings::discovery::{self, DiscoveryError, Here, LookError, Looking, Named};
+use starlings::discovery::{
+    self, DiscoveryError, Here, LookError, Looking, Named, Place, Strategy,
+};
+use starlings::inspection::Escaped;
+use starlings::keyed::RebalanceStatus;
 use starlings::prelude::*;
+use starlings::tables::{self, HaltReason, NoQuorumCause};
 use starlings::{
     Claiming, DEFAULT_SCOPE, Full, GroupError, Groups, Metadata, NameError, Names, OnConflict,
-    TooManyFacts, until,
+    Pick, Plain, TooManyFacts, until,
 };
 
 use crate::shell::DEADLINE;
@@ -19,6 +24,46 @@ const _: fn(Named) -> discovery::NamedNode =
     |Named { cluster, node, address }| Named { cluster, node, address };
 const _: fn(Claiming) -> starlings::Claim = starlings::names::Claiming::notify;
 const _: [Full; 3] = [Full {}, starlings::names::Full, starlings::groups::Full];
+const _: fn(Place) -> discovery::DiscoveredNode = |Place { address, node }| Place { address, node };
+const _: fn(&dyn Strategy) -> &dyn discovery::DiscoveryStrategy = |strategy| strategy;
+const _: fn(tables::Unsettled) -> tables::PendingWrite = |write| write;
+
+#[test]
+fn variants_are_imported_through_the_earlier_names_of_enums() {
+    use starlings::Evening::Even;
+    use starlings::keyed::Evening::UnderWay;
+    use starlings::tables::Cause::Electing;
+    use starlings::tables::Halt::Twin;
+
+    assert_eq!([Even, UnderWay], [RebalanceStatus::Even, RebalanceStatus::UnderWay]);
+    assert_eq!((Electing, Twin), (NoQuorumCause::Electing, HaltReason::Twin));
+}
+
+#[test]
+fn the_earlier_name_of_a_generic_wrapper_makes_and_matches_it() {
+    let made: Plain<&str> = starlings::inspection::Plain("a\nb");
+    assert_eq!(made.to_string(), Escaped("a\nb").to_string());
+    assert!(matches!(made, Plain("a\nb")));
+}
+
+/// A program may have a glob import of the root beside one of its own names.
+mod beside_the_root {
+    mod own {
+        pub(super) type Table = u8;
+        pub(super) type TableError = u8;
+        pub(super) type Lock = u8;
+        pub(super) type Query = u8;
+        pub(super) type Report = u8;
+        pub(super) type Escaped = u8;
+        pub(super) type RebalanceStatus = u8;
+    }
+
+    use own::*;
+    use starlings::*;
+
+    const _: fn(Node, Table, TableError, Lock) = |_, _, _, _| ();
+    const _: fn(Query, Report, Escaped, RebalanceStatus) = |_, _, _, _| ();
+}
 
 #[test]
 fn the_earlier_name_of_an_error_makes_and_matches_it() {
@@ -44,6 +89,8 @@ async fn earlier_methods_of_names_and_groups_work() {
     assert_eq!(node.names().metadata("name"), Some(metadata));
     assert_eq!(node.names().names(), [("name".to_owned(), pid.any().clone())]);
     assert_eq!(node.groups().groups(), ["group"]);
+    assert_eq!(groups.look("group").len(), 1);
+    assert_eq!(groups.pick("group", Pick::InTurn).as_ref(), Some(pid.any()));
 }
 
 #[tokio::test]
@@ -58,6 +105,12 @@ async fn earlier_methods_of_caches_work() {
     cache.put_for("put", &1, Some(Duration::ZERO)).unwrap();
     assert_eq!(cache.touch("touched", Some(Duration::ZERO)), Ok(true));
     assert_eq!(cache.get_with("loaded", Some(Duration::ZERO), load()).await.unwrap(), 1);
+    assert_eq!(cache.get_or_load_for("loaded too", Duration::ZERO, load()).await.unwrap(), 1);
+    assert_eq!(cache.put_if_absent_for("absent", &1, Duration::ZERO), Ok(true));
+    cache.count_for("expiring", 1, Duration::ZERO).unwrap();
+    assert_eq!((cache.count("counter", 2), cache.take("counter")), (Ok(2), Ok(Some(2_i64))));
+    set.insert_for(&2, Duration::ZERO).unwrap();
+    map.put_for("expiring", &2, Duration::ZERO).unwrap();
     set.insert(&1).unwrap();
     map.put("field", &1).unwrap();
     set.clear();
