@@ -51,7 +51,6 @@ mod net;
 mod node_ext;
 #[cfg(feature = "registry")]
 mod registry;
-#[cfg(any(feature = "net", feature = "registry"))]
 mod renamed;
 #[cfg(feature = "reports")]
 mod reports;
@@ -82,21 +81,29 @@ pub use node_ext::inspector;
 #[expect(deprecated, reason = "programs import them from here")]
 pub use node_ext::{address, set_heartbeat};
 
-// The items of the modules, for programs that import them from the root. Without `no_inline`, rustdoc lists them all.
+// The items that existing programs import from the root. Others are only in their modules, because a name such as `Lock`
+// or `Query` would make `use starlings::*` ambiguous beside another glob import. Without `no_inline`, rustdoc lists
+// them all.
 #[cfg(feature = "cache")]
 #[doc(hidden, no_inline)]
 pub use caches::*;
+#[doc(hidden, no_inline)]
+#[expect(deprecated, reason = "programs import it from here")]
+pub use inspection::Plain;
 #[cfg(feature = "reports")]
 #[doc(hidden, no_inline)]
 #[expect(deprecated, reason = "programs import them from here")]
 pub use inspection::{Holding, Inspector, InspectorMethods, NodeStats, TreeNode};
 #[cfg(feature = "keyed")]
 #[doc(hidden, no_inline)]
-pub use keyed::*;
+pub use keyed::{
+    Evacuate, Evening, HostStats, Keyed, KeyedActors, KeyedError, Kind, KindInfo, Move, MoveCause,
+    ViaKey,
+};
 #[doc(hidden, no_inline)]
 pub use {
     actors::*,
-    inspection::{ActorInfo, Counters, Counts, Plain},
+    inspection::{ActorInfo, Counters, Counts},
     nodes::*,
     spawning::*,
     supervision::*,

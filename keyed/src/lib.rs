@@ -37,7 +37,7 @@ pub use evacuate::Evacuate;
 pub use kind::{KeyedActors, Kind};
 #[doc(hidden)]
 pub use locator::locator;
-pub use proto::{Evening, KindInfo, Move, MoveCause};
+pub use proto::{KindInfo, Move, MoveCause, RebalanceStatus};
 #[doc(hidden)]
 pub use service::{
     child, count_values, drop_backlogs, install, is_handing_on, is_leaving_shards, withdraw,
@@ -45,3 +45,7 @@ pub use service::{
 pub use spec::Keyed;
 pub use stats::HostStats;
 pub use via::ViaKey;
+
+// An alias for backward compatibility.
+#[doc(hidden)]
+pub use RebalanceStatus as Evening;

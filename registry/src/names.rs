@@ -25,8 +25,8 @@ use parking_lot::Mutex;
 use starlings_replication::proto::facts::Home;
 use starlings_replication::{Closed, Driver, Effects, Scoped};
 use starlings_runtime::{
-    Actor, Addressable, AnyPid, CallError, ChildSpec, ExitReason, Node, NodeInstance, OnConflict,
-    Pid, Plain, Ref, RouteChanges, Spawn, SpawnError, Topic,
+    Actor, Addressable, AnyPid, CallError, ChildSpec, Escaped, ExitReason, Node, NodeInstance,
+    OnConflict, Pid, Ref, RouteChanges, Spawn, SpawnError, Topic,
 };
 use tokio::task::coop::consume_budget;
 
@@ -137,7 +137,7 @@ impl Effects<State> for NamesEffects {
             }
             Event::Moved { name, from, to } => {
                 self.policies.lock().remove(&name);
-                tracing::info!(name = %Plain(&name), ?from, ?to, "a cluster name moved to another actor");
+                tracing::info!(name = %Escaped(&name), ?from, ?to, "a cluster name moved to another actor");
                 let why = format_args!("{to} has taken over the name");
                 node.journal().note((Topic::Names, "Moved"), &name, Some(&from), &why);
             }
@@ -172,6 +172,7 @@ impl NamesEffects {
 impl Names {
     /// Returns the registry of a scope, which is an independent namespace of names. Two nodes see each other's names if
     /// both run the scope: see [`Names::child`].
+    #[doc(hidden)]
     #[deprecated = "use `node.names_in(scope)`"]
     #[must_use]
     pub fn of(node: &Node, scope: &str) -> Self {
@@ -213,6 +214,7 @@ impl Names {
     ///
     /// # Errors
     /// Any [`NamesError`]; nothing is changed.
+    #[doc(hidden)]
     #[deprecated = "use `claim(name, pid).metadata(metadata).notify().await`, with the options that apply"]
     pub fn register_with(
         &self,
@@ -371,6 +373,7 @@ impl Names {
     }
 
     /// Returns all names with their owners, sorted by name.
+    #[doc(hidden)]
     #[deprecated = "renamed to `list`"]
     #[must_use]
     pub fn names(&self) -> Vec<(String, AnyPid)> {

@@ -14,7 +14,7 @@ use serde::de::DeserializeOwned;
 use tokio::sync::watch;
 use tokio::task::coop::consume_budget;
 
-use starlings_runtime::Plain;
+use starlings_runtime::Escaped;
 
 use super::{Cache, CacheEntry, CacheError};
 use crate::proto::Load;
@@ -39,11 +39,11 @@ pub enum LoadError<E> {
     Cache(CacheError),
 }
 
-// Not derived: thiserror infers no bound for a field within `Plain`.
+// Not derived: thiserror infers no bound for a field within `Escaped`.
 impl<E: fmt::Display> fmt::Display for LoadError<E> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Load(error) => write!(f, "loading the value failed: {}", Plain(error)),
+            Self::Load(error) => write!(f, "loading the value failed: {}", Escaped(error)),
             Self::Cache(error) => error.fmt(f),
         }
     }
@@ -150,7 +150,7 @@ impl Cache {
     ///
     /// # Cancel safety
     /// The same as [`Cache::get_or_load`].
-    pub async fn get_or_load_for<T, E>(
+    pub async fn get_or_load_with_ttl<T, E>(
         &self,
         key: &str,
         ttl: Duration,
@@ -163,11 +163,28 @@ impl Cache {
         self.read_or_load(key, Some(ttl), load).await
     }
 
+    /// The earlier name of [`Self::get_or_load_with_ttl`].
+    #[doc(hidden)]
+    #[deprecated = "renamed to `get_or_load_with_ttl`"]
+    pub async fn get_or_load_for<T, E>(
+        &self,
+        key: &str,
+        ttl: Duration,
+        load: impl Future<Output = Result<T, E>>,
+    ) -> Result<T, LoadError<E>>
+    where
+        T: Serialize + DeserializeOwned,
+        E: Send + Sync + 'static,
+    {
+        self.get_or_load_with_ttl(key, ttl, load).await
+    }
+
     /// Returns the value of a key. On a miss, calls `load` and caches its result, with or without a time to live.
     ///
     /// # Errors
     /// Any [`LoadError`].
-    #[deprecated = "use `get_or_load_for`, or `get_or_load` for an entry that does not expire"]
+    #[doc(hidden)]
+    #[deprecated = "use `get_or_load_with_ttl`, or `get_or_load` for an entry that does not expire"]
     pub async fn get_with<T, E>(
         &self,
         key: &str,

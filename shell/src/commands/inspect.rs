@@ -6,9 +6,9 @@ use std::time::Duration;
 
 use serde::Serialize;
 use serde_json::{Map, Value, json};
-use starlings::inspection::{Cell, Query, Report, ReportError, peers_in};
+use starlings::inspection::{Cell, Escaped, Query, Report, ReportError, peers_in};
 use starlings::nodes::NodeExt as _;
-use starlings::{AnyPid, Node, NodeId, Plain};
+use starlings::{AnyPid, Node, NodeId};
 use tokio::time::{Instant, timeout};
 
 use super::reports::to_json;
@@ -200,7 +200,7 @@ fn render_tree(lines: &[TreeLine], pids: &mut Pids) -> String {
     let name = |line: &TreeLine| {
         let type_name = line.type_name.rsplit("::").next().unwrap_or_default();
         let indent = "  ".repeat(line.depth.min(DEPTH_MAX) as usize);
-        format!("{indent}{} ({})", Plain(&line.id), Plain(type_name))
+        format!("{indent}{} ({})", Escaped(&line.id), Escaped(type_name))
     };
     let names: Vec<_> = lines.iter().map(name).collect();
     let width = names.iter().map(|name| name.chars().count()).max();
