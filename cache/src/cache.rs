@@ -30,7 +30,7 @@ use std::time::Duration;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use starlings_replication::proto::subscriptions::TooMany;
-use starlings_replication::{Closed, Driver, Effects, KeyError, Service, Services, until_ready};
+use starlings_replication::{Closed, Driver, Effects, KeyError, Service, Services};
 use starlings_runtime::{
     AnyPid, ExitReason, Form, NAMED_FORM, Node, NodeId, Plain, StoreError, decode_kept,
     encode_named,
@@ -267,7 +267,7 @@ impl Cache {
     pub async fn ready(&self) {
         consume_budget().await;
         Services::of(self.driver.node()).met().await;
-        until_ready(|| self.driver.read(State::is_whole)).await;
+        self.driver.until(State::is_whole).await;
     }
 
     /// Closes the cache on this node. The entries are removed from this node, and remain on the others.

@@ -46,7 +46,7 @@ pub(crate) struct Network {
 impl Network {
     pub(crate) async fn open(node: &Node, config: NetConfig) -> Result<Self, StartNodeError> {
         let NetConfig { transport, pipe, peers, full_mesh, advertise, discovery } = config;
-        Services::of(node).set_search(has_searched);
+        Services::of(node).set_waking_search(has_searched);
         let transport = open_transport(node, transport, pipe).await?;
         let mut kept = Vec::new();
         for peer in peers {

@@ -5,7 +5,7 @@
 //! the services stop. Each child may be killed at any time, because its state lives outside the actor. This applies to
 //! the registry, the caches and the bound socket.
 
-use starlings_replication::{Services, until_ready};
+use starlings_replication::Services;
 use starlings_runtime::{ExitReason, Monitor, Node, Supervisor, SupervisorSpec};
 
 use crate::LOG_TARGET;
@@ -93,5 +93,6 @@ async fn shut_down_with(node: Node, system: Monitor) {
 /// Waits until all known nodes have been tried, and the data that the connected ones share has arrived.
 pub(crate) async fn ready(node: &Node) {
     let services = Services::of(node);
-    until_ready(|| services.have_searched() && node.is_informed() && services.are_ready()).await;
+    let is_ready = || services.have_searched() && node.is_informed() && services.are_ready();
+    node.state_waiters().until(is_ready).await;
 }

@@ -13,7 +13,7 @@ use starlings_runtime::{ChildSpec, Cx, NodeInstance, Timeout, actor, spec};
 use starlings_transport::{Transport, reconnect};
 
 /// How often the member list is compared with the followed nodes. A name that is registered in between can take this
-/// long to appear on other nodes.
+/// long to appear on other nodes. This is a poll, because a permanent waiter would slow down every change of a service.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Number of polls after which all members are followed again, since the transport may have given up on some.

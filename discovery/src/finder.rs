@@ -223,6 +223,7 @@ impl Finder {
             }
         }
         discovery.is_settled.store(discovery.state.lock().is_settled(), Ordering::Release);
+        cx.node().state_waiters().wake();
         self.timeout = deadline.map(|deadline| cx.timeout(deadline.saturating_sub(now), Elapsed));
     }
 

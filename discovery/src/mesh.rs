@@ -143,4 +143,8 @@ impl Follower for NodeListener {
     fn lacks(&self, _: &NodeInstance) -> bool {
         false
     }
+
+    fn wakes_waiters(&self) -> bool {
+        true
+    }
 }

@@ -4,6 +4,8 @@
 //! commands need no message. Events are performed under the lock, so that readers and subscribers see changes in order.
 //! Slow work is only started under the lock, and a later command completes it. Only the server sends changes, so they are
 //! sent in order and callers do not wait for the sending.
+//!
+//! Every change of the machine goes through `Driver::change`, which wakes the tasks that wait for a condition on it.
 
 mod phase;
 
@@ -39,6 +41,9 @@ const REPORTED_MAX: usize = 1024;
 /// How long callers that must not block wait for the machine's lock. 2 ms is enough for many threads to take the lock one
 /// after another, and negligible compared with the silent period of a session.
 const LOCK_WAIT_MAX: Duration = Duration::from_millis(2);
+
+/// Batches to send once the machine's lock is released, each with its recipients.
+type Sends = Vec<(Vec<NodeInstance>, Bytes)>;
 
 /// The side effects of a service: everything that its pure state machine cannot do itself.
 pub trait Effects<M: Machine>: Send + Sync + fmt::Debug + Sized + 'static {
@@ -194,6 +199,12 @@ pub trait Service: Send + Sync + fmt::Debug + 'static {
         0
     }
 
+    /// Whether the service wakes the node's waiters whenever its state changes. If not, they have to poll.
+    #[doc(hidden)]
+    fn wakes_waiters(&self) -> bool {
+        false
+    }
+
     /// Handles an input.
     fn handle(&self, input: Input<'_>);
 
@@ -329,14 +340,14 @@ impl<M: Machine, S: Effects<M>> Driver<M, S> {
     /// Refuses commands until [`Driver::resume`], without telling other nodes.
     #[doc(hidden)]
     pub fn suspend(&self) {
-        self.read(|_| self.phase.change(Phase::Open, Phase::Suspended));
+        self.change_phase(|phase, _| phase.change(Phase::Open, Phase::Suspended));
     }
 
     /// Accepts commands again after [`Driver::suspend`], unless the service has started to leave in the meantime.
     #[doc(hidden)]
     pub fn resume(&self) {
         // Under the lock, so that `leave` cannot miss both phases.
-        self.read(|_| self.phase.change(Phase::Suspended, Phase::Open));
+        self.change_phase(|phase, _| phase.change(Phase::Suspended, Phase::Open));
     }
 
     /// Locks the machine and reads from it.
@@ -346,7 +357,23 @@ impl<M: Machine, S: Effects<M>> Driver<M, S> {
 
     /// Like `read`, for threads that must not block: returns `None` if the lock is not free within [`LOCK_WAIT_MAX`].
     fn try_read<T>(&self, read: impl FnOnce(&M) -> T) -> Option<T> {
-        self.machine.try_lock_for(LOCK_WAIT_MAX).map(|machine| read(&machine))
+        let Some(machine) = self.machine.try_lock_for(LOCK_WAIT_MAX) else {
+            // A waiter that gets no answer must check again, and the lock's holder may be a reader, which wakes nobody.
+            self.node.state_waiters().wake();
+            return None;
+        };
+        Some(read(&machine))
+    }
+
+    /// Waits until a condition on the machine holds. Use it to wait until the service is ready.
+    ///
+    /// `holds` runs under the machine's lock, at once and after changes, and must depend only on the machine. On a busy
+    /// node, one call covers many changes, so a condition that holds only briefly can be missed.
+    ///
+    /// # Cancel safety
+    /// Nothing is lost.
+    pub async fn until(&self, holds: impl Fn(&M) -> bool) {
+        self.node.state_waiters().until(|| self.read(&holds)).await;
     }
 
     /// Applies a command from the program to the machine, and performs the resulting outputs.
@@ -383,12 +410,28 @@ impl<M: Machine, S: Effects<M>> Driver<M, S> {
         &self,
         act: impl FnOnce(&mut M, Duration, &mut Vec<Output<M::Event>>) -> T,
     ) -> T {
-        let mut outbox = Vec::new();
-        let mut machine = self.machine.lock();
-        let result = act(&mut machine, self.started.elapsed(), &mut outbox);
-        let sends = self.perform(&mut machine, outbox);
-        drop(machine);
+        self.change(|machine, sends| {
+            let mut outbox = Vec::new();
+            let result = act(machine, self.started.elapsed(), &mut outbox);
+            *sends = self.perform(machine, outbox);
+            result
+        })
+    }
+
+    /// Locks the machine for a change. Then sends the resulting batches, and wakes the node's waiters. They are woken
+    /// last, because one of them may end the sessions.
+    fn change<T>(&self, act: impl FnOnce(&mut M, &mut Sends) -> T) -> T {
+        let mut sends = Sends::new();
+        let result = act(&mut self.machine.lock(), &mut sends);
         self.send(sends);
+        self.node.state_waiters().wake_after_unlock();
+        result
+    }
+
+    /// Changes the phase under the machine's lock. Waiters read the phase without that lock, so they need a full wake-up.
+    fn change_phase<T>(&self, act: impl FnOnce(&AtomicPhase, &M) -> T) -> T {
+        let result = self.change(|machine, _| act(&self.phase, machine));
+        self.node.state_waiters().wake();
         result
     }
 
@@ -410,11 +453,7 @@ impl<M: Machine, S: Effects<M>> Driver<M, S> {
     }
 
     /// Performs the outputs that need the lock, and returns the batches to send once it is released.
-    fn perform(
-        &self,
-        machine: &mut M,
-        outbox: Vec<Output<M::Event>>,
-    ) -> Vec<(Vec<NodeInstance>, Bytes)> {
+    fn perform(&self, machine: &mut M, outbox: Vec<Output<M::Event>>) -> Sends {
         let mut sends = Vec::new();
         for output in outbox {
             match output {
@@ -433,17 +472,18 @@ impl<M: Machine, S: Effects<M>> Driver<M, S> {
         sends
     }
 
-    fn send(&self, sends: Vec<(Vec<NodeInstance>, Bytes)>) {
+    fn send(&self, sends: Sends) {
         for (to, batch) in sends {
             self.sent.fetch_add(1, Ordering::Relaxed);
             for peer in to {
                 let server = self.address();
                 if let Err(error) = server::send(&self.node, &peer.node, server, batch.clone()) {
                     tracing::debug!(service = self.name, peer = %peer.node, %error, "cannot send a service's messages to a peer");
-                    let mut machine = self.machine.lock();
-                    let mut outbox = Vec::new();
-                    machine.handle(self.started.elapsed(), Input::Refused(&peer), &mut outbox);
-                    self.perform(&mut machine, outbox);
+                    self.change(|machine, _| {
+                        let mut outbox = Vec::new();
+                        machine.handle(self.started.elapsed(), Input::Refused(&peer), &mut outbox);
+                        self.perform(machine, outbox);
+                    });
                 }
             }
         }
@@ -498,9 +538,11 @@ impl<M: Machine, S: Effects<M>> Service for Driver<M, S> {
 
     fn set_open(&self, is_open: bool) {
         if is_open {
-            self.machine.lock().on_open();
+            self.change(|machine, _| machine.on_open());
         }
+        // Closing does not wait for the machine's lock, because it also happens when a shutdown has run out of time.
         self.phase.set(if is_open { Phase::Open } else { Phase::Closed });
+        self.node.state_waiters().wake();
     }
 
     fn leave(&self) -> bool {
@@ -525,9 +567,11 @@ impl<M: Machine, S: Effects<M>> Service for Driver<M, S> {
     }
 
     fn on_left(&self) {
-        if self.phase.change(Phase::Leaving, Phase::Closed) {
-            self.read(|machine| self.effects.on_left(&self.node, machine));
-        }
+        self.change_phase(|phase, machine| {
+            if phase.change(Phase::Leaving, Phase::Closed) {
+                self.effects.on_left(&self.node, machine);
+            }
+        });
     }
 
     fn taken(&self) -> u64 {
@@ -567,12 +611,11 @@ impl<M: Machine, S: Effects<M>> Service for Driver<M, S> {
         let mut outbox = Vec::new();
         self.ran_at.store(u64::try_from(now.as_micros()).unwrap_or(u64::MAX), Ordering::Release);
         self.is_poked.store(false, Ordering::Release);
-        let (sends, spent) = {
-            let mut machine = self.machine.lock();
+        let spent = self.change(|machine, sends| {
             machine.handle(now, Input::Elapsed, &mut outbox);
-            (self.perform(&mut machine, outbox), machine.take_spent())
-        };
-        self.send(sends);
+            *sends = self.perform(machine, outbox);
+            machine.take_spent()
+        });
         drop(spent);
         let deadline = self.read(Machine::deadline);
         if deadline.is_some_and(|deadline| deadline <= self.started.elapsed()) {
@@ -594,6 +637,10 @@ impl<M: Machine, S: Effects<M>> Service for Driver<M, S> {
 
     fn sent(&self) -> u64 {
         self.sent.load(Ordering::Relaxed)
+    }
+
+    fn wakes_waiters(&self) -> bool {
+        true
     }
 
     fn follows_remote(&self) -> bool {

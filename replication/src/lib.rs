@@ -43,4 +43,5 @@ pub use server::{Opening, Server, ServerApart, ask, cast, child, leaving, start}
 #[doc(hidden)]
 pub use server::{close_service, detached_child, open_service};
 pub use services::{Services, announce, holdings, home};
+#[expect(deprecated, reason = "released programs use it")]
 pub use until_ready::until_ready;

@@ -12,7 +12,7 @@ use parking_lot::{Mutex, RwLock};
 use starlings_runtime::{
     AnyPid, CallError, Follower, Node, NodeEvent, NodeId, NodeInstance, NodeParts,
 };
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 
 use crate::driver::{Driver, Effects, Service};
 use crate::proto::Input;
@@ -20,13 +20,15 @@ use crate::proto::batch::{self, Batch, MESSAGES_MAX, Need};
 use crate::proto::directory::{Directory, Event};
 use crate::proto::holding::{HOLDINGS, Holding};
 use crate::server::{Server, ask};
-use crate::until_ready::{until_answered, until_ready};
 
 /// The local name of the server of the directory.
 const DIRECTORY: &str = "starlings.services";
 
 /// How long leaving services wait for silent peers if no data would be lost. A lost message is resent within these 3 s.
 const SILENCE_MAX: Duration = Duration::from_secs(3);
+
+/// Silence is counted in this many steps, of 100 ms each.
+const SILENCE_STEPS: u32 = 30;
 
 /// How long services may take to leave. In 20 s other nodes can take over about 10 million entries that only this node
 /// has, and it is less than the 30 s after which Kubernetes kills a process.
@@ -45,16 +47,19 @@ pub(crate) async fn leave(node: &Node, services: &[Arc<dyn Service>]) {
     let leaving: Vec<_> = services.iter().filter(|service| service.leave()).collect();
     let has_left = || leaving.iter().all(|service| service.has_left());
     let taken = || leaving.iter().fold(0_u64, |sum, it| sum.wrapping_add(it.taken()));
-    let keeps_waiting = || {
-        node.time_to_kill().is_none_or(|time| time > ENDING_TIME)
-            && leaving.iter().any(|service| service.would_lose())
-    };
+    let would_lose = || leaving.iter().any(|service| service.would_lose());
     let have_left = async {
         while !has_left() {
             let before = taken();
             let is_answered = || has_left() || taken() != before;
-            if !until_answered(SILENCE_MAX, is_answered).await {
-                until_ready(|| is_answered() || !keeps_waiting()).await;
+            if !until_answered(node, is_answered).await {
+                let due = || {
+                    if is_answered() || !would_lose() {
+                        return Some(Instant::now());
+                    }
+                    Some(Instant::now() + node.time_to_kill()?.saturating_sub(ENDING_TIME))
+                };
+                node.state_waiters().until_due(due).await;
                 if !is_answered() {
                     return false;
                 }
@@ -72,6 +77,18 @@ pub(crate) async fn leave(node: &Node, services: &[Arc<dyn Service>]) {
     for service in leaving {
         service.on_left();
     }
+}
+
+/// Waits until the peers have answered. Returns `false` if they are silent for [`SILENCE_MAX`].
+///
+/// A step that takes longer because this thread was busy counts only once, since answers may have been waiting unread.
+async fn until_answered(node: &Node, is_answered: impl Fn() -> bool) -> bool {
+    for _ in 0..SILENCE_STEPS {
+        if node.state_waiters().within(SILENCE_MAX / SILENCE_STEPS, &is_answered).await {
+            return true;
+        }
+    }
+    false
 }
 
 /// Announces the server's methods, so that connecting nodes can tell that their services are compatible with this node's.
@@ -205,7 +222,16 @@ impl Services {
 
     /// Sets the function that tells whether the node has finished its initial discovery of peers, and has tried to
     /// connect to them. Without one, the node has no peers to discover.
+    ///
+    /// The node cannot tell when the function's result changes, so it polls the function while something waits.
     pub fn set_search(&self, is_over: impl Fn(&Node) -> bool + Send + Sync + 'static) {
+        self.node.state_waiters().enable_polling();
+        self.set_waking_search(is_over);
+    }
+
+    /// Like [`Services::set_search`], for a function of state whose writers wake the node's waiters.
+    #[doc(hidden)]
+    pub fn set_waking_search(&self, is_over: impl Fn(&Node) -> bool + Send + Sync + 'static) {
         let _ = self.search.set(Search(Box::new(is_over)));
     }
 
@@ -218,15 +244,16 @@ impl Services {
     /// Waits until the initial discovery has finished, and the discovered nodes have sent their data or `SHARED_WAIT_MAX`
     /// has passed. After that, a service that knows no other replica is alone.
     pub async fn met(&self) {
-        until_ready(|| self.have_searched()).await;
-        let _ = timeout(SHARED_WAIT_MAX, until_ready(|| self.node.is_informed())).await;
+        let waiters = self.node.state_waiters();
+        waiters.until(|| self.have_searched()).await;
+        waiters.within(SHARED_WAIT_MAX, || self.node.is_informed()).await;
     }
 
     /// Waits until all connected nodes know which services this one runs, and this one knows which they ran before, or
     /// until they have been silent for `KNOWN_WAIT_MAX`.
     pub async fn known(&self) {
         let is_known = || self.directory.read(Directory::is_known);
-        let _ = timeout(KNOWN_WAIT_MAX, until_ready(is_known)).await;
+        self.node.state_waiters().within(KNOWN_WAIT_MAX, is_known).await;
     }
 
     /// Whether the services have received the initial data of all connected nodes.
@@ -282,6 +309,9 @@ impl Services {
         if self.node.is_closing() {
             return;
         }
+        if !service.wakes_waiters() {
+            self.node.state_waiters().enable_polling();
+        }
         service.set_open(true);
         if service.name() == DIRECTORY {
             return;
@@ -301,6 +331,7 @@ impl Services {
         service.set_open(false);
         self.directory.apply(|directory, _, outbox| directory.close(service.name(), outbox));
         self.directory.effects().remove(service.name());
+        self.node.state_waiters().wake();
     }
 
     fn follow(self: &Arc<Self>) {
@@ -390,6 +421,10 @@ impl Follower for Listener {
 
     fn lacks(&self, peer: &NodeInstance) -> bool {
         self.services.upgrade().is_some_and(|services| services.lacks(peer))
+    }
+
+    fn wakes_waiters(&self) -> bool {
+        true
     }
 }
 

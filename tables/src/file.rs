@@ -283,6 +283,7 @@ impl Writer {
             }
             (None, None) | (Some(_), Some(_)) => {}
         }
+        cx.node().state_waiters().wake();
         self.retry = failure.is_some().then(|| cx.timeout(RETRY, Due));
         if failure.is_none() {
             *self.file.due.lock() = None;

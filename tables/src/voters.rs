@@ -1,6 +1,6 @@
 //! The Raft group as operators see it: who votes and leads, readiness, and the reports.
 
-use starlings_replication::{Reports, until_ready};
+use starlings_replication::Reports;
 use starlings_runtime::{Node, NodeId};
 
 use crate::catalog::{LOCKS, NAMES};
@@ -74,7 +74,8 @@ impl Tables {
             if self.driver().read(is_whole) {
                 return Ok(());
             }
-            until_ready(|| self.driver().read(is_whole) || self.has_failed()).await;
+            let is_over = || self.driver().read(is_whole) || self.has_failed();
+            self.node().state_waiters().until(is_over).await;
         }
     }
 

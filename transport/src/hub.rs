@@ -296,6 +296,7 @@ impl<R: Receiver> Hub<R> {
                 self.perform(&mut state, output, &mut effects);
             }
         }
+        self.receiver.wake_waiters();
         for (session, reason) in effects.closes {
             session.handle(session::Input::Close(reason));
         }

@@ -22,6 +22,9 @@ pub(crate) trait Receiver: Send + Sync + 'static {
     /// The greeting for a session of this version.
     fn greeting(&self, version: u16) -> Vec<u8>;
 
+    /// Wakes the tasks that wait for the node to be ready. Called after the hub's lock is released.
+    fn wake_waiters(&self);
+
     fn session_up(
         &self,
         info: SessionInfo,
@@ -64,6 +67,10 @@ impl Receiver for Ingress {
 
     fn greeting(&self, version: u16) -> Vec<u8> {
         if version >= CHECKS_SINCE { self.greeting_with_checks() } else { self.greeting() }
+    }
+
+    fn wake_waiters(&self) {
+        self.state_waiters().wake_after_unlock();
     }
 
     fn session_up(

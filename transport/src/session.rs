@@ -48,7 +48,7 @@ use idle::User;
 use reader::Reader;
 
 /// How often a reader checks whether it may deliver again. After this process has been paused, delivery is suspended
-/// for one or two heartbeats.
+/// for one or two heartbeats. The reader polls, because waking it would add work to every read and write of a session.
 const DOUBT_POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 /// Shared by the senders, readers, writers and the driver of a session.

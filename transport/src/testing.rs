@@ -93,6 +93,8 @@ impl Receiver for FakeRuntime {
         self.greeting.clone()
     }
 
+    fn wake_waiters(&self) {}
+
     fn session_up(
         &self,
         info: SessionInfo,

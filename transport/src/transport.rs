@@ -315,7 +315,7 @@ impl Transport {
     /// Whether every node that is kept connected has been dialled at least once, successfully or not.
     #[must_use]
     pub fn has_tried_all(&self) -> bool {
-        self.hub.book(|book| book.has_tried_all())
+        self.hub.has_tried_all()
     }
 
     /// Undoes [`Transport::follow`]. A node that was passed to [`Transport::keep`] is still kept connected.

@@ -5,11 +5,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use starlings_replication::until_ready;
 use starlings_runtime::{
     AnyPid, CAST_WAIT_MAX, DeadLetterReason, Handoff, Node, OnConflict, Plain, Recipient,
 };
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 
 use super::locator::route_of;
 use super::{Names, NamesError, candidates};
@@ -155,7 +154,12 @@ impl Names {
 
     async fn wait_for_values(self, name: Key) {
         let began = self.0.now();
-        let is_late = |heard_at: Duration| began.max(heard_at) + VALUES_WAIT_MAX <= self.0.now();
-        until_ready(|| self.0.read(|state| state.expected(&name)).is_none_or(is_late)).await;
+        let time_left =
+            |heard_at| (began.max(heard_at) + VALUES_WAIT_MAX).saturating_sub(self.0.now());
+        let due = || {
+            let heard_at = self.0.read(|state| state.expected(&name));
+            Some(Instant::now() + heard_at.map_or(Duration::ZERO, time_left))
+        };
+        self.0.node().state_waiters().until_due(due).await;
     }
 }

@@ -70,3 +70,19 @@ fn a_busy_machine_holds_up_nobody_who_must_not_wait() {
     });
     assert_eq!(answers(), (true, false, false, true, 1));
 }
+
+/// Sequence: a waiter asks whether the service is ready while a reader holds the lock. Nothing changes afterwards.
+#[tokio::test]
+async fn a_waiter_that_finds_the_machine_busy_asks_again() {
+    let node = NodeParts::new(instance("a@h")).start();
+    let driver = Driver::new(&node, "calm".to_owned(), 1, Calm, Quiet);
+    let mut lock = Some(driver.machine.lock());
+    let mut checks = 0;
+    let ready = node.state_waiters().until(|| {
+        let is_ready = driver.is_ready();
+        checks += 1;
+        lock.take_if(|_| checks == 3);
+        is_ready
+    });
+    tokio::time::timeout(Duration::from_secs(60), ready).await.unwrap();
+}

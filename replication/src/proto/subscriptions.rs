@@ -12,7 +12,8 @@ use starlings_runtime::AnyPid;
 /// many actors, and still exposes a leak.
 pub const SUBSCRIPTIONS_MAX: usize = 1 << 16;
 
-/// How often to check whether a lagging subscriber has room again.
+/// How often to check whether a lagging subscriber has room again. A mailbox cannot report that without extra work for
+/// every message.
 const LAG_POLL: Duration = Duration::from_millis(100);
 
 /// There are [`SUBSCRIPTIONS_MAX`] subscriptions already.

@@ -91,7 +91,7 @@ async fn goodbye(node: &Node, lost_after: Duration) -> u64 {
         tokio::time::sleep(lost_after).await;
         drivers[1].apply(|machine, _, _| machine.would_lose = false);
     });
-    let began = tokio::time::Instant::now();
+    let began = Instant::now();
     leave(node, &services).await;
     began.elapsed().as_secs()
 }
@@ -123,7 +123,7 @@ async fn a_second_caller_waits_for_a_goodbye_until_the_first_one_ends_it() {
     let driver = Driver::new(&node, "s".to_owned(), 1, Unheard { would_lose: true }, Quiet);
     let services = [driver as Arc<dyn Service>];
     services[0].set_open(true);
-    let began = tokio::time::Instant::now();
+    let began = Instant::now();
     let second = async {
         tokio::time::sleep(LEAVE_MAX / 2).await;
         leave(&node, &services).await;
@@ -132,4 +132,123 @@ async fn a_second_caller_waits_for_a_goodbye_until_the_first_one_ends_it() {
     let ((), takes) = tokio::join!(leave(&node, &services), second);
     assert_eq!(takes, LEAVE_MAX.as_secs());
     assert!(!services[0].leave(), "the goodbye is over");
+}
+
+/// No poll interval and no step of silence divides this.
+const CHANGE_AFTER: Duration = Duration::from_millis(1003);
+
+/// Returns how long `wait` takes if `change` runs after [`CHANGE_AFTER`].
+async fn time_of(wait: impl Future, change: impl FnOnce()) -> Duration {
+    let began = Instant::now();
+    let wait = async {
+        timeout(2 * LEAVE_MAX, wait).await.unwrap();
+        began.elapsed()
+    };
+    let change = async {
+        tokio::time::sleep(CHANGE_AFTER).await;
+        change();
+    };
+    tokio::join!(wait, change).0
+}
+
+/// Is ready, and has left, once it has had an input other than `Leaving`.
+#[derive(Debug, Default)]
+struct Pending {
+    is_done: bool,
+}
+
+impl Machine for Pending {
+    type Event = ();
+
+    fn handle(&mut self, _: Duration, input: Input<'_>, _: &mut Vec<Output<()>>) {
+        self.is_done |= !matches!(input, Input::Leaving);
+    }
+
+    fn deadline(&self) -> Option<Duration> {
+        None
+    }
+
+    fn is_ready(&self) -> bool {
+        self.is_done
+    }
+
+    fn has_left(&self) -> bool {
+        self.is_done
+    }
+}
+
+type PendingDriver = Arc<Driver<Pending, Quiet>>;
+
+fn open_pending(node: &Node) -> (PendingDriver, Arc<dyn Service>) {
+    let driver = Driver::new(node, "pending".to_owned(), 1, Pending::default(), Quiet);
+    let service = Arc::clone(&driver) as Arc<dyn Service>;
+    Services::of(node).open(&service);
+    (driver, service)
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_command_an_input_and_a_run_of_the_server_each_wake_a_waiter() {
+    let changes: [fn(PendingDriver); 3] = [
+        |driver| driver.apply(|machine, _, _| machine.is_done = true),
+        |driver| driver.handle(Input::Elapsed),
+        Service::run,
+    ];
+    for change in changes {
+        let (driver, _) = open_pending(&node());
+        let time = time_of(driver.until(Pending::is_ready), || change(Arc::clone(&driver))).await;
+        assert_eq!(time, CHANGE_AFTER);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_goodbye_ends_at_the_instant_at_which_it_is_answered_or_the_service_is_closed() {
+    let changes: [fn(&dyn Service); 3] =
+        [|it| it.handle(Input::Elapsed), |it| it.on_left(), |it| it.set_open(false)];
+    for change in changes {
+        let node = node();
+        let services = [open_pending(&node).1];
+        assert_eq!(time_of(leave(&node, &services), || change(&*services[0])).await, CHANGE_AFTER);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_services_are_ready_at_the_instant_at_which_the_last_unready_one_closes() {
+    let node = node();
+    let (services, (_, service)) = (Services::of(&node), open_pending(&node));
+    let ready = node.state_waiters().until(|| services.are_ready());
+    assert_eq!(time_of(ready, || services.close(&service)).await, CHANGE_AFTER);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_goodbye_that_waits_through_silence_notices_a_later_deadline_of_the_shutdown() {
+    let node = node();
+    let shutdown = async {
+        tokio::time::sleep(Duration::from_secs(5)).await;
+        node.shutdown_within(Duration::from_secs(4)).await;
+    };
+    let (takes, ()) = tokio::join!(goodbye(&node, 2 * LEAVE_MAX), shutdown);
+    assert_eq!(takes, 5 + 4 - ENDING_TIME.as_secs());
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_search_of_the_program_is_noticed_although_it_wakes_nobody() {
+    let services = Services::of(&node());
+    let over_at = Instant::now() + CHANGE_AFTER;
+    services.set_search(move |_| Instant::now() >= over_at);
+    assert!(time_of(services.met(), || ()).await < CHANGE_AFTER + Duration::from_millis(20));
+}
+
+#[tokio::test(start_paused = true)]
+async fn silence_ends_a_wait_but_a_busy_thread_does_not() {
+    let (node, began) = (node(), Instant::now());
+    assert!(!until_answered(&node, || false).await);
+    assert_eq!(began.elapsed(), SILENCE_MAX);
+    let due = Instant::now() + 4 * SILENCE_MAX;
+    tokio::spawn(async {
+        loop {
+            // This imitates a thread that handles its timers and sockets only every 2 s.
+            tokio::time::advance(Duration::from_secs(2)).await;
+        }
+    });
+    assert!(until_answered(&node, || Instant::now() >= due).await);
 }

@@ -13,7 +13,7 @@
 //! | supervision | `proto::supervision` (state machine), `supervisor` |
 //! | values in tables, caches and handoffs | `stored`: which encoding a value gets |
 //! | panics in user code | `panics` |
-//! | the node | `node`: its tables, names, types, members, timers, counters, `leaving` and `shutdown` |
+//! | the node | `node`: its tables, names, types, members, timers, counters, `waiters`, `leaving` and `shutdown` |
 //! | ractor actors | `interop`, with the feature `ractor` |
 //! | other nodes | `remote`: `carrier` (the transport interface), `peer` and `route` (sending), `ingress` and `batch` (receiving), `pause` (backpressure), `wire`, `fingerprint` |
 
@@ -101,6 +101,8 @@ pub use node::parts::NodeParts;
 pub use node::registry::RegistryPort as JoinGroup;
 pub use node::registry::{Candidacy, OnConflict, RegistryPort, STRONG_NAME_WAIT};
 pub use node::types::DuplicateType;
+#[doc(hidden)]
+pub use node::waiters::Waiters;
 pub use node::{Node, PidTextError};
 pub use pid::{AnyPid, Pid, PidParseError, PidText};
 pub use plain::Plain;

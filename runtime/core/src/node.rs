@@ -18,6 +18,7 @@ mod shutdown;
 mod stopping;
 pub(crate) mod timers;
 pub(crate) mod types;
+pub(crate) mod waiters;
 
 use std::any::{Any, TypeId};
 use std::borrow::Cow;
@@ -45,6 +46,7 @@ use crate::node::membership::Membership;
 use crate::node::names::{NameTable, RegisterError};
 use crate::node::registry::RegistryPort;
 use crate::node::types::{SpawnableType, TypeTable};
+use crate::node::waiters::Waiters;
 use crate::pid::{AnyPid, Pid, PidParseError, PidText};
 use crate::platform::Platform;
 use crate::reason::ExitReason;
@@ -110,6 +112,7 @@ pub(crate) struct NodeInner {
     is_shut_down: watch::Sender<bool>,
     needs: Needs,
     followers: RwLock<Arc<Vec<Arc<dyn Follower>>>>,
+    waiters: Waiters,
     platform: Platform,
     system: OnceLock<AnyPid>,
 }

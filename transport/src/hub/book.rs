@@ -16,7 +16,14 @@ use crate::until::until;
 impl<R: Receiver> Hub<R> {
     /// Reads or changes the address book. The hub is locked meanwhile, so `with` must not call the hub.
     pub(crate) fn book<T>(&self, with: impl FnOnce(&mut Book) -> T) -> T {
-        with(&mut self.state.lock().book)
+        let result = with(&mut self.state.lock().book);
+        self.receiver().wake_waiters();
+        result
+    }
+
+    /// Whether every node that is kept connected has been dialled. Waiters call this, so it must not wake them.
+    pub(crate) fn has_tried_all(&self) -> bool {
+        self.state.lock().book.has_tried_all()
     }
 
     /// Records that a dial has reached the node at this address. If the program asked for that address, it is stored as

@@ -16,3 +16,4 @@ mod schemas_file;
 mod schemas_messages;
 mod schemas_stored;
 mod shop;
+mod waking;

@@ -4,11 +4,8 @@
 //! track names and groups are therefore called first. They run on the thread that noticed the event, and must not
 //! block.
 
-use std::future::pending;
 use std::sync::Arc;
 use std::time::Duration;
-
-use tokio::time::Instant;
 
 use crate::actor::info::NodeEvent;
 use crate::identity::{NodeId, NodeInstance};
@@ -19,9 +16,6 @@ use crate::reason::ExitReason;
 /// The longest time that [`Node::connect`] waits for the state that the other node's services share. 5 s is enough for
 /// a few million names. If those services do not answer, the connection still succeeds.
 const SHARED_WAIT_MAX: Duration = Duration::from_secs(5);
-
-/// The longest interval between two checks for that state.
-const POLL_INTERVAL_MAX: Duration = Duration::from_millis(4);
 
 /// A lifecycle listener: a service that tracks state about actors and nodes. It is unrelated to a Raft follower.
 pub trait Follower: Send + Sync {
@@ -35,6 +29,11 @@ pub trait Follower: Send + Sync {
 
     /// Whether the service is still waiting for state from this connected node.
     fn lacks(&self, peer: &NodeInstance) -> bool;
+
+    /// Whether the service wakes the node's waiters whenever [`Follower::lacks`] changes. If not, they have to poll.
+    fn wakes_waiters(&self) -> bool {
+        false
+    }
 }
 
 impl Node {
@@ -42,6 +41,9 @@ impl Node {
     /// service first gets an `Up` for each current session.
     #[doc(hidden)]
     pub fn follow(&self, follower: Arc<dyn Follower>) {
+        if !follower.wakes_waiters() {
+            self.state_waiters().enable_polling();
+        }
         Arc::make_mut(&mut *self.followers().write()).push(Arc::clone(&follower));
         for up in self.sessions() {
             follower.on_node(&up);
@@ -89,12 +91,7 @@ impl Node {
 
     /// Waits until the services have received the shared state of a connected node, for at most [`SHARED_WAIT_MAX`].
     pub(super) async fn wait_for_shared_state(&self, node: &NodeId) {
-        let end = Instant::now() + SHARED_WAIT_MAX;
-        let mut pause = Duration::from_micros(250);
-        while self.awaits_state_of(node) && Instant::now() < end {
-            self.timeout(pause, pending::<()>()).await;
-            pause = POLL_INTERVAL_MAX.min(2 * pause);
-        }
+        self.state_waiters().within(SHARED_WAIT_MAX, || !self.awaits_state_of(node)).await;
     }
 
     /// Whether the services have received the shared state of all connected nodes.

@@ -58,7 +58,8 @@ const HAND_ON_WAIT_MAX: Duration = Duration::from_secs(15);
 /// reconnected, and a standby that has just started is known.
 const SUCCESSOR_WAIT_MAX: Duration = Duration::from_secs(2);
 
-/// The interval at which the shutdown polls the conditions that it waits for.
+/// The interval at which a drain polls the mailboxes of the program's actors. Waking the drain instead would add work to
+/// the handling of every message.
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
 /// The stages of a node's shutdown, in order.
@@ -78,11 +79,6 @@ pub(super) enum Stage {
 pub(super) struct Progress(AtomicU8);
 
 impl Progress {
-    /// Advances to a stage. Returns `false` if the stage had already been reached.
-    pub(super) fn advance(&self, stage: Stage) -> bool {
-        self.0.fetch_max(stage as u8, Ordering::AcqRel) < stage as u8
-    }
-
     pub(super) fn has_reached(&self, stage: Stage) -> bool {
         self.0.load(Ordering::Acquire) >= stage as u8
     }
@@ -110,6 +106,13 @@ impl Node {
     #[must_use]
     pub fn is_closing(&self) -> bool {
         self.0.stage.has_reached(Stage::Closing)
+    }
+
+    /// Advances the shutdown to a stage. Returns `false` if the stage had already been reached.
+    pub(super) fn advance(&self, stage: Stage) -> bool {
+        let before = self.0.stage.0.fetch_max(stage as u8, Ordering::AcqRel);
+        self.state_waiters().wake();
+        before < stage as u8
     }
 
     /// Whether an actor accepts calls from other nodes.
@@ -183,9 +186,7 @@ impl Node {
             self.timeout(LINGER, pending::<()>()).await;
             let actors = self.program_actors();
             wait_for_queued_work(&actors).await;
-            let guarded: Vec<_> = actors.iter().filter(|cell| cell.fill().postponed > 0).collect();
-            let none_postponed = || guarded.iter().all(|cell| cell.fill().postponed == 0);
-            self.wait_until(CALL_TIMEOUT_DEFAULT, none_postponed).await;
+            self.wait_for_postponed(actors).await;
         };
         let before_refusing = time - REFUSING_MIN.min(time / 2);
         self.timeout(before_refusing, first).await;
@@ -193,9 +194,10 @@ impl Node {
             registry.withdraw(self, &AnyPid::is_on_leaving_node);
         }
         let have_keys_moved = || !self.registry().is_some_and(|it| it.is_handing_over_keys(self));
-        self.wait_until(before_refusing.saturating_sub(began.elapsed()), have_keys_moved).await;
+        let time_left = before_refusing.saturating_sub(began.elapsed());
+        self.state_waiters().within(time_left, have_keys_moved).await;
         self.timeout(time / 4, self.wait_for_peer_acks()).await;
-        self.0.stage.advance(Stage::Refusing);
+        self.advance(Stage::Refusing);
         let last = async {
             self.wait_until_idle().await;
             self.hand_over_singletons().await;
@@ -219,31 +221,35 @@ impl Node {
     /// Waits until no more calls come for the names and groups that this node has given up.
     pub(super) async fn wait_for_peer_acks(&self) {
         let Some(registry) = self.registry().filter(|_| !self.nodes().is_empty()) else { return };
-        self.wait_until(KNOWN_WAIT_MAX, || registry.is_known(self)).await;
+        self.state_waiters().within(KNOWN_WAIT_MAX, || registry.is_known(self)).await;
         self.timeout(LINGER, pending::<()>()).await;
     }
 
     /// Waits until the successors of the actors that have exited have received their handoff state. A node that has
     /// gone silent during the shutdown is waited for too, because it may be a successor that is only paused.
     pub(super) async fn wait_for_handoffs(&self, sessions_ended_before: u64) {
-        let Some(registry) = self.registry() else { return };
-        let began = Instant::now();
-        let has_had_peers = self.has_had_peers();
-        let mut wanted_at = began;
-        while has_had_peers && registry.count_values(self) > 0 && began.elapsed() < HAND_ON_WAIT_MAX
-        {
-            if registry.is_handing_on(self) || self.has_silent_node_since(sessions_ended_before) {
-                wanted_at = Instant::now();
-            } else if wanted_at.elapsed() >= SUCCESSOR_WAIT_MAX {
-                return;
+        let Some(registry) = self.registry().filter(|_| self.has_had_peers()) else { return };
+        let end = Instant::now() + HAND_ON_WAIT_MAX;
+        let mut unwanted_since = None;
+        let due = || {
+            if registry.count_values(self) == 0 {
+                return Some(Instant::now());
             }
-            self.timeout(POLL_INTERVAL, pending::<()>()).await;
-        }
+            if registry.is_handing_on(self) || self.has_silent_node_since(sessions_ended_before) {
+                unwanted_since = None;
+                return Some(end);
+            }
+            Some(end.min(*unwanted_since.get_or_insert_with(Instant::now) + SUCCESSOR_WAIT_MAX))
+        };
+        self.state_waiters().until_due(due).await;
     }
 
-    pub(super) async fn wait_until(&self, within: Duration, holds: impl Fn() -> bool) {
-        let end = Instant::now() + within;
-        while !holds() && Instant::now() < end {
+    /// Waits until those of these actors that have postponed messages have none, for at most the default call timeout.
+    async fn wait_for_postponed(&self, mut actors: Vec<Arc<dyn AnyCell>>) {
+        let end = Instant::now() + CALL_TIMEOUT_DEFAULT;
+        let has_postponed = |cell: &Arc<dyn AnyCell>| cell.fill().postponed > 0;
+        actors.retain(has_postponed);
+        while actors.iter().any(has_postponed) && Instant::now() < end {
             self.timeout(POLL_INTERVAL, pending::<()>()).await;
         }
     }

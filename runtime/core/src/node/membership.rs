@@ -249,6 +249,7 @@ impl Node {
         self.send_leaving(peer);
         self.send_stopping(peer);
         self.notify_followers(|follower| follower.on_node(&event));
+        self.state_waiters().wake();
     }
 
     pub(crate) fn session_down(&self, peer: &Arc<Peer>, hidden: bool, reason: DownReason) {
@@ -264,6 +265,7 @@ impl Node {
         self.log(&event, is_routine);
         self.membership().lock().publish(self, &event, sequence);
         self.prune_peers();
+        self.state_waiters().wake();
     }
 
     /// Logs a node event. No lock may be held, because a tracing subscriber may ask for the connected nodes.

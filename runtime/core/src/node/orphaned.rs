@@ -27,7 +27,7 @@ struct RuntimeGuard(Weak<NodeInner>);
 impl Drop for RuntimeGuard {
     fn drop(&mut self) {
         let Some(node) = self.0.upgrade().map(Node) else { return };
-        if !node.0.stage.advance(Stage::Released) {
+        if !node.advance(Stage::Released) {
             return;
         }
         tracing::debug!(node = %node.name(), "the tokio runtime ended before the node had shut down");

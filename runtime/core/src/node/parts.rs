@@ -18,6 +18,7 @@ use crate::node::names::NameTable;
 use crate::node::others::PEERS_PRUNE_MIN;
 use crate::node::timers::Timers;
 use crate::node::types::{DuplicateType, TypeTable};
+use crate::node::waiters::Waiters;
 use crate::platform::Platform;
 use crate::remote::interface::Interface;
 use crate::remote::limits::PeerLimits;
@@ -111,6 +112,7 @@ impl NodeParts {
     #[must_use]
     pub fn start_on(self, platform: Platform) -> Node {
         let timers = Arc::new(Timers::new(platform.clone()));
+        let waiters = Waiters::new(Arc::clone(&timers));
         let node = Node(Arc::new_cyclic(|weak| NodeInner {
             me: Arc::new(Peer::new(self.instance, true, weak.clone(), Some(timers))),
             serials: AtomicU64::new(1),
@@ -135,6 +137,7 @@ impl NodeParts {
             is_shut_down: watch::Sender::new(false),
             needs: Needs::default(),
             followers: RwLock::default(),
+            waiters,
             platform,
             system: OnceLock::new(),
         }));

@@ -59,9 +59,9 @@ impl Node {
 
     /// Runs the shutdown in a separate task, so that it continues when the caller is stopped.
     fn begin_shutdown(&self, drain_time: Duration) {
-        let is_first = self.0.stage.advance(Stage::Leaving);
+        let is_first = self.advance(Stage::Leaving);
         if drain_time.is_zero() {
-            self.0.stage.advance(Stage::Closing);
+            self.advance(Stage::Closing);
         }
         if is_first {
             tracing::info!(node = %self.name(), "node shutting down");
@@ -93,6 +93,8 @@ impl Node {
     fn note_deadline(&self, at: Instant) {
         let mut kill_deadline = self.0.kill_deadline.lock();
         *kill_deadline = Some(kill_deadline.map_or(at, |before| before.min(at)));
+        drop(kill_deadline);
+        self.state_waiters().wake();
     }
 
     /// Returns the time until the shutdown kills the remaining actors, if it has a deadline.
@@ -106,7 +108,7 @@ impl Node {
         if self.timeout(time, self.wait_for_shutdown()).await.is_some() {
             return;
         }
-        self.0.stage.advance(Stage::Closing);
+        self.advance(Stage::Closing);
         let (services, left) = self.actors().into_iter().partition(|cell| self.is_service(cell));
         self.kill_all(left).await;
         // The graceful shutdown may be stuck on an actor that cannot be killed. Close the sessions before killing the
@@ -147,11 +149,11 @@ impl Node {
         self.announce_stopping();
         if !drain_time.is_zero() {
             self.finish_work(drain_time).await;
-            self.0.stage.advance(Stage::Closing);
+            self.advance(Stage::Closing);
         }
         let is_system = |cell: &Arc<dyn AnyCell>| self.0.system.get() == Some(cell.core().pid());
         self.stop_all(|cell| !cell.core().is_supervised() && !is_system(cell)).await;
-        self.0.stage.advance(Stage::Stopped);
+        self.advance(Stage::Stopped);
         self.announce_stopping();
         self.flush_routers().await;
         if self.is_draining() {
@@ -184,7 +186,7 @@ impl Node {
 
     /// Drops everything that refers back to the node, and would otherwise keep it in memory forever.
     pub(super) fn release_resources(&self) {
-        self.0.stage.advance(Stage::Released);
+        self.advance(Stage::Released);
         self.close_routers();
         if let Some(registry) = self.registry()
             && registry.count_values(self) > 0
@@ -202,6 +204,7 @@ impl Node {
         });
         // Drop them outside of the table's locks, because a drop may look up another extension.
         drop(extensions);
+        self.state_waiters().wake();
         self.timers().cancel_acts();
         let carrier = self.0.carrier.write().take();
         // Drop it outside of the lock, because the drop may read `carrier`.

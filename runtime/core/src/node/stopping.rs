@@ -34,14 +34,20 @@ impl Node {
         }
     }
 
+    /// Handles the notice of how far a peer's shutdown has progressed.
+    pub(crate) fn on_stopping(&self, peer: &Peer, has_actors: bool) {
+        peer.is_stopping_actors.store(has_actors, Ordering::Release);
+        self.state_waiters().wake();
+    }
+
     pub(super) async fn wait_for_stopping_peers(&self) {
         let has_stopped = |peer: Arc<Peer>| !peer.is_stopping_actors.load(Ordering::Acquire);
         let have_stopped = || self.visible_peers().all(has_stopped);
         if !have_stopped() && self.is_voter() {
             tracing::info!(node = %self.name(), "this voter stays until the other nodes that are shutting down have stopped their actors");
             let time_left = self.time_to_kill().map(|left| left - left / OWN_TIME_DIVISOR);
-            self.wait_until(time_left.map_or(STAY_MAX, |it| it.min(STAY_MAX)), have_stopped).await;
-            if !have_stopped() {
+            let time = time_left.map_or(STAY_MAX, |it| it.min(STAY_MAX));
+            if !self.state_waiters().within(time, have_stopped).await {
                 tracing::warn!(node = %self.name(), "this voter is stopping before the actors of other nodes have stopped, which may keep them from saving their state: allow more time for the shutdown");
             }
         }
@@ -53,11 +59,5 @@ impl Node {
 
     fn visible_peers(&self) -> impl Iterator<Item = Arc<Peer>> {
         self.nodes().into_iter().filter_map(|node| self.connected_peer(&node))
-    }
-}
-
-impl Peer {
-    pub(crate) fn on_stopping(&self, has_actors: bool) {
-        self.is_stopping_actors.store(has_actors, Ordering::Release);
     }
 }

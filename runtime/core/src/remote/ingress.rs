@@ -64,6 +64,13 @@ impl Ingress {
         self.node.platform().here()
     }
 
+    /// The tasks that wait for a condition on this node's state.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn state_waiters(&self) -> &crate::Waiters {
+        self.node.state_waiters()
+    }
+
     /// Returns the opaque bytes that the transport sends to the other side when a session opens. Every build can read
     /// them.
     #[must_use]
@@ -212,7 +219,7 @@ impl SessionIngress {
             Header::WhereIs { call, name } => self.on_where_is(call, &name),
             Header::Run(request) => registered::on_run(self.source(), request, check, tail),
             Header::RunFailed { call, error } => self.on_run_failed(call, error),
-            Header::Stopping { has_actors } => self.peer.on_stopping(has_actors),
+            Header::Stopping { has_actors } => self.node.on_stopping(&self.peer, has_actors),
             Header::Leaving => self.node.on_leaving(&self.peer),
             Header::Drained { from, to } => {
                 report_drained(&self.node.own_pid(to), AnyPid::new(Arc::clone(&self.peer), from));

@@ -1,5 +1,7 @@
 //! The task that empties the queue of a router. It exists only while casts or callers wait.
 
+use std::future::poll_fn;
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -35,12 +37,25 @@ impl<A: Actor> Router<A> {
         if is_needed {
             let router = Arc::clone(self);
             let retry = Retry::default();
-            self.context.node.run(Driver { router, retry, refusal: None }.run());
+            self.context.node.run(Driver { router, retry, refusal: None }.run_and_wake());
         }
     }
 }
 
 impl<A: Actor> Driver<A> {
+    /// Runs the driver, and wakes the node's waiters whenever it yields or exits, because a shutdown waits for the
+    /// queue to shrink.
+    async fn run_and_wake(self) {
+        let node = self.router.context.node.clone();
+        let mut run = pin!(self.run());
+        poll_fn(|cx| {
+            let poll = run.as_mut().poll(cx);
+            node.state_waiters().wake_after_unlock();
+            poll
+        })
+        .await;
+    }
+
     async fn run(mut self) {
         let router = Arc::clone(&self.router);
         let mut has_located = false;

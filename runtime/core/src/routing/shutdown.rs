@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{Instant, timeout};
 
 use super::address::Routing;
 use super::returns::Receipt;
@@ -14,9 +14,6 @@ use crate::remote::wire::Header;
 
 /// How long a shutdown waits for a peer's answer, or for the next queued cast to be delivered.
 const STALL_TIMEOUT: Duration = Duration::from_secs(3);
-
-/// The time between two counts of the queued casts.
-const COUNT_PAUSE: Duration = Duration::from_millis(5);
 
 impl Node {
     /// Waits until every cast that the routers have sent so far has been accepted or returned.
@@ -47,7 +44,11 @@ impl Node {
                     fewest = left;
                     progress_at = Instant::now();
                 }
-                _ => sleep(COUNT_PAUSE).await,
+                _ => {
+                    let time_left = STALL_TIMEOUT.saturating_sub(progress_at.elapsed());
+                    let has_progressed = || queued() < fewest.max(1);
+                    self.state_waiters().within(time_left, has_progressed).await;
+                }
             }
         }
     }
