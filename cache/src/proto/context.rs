@@ -6,6 +6,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Duration;
 
 use super::entry::{Dot, Share};
 use super::missing::Missing;
@@ -30,20 +31,37 @@ pub struct Gone {
 pub(super) struct CausalContext {
     pub(super) replicas: Replicas,
     /// What full syncs have delivered for single parts, beyond what `replicas` records as seen.
-    pub(super) ahead: Ahead,
+    ahead: Ahead,
     /// The writes that were seen, but are neither held nor removed.
     pub(super) missing: Missing,
     /// The operations that had been seen when writes were found to be missing, here or by the peers that reported them. A
     /// replica that has seen as much can tell which of those writes remain.
-    pub(super) missing_since: Vector,
+    missing_since: Vector,
     gone: BTreeMap<Dot, Gone>,
     /// For the hash of each removed key, the numbers up to which its writes are removed. Some of them may still arrive.
     removed: BTreeMap<u64, Arc<Vector>>,
     /// Whether the replica evicts entries, in which case missing writes are not fetched again.
-    pub(super) is_bounded: bool,
+    is_bounded: bool,
 }
 
 impl CausalContext {
+    pub(super) const fn ahead(&self) -> &Ahead {
+        &self.ahead
+    }
+
+    pub(super) const fn missing_since(&self) -> &Vector {
+        &self.missing_since
+    }
+
+    pub(super) const fn is_bounded(&self) -> bool {
+        self.is_bounded
+    }
+
+    /// Records that the replica has a size limit or an idle limit.
+    pub(super) const fn set_bounded(&mut self) {
+        self.is_bounded = true;
+    }
+
     /// Whether entries may be missing here that nobody has removed.
     pub(super) fn is_partial(&self) -> bool {
         self.is_bounded || !self.missing.is_empty()
@@ -171,6 +189,42 @@ impl CausalContext {
         }
     }
 
+    /// Records that writes may be missing, as reported by a replica that has seen `seen`. Only a replica that has seen as
+    /// much, and everything that was seen here, can tell which of them remain. Returns whether any write is missing.
+    pub(super) fn on_missing(&mut self, seen: &Vector) -> bool {
+        if self.missing.is_empty() {
+            return false;
+        }
+        let own = self.seen();
+        self.missing_since.raise_all(own.iter().chain(seen.iter()));
+        true
+    }
+
+    /// Records that a full sync has delivered a part, from a sender that had seen `seen` and `ahead`.
+    pub(super) fn on_copied(&mut self, part: usize, seen: &Arc<Vector>, ahead: &Ahead) {
+        self.ahead.raise(part, seen);
+        self.ahead.raise_by(part, ahead.of(part));
+    }
+
+    /// Marks as seen the operations that full syncs have covered for all parts, except those of the replica `me`. Returns
+    /// whether there were any.
+    pub(super) fn raise_seen(&mut self, now: Duration, me: u32) -> bool {
+        let Self { replicas, ahead, .. } = self;
+        let raised = ahead.of_all(|place| replicas.seen(place));
+        for (place, number) in raised.iter().copied() {
+            let Some(replica) = replicas.get_mut(place).filter(|_| place != me) else {
+                continue;
+            };
+            replica.seen = number;
+            replica.changed_at = now;
+            replica.inflow.close_gap();
+            replica.log.trim(number);
+        }
+        ahead.settle(|place| replicas.seen(place));
+        self.forget_seen();
+        !raised.is_empty()
+    }
+
     /// Records that all missing writes were recovered.
     pub(super) fn on_whole(&mut self) {
         self.missing.clear();
@@ -182,10 +236,20 @@ impl CausalContext {
         self.gone.iter().map(|(dot, gone)| (*dot, *gone))
     }
 
-    pub(super) fn restore_gone(&mut self, gone: Vec<(Dot, Gone)>, removed: Vec<(u64, Vector)>) {
+    /// Restores the saved removals, and what full syncs had delivered. The replicas must be restored first.
+    pub(super) fn restore(
+        &mut self,
+        gone: Vec<(Dot, Gone)>,
+        removed: Vec<(u64, Vector)>,
+        ahead: Vec<(usize, Vector)>,
+    ) {
         self.gone = gone.into_iter().collect();
         for (hash, seen) in removed {
             self.note_removed(hash, &Arc::new(seen));
+        }
+        self.missing_since = self.seen();
+        for (part, seen) in ahead {
+            self.ahead.raise(part, &Arc::new(seen));
         }
     }
 

@@ -256,6 +256,21 @@ impl Replicas {
         (0..).zip(&mut self.all).filter_map(|(place, replica)| Some((place, replica.as_mut()?)))
     }
 
+    /// Stops sending operations to a node, and stops expecting any from it.
+    pub(super) fn detach(&mut self, node: &NodeInstance) {
+        for (_, replica) in self.iter_mut() {
+            replica.readers.remove(node);
+            replica.inflow.detach(node);
+        }
+    }
+
+    /// Handles a message to a node that could not be sent.
+    pub(super) fn on_refused(&mut self, now: Duration, node: &NodeInstance) {
+        for (_, replica) in self.iter_mut() {
+            replica.readers.on_refused(now, node);
+        }
+    }
+
     /// Whether `one` wins over `other`: the later stamp wins, and the greater replica id breaks a tie.
     pub(super) fn is_later(&self, one: &Entry, other: &Entry) -> bool {
         let order = one.stamp().cmp(&other.stamp());

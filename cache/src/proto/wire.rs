@@ -11,11 +11,13 @@ use std::collections::BTreeMap;
 
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
-use starlings_replication::proto::batch::{Message, encode, put_bytes, take_bytes};
+use starlings_replication::proto::Output;
+use starlings_replication::proto::batch::{Batch, Message, Need, encode, put_bytes, take_bytes};
 use starlings_replication::proto::readers::BATCH_BYTES;
-use starlings_runtime::Form;
+use starlings_runtime::{Form, NodeInstance};
 
 use super::entry::{Dot, Period, Share};
+use super::interface::Outbox;
 use super::replicas::{ReplicaId, Replicas};
 use super::seen::Vector;
 
@@ -428,4 +430,11 @@ pub(super) fn read_more<M: DeserializeOwned + Default>(bytes: &[u8]) -> Option<M
     }
     let read = |bytes: &[u8]| postcard::take_from_bytes(bytes).ok().map(|(more, _)| more);
     read(bytes).or_else(|| read(&[bytes, &[0; FIELDS_MAX]].concat()))
+}
+
+/// Sends one message to one node.
+pub(super) fn send(to: &NodeInstance, number: u32, need: Need, body: &[u8], outbox: &mut Outbox) {
+    let mut batch = Batch::default();
+    batch.push(number, need, body);
+    outbox.push(Output::Send { to: vec![to.clone()], bytes: batch.into_bytes() });
 }

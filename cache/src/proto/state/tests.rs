@@ -506,7 +506,7 @@ fn restarts_and_operations_leave_nothing_behind() {
         net.run(SECOND);
         assert_eq!(net.get("b", "own").as_deref(), Some("b"));
     }
-    let replicas = &net.replicas[&instance("a")].context.replicas;
+    let replicas = net.replicas[&instance("a")].store.replicas();
     assert!(replicas.iter().count() < 5, "{} replicas", replicas.iter().count());
     for number in 0..100_000 {
         net.put("a", &format!("key-{}", number % 1000), "value");
@@ -517,8 +517,8 @@ fn restarts_and_operations_leave_nothing_behind() {
     net.run(5 * SECOND);
     net.agree();
     for state in net.replicas.values() {
-        let logs = state.context.replicas.iter().map(|(_, it)| it.log.after(0).count());
-        let left = (logs.sum::<usize>(), state.context.gone().count());
+        let logs = state.store.replicas().iter().map(|(_, it)| it.log.after(0).count());
+        let left = (logs.sum::<usize>(), state.store.context().gone().count());
         assert_eq!((left, state.table().len()), ((0, 0), 1001));
     }
 }

@@ -19,7 +19,7 @@ impl Net {
     /// When the share of a replica expires on that replica.
     fn own_end(&self, name: &str) -> Option<Duration> {
         let state = &self.replicas[&instance(name)];
-        state.writes_of(b"k").iter().find(|share| share.dot().replica == state.me)?.end()
+        state.writes_of(b"k").iter().find(|share| share.dot().replica == state.store.me())?.end()
     }
 
     /// Has what is due arrive after a delay.
@@ -33,7 +33,7 @@ impl Net {
     fn restore_earlier_share(&mut self, start: u64, added: i64, left: Option<Duration>) {
         self.act("a", |state: &mut State, now: Now, _| {
             let replica =
-                state.context.replicas.add(&ReplicaId { instance: instance("old"), start });
+                state.store.replicas_mut().add(&ReplicaId { instance: instance("old"), start });
             let bytes = Share { begun: 1, added, ..Share::default() }.to_bytes();
             let dot = Dot { replica, number: 1 };
             let saved =
@@ -128,9 +128,10 @@ fn a_count_does_not_read_the_shares_of_other_replicas() {
         assert_eq!(net.count("a", "k", 1), 101);
         net.act("a", |state, _, _| {
             let shares = state.writes_of(b"k");
-            let share = shares.iter().find(|share| share.dot().replica != state.me).unwrap();
+            let share =
+                shares.iter().find(|share| share.dot().replica != state.store.me()).unwrap();
             let altered = Share { added: 1000, ..share.share() };
-            state.content.alter_share(share.with_share(altered, &mut Vec::new()));
+            state.store.alter_share(share.with_share(altered, &mut Vec::new()));
         });
         assert_eq!(net.count("a", "k", 1), 102);
     }

@@ -10,16 +10,17 @@ use starlings_replication::proto::batch::{Batch, Message, Need};
 use starlings_replication::proto::readers::{Have as Cursor, Readers};
 use starlings_runtime::NodeInstance;
 
-use super::operations::written;
-use super::{Outbox, Sizes, State};
-use crate::proto::content::Content;
-use crate::proto::context::{CausalContext, Gone};
-use crate::proto::entry::Dot;
-use crate::proto::missing;
-use crate::proto::replicas::ReplicaId;
-use crate::proto::seen::{Ahead, Vector};
-use crate::proto::table::{PARTS, hashes_of, part_of};
-use crate::proto::wire::{
+use super::content::Content;
+use super::context::{CausalContext, Gone};
+use super::entry::Dot;
+use super::interface::{Outbox, Sizes};
+use super::missing;
+use super::op_sender::written;
+use super::replicas::ReplicaId;
+use super::seen::{Ahead, Vector};
+use super::store::Store;
+use super::table::{PARTS, hashes_of, part_of};
+use super::wire::{
     Copied, Copy, Items, Listed, MoreCopy, MoreItem, MorePart, Names, PART, Part, read_more,
 };
 
@@ -99,6 +100,12 @@ impl OutgoingSyncs {
         Self { answered: first, by_peer: BTreeMap::new() }
     }
 
+    pub(super) const fn sender<'a>(&'a mut self, store: &'a mut Store) -> Sender<'a> {
+        let sizes = store.sizes();
+        let (content, context) = store.content_and_context_mut();
+        Sender { outgoing_syncs: self, content, context, sizes }
+    }
+
     pub(super) fn is_empty(&self) -> bool {
         self.by_peer.is_empty()
     }
@@ -129,13 +136,6 @@ impl OutgoingSyncs {
 
     pub(super) fn deadline(&self) -> Option<Duration> {
         self.by_peer.values().filter_map(|sync| sync.readers.deadline(0, u64::MAX)).min()
-    }
-}
-
-impl State {
-    pub(super) const fn sender(&mut self) -> Sender<'_> {
-        let Self { outgoing_syncs, content, context, sizes, .. } = self;
-        Sender { outgoing_syncs, content, context, sizes: *sizes }
     }
 }
 
@@ -174,7 +174,7 @@ impl Sender<'_> {
             start: after,
             has,
             seen: self.context.seen(),
-            ahead: self.context.ahead.clone(),
+            ahead: self.context.ahead().clone(),
             gone: by_part(self.context.gone(), |(_, gone)| gone.hash),
             removed: by_part(self.context.removed(), |(hash, _)| *hash),
             past: self.context.replicas.past().map(|(id, number)| (id.clone(), number)).collect(),

@@ -15,18 +15,21 @@ use starlings_replication::proto::batch::{Message, Need, encode};
 use starlings_replication::proto::readers::{RETRY_MAX, RETRY_MIN};
 use starlings_runtime::NodeInstance;
 
-use super::merging::Merge;
-use super::peers::{Difference, Peer};
-use super::{Event, Outbox, State};
-use crate::proto::context::CausalContext;
-use crate::proto::entry::{Dot, Entry};
-use crate::proto::log::Extent;
-use crate::proto::missing::Missing;
-use crate::proto::replicas::PAST_MAX;
-use crate::proto::seen::{Ahead, Vector};
-use crate::proto::table::{PARTS, hashes_of, part_of};
-use crate::proto::wire::{
+use super::context::CausalContext;
+use super::entry::{Dot, Entry};
+use super::interface::{Event, Outbox};
+use super::log::Extent;
+use super::missing::Missing;
+use super::peers::Peers;
+use super::relays;
+use super::replicas::PAST_MAX;
+use super::seen::{Ahead, Vector};
+use super::store::{Merge, Store, Writer};
+use super::sync_sender::OutgoingSyncs;
+use super::table::{PARTS, hashes_of, part_of};
+use super::wire::{
     COPIED, COPY, Copied, Copy, Listed, MoreCopy, MoreItem, MorePart, Named, PART, Part, read_body,
+    send,
 };
 
 /// The full syncs that this replica requests, one at a time.
@@ -35,6 +38,15 @@ pub(super) struct SyncReceiver {
     /// The number of the latest request.
     asked: u64,
     sync: Option<IncomingSync>,
+}
+
+/// The parts of a replica's state that receiving a full sync may access.
+pub(super) struct Receiver<'a> {
+    sync_receiver: &'a mut SyncReceiver,
+    store: &'a mut Store,
+    peers: &'a mut Peers,
+    /// Used only to record the missing writes that the sync recovers.
+    outgoing_syncs: &'a mut OutgoingSyncs,
 }
 
 /// Why a full sync is needed.
@@ -119,6 +131,15 @@ impl SyncReceiver {
         Self { asked: first, sync: None }
     }
 
+    pub(super) const fn receiver<'a>(
+        &'a mut self,
+        store: &'a mut Store,
+        peers: &'a mut Peers,
+        outgoing_syncs: &'a mut OutgoingSyncs,
+    ) -> Receiver<'a> {
+        Receiver { sync_receiver: self, store, peers, outgoing_syncs }
+    }
+
     pub(super) const fn is_syncing(&self) -> bool {
         self.sync.is_some()
     }
@@ -152,9 +173,20 @@ impl SyncReceiver {
     }
 }
 
-impl State {
+impl Receiver<'_> {
+    /// Asks relays for the operations of replicas that are not connected, and requests a full sync if one is needed.
+    pub(super) fn request_missing(&mut self, now: Duration, outbox: &mut Outbox) {
+        relays::request(now, self.store, self.peers, outbox);
+        self.begin_sync(now, outbox);
+    }
+
+    /// A writer for the changes that the sync makes, which do not count as writes during the sync.
+    const fn writer(&mut self) -> Writer<'_> {
+        self.store.writer(self.peers, self.outgoing_syncs, None)
+    }
+
     /// Requests a full sync if one is needed, starting with the first part that needs it.
-    pub(super) fn begin_sync(&mut self, now: Duration, outbox: &mut Outbox) {
+    fn begin_sync(&mut self, now: Duration, outbox: &mut Outbox) {
         if self.sync_receiver.is_syncing() {
             return;
         }
@@ -162,9 +194,9 @@ impl State {
         let Some(first) = (0..PARTS).find(|part| self.is_lacking(&reason, *part)) else {
             return self.raise_seen(now, outbox);
         };
-        let needed = self.needed();
-        let is_certain = !self.context.is_bounded
-            && self.peers.get(&from).is_some_and(|peer| peer.seen.covers(&needed));
+        let needed = self.peers.needed(self.store.context());
+        let is_certain = !self.store.context().is_bounded()
+            && self.peers.get(&from).is_some_and(|peer| peer.seen().covers(&needed));
         self.sync_receiver.asked += 1;
         self.sync_receiver.sync = Some(IncomingSync {
             from,
@@ -193,50 +225,37 @@ impl State {
 
     /// Chooses the peer to sync from, and the reason for the sync.
     fn source(&self) -> Option<(NodeInstance, SyncReason)> {
-        let known = || self.connected().filter(|(_, peer)| peer.is_known());
-        let direct = known().filter_map(|(_, peer)| Some((peer.replica?, peer.floor)));
+        let known = || self.peers.connected().filter(|(_, peer)| peer.is_known());
+        let direct = known().filter_map(|(_, peer)| Some((peer.replica()?, peer.floor())));
         let relayed =
-            self.context.replicas.iter().map(|(place, it)| (place, it.inflow.trimmed_to()));
-        let lacks = |(place, floor): &(u32, u64)| self.context.replicas.seen(*place) < *floor;
+            self.store.replicas().iter().map(|(place, it)| (place, it.inflow.trimmed_to()));
+        let lacks = |(place, floor): &(u32, u64)| self.store.replicas().seen(*place) < *floor;
         let behind: Vec<_> = direct.chain(relayed).filter(lacks).collect();
         let rated = known().map(|(node, peer)| {
             let helps = |(place, floor): &&(u32, u64)| {
-                peer.replica == Some(*place) || peer.seen.get(*place) >= *floor
+                peer.replica() == Some(*place) || peer.seen().get(*place) >= *floor
             };
             let helps: Vec<_> = behind.iter().filter(helps).copied().collect();
-            (helps.len(), !peer.is_partial, Reverse(node), helps)
+            (helps.len(), !peer.is_partial(), Reverse(node), helps)
         });
         if let Some((_, _, Reverse(node), helps)) = rated.filter(|it| it.0 > 0).max() {
             return Some((node.clone(), SyncReason::Operations(helps)));
         }
-        if !self.context.is_bounded && !self.context.missing.is_empty() {
-            let needed = self.needed();
-            let certain = known().filter(|(_, peer)| peer.seen.covers(&needed));
+        if !self.store.context().is_bounded() && !self.store.context().missing.is_empty() {
+            let needed = self.peers.needed(self.store.context());
+            let certain = known().filter(|(_, peer)| peer.seen().covers(&needed));
             let certain = certain.filter(|(_, peer)| peer.may_have_more());
-            if let Some((node, peer)) = certain.min_by_key(|(_, peer)| peer.is_partial) {
-                return Some((node.clone(), SyncReason::Writes { are_all: !peer.is_partial }));
+            if let Some((node, peer)) = certain.min_by_key(|(_, peer)| peer.is_partial()) {
+                return Some((node.clone(), SyncReason::Writes { are_all: !peer.is_partial() }));
             }
         }
-        let differs = |peer: &Peer| matches!(peer.difference, Difference::Lasting(_));
-        let (node, _) = known().find(|(_, peer)| differs(peer))?;
+        let (node, _) = known().find(|(_, peer)| peer.has_lasting_difference())?;
         Some((node.clone(), SyncReason::Difference))
     }
 
-    /// The operations that a peer must have seen to know all removals of the writes that are missing here, apart from the
-    /// removals that are remembered. Operations that only lost replicas have seen do not count.
-    pub(super) fn needed(&self) -> Vector {
-        let mut needed = Vector::default();
-        for (place, number) in self.context.missing_since.iter() {
-            let others = self.peers.values().filter(|it| it.is_up || it.sync.is_missed());
-            let others = others.map(|peer| peer.seen.get(place)).max();
-            let best = self.context.replicas.seen(place).max(others.unwrap_or(0));
-            needed.raise(place, number.min(best));
-        }
-        needed
-    }
-
     fn is_lacking(&self, reason: &SyncReason, part: usize) -> bool {
-        let CausalContext { replicas, ahead, missing, .. } = &self.context;
+        let CausalContext { replicas, missing, .. } = self.store.context();
+        let ahead = self.store.context().ahead();
         match reason {
             SyncReason::Operations(behind) => behind
                 .iter()
@@ -249,15 +268,16 @@ impl State {
     /// Whether nothing is held in a part.
     fn is_empty(&self, part: usize) -> bool {
         let (first, last) = hashes_of(part);
-        self.table().part_len(part) == 0 && self.content.others_in(first, last).next().is_none()
+        self.store.table().part_len(part) == 0
+            && self.store.content().others_in(first, last).next().is_none()
     }
 
     /// Requests the sync from the start of the first part that has not fully arrived.
     fn request_sync(&mut self, now: Duration, outbox: &mut Outbox) {
         let Some(mut sync) = self.sync_receiver.sync.take() else { return };
-        let seen = self.context.replicas.iter().filter(|(_, replica)| replica.seen > 0);
+        let seen = self.store.replicas().iter().filter(|(_, replica)| replica.seen > 0);
         // For writes that this list covers, the sender sends only their dots.
-        let seen = seen.filter(|_| !sync.is_certain || self.context.missing.is_empty());
+        let seen = seen.filter(|_| !sync.is_certain || self.store.context().missing.is_empty());
         let seen = seen.map(|(_, replica)| (replica.id.clone(), replica.seen)).collect();
         sync.next_item = None;
         sync.unread = VecDeque::new();
@@ -268,8 +288,8 @@ impl State {
         sync.has_gap = false;
         sync.retry_at = now + sync.timeout;
         let ask = Copy { copy: sync.copy, seen, after: sync.after };
-        let ask = encode(&(ask, MoreCopy { is_any: true, keys: self.table().len() as u64 }));
-        Self::send(&sync.from, COPY, Need::Required, &ask, outbox);
+        let ask = encode(&(ask, MoreCopy { is_any: true, keys: self.store.table().len() as u64 }));
+        send(&sync.from, COPY, Need::Required, &ask, outbox);
         self.sync_receiver.sync = Some(sync);
     }
 
@@ -293,8 +313,8 @@ impl State {
 
     /// Lists the writes that are held in a part.
     fn held_in(&self, part: usize) -> Vec<HeldWrite> {
-        let mut held = Vec::with_capacity(self.table().part_len(part));
-        self.content.each_in(part, |hash, write| {
+        let mut held = Vec::with_capacity(self.store.table().part_len(part));
+        self.store.content().each_in(part, |hash, write| {
             held.push(HeldWrite { hash, dot: write.dot(), is_share: write.is_share() });
         });
         held
@@ -327,7 +347,7 @@ impl State {
         outbox: &mut Outbox,
     ) -> Option<()> {
         let (head, more, items) = read_body::<Part, MorePart, Listed<'_>>(message)?;
-        let named = Named::read(&head.ids, &mut self.context.replicas)?;
+        let named = Named::read(&head.ids, self.store.replicas_mut())?;
         let matches = |sync: &mut IncomingSync| sync.from == *from && sync.copy == head.copy;
         let Some(mut sync) = self.sync_receiver.sync.take_if(matches) else {
             // This sync has ended here, but the sender does not know that yet.
@@ -450,12 +470,12 @@ impl State {
                     share: more.whole_share(),
                     is_certain: sync.is_certain,
                 };
-                self.merge_write(now, dot, written, merge, outbox);
+                self.writer().merge_write(now, dot, written, merge, outbox);
                 sync.listed.push(dot);
             }
             Listed::Gone(index, number, hash) => {
                 let dot = named.dot((*index, *number))?;
-                self.on_gone(*hash, dot, more.sum, outbox);
+                self.writer().on_gone(*hash, dot, more.sum, outbox);
             }
         }
         Some(())
@@ -482,8 +502,8 @@ impl State {
         }
         for (id, number) in &more.past {
             // This retired replica's removals have not arrived yet. It is retired again after the sync.
-            if !self.context.replicas.is_past(id, *number) {
-                seen.raise(self.context.replicas.place(id)?, *number);
+            if !self.store.replicas().is_past(id, *number) {
+                seen.raise(self.store.replicas_mut().place(id)?, *number);
             }
         }
         sync.seen = Arc::new(seen);
@@ -502,33 +522,22 @@ impl State {
         }
         if matches!(sync.reason, SyncReason::Operations(_)) {
             // A sync does not list removed writes, so a replica that has seen less may still hold them.
-            let mut is_news = !self.context.missing.is_sure();
+            let mut is_news = !self.store.context().missing.is_sure();
             for (place, from, to) in sync.missing.unsure() {
-                let from = from.max(self.context.replicas.seen(place));
-                is_news |= self.context.missing.add_unsure(place, from, to);
+                let from = from.max(self.store.replicas().seen(place));
+                is_news |= self.store.context_mut().missing.add_unsure(place, from, to);
             }
             if is_news {
-                self.on_missing(&sync.seen);
+                self.writer().on_missing(&sync.seen);
             }
         }
-        sync.is_certain = sync.is_certain && sync.seen.covers(&self.needed());
+        sync.is_certain =
+            sync.is_certain && sync.seen.covers(&self.peers.needed(self.store.context()));
         Some(())
     }
 
-    /// Records that writes may be missing, as reported by a replica that has seen `seen`. Only a replica that has seen as
-    /// much, and everything that was seen here, can tell which of them remain.
-    pub(super) fn on_missing(&mut self, seen: &Vector) {
-        if !self.context.missing.is_empty() {
-            let own = self.context.seen();
-            self.context.missing_since.raise_all(own.iter().chain(seen.iter()));
-            for peer in self.peers.values_mut() {
-                peer.is_searched = false;
-            }
-        }
-    }
-
     fn acknowledge(&self, to: &NodeInstance, copied: Copied, outbox: &mut Outbox) {
-        Self::send(to, COPIED, Need::Required, &encode(&copied), outbox);
+        send(to, COPIED, Need::Required, &encode(&copied), outbox);
     }
 
     /// Completes the parts before `until`, which have all arrived. Returns `false` if there were more writes to drop than
@@ -538,9 +547,12 @@ impl State {
             let part = sync.part;
             let mut listed = std::mem::take(&mut sync.listed);
             for (hash, seen) in sync.removed.extract_if(.., |(hash, _)| part_of(*hash) == part) {
-                self.on_all_gone(hash, &seen, outbox);
+                self.writer().on_all_gone(hash, &seen, outbox);
             }
-            if !sync.is_fresh || !sync.missing.is_empty() || !self.context.missing.is_empty() {
+            if !sync.is_fresh
+                || !sync.missing.is_empty()
+                || !self.store.context().missing.is_empty()
+            {
                 listed.sort_unstable();
                 if !self.settle_one(sync, part, &listed, outbox) {
                     sync.listed = listed;
@@ -548,17 +560,15 @@ impl State {
                 }
             }
             if !matches!(sync.reason, SyncReason::Writes { .. }) {
-                self.loads.on_copied(part);
-                self.context.ahead.raise(part, &sync.seen);
-                self.context.ahead.raise_by(part, sync.ahead.of(part));
+                self.store.on_copied(part, &sync.seen, &sync.ahead);
             }
             if sync.is_certain && sync.reason == (SyncReason::Writes { are_all: true }) {
-                self.context.missing.on_found(part);
+                self.store.context_mut().missing.on_found(part);
             }
             sync.part += 1;
             sync.is_fresh = sync.part < PARTS && self.is_empty(sync.part);
-            if sync.is_fresh && !self.context.is_bounded {
-                self.table().make_room(sync.part);
+            if sync.is_fresh && !self.store.context().is_bounded() {
+                self.store.table().make_room(sync.part);
             }
         }
         true
@@ -581,24 +591,28 @@ impl State {
         };
         let dots = held.iter().map(|write| (write.hash, write.dot));
         let mut gone: Vec<_> = dots.filter(is_gone).collect();
-        if gone.len() > self.sizes.gone_max {
-            gone.truncate(self.sizes.gone_max);
+        if gone.len() > self.store.sizes().gone_max {
+            gone.truncate(self.store.sizes().gone_max);
             self.drop_gone(sync, gone, outbox);
             return false;
         }
-        for (hash, dot) in self.context.missing.exact_in(part).filter(is_gone).collect::<Vec<_>>() {
-            self.context.missing.remove(hash, dot);
+        for (hash, dot) in
+            self.store.context().missing.exact_in(part).filter(is_gone).collect::<Vec<_>>()
+        {
+            self.store.context_mut().missing.remove(hash, dot);
         }
         let lacking = sync.missing.exact_in(part);
-        let lacking = lacking.filter(|(hash, dot)| self.content.find(*hash, *dot).is_none());
-        let is_news = |(hash, dot): &(u64, Dot)| self.context.takes(*hash, *dot, false, false);
+        let lacking =
+            lacking.filter(|(hash, dot)| self.store.content().find(*hash, *dot).is_none());
+        let is_news =
+            |(hash, dot): &(u64, Dot)| self.store.context().takes(*hash, *dot, false, false);
         let lacking: Vec<_> = lacking.filter(is_news).collect();
         let mut is_any = false;
         for (hash, dot) in lacking {
-            is_any |= self.context.missing.add(hash, dot);
+            is_any |= self.store.context_mut().missing.add(hash, dot);
         }
         if is_any {
-            self.on_missing(&sync.seen);
+            self.writer().on_missing(&sync.seen);
         }
         self.doubt(sync, part, &held, listed, outbox);
         self.drop_gone(sync, gone, outbox);
@@ -611,10 +625,10 @@ impl State {
             // Log the removal: other replicas may have kept this write in doubt, and nobody else will send them its
             // removal.
             let is_lasting = |write: Entry| write.end().is_none() && !write.is_share();
-            if is_telling && self.content.find(hash, dot).is_some_and(is_lasting) {
-                self.log_operation(hash, dot, Extent::Write);
+            if is_telling && self.store.content().find(hash, dot).is_some_and(is_lasting) {
+                self.writer().log_operation(hash, dot, Extent::Write);
             }
-            self.on_gone(hash, dot, None, outbox);
+            self.writer().on_gone(hash, dot, None, outbox);
         }
     }
 
@@ -636,14 +650,14 @@ impl State {
             let is_unsure = sync.missing.has(hash, dot) && !sync.missing.is_exact(hash, dot);
             is_unsure && sync.has_seen(part, dot) && listed.binary_search(&dot).is_err()
         };
-        let missing = self.context.missing.exact_in(part);
+        let missing = self.store.context().missing.exact_in(part);
         let doubted: Vec<_> = missing.filter(|(hash, dot)| is_doubtful(*hash, *dot)).collect();
         for (hash, dot) in doubted.iter().copied() {
-            self.context.missing.doubt(hash, dot);
+            self.store.context_mut().missing.doubt(hash, dot);
         }
         if !doubted.is_empty() {
             // The widened ranges may cover more than these writes, including ones that were removed since.
-            self.on_missing(&sync.seen);
+            self.writer().on_missing(&sync.seen);
         }
         let mut kept = Vec::new();
         for HeldWrite { hash, dot, is_share } in held.iter().copied() {
@@ -651,10 +665,10 @@ impl State {
                 continue;
             }
             if is_share {
-                self.on_gone(hash, dot, None, outbox);
-            } else if self.context.is_bounded {
-                self.context.missing.doubt(hash, dot);
-                self.change(hash, &[dot], Vec::new(), outbox);
+                self.writer().on_gone(hash, dot, None, outbox);
+            } else if self.store.context().is_bounded() {
+                self.store.context_mut().missing.doubt(hash, dot);
+                self.writer().change(hash, &[dot], Vec::new(), outbox);
             } else {
                 kept.push(dot);
             }
@@ -667,57 +681,36 @@ impl State {
 
     /// Marks as seen the operations that full syncs have covered for all parts.
     fn raise_seen(&mut self, now: Duration, outbox: &mut Outbox) {
-        let CausalContext { replicas, ahead, .. } = &mut self.context;
-        let raised = ahead.of_all(|place| replicas.seen(place));
-        for (place, number) in raised.iter().copied() {
-            let Some(replica) = replicas.get_mut(place).filter(|_| place != self.me) else {
-                continue;
-            };
-            replica.seen = number;
-            replica.changed_at = now;
-            replica.inflow.close_gap();
-            replica.log.trim(number);
-        }
-        ahead.settle(|place| replicas.seen(place));
-        self.context.forget_seen();
-        for peer in self.peers.values_mut().filter(|peer| peer.is_up) {
-            peer.schedule_have(now);
-        }
-        if !raised.is_empty() {
-            for (hash, loaded) in self.loads.on_missed() {
-                self.remove_loaded(hash, loaded, outbox);
-            }
+        let me = self.store.me();
+        let is_raised = self.store.context_mut().raise_seen(now, me);
+        self.peers.schedule_haves(now);
+        if is_raised {
+            self.writer().on_operations_skipped(outbox);
         }
     }
 
     /// Finishes a sync of which all needed parts have arrived.
     fn finish_sync(&mut self, now: Duration, sync: &IncomingSync, outbox: &mut Outbox) {
         self.raise_seen(now, outbox);
-        if self.context.missing.is_empty() {
-            self.context.on_whole();
+        if self.store.context().missing.is_empty() {
+            self.store.context_mut().on_whole();
         }
         if let SyncReason::Operations(behind) = &sync.reason
-            && self.context.replicas.len() >= PAST_MAX
+            && self.store.replicas().len() >= PAST_MAX
         {
             // The sender remembers a limited number of retired replicas, so it may since have forgotten operations that
             // it had reported.
             for (place, to) in behind {
-                let Some(replica) = self.context.replicas.get_mut(*place) else { continue };
+                let Some(replica) = self.store.replicas_mut().get_mut(*place) else { continue };
                 if replica.seen < *to {
                     replica.inflow.forget_short();
-                    if let Some(peer) = self.peers.get_mut(&sync.from) {
-                        peer.forget(*place);
-                    }
+                    self.peers.forget_seen_by(&sync.from, *place);
                 }
             }
         }
-        let digest = self.digest();
-        if let Some(peer) = self.peers.get_mut(&sync.from) {
-            peer.is_searched |= sync.is_certain && matches!(sync.reason, SyncReason::Writes { .. });
-            if let Difference::Lasting((_, other)) = peer.difference {
-                peer.difference = Difference::Kept((digest, other));
-            }
-        }
+        let digest = self.store.digest(self.sync_receiver.is_syncing());
+        let is_searched = sync.is_certain && matches!(sync.reason, SyncReason::Writes { .. });
+        self.peers.on_synced(&sync.from, digest, is_searched);
         self.request_missing(now, outbox);
     }
 }

@@ -1,0 +1,134 @@
+//! Decodes a message with operations, and decides whether they can be applied. They come from their own replica, or from a
+//! relay.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use starlings_replication::proto::Output;
+use starlings_replication::proto::batch::Message;
+use starlings_runtime::NodeInstance;
+
+use super::entry::{Dot, Share};
+use super::interface::Outbox;
+use super::log::{Extent, Op};
+use super::peers::Peers;
+use super::replicas::Replicas;
+use super::store::Store;
+use super::table::hash;
+use super::wire::{MoreItem, Named, OpItem, OpKey, Ops, Written, read_body};
+
+/// An `Ops` message that has arrived.
+pub(super) struct IncomingOps<'a> {
+    message: Message<'a>,
+    head: Ops,
+    items: Vec<(OpItem<'a>, MoreItem)>,
+    named: Named,
+    /// The index of the replica that made the operations.
+    place: u32,
+}
+
+/// Operations of another replica that are ready to be applied.
+pub(super) struct Delta<'a> {
+    /// The index of the replica that made them.
+    pub(super) place: u32,
+    /// The last number that they cover.
+    pub(super) to: u64,
+    pub(super) ops: Vec<Received<'a>>,
+}
+
+/// An operation of another replica, with what is written under its key.
+pub(super) struct Received<'a> {
+    pub(super) op: Op,
+    pub(super) extent: Extent,
+    pub(super) written: Option<(Dot, Written<'a>)>,
+    pub(super) share: Option<Share>,
+    /// Whether the sender is missing the write that the operation made.
+    pub(super) is_missing: bool,
+}
+
+impl<'a> IncomingOps<'a> {
+    /// Reads a message, and assigns indices to the replicas that it names. Returns `None` if it is malformed.
+    pub(super) fn read(message: Message<'a>, replicas: &mut Replicas) -> Option<Self> {
+        let (head, (), items) = read_body::<Ops, (), OpItem<'_>>(&message)?;
+        let named = Named::read(&head.ids, replicas)?;
+        let place = named.place(head.replica)?;
+        Some(Self { message, head, items, named, place })
+    }
+
+    /// Schedules the acknowledgement. Returns whether the operations are to be applied: they must come from their replica
+    /// or its relay, follow those that were seen without a gap, and include a new one.
+    pub(super) fn admit(
+        &self,
+        now: Duration,
+        from: &NodeInstance,
+        store: &mut Store,
+        peers: &mut Peers,
+        outbox: &mut Outbox,
+    ) -> bool {
+        let Self { message, ref head, place, .. } = *self;
+        if place == store.me() {
+            let why = "the peer sent this node's own cache writes back to this node";
+            outbox.push(Output::refusal(from, &Message { is_required: false, ..message }, why));
+            return false;
+        }
+        let Some(replica) = store.replicas_mut().get_mut(place) else { return false };
+        let Some(peer) = peers.get_mut(from) else { return false };
+        // A relay may keep sending for a moment after it was told to stop.
+        if peer.replica() != Some(place) && replica.inflow.relay() != Some(from) {
+            return false;
+        }
+        if head.from > replica.seen {
+            if replica.inflow.open_gap() {
+                peer.on_gap(now);
+            }
+            return false;
+        }
+        if head.to <= replica.seen {
+            peer.schedule_have(now);
+            return false;
+        }
+        peer.on_ops(now, place, head, message.body.len());
+        true
+    }
+
+    /// Decodes the operations and their writes. Returns `None` if one is malformed.
+    pub(super) fn decode(&self) -> Option<Delta<'a>> {
+        let Self { head, items, named, .. } = self;
+        let mut ops = Vec::with_capacity(items.len());
+        let mut number = head.from;
+        // Most removals in a message carry the same vector, so reuse the previous one.
+        let mut numbers = &[][..];
+        let mut vector = Arc::default();
+        for (item, more) in items {
+            number = number.checked_add(item.step).filter(|number| *number <= head.to)?;
+            let gone = if more.is_of_all { Dot::ALL } else { named.dot(item.gone)? };
+            let extent = match more.sum {
+                Some(sum) => Extent::Sum(sum),
+                None if more.seen.is_empty() => Extent::Write,
+                None => {
+                    if more.seen != numbers {
+                        (numbers, vector) = (&more.seen, Arc::new(named.vector(&more.seen)?));
+                    }
+                    Extent::Seen(Arc::clone(&vector))
+                }
+            };
+            let (hash, written) = match item.key {
+                OpKey::Hash(hash) => (hash, None),
+                OpKey::Written(written) => {
+                    let dot = named.dot((written.replica, written.number))?;
+                    (hash(written.key), Some((dot, written)))
+                }
+            };
+            let share = more.whole_share();
+            let is_missing = more.is_missing;
+            ops.push(Received {
+                op: Op { number, hash, gone },
+                extent,
+                written,
+                share,
+                is_missing,
+            });
+        }
+        Some(Delta { place: self.place, to: head.to, ops })
+    }
+}

@@ -1,0 +1,412 @@
+//! The other nodes that run the cache: what each of them has, and what it has been told.
+
+mod haves;
+mod peer_sync;
+mod progress;
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use starlings_replication::proto::Output;
+use starlings_replication::proto::batch::{Message, Need, encode};
+use starlings_replication::proto::readers::REFUSED_MIN;
+use starlings_replication::proto::reading::{ACK_BYTES, ACK_WAIT};
+use starlings_runtime::NodeInstance;
+
+use super::context::CausalContext;
+use super::interface::{Event, Outbox};
+use super::replicas::{ReplicaId, Replicas};
+use super::seen::Vector;
+use super::wire::{LEAVE, Leave, Ops, send};
+pub(super) use haves::Report;
+use peer_sync::PeerSync;
+pub(super) use progress::Progress;
+
+/// How long the operations that a lost replica lacks are kept for its return. After that, or if there are too many
+/// ([`LOG_MIN`](super::interface::LOG_MIN)), it gets a full sync.
+const ABSENCE_MAX: Duration = Duration::from_secs(24 * 3600);
+
+/// The longest delay before peers other than the sender are told that operations have arrived here. They cannot trim
+/// those operations until then.
+const TELL_WAIT: Duration = Duration::from_secs(1);
+
+/// The peers, and what this replica awaits from them.
+#[derive(Debug, Default)]
+pub(super) struct Peers {
+    /// The nodes that run the cache, and those that were lost and may come back.
+    by_node: BTreeMap<NodeInstance, Peer>,
+    /// The number of callers that wait for acknowledgements.
+    waiting: usize,
+    /// While the cache is closing, the number of the operation that announced it.
+    leaving: Option<u64>,
+}
+
+/// What is known of another node that runs the cache.
+#[derive(Debug, Default)]
+pub(super) struct Peer {
+    is_up: bool,
+    /// When the peer was lost.
+    down_at: Duration,
+    /// Whether the peer is closing the cache. Nobody waits for it then, and nothing is kept for it once it disconnects.
+    has_left: bool,
+    /// The index of its replica, once it has identified itself in this session.
+    replica: Option<u32>,
+    /// The id of its replica when it was last heard from.
+    id: Option<ReplicaId>,
+    /// The operations that it has, by replica.
+    seen: Vector,
+    /// This replica's operations as they were last reported to the peer.
+    told: Vector,
+    /// The replicas that the peer has named and that are retired here. The next `Have` confirms that they are known.
+    past: Vec<ReplicaId>,
+    /// The peer has trimmed its own operations up to this number.
+    floor: u64,
+    /// Whether the peer may be missing entries that were not removed.
+    is_partial: bool,
+    sync: PeerSync,
+    /// The bytes of operations received from the peer since the last `Have` to it.
+    unacked_bytes: usize,
+    /// Whether to ask the peer to report its whole state again.
+    asks: bool,
+    /// When the next `Have` with news is due.
+    have_at: Option<Duration>,
+    /// When the next repeated `Have` is due, and the current interval between repetitions.
+    repeat_at: Option<Duration>,
+    pause: Duration,
+    difference: Difference,
+    /// Whether the peer has a size limit or an idle limit.
+    has_bound: bool,
+    /// Whether it has a file.
+    has_file: bool,
+    /// The number of operations that the peer had made when it heard that this replica is leaving.
+    last: Option<u64>,
+    /// Whether the peer is known to have none of the writes that are missing here, although it may be missing some
+    /// itself.
+    is_searched: bool,
+    /// Whether the peer held the same writes when it was last heard from.
+    is_equal: bool,
+}
+
+/// Whether a peer holds different writes, although both replicas have seen the same operations.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+enum Difference {
+    #[default]
+    None,
+    /// The two digests, and when they were found to differ. Messages in flight may still resolve the difference.
+    Found((u64, u64), Duration),
+    /// The difference has persisted, so a full sync is needed.
+    Lasting((u64, u64)),
+    /// A full sync did not resolve the difference.
+    Kept((u64, u64)),
+}
+
+impl Peer {
+    pub(super) const fn replica(&self) -> Option<u32> {
+        self.replica
+    }
+
+    pub(super) const fn seen(&self) -> &Vector {
+        &self.seen
+    }
+
+    pub(super) const fn floor(&self) -> u64 {
+        self.floor
+    }
+
+    pub(super) const fn is_partial(&self) -> bool {
+        self.is_partial
+    }
+
+    /// Whether only a full sync can resolve a difference between the writes that the two replicas hold.
+    pub(super) const fn has_lasting_difference(&self) -> bool {
+        matches!(self.difference, Difference::Lasting(_))
+    }
+
+    /// Whether the peer may have some of the writes that are missing here.
+    pub(super) const fn may_have_more(&self) -> bool {
+        !self.is_partial || !self.is_searched
+    }
+
+    /// Whether the peer is connected and has identified its replica.
+    pub(super) const fn is_known(&self) -> bool {
+        self.is_up && self.replica.is_some()
+    }
+
+    /// Schedules a `Have` to the peer for `at` at the latest.
+    pub(super) fn schedule_have(&mut self, at: Duration) {
+        self.have_at = Some(self.have_at.map_or(at, |earlier| earlier.min(at)));
+    }
+
+    /// Records that the peer has sent new operations of a replica, and schedules their acknowledgement.
+    pub(super) fn on_ops(&mut self, now: Duration, place: u32, head: &Ops, bytes: usize) {
+        self.unacked_bytes += bytes;
+        let is_much = head.is_awaited || self.unacked_bytes >= ACK_BYTES;
+        self.schedule_have(if is_much { now } else { now + ACK_WAIT });
+        self.seen.raise(place, head.to);
+    }
+
+    /// Tells the peer at once that its operations have arrived out of order.
+    pub(super) fn on_gap(&mut self, now: Duration) {
+        self.unacked_bytes = 0;
+        self.schedule_have(now);
+    }
+
+    /// Whether operations are kept for it, until it has them.
+    const fn is_served(&self) -> bool {
+        self.is_up || !self.has_left
+    }
+
+    fn forget(&mut self, replica: u32) {
+        let vectors = [&mut self.seen, &mut self.told].into_iter().chain(&mut self.sync.goal);
+        for vector in vectors {
+            vector.clear(replica);
+        }
+    }
+}
+
+impl Peers {
+    pub(super) fn len(&self) -> usize {
+        self.by_node.len()
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.by_node.is_empty()
+    }
+
+    pub(super) fn get(&self, node: &NodeInstance) -> Option<&Peer> {
+        self.by_node.get(node)
+    }
+
+    pub(super) fn get_mut(&mut self, node: &NodeInstance) -> Option<&mut Peer> {
+        self.by_node.get_mut(node)
+    }
+
+    /// All peers, including those that were lost and may come back.
+    pub(super) fn all(&self) -> impl Iterator<Item = &Peer> {
+        self.by_node.values()
+    }
+
+    /// The connected nodes that run the cache.
+    pub(super) fn connected(&self) -> impl Iterator<Item = (&NodeInstance, &Peer)> {
+        self.by_node.iter().filter(|(_, peer)| peer.is_up)
+    }
+
+    /// Whether a replica is directly connected.
+    pub(super) fn is_direct(&self, replica: u32) -> bool {
+        self.connected().any(|(_, peer)| peer.replica == Some(replica))
+    }
+
+    pub(super) fn is_up(&self, node: &NodeInstance) -> bool {
+        self.by_node.get(node).is_some_and(|peer| peer.is_up)
+    }
+
+    /// The number up to which all peers have the operations of a replica, or 0 if there are no peers.
+    pub(super) fn seen_by_all(&self, place: u32) -> u64 {
+        self.all().map(|peer| peer.seen.get(place)).min().unwrap_or(0)
+    }
+
+    /// The operations that the connected peers are known to have made themselves.
+    pub(super) fn own_operations(&self) -> Vector {
+        let mut made = Vector::default();
+        let peers = self.all().filter_map(|peer| Some((peer.replica?, peer)));
+        made.raise_all(peers.map(|(replica, peer)| (replica, peer.seen.get(replica))));
+        made
+    }
+
+    /// The operations that a peer must have seen to know all removals of the writes that are missing here, apart from the
+    /// removals that are remembered. Operations that only lost replicas have seen do not count.
+    pub(super) fn needed(&self, context: &CausalContext) -> Vector {
+        let mut needed = Vector::default();
+        for (place, number) in context.missing_since().iter() {
+            let others = self.by_node.values().filter(|it| it.is_up || it.sync.is_missed());
+            let others = others.map(|peer| peer.seen.get(place)).max();
+            let best = context.replicas.seen(place).max(others.unwrap_or(0));
+            needed.raise(place, number.min(best));
+        }
+        needed
+    }
+
+    /// Forgets all other incarnations of a node that has connected, and returns them. They have ended, whatever the node's
+    /// clock says.
+    pub(super) fn take_other_incarnations(&mut self, node: &NodeInstance) -> Vec<NodeInstance> {
+        let others =
+            self.by_node.extract_if(.., |other, _| other.node == node.node && other != node);
+        others.map(|(other, _)| other).collect()
+    }
+
+    pub(super) fn on_up(&mut self, now: Duration, node: &NodeInstance) {
+        let Peer { seen, id, has_bound, .. } = self.by_node.remove(node).unwrap_or_default();
+        let met = Peer { is_up: true, id, seen, has_bound, have_at: Some(now), ..Peer::default() };
+        self.by_node.insert(node.clone(), met);
+    }
+
+    pub(super) fn on_down(&mut self, now: Duration, node: &NodeInstance, context: &CausalContext) {
+        self.miss(now, node, context);
+        if let Some(peer) = self.by_node.get_mut(node) {
+            peer.is_up = false;
+            peer.down_at = now;
+            peer.replica = None;
+            peer.have_at = None;
+            peer.repeat_at = None;
+        }
+        self.forget_left();
+    }
+
+    pub(super) fn on_refused(&mut self, now: Duration, node: &NodeInstance) {
+        if let Some(peer) = self.by_node.get_mut(node).filter(|peer| peer.is_up) {
+            peer.told = Vector::default();
+            peer.schedule_have(now + REFUSED_MIN);
+        }
+    }
+
+    /// Tells the other peers soon about operations that have arrived from `from`.
+    pub(super) fn on_applied(&mut self, now: Duration, from: &NodeInstance) {
+        for (node, peer) in &mut self.by_node {
+            if peer.is_up && node != from {
+                peer.schedule_have(now + TELL_WAIT);
+            }
+        }
+    }
+
+    /// Records that a full sync from a peer has finished, after which this replica's writes have `digest`. `is_searched`
+    /// means that the peer has no more of the writes that are missing here.
+    pub(super) fn on_synced(&mut self, node: &NodeInstance, digest: u64, is_searched: bool) {
+        if let Some(peer) = self.by_node.get_mut(node) {
+            peer.is_searched |= is_searched;
+            if let Difference::Lasting((_, other)) = peer.difference {
+                peer.difference = Difference::Kept((digest, other));
+            }
+        }
+    }
+
+    /// Records that more writes are missing here, which any peer may have.
+    pub(super) fn search_again(&mut self) {
+        for peer in self.by_node.values_mut() {
+            peer.is_searched = false;
+        }
+    }
+
+    /// Registers a caller that waits for acknowledgements. Returns whether it is the only one.
+    pub(super) const fn begin_waiting(&mut self) -> bool {
+        self.waiting += 1;
+        self.waiting == 1
+    }
+
+    /// Unregisters a caller that waited for acknowledgements.
+    pub(super) const fn end_waiting(&mut self) {
+        self.waiting = self.waiting.saturating_sub(1);
+    }
+
+    /// Wakes the callers that wait for confirmation, after a peer has identified itself, acknowledged something, or left.
+    pub(super) fn wake_waiting(&self, outbox: &mut Outbox) {
+        if self.waiting > 0 {
+            outbox.push(Output::Event(Event::Confirmed));
+        }
+    }
+
+    /// Whether peers are asked to acknowledge this replica's operations at once.
+    pub(super) const fn is_ack_awaited(&self) -> bool {
+        self.waiting > 0 || self.leaving.is_some()
+    }
+
+    /// Announces that the cache is closing, so that nobody waits for this replica. `number` is that of an empty operation
+    /// which follows the announcement, so its acknowledgement shows that a peer has heard it.
+    pub(super) fn leave(
+        &mut self,
+        now: Duration,
+        replica: ReplicaId,
+        number: u64,
+        outbox: &mut Outbox,
+    ) {
+        self.leaving = Some(number);
+        let leave = encode(&Leave { replica, number });
+        for (node, _) in self.connected() {
+            send(node, LEAVE, Need::Optional, &leave, outbox);
+        }
+        // Ask explicitly, because peers rarely report what they have of other replicas.
+        self.ask_all(now);
+    }
+
+    /// Records that the cache is open, and not closing.
+    pub(super) const fn on_open(&mut self) {
+        self.leaving = None;
+    }
+
+    /// Handles a peer's announcement that it is closing its cache. Its data is in flight, or other replicas have it.
+    pub(super) fn on_leave(
+        &mut self,
+        from: &NodeInstance,
+        message: &Message<'_>,
+        replicas: &mut Replicas,
+        outbox: &mut Outbox,
+    ) -> Option<()> {
+        let (leave, _) = message.read::<Leave>()?;
+        let peer = self.by_node.get_mut(from)?;
+        // The peer may not have identified itself yet.
+        if *peer.id.get_or_insert_with(|| leave.replica.clone()) == leave.replica {
+            peer.has_left = true;
+            if let Some(place) = peer.replica {
+                peer.seen.raise(place, leave.number);
+            }
+            self.trim_all(replicas);
+            self.wake_waiting(outbox);
+        }
+        Some(())
+    }
+
+    /// Forgets the peers that have been away for too long, and the operations that only they lack.
+    pub(super) fn forget_absent(&mut self, now: Duration, replicas: &mut Replicas) {
+        let is_awaited = |peer: &Peer| peer.is_up || now < peer.down_at + ABSENCE_MAX;
+        let before = self.by_node.len();
+        self.by_node.retain(|_, peer| is_awaited(peer));
+        if self.by_node.len() < before {
+            self.trim_all(replicas);
+        }
+    }
+
+    /// Forgets what all peers have seen of a replica that was retired.
+    pub(super) fn forget_replica(&mut self, place: u32) {
+        for peer in self.by_node.values_mut() {
+            peer.forget(place);
+        }
+    }
+
+    /// Forgets what one peer has seen of a replica.
+    pub(super) fn forget_seen_by(&mut self, node: &NodeInstance, place: u32) {
+        if let Some(peer) = self.by_node.get_mut(node) {
+            peer.forget(place);
+        }
+    }
+
+    /// Whether the operations of a replica must be logged, because a peer other than that replica may ask for them.
+    pub(super) fn is_log_needed(&self, place: u32) -> bool {
+        self.all().any(|peer| peer.replica != Some(place) && peer.is_served())
+    }
+
+    /// Schedules a `Have` to the peers that lack a replica's operations up to `floor`, which were trimmed here.
+    pub(super) fn on_trimmed(&mut self, place: u32, floor: u64) {
+        for peer in self.by_node.values_mut() {
+            if peer.is_up && peer.seen.get(place) < floor {
+                peer.schedule_have(Duration::ZERO);
+            }
+        }
+    }
+
+    /// Trims the operations that all peers have.
+    pub(super) fn trim_all(&self, replicas: &mut Replicas) {
+        let places: Vec<_> = replicas.iter().map(|(place, _)| place).collect();
+        for place in places {
+            self.trim(place, replicas);
+        }
+    }
+
+    /// Trims the operations of one replica that all peers have.
+    pub(super) fn trim(&self, place: u32, replicas: &mut Replicas) {
+        let is_other = |peer: &&Peer| peer.is_served() && peer.replica != Some(place);
+        let others = self.by_node.values().filter(is_other);
+        let least = others.map(|peer| peer.seen.get(place)).min();
+        if let Some(replica) = replicas.get_mut(place) {
+            replica.log.trim(least.unwrap_or(u64::MAX).min(replica.seen));
+        }
+    }
+}

@@ -1,0 +1,322 @@
+//! The exchange of `Have` messages, in which replicas identify themselves and report which operations they have.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use starlings_replication::proto::batch::{Need, encode};
+use starlings_replication::proto::readers::Have as Cursor;
+use starlings_replication::proto::reading::ACK_WAIT;
+use starlings_runtime::NodeInstance;
+
+use super::{Difference, Peer, Peers};
+use crate::proto::interface::Outbox;
+use crate::proto::replicas::{ReplicaId, Replicas};
+use crate::proto::seen::Vector;
+use crate::proto::store::Store;
+use crate::proto::wire::{HAVE, Have, Met, MoreHave, send};
+
+/// The time after which a `Have` is repeated, in case a message was lost. It doubles up to [`REPEAT_MAX`] while nothing
+/// changes.
+const REPEAT_MIN: Duration = Duration::from_secs(2);
+
+/// The longest time between two repetitions. With 60 s, ten idle caches send about 20 B/s to each peer.
+const REPEAT_MAX: Duration = Duration::from_secs(60);
+
+/// How long a replica is included in repeated `Have` messages after its seen number last changed.
+const RECENT: Duration = Duration::from_secs(300);
+
+/// A `Have` that has arrived, with the indices of the replicas that it names.
+pub(in crate::proto) struct Report {
+    have: Have,
+    more: MoreHave,
+    /// The index of the sender's replica.
+    replica: u32,
+    seen: Vec<Seen>,
+    /// The named replicas that are retired here.
+    past: Vec<ReplicaId>,
+}
+
+/// What a peer has seen of one replica's operations.
+struct Seen {
+    place: u32,
+    number: u64,
+    has_gap: bool,
+}
+
+impl Report {
+    /// Assigns indices to the replicas that a `Have` names. Returns `None` if there are too many replicas.
+    pub(in crate::proto) fn new(
+        have: Have,
+        more: MoreHave,
+        replicas: &mut Replicas,
+    ) -> Option<Self> {
+        let replica = replicas.place(&have.replica)?;
+        let mut seen = Vec::with_capacity(have.seen.len());
+        let mut past = Vec::new();
+        for (id, number, has_gap) in &have.seen {
+            if replicas.is_past(id, *number) {
+                past.push(id.clone());
+            } else {
+                seen.push(Seen { place: replicas.place(id)?, number: *number, has_gap: *has_gap });
+            }
+        }
+        Some(Self { have, more, replica, seen, past })
+    }
+}
+
+impl Peer {
+    /// The id under which the peer has identified its replica in this session.
+    pub(in crate::proto) fn known_id(&self) -> Option<&ReplicaId> {
+        self.replica.and(self.id.as_ref())
+    }
+
+    fn next_have(&self) -> Option<Duration> {
+        self.have_at.into_iter().chain(self.repeat_at).min()
+    }
+}
+
+impl Peers {
+    /// Handles a peer's report of what it has.
+    pub(in crate::proto) fn on_have(
+        &mut self,
+        now: Duration,
+        from: &NodeInstance,
+        report: Report,
+        store: &mut Store,
+    ) -> Option<()> {
+        let Report { have, more, replica, seen, past } = report;
+        let me = store.me();
+        let peer = self.by_node.get(from)?;
+        let is_new = peer.replica.is_none() || peer.id.as_ref() != Some(&have.replica);
+        let knew_past = !is_new && peer.sync.knows_past();
+        if is_new {
+            self.meet(now, from, replica, &have.replica);
+        }
+        self.on_met(now, from, is_new || have.asks, &more, store)?;
+        let peer = self.by_node.get_mut(from)?;
+        peer.seen.raise_all(seen.iter().map(|it| (it.place, it.number)));
+        peer.seen.raise(replica, more.number);
+        if !knew_past
+            && peer.sync.knows_past()
+            && let Some(goal) = &mut peer.sync.goal
+        {
+            // A replica that the peer had retired may have become active again, in which case it is first named now.
+            goal.raise_all(peer.seen.iter());
+        }
+        if !past.is_empty() {
+            peer.past = past;
+            peer.schedule_have(now + ACK_WAIT);
+        }
+        peer.asks = false;
+        peer.floor = peer.floor.max(have.floor);
+        peer.is_partial = have.is_partial;
+        peer.has_bound = more.has_bound;
+        peer.has_file = more.has_file;
+        let has_heard = self.leaving.is_some_and(|leaving| peer.seen.get(me) >= leaving);
+        peer.last = peer.last.or_else(|| has_heard.then_some(more.number));
+        if have.asks {
+            // The peer has met this replica anew, and knows nothing of earlier requests.
+            peer.told = Vector::default();
+            peer.schedule_have(now);
+        }
+        // A `Have` meant for an earlier opening of this cache may list only changes, so it cannot serve as the goal.
+        if peer.sync.goal.is_none() && (more.is_all || more.met == Met::Unsaid) {
+            peer.sync.goal = Some(peer.seen.clone());
+        }
+        if is_new {
+            let has = peer.seen.get(me);
+            store.replicas_mut().get_mut(me)?.readers.add(from.clone(), Some(has));
+        }
+        for Seen { place, has_gap, .. } in seen {
+            let change = self.by_node.get(from)?.seen.get(place);
+            let replica = store.replicas_mut().get_mut(place)?;
+            let cursor = Cursor { change: change.min(replica.seen), has_gap };
+            replica.readers.on_have(now, from, cursor, replica.seen);
+            self.trim(place, store.replicas_mut());
+        }
+        Some(())
+    }
+
+    /// Handles a node that identifies its replica for the first time in its session, or after reopening the cache.
+    fn meet(&mut self, now: Duration, node: &NodeInstance, replica: u32, id: &ReplicaId) {
+        let Some(peer) = self.by_node.get_mut(node) else { return };
+        // A cache that was closed and reopened has none of its earlier data.
+        let is_same = peer.id.as_ref() == Some(id);
+        let seen = if is_same { std::mem::take(&mut peer.seen) } else { Vector::default() };
+        let has_left = is_same && peer.has_left;
+        let replica = Some(replica);
+        let id = Some(id.clone());
+        *peer = Peer { is_up: true, has_left, replica, id, seen, ..Peer::default() };
+        peer.schedule_have(now);
+    }
+
+    /// Compares digests. Two replicas that have seen the same operations must hold the same writes. If they do not, one
+    /// of them has writes whose operations are not sent any more, and a full sync repairs that. `own` is the digest of
+    /// this replica, and `digest` that of the peer.
+    pub(in crate::proto) fn compare(
+        &mut self,
+        now: Duration,
+        node: &NodeInstance,
+        own: u64,
+        digest: u64,
+        store: &Store,
+    ) {
+        let seen = store.context().seen();
+        let Some(peer) = self.by_node.get_mut(node) else { return };
+        let is_same = own == 0 || digest == 0 || own == digest || !peer.seen.is_same(&seen);
+        peer.is_equal = own != 0 && own == digest;
+        peer.is_searched |= peer.is_equal;
+        let both = (own, digest);
+        peer.difference = match peer.difference {
+            Difference::Kept(known) if known == both => return,
+            _ if is_same => Difference::None,
+            Difference::Found(known, at) if known == both && now < at + REPEAT_MIN => return,
+            Difference::Found(known, _) | Difference::Lasting(known) if known == both => {
+                Difference::Lasting(both)
+            }
+            Difference::None
+            | Difference::Found(..)
+            | Difference::Lasting(_)
+            | Difference::Kept(_) => Difference::Found(both, now),
+        };
+    }
+
+    /// Asks all peers to report again if a retired replica has become active, since their earlier reports of it were
+    /// ignored.
+    pub(in crate::proto) fn ask_anew(&mut self, now: Duration, replicas: &mut Replicas) {
+        if replicas.take_come_back() {
+            self.ask_all(now);
+        }
+    }
+
+    /// Asks all peers to report again what they have.
+    pub(super) fn ask_all(&mut self, now: Duration) {
+        for peer in self.by_node.values_mut().filter(|peer| peer.is_known()) {
+            peer.asks = true;
+            peer.schedule_have(now);
+        }
+    }
+
+    /// Exchanges full reports again with each peer that seems to lack operations of a lost replica, since a report in
+    /// either direction may have been ignored. The same goes for peers that may have writes that are missing here.
+    pub(in crate::proto) fn ask_who_lacks(&mut self, now: Duration, store: &Store) {
+        let needed = if store.context().is_bounded() {
+            Vector::default()
+        } else {
+            self.needed(store.context())
+        };
+        let direct: BTreeSet<_> = self.connected().filter_map(|(_, peer)| peer.replica).collect();
+        let kept = store.replicas().iter().filter(|(_, replica)| !replica.log.is_empty());
+        let lost = kept.filter(|(place, _)| *place != store.me() && !direct.contains(place));
+        let lost: Vec<_> = lost.map(|(place, replica)| (place, replica.seen)).collect();
+        for peer in self.by_node.values_mut().filter(|peer| peer.is_known()) {
+            let lacks = |(place, seen): &(u32, u64)| peer.seen.get(*place) < *seen;
+            if lost.iter().any(lacks) || !peer.seen.covers(&needed) {
+                peer.asks = true;
+                peer.told = Vector::default();
+                peer.schedule_have(now);
+            }
+        }
+    }
+
+    /// Schedules a `Have` to each connected peer.
+    pub(in crate::proto) fn schedule_haves(&mut self, now: Duration) {
+        for peer in self.by_node.values_mut().filter(|peer| peer.is_up) {
+            peer.schedule_have(now);
+        }
+    }
+
+    /// Sends a `Have` to each peer that is due for one.
+    pub(in crate::proto) fn send_due_haves(
+        &mut self,
+        now: Duration,
+        store: &Store,
+        is_syncing: bool,
+        outbox: &mut Outbox,
+    ) {
+        let is_due = |peer: &Peer| peer.next_have().is_some_and(|at| at <= now);
+        let due = self.by_node.iter().filter(|(_, peer)| is_due(peer));
+        for node in due.map(|(node, _)| node.clone()).collect::<Vec<_>>() {
+            self.send_have(now, &node, store, is_syncing, outbox);
+        }
+    }
+
+    fn send_have(
+        &mut self,
+        now: Duration,
+        node: &NodeInstance,
+        store: &Store,
+        is_syncing: bool,
+        outbox: &mut Outbox,
+    ) -> Option<()> {
+        let is_partial = store.context().is_partial();
+        let has_bound = store.context().is_bounded();
+        let digest = store.digest(is_syncing);
+        let is_leaving = self.leaving.is_some();
+        let has_file = store.has_file();
+        let start = |peer: &Peer| peer.id.as_ref().map(|id| id.start);
+        let met =
+            self.by_node.get(node).filter(|peer| peer.has_arrived(store.context())).and_then(start);
+        let me = store.replicas().get(store.me())?;
+        let id = me.id.clone();
+        let floor = me.log.floor;
+        let number = me.seen;
+        let peer = self.by_node.get_mut(node)?;
+        let repeats = peer.have_at.is_none_or(|at| at > now);
+        let is_all = peer.told.iter().next().is_none();
+        let mut seen = Vec::new();
+        for (place, replica) in store.replicas().iter() {
+            // A peer that sends operations always gets an acknowledgement, even if they were duplicates.
+            let is_sender = peer.replica == Some(place) || replica.inflow.relay() == Some(node);
+            let is_recent = repeats && now < replica.changed_at + RECENT;
+            if replica.seen > peer.told.get(place) || is_sender || is_recent {
+                seen.push((
+                    replica.id.clone(),
+                    replica.seen,
+                    replica.inflow.has_gap() && is_sender,
+                ));
+                peer.told.raise(place, replica.seen);
+            }
+        }
+        let past = std::mem::take(&mut peer.past).into_iter();
+        let past = past.map(|id| (id.clone(), store.replicas().seen_of(&id)));
+        let is_all_past = std::mem::take(&mut peer.sync.wants_past);
+        let past = if is_all_past {
+            store.replicas().past().map(|(id, number)| (id.clone(), number)).collect()
+        } else {
+            past.collect()
+        };
+        let past_digest = store.replicas().past_digest();
+        let asks = peer.replica.is_none() || peer.asks || peer.sync.asks_again(now);
+        peer.have_at = None;
+        if asks {
+            // Until the peer has answered, assume that it has received nothing.
+            peer.told = Vector::default();
+        }
+        peer.pause = if repeats { REPEAT_MAX.min(2 * peer.pause) } else { REPEAT_MIN };
+        peer.repeat_at = Some(now + peer.pause);
+        peer.unacked_bytes = 0;
+        peer.sync.is_told = met.is_some();
+        let met = met.map_or(Met::NotYet, Met::All);
+        let more = MoreHave {
+            digest,
+            has_bound,
+            number,
+            past,
+            past_digest,
+            is_all_past,
+            met,
+            is_leaving,
+            is_all,
+            has_file,
+        };
+        let have = Have { replica: id, seen, floor, asks, is_partial };
+        send(node, HAVE, Need::Required, &encode(&(have, more)), outbox);
+        Some(())
+    }
+
+    /// When the next `Have` is due.
+    pub(in crate::proto) fn next_have(&self) -> Option<Duration> {
+        self.by_node.values().filter_map(Peer::next_have).min()
+    }
+}

@@ -1,0 +1,176 @@
+//! Decides whether this replica is ready, whether its writes are confirmed, and whether it may leave. It changes nothing.
+
+use super::{Peer, Peers};
+use crate::proto::replicas::ReplicaId;
+use crate::proto::seen::Vector;
+use crate::proto::store::Store;
+use crate::proto::sync_receiver::SyncReceiver;
+
+/// The parts of a replica's state that show how far it and its peers have caught up with each other.
+pub(in crate::proto) struct Progress<'a> {
+    peers: &'a Peers,
+    store: &'a Store,
+    sync_receiver: &'a SyncReceiver,
+}
+
+impl<'a> Progress<'a> {
+    pub(in crate::proto) const fn new(
+        peers: &'a Peers,
+        store: &'a Store,
+        sync_receiver: &'a SyncReceiver,
+    ) -> Self {
+        Self { peers, store, sync_receiver }
+    }
+
+    /// Whether everything that the peers had when they were met has arrived, including from peers that were lost a moment
+    /// ago.
+    pub(in crate::proto) fn is_whole(&self) -> bool {
+        let is_awaited = |peer: &&Peer| peer.is_up || peer.sync.is_missed();
+        let mut awaited = self.peers.by_node.values().filter(is_awaited);
+        awaited.all(|peer| peer.has_arrived(self.store.context())) && !self.is_searching()
+    }
+
+    /// Whether a connected peer may have writes that are missing here.
+    fn is_searching(&self) -> bool {
+        if self.store.context().is_bounded() || self.store.context().missing.is_empty() {
+            return false;
+        }
+        self.peers.connected().any(|(_, peer)| peer.is_known() && peer.may_have_more())
+    }
+
+    /// The replicas that have all operations of this one up to a number, and all that it had when they met.
+    pub(in crate::proto) fn confirmed_by(&self, number: u64) -> Vec<ReplicaId> {
+        let has_all = self.peers.by_node.values().filter(|peer| self.has_all(peer, number));
+        let ids = has_all.filter_map(|peer| self.store.replicas().get(peer.replica?));
+        ids.map(|replica| replica.id.clone()).collect()
+    }
+
+    /// Returns how many replicas have this replica's operations up to `number`, and how many replicas there are. Both
+    /// counts include this replica, and exclude those that have left.
+    pub(in crate::proto) fn confirmed(&self, number: u64) -> (usize, usize) {
+        let there = self.peers.by_node.values().filter(|peer| !peer.has_left);
+        let has_all = there.clone().filter(|peer| self.has_all(peer, number));
+        (1 + has_all.count(), 1 + there.count())
+    }
+
+    /// Whether a peer has this replica's operations up to `number`, and all that this replica had when they met.
+    fn has_all(&self, peer: &Peer, number: u64) -> bool {
+        peer.is_known() && !peer.sync.is_catching_up() && peer.seen.get(self.store.me()) >= number
+    }
+
+    /// The peers that have not left, including those that were lost a moment ago.
+    fn staying(&self) -> impl Iterator<Item = &Peer> {
+        let stays = |peer: &&Peer| !peer.has_left && (peer.is_up || peer.sync.is_missed());
+        self.peers.by_node.values().filter(stays)
+    }
+
+    fn are_all_leaving(&self) -> bool {
+        self.peers.leaving.is_some() && self.staying().next().is_none()
+    }
+
+    /// Whether everything that this replica has is safe on other replicas or in its file.
+    pub(in crate::proto) fn are_others_whole(&self) -> bool {
+        let are_all_leaving = self.are_all_leaving();
+        let has_file = self.store.has_file();
+        if has_file && !self.has_final_operations(are_all_leaving) {
+            return false;
+        }
+        if !are_all_leaving {
+            return self.have_all(&self.staying().collect::<Vec<_>>());
+        }
+        if has_file {
+            return true;
+        }
+        let with_file: Vec<_> =
+            self.peers.connected().map(|(_, peer)| peer).filter(|peer| peer.has_file).collect();
+        self.have_all(&with_file)
+    }
+
+    /// Whether stopping now would lose writes that a connected replica, or a file, can still take over.
+    pub(in crate::proto) fn is_needed(&self) -> bool {
+        let staying: Vec<_> = self.staying().filter(|peer| peer.is_up).collect();
+        if staying.is_empty() {
+            return self.are_all_leaving() && !self.are_others_whole();
+        }
+        // The operation that announces leaving writes nothing.
+        let written =
+            self.store.number() - u64::from(self.peers.leaving == Some(self.store.number()));
+        // No peer fetches what an interrupted sync has delivered to a size-limited replica.
+        !self.is_one_whole(&staying, written, |peer| {
+            self.store.context().is_bounded() || self.has_copied(peer)
+        })
+    }
+
+    /// Whether the operations have arrived that the peers had made when they heard that this replica is leaving. If all
+    /// replicas are leaving, their full syncs must have arrived too. Otherwise a sync is not waited for, since the
+    /// staying replicas have that data.
+    fn has_final_operations(&self, are_all_leaving: bool) -> bool {
+        let mut others = self.peers.connected().filter_map(|(_, peer)| Some((peer, peer.replica?)));
+        others.all(|(peer, place)| {
+            let has_come = peer.last.is_some_and(|last| self.store.replicas().seen(place) >= last);
+            if are_all_leaving {
+                has_come && peer.has_arrived(self.store.context())
+            } else {
+                has_come || self.sync_receiver.is_syncing()
+            }
+        })
+    }
+
+    /// Whether all of `others` have this replica's operations, and at least one has everything that it holds.
+    fn have_all(&self, others: &[&Peer]) -> bool {
+        others.iter().all(|peer| peer.seen.get(self.store.me()) >= self.store.number())
+            && (others.is_empty()
+                || self.is_one_whole(others, self.store.number(), |it| self.has_copied(it)))
+    }
+
+    /// Whether one of `others` has everything that this replica holds, with its operations up to `number`.
+    fn is_one_whole(
+        &self,
+        others: &[&Peer],
+        number: u64,
+        has_copied: impl Fn(&Peer) -> bool,
+    ) -> bool {
+        let is_bounded = others.iter().all(|peer| peer.has_bound);
+        // If a replica is lost or leaving, nobody else can pass on the operations that it sent only to this one.
+        let lost = self.store.replicas().iter().filter(|(place, replica)| {
+            let is_left = self.store.content().held(*place) > 0 || !replica.log.is_empty();
+            let stays = |peer: &Peer| peer.replica == Some(*place) && !peer.has_left;
+            *place != self.store.me()
+                && is_left
+                && !self.peers.connected().any(|(_, peer)| stays(peer))
+        });
+        let lost: Vec<_> = lost.map(|(place, replica)| (place, replica.seen)).collect();
+        others.iter().any(|peer| {
+            peer.seen.get(self.store.me()) >= number
+                && (is_bounded || !peer.has_bound)
+                && (is_bounded || peer.is_equal || has_copied(peer))
+                && !peer.sync.is_catching_up()
+                && lost.iter().all(|(place, seen)| peer.seen.get(*place) >= *seen)
+        })
+    }
+
+    /// Whether a peer has the data that full syncs have delivered here. The operation numbers of this replica do not
+    /// reflect a sync that was interrupted or is in progress.
+    fn has_copied(&self, peer: &Peer) -> bool {
+        let has_seen = |place| if peer.is_partial { 0 } else { peer.seen.get(place) };
+        self.store
+            .context()
+            .ahead()
+            .is_over(|place| self.store.replicas().seen(place).max(has_seen(place)))
+    }
+
+    /// A progress counter for the data that this replica waits for before it stops. It ignores what peers write after
+    /// they have heard that this replica is leaving, and a sync of data that a staying peer has.
+    pub(in crate::proto) fn waited_for(&self) -> u64 {
+        let seen = |place| self.store.replicas().seen(place);
+        let takes_all = self.store.has_file() && self.are_all_leaving();
+        let is_copied = !takes_all && self.staying().any(|peer| self.has_copied(peer));
+        let copy = self.sync_receiver.arrived().filter(|_| !is_copied);
+        let with_file = || self.peers.connected().filter(|_| self.store.has_file());
+        let others = with_file().filter_map(|(_, peer)| Some((peer, peer.replica?)));
+        let made = others.map(|(peer, place)| seen(place).min(peer.last.unwrap_or(u64::MAX)));
+        let goals = with_file().filter(|_| takes_all).filter_map(|it| it.1.sync.goal.as_ref());
+        let met = goals.flat_map(Vector::iter).map(|(place, number)| seen(place).min(number));
+        copy.into_iter().chain(made).chain(met).fold(0, u64::wrapping_add)
+    }
+}

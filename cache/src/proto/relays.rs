@@ -1,0 +1,93 @@
+//! Asks peers to relay the operations of replicas that are not connected, and answers such requests.
+
+use std::time::Duration;
+
+use starlings_replication::proto::batch::{Message, Need, encode};
+use starlings_runtime::NodeInstance;
+
+use super::interface::Outbox;
+use super::peers::{Peer, Peers};
+use super::replicas::{Replica, Replicas};
+use super::store::Store;
+use super::wire::{SHORT, Short, WANT, Want, send};
+
+/// Asks relays for the operations of replicas that are not connected, and cancels the requests for those that are.
+pub(super) fn request(now: Duration, store: &mut Store, peers: &Peers, outbox: &mut Outbox) {
+    let mut wants = Vec::new();
+    for (place, replica) in store.replicas().iter().filter(|it| it.0 != store.me()) {
+        if peers.is_direct(place) {
+            wants.extend(replica.inflow.relay().map(|relay| (place, relay.clone(), false)));
+            continue;
+        }
+        let has_more = |(_, peer): &(&NodeInstance, &Peer)| peer.seen().get(place) > replica.seen;
+        let best = peers.connected().filter(has_more);
+        let best = best.max_by_key(|(_, peer)| peer.seen().get(place));
+        let is_asked = replica.inflow.again_at().is_some_and(|at| at > now);
+        if let Some((best, _)) = best
+            && !is_asked
+            && replica.inflow.trimmed_to() <= replica.seen
+        {
+            wants.push((place, best.clone(), true));
+        }
+    }
+    for (place, relay, is_wanted) in wants {
+        let Some(replica) = store.replicas_mut().get_mut(place) else { continue };
+        replica.inflow.ask(now, is_wanted.then(|| relay.clone()));
+        let id = replica.id.clone();
+        let seen = replica.seen;
+        let want = Want { replica: id, is_wanted, seen };
+        send(&relay, WANT, Need::Required, &encode(&want), outbox);
+    }
+}
+
+/// Whether a request to a relay is due to be repeated.
+pub(super) fn is_due(now: Duration, replicas: &Replicas) -> bool {
+    replicas.iter().filter_map(|(_, it)| it.inflow.again_at()).any(|at| at <= now)
+}
+
+/// When the request for a replica's operations is repeated, if a connected peer has more of them.
+pub(super) fn deadline(place: u32, replica: &Replica, peers: &Peers) -> Option<Duration> {
+    let is_behind = || peers.connected().any(|(_, it)| it.seen().get(place) > replica.seen);
+    replica.inflow.again_at().filter(|_| is_behind())
+}
+
+/// Handles a request to relay the operations of a third replica.
+pub(super) fn on_want(
+    from: &NodeInstance,
+    message: &Message<'_>,
+    store: &mut Store,
+    outbox: &mut Outbox,
+) -> Option<()> {
+    let (want, _) = message.read::<Want>()?;
+    let place = store.replicas_mut().place(&want.replica)?;
+    if place == store.me() {
+        return Some(());
+    }
+    let Some(replica) = store.replicas_mut().get_mut(place) else { return Some(()) };
+    if !want.is_wanted {
+        replica.readers.remove(from);
+    } else if want.seen >= replica.log.floor {
+        replica.readers.add(from.clone(), Some(want.seen));
+    } else {
+        let short = Short { replica: want.replica, floor: replica.log.floor };
+        send(from, SHORT, Need::Required, &encode(&short), outbox);
+    }
+    Some(())
+}
+
+/// Handles a relay's answer that it has trimmed the requested operations. Returns whether that relay was still being
+/// asked, or `None` if the message is malformed.
+pub(super) fn on_short(
+    from: &NodeInstance,
+    message: &Message<'_>,
+    replicas: &mut Replicas,
+) -> Option<bool> {
+    let (short, _) = message.read::<Short>()?;
+    let place = replicas.place(&short.replica)?;
+    let Some(replica) = replicas.get_mut(place) else { return Some(false) };
+    let is_relay = replica.inflow.relay() == Some(from);
+    if is_relay {
+        replica.inflow.on_short(from, short.floor);
+    }
+    Some(is_relay)
+}

@@ -1,0 +1,212 @@
+//! This replica's own writes and removals, and the two steps that every change is made of: logging an operation, and
+//! changing the held writes.
+
+use std::time::Duration;
+
+use super::Writer;
+use crate::proto::clock::Stamp;
+use crate::proto::entry::{Dot, Entry, Parts};
+use crate::proto::interface::{KEYS_MAX, Now, Outbox, Put, PutError, check_sizes};
+use crate::proto::loads::Load;
+use crate::proto::log::{Extent, Op};
+use crate::proto::saving::Saved;
+use crate::proto::table::hash;
+
+/// The local changes that an operation makes to the writes of a key.
+#[derive(Debug, Default)]
+pub(super) struct Replaced {
+    /// The writes to drop.
+    pub(super) gone: Vec<Dot>,
+    /// The writes to add or update.
+    pub(super) writes: Vec<Entry>,
+}
+
+impl Writer<'_> {
+    /// Sets a key locally at once, and replicates the write.
+    pub(in crate::proto) fn put(
+        &mut self,
+        now: Now,
+        key: &[u8],
+        put: &Put<'_>,
+        outbox: &mut Outbox,
+    ) -> Result<(), PutError> {
+        let current = self.store.table().get(key);
+        self.check(key, put.value, current.is_none())?;
+        let stamp = self.store.stamps.stamp(now, key, current.as_ref().map(Entry::stamp));
+        self.write(now.at, key, put, stamp, current, outbox);
+        Ok(())
+    }
+
+    /// Removes the seen writes of a key locally at once, and replicates the removal. Returns the removed entry.
+    pub(in crate::proto) fn remove(&mut self, key: &[u8], outbox: &mut Outbox) -> Option<Entry> {
+        let hash = hash(key);
+        let current = self.store.table().get(key);
+        let Replaced { gone, writes } = self.remove_all(hash, key);
+        if let Some(unsure) = self.store.context.unsure_of(hash) {
+            self.log_operation(hash, Dot::ALL, Extent::Seen(unsure));
+        } else if current.is_none() {
+            // Another replica may be loading this key, even one that is not connected yet, so log the removal anyway.
+            self.log_operation(hash, Dot::ALL, Extent::Write);
+        }
+        self.store.loads.on_removed(hash, Dot::NONE);
+        self.change(hash, &gone, writes, outbox);
+        current
+    }
+
+    /// Ends a load. Puts the value, unless the key has one, or was written or removed meanwhile. Returns whether the value
+    /// was put.
+    pub(in crate::proto) fn end_load(
+        &mut self,
+        now: Now,
+        load: Load,
+        key: &[u8],
+        put: Option<&Put<'_>>,
+        outbox: &mut Outbox,
+    ) -> Result<bool, PutError> {
+        let stamp = self.store.loads.end(load);
+        let (Some(stamp), Some(put)) = (stamp, put) else { return Ok(false) };
+        let current = self.store.table().get(key);
+        if current.as_ref().is_some_and(|current| !current.is_over(now.at)) {
+            return Ok(false);
+        }
+        self.check(key, put.value, current.is_none())?;
+        let dot = self.write(now.at, key, put, stamp, current, outbox);
+        self.store.loads.on_loaded(hash(key), dot);
+        Ok(true)
+    }
+
+    /// Restores a saved write.
+    pub(in crate::proto) fn restore_write(&mut self, now: Duration, saved: &Saved<'_>) {
+        let Saved { dot, stamp, form, left, key, value } = *saved;
+        let end = left.map(|left| now.saturating_add(left));
+        let parts = Parts { dot, stamp: Stamp(stamp), form, end, key, value };
+        let hash = hash(key);
+        let entry = Entry::new(&parts, &mut self.store.scratch);
+        self.change(hash, &[], vec![entry], &mut Vec::new());
+        self.store.stamps.observe(now, std::iter::once(stamp));
+    }
+
+    /// Checks that a write stays within the limits.
+    pub(super) fn check(&self, key: &[u8], value: &[u8], is_new: bool) -> Result<(), PutError> {
+        check_sizes(key, value)?;
+        let is_full = is_new && self.store.table().len() >= KEYS_MAX;
+        if is_full { Err(PutError::Full) } else { Ok(()) }
+    }
+
+    /// Writes a value that replaces all seen writes of its key.
+    fn write(
+        &mut self,
+        now: Duration,
+        key: &[u8],
+        put: &Put<'_>,
+        stamp: Stamp,
+        current: Option<Entry>,
+        outbox: &mut Outbox,
+    ) -> Dot {
+        let Put { value, form, ttl } = *put;
+        let hash = hash(key);
+        self.store.loads.on_written(hash);
+        let end = ttl.map(|ttl| now.saturating_add(ttl));
+        let parts = |dot| Parts { dot, stamp, form, end, key, value };
+        if self.store.content.has_others(hash) || self.store.context.missing.has_any_of(hash) {
+            let mut replaced = self.remove_all(hash, key);
+            let unsure = self.store.context.unsure_of(hash);
+            let dot =
+                self.log_operation(hash, Dot::NONE, unsure.map_or(Extent::Write, Extent::Seen));
+            replaced.writes.push(Entry::new(&parts(dot), &mut self.store.scratch));
+            self.change(hash, &replaced.gone, replaced.writes, outbox);
+            dot
+        } else {
+            // The common case: the key has at most one write.
+            let gone = current.as_ref().map_or(Dot::NONE, Entry::dot);
+            let dot = self.log_operation(hash, gone, Extent::Write);
+            let entry = Entry::new(&parts(dot), &mut self.store.scratch);
+            self.note_written(hash);
+            let changed = self.store.content.replace(hash, current, entry);
+            self.store.note_ended();
+            self.store.report(Some(changed), outbox);
+            dot
+        }
+    }
+
+    /// Logs the removal of all seen writes of a key. Returns the changes that the caller must apply locally.
+    fn remove_all(&mut self, hash: u64, key: &[u8]) -> Replaced {
+        for dot in self.store.context.missing.exact_of(hash) {
+            self.log_operation(hash, dot, Extent::Write);
+        }
+        self.remove_held(hash, key)
+    }
+
+    /// Like [`Writer::remove_all`], but only for the writes that this replica holds.
+    pub(super) fn remove_held(&mut self, hash: u64, key: &[u8]) -> Replaced {
+        let mut replaced = Replaced::default();
+        for write in self.store.content.writes_of(hash, key) {
+            if !write.is_live() {
+                continue;
+            }
+            let dot = write.dot();
+            if write.is_share() && dot.replica != self.store.me {
+                // The share's replica may have added more concurrently, so remove only the sum that is seen here.
+                let mut share = write.share();
+                self.log_operation(hash, dot, Extent::Sum(share.added));
+                share.remove(dot.number, share.added);
+                replaced.writes.push(write.with_share(share, &mut self.store.scratch));
+            } else {
+                self.log_operation(hash, dot, Extent::Write);
+                replaced.gone.push(dot);
+            }
+        }
+        replaced
+    }
+
+    /// Assigns the next number to an operation of this replica, and logs it for other replicas.
+    pub(in crate::proto) fn log_operation(&mut self, hash: u64, gone: Dot, extent: Extent) -> Dot {
+        match &extent {
+            Extent::Write => self.store.context.on_removed(hash, gone, None),
+            Extent::Sum(sum) => self.store.context.on_removed(hash, gone, Some(*sum)),
+            Extent::Seen(seen) => self.store.context.on_key_removed(hash, seen),
+        }
+        let is_alone = self.peers.is_empty();
+        let most = self.store.log_max();
+        let Some(me) = self.store.context.replicas.get_mut(self.store.me) else { return Dot::NONE };
+        me.seen += 1;
+        let number = me.seen;
+        if is_alone {
+            me.log.trim(number);
+        } else {
+            me.log.push(Op { number, hash, gone }, extent);
+            if me.log.limit(most) {
+                // Peers that lack the trimmed operations need a full sync.
+                self.peers.on_trimmed(self.store.me, me.log.floor);
+            }
+        }
+        Dot { replica: self.store.me, number }
+    }
+
+    /// Drops and adds writes of the keys with a hash. Returns whether the last write in `new` has become the visible one.
+    pub(in crate::proto) fn change(
+        &mut self,
+        hash: u64,
+        gone: &[Dot],
+        new: Vec<Entry>,
+        outbox: &mut Outbox,
+    ) -> bool {
+        self.note_written(hash);
+        let replicas = &self.store.context.replicas;
+        let is_later = |one: &Entry, other: &Entry| replicas.is_later(one, other);
+        let dot = new.last().map(Entry::dot);
+        let changed = self.store.content.change(hash, gone, new, &is_later);
+        self.store.note_ended();
+        let after = changed.as_ref().and_then(|changed| changed.after.as_ref());
+        let is_read = after.is_some_and(|after| Some(after.dot()) == dot);
+        self.store.report(changed, outbox);
+        is_read
+    }
+
+    /// Tells the incoming full sync that a key with this hash was written.
+    fn note_written(&mut self, hash: u64) {
+        if let Some(sync_receiver) = &mut self.sync_receiver {
+            sync_receiver.on_written(hash);
+        }
+    }
+}
