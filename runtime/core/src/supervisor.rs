@@ -1,15 +1,16 @@
 //! Supervisors: actors that start, restart and stop their children.
 //!
 //! The state machine in `proto::supervision` makes the decisions, and this actor is its driver (`performing`). Each
-//! start runs as a separate task (`starting`). To stop a child, the supervisor monitors it and asks it to stop
-//! (`stopping`). The outcomes of starts and stops arrive through a queue (`reports`), so the supervisor keeps answering
-//! calls while they are in progress. It waits for that queue directly only in `init` and `terminate`.
+//! start runs outside of the supervisor's task (`starting`). To stop a child, the supervisor monitors it and asks it to
+//! stop (`stopping`). The outcomes of starts and stops arrive through a queue (`reports`), so the supervisor keeps
+//! answering calls while they are in progress. It waits for that queue directly only in `init` and `terminate`.
 
 mod adding;
 mod adopted;
 pub(crate) mod child;
 pub(crate) mod handover;
 mod info;
+mod inline;
 mod performing;
 pub(crate) mod placement;
 mod reports;
@@ -46,7 +47,7 @@ use adding::AddChild;
 pub use adding::StartChildError;
 use adopted::ChildRecord;
 pub use info::{ChildCounts, ChildInfo, ChildState};
-use performing::Elapsed;
+use performing::{Elapsed, record_in_journal};
 use placement::PlacementState;
 use reports::{Reported, Reports};
 pub use sent::SentSpec;
@@ -231,23 +232,22 @@ impl Supervisor {
             tracing::warn!(%node, %supervisor, %pid, %reason, "the supervisor ignored an exit signal that was sent with `exit` instead of through a link");
             return;
         }
-        let input = Input::Exited { pid: pid.clone(), reason: reason.clone() };
-        let child = self.state.child_of(&input).and_then(|key| self.id_of(key));
+        let child = self.state.children().by_pid(&pid).and_then(|key| self.id_of(key));
         if matches!(reason, ExitReason::Normal | ExitReason::Shutdown) {
             tracing::debug!(%node, %supervisor, child, %pid, %reason, "child exited");
         } else {
             tracing::info!(%node, %supervisor, child, %pid, %reason, "child exited");
             if let Some(child) = child.filter(|_| reason.kind() != ExitReason::REPLACED) {
-                self.record_in_journal("Failed", child, &reason);
+                record_in_journal(supervisor.any(), "Failed", child, &reason);
             }
         }
         if self.inherited_crashes.remove(&pid) {
             self.handle_input(Input::InheritedCrash { pid: pid.clone() }, cx);
         }
         if self.drained.remove(&pid) {
-            self.handle_input(Input::Drained { pid }, cx);
+            self.handle_input(Input::Drained { pid: pid.clone() }, cx);
         }
-        self.handle_input(input, cx);
+        self.handle_input(Input::Exited { pid, reason }, cx);
     }
 
     #[info]

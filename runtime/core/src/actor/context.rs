@@ -453,14 +453,6 @@ impl<A: Actor> Cx<A> {
         let _ = self.cell.core().with_bonds(Bonds::ignore_exits);
     }
 
-    /// Delivers the withheld exit of a supervised child, now that the supervisor knows the outcome of the child's
-    /// start.
-    pub(crate) fn release_exit(&self, child: &AnyPid) {
-        if let Ok(Some(exit)) = self.cell.core().with_bonds(|bonds| bonds.release(child)) {
-            self.cell.mailbox.push_info(Info::new(exit));
-        }
-    }
-
     /// Converts an event from the mailbox to the form that the actor sees. Returns `None` if the runtime consumes the
     /// event itself, or if its link, monitor, timer or task was cancelled while the event was queued.
     pub(crate) fn unwrap(&mut self, info: Info) -> Option<Info> {

@@ -76,7 +76,7 @@ pub(crate) enum Input {
         error: SpawnError,
     },
     /// A linked actor exited. A child's exit always follows the report of its start, because `proto::bonds` holds the
-    /// exit back until the supervisor has handled that report.
+    /// exit back until that report is in the supervisor's mailbox.
     Exited {
         pid: AnyPid,
         reason: ExitReason,
@@ -258,6 +258,17 @@ impl State {
         let restarts =
             operation.is_some_and(|operation| matches!(operation.purpose, Purpose::Restart));
         restarts && self.is_starting(key)
+    }
+
+    /// Returns the child whose `Started` input the driver may put off until just before the next input.
+    ///
+    /// There is such a child if the only operation in progress is a restart that has reached its last child, and no
+    /// work waits for it. `Started` then has no outputs. A child with a backoff is excluded, because its uptime counts
+    /// from that input.
+    pub(crate) fn deferrable_start(&self) -> Option<ChildKey> {
+        let (key, purpose) = self.tracks.only_remaining_start()?;
+        let has_backoff = self.children.get(key)?.rules.backoff.is_some();
+        (matches!(purpose, Purpose::Restart) && !has_backoff).then_some(key)
     }
 
     fn is_initializing(&self) -> bool {

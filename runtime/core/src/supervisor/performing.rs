@@ -12,6 +12,7 @@ use super::{PendingReply, Supervisor, send_event};
 use crate::actor::context::Cx;
 use crate::node::journal::Topic;
 use crate::node::timers::saturating_add;
+use crate::pid::AnyPid;
 use crate::proto::supervision::{
     ChildKey, ExitCause, Input, Output, Request, RequestId, StopInput,
 };
@@ -19,6 +20,18 @@ use crate::proto::supervision::{
 /// The event that the supervisor's alarm has fired.
 #[derive(Debug)]
 pub(super) struct Elapsed;
+
+/// Adds an entry about a child to the journal of its supervisor's node.
+pub(super) fn record_in_journal(
+    supervisor: &AnyPid,
+    kind: &'static str,
+    child: &str,
+    why: &dyn fmt::Display,
+) {
+    if let Some(node) = supervisor.home().owner() {
+        node.journal().note((Topic::Children, kind), &child, Some(supervisor), why);
+    }
+}
 
 impl Supervisor {
     pub(super) fn add_record(&mut self, spec: ChildSpec) -> ChildKey {
@@ -30,19 +43,6 @@ impl Supervisor {
     /// The child's id, for logs.
     pub(super) fn id_of(&self, key: ChildKey) -> Option<&str> {
         self.records.get(&key).map(|record| record.spec.id.as_str())
-    }
-
-    /// Adds an entry about a child to the node's journal.
-    pub(super) fn record_in_journal(
-        &self,
-        kind: &'static str,
-        child: &str,
-        why: &dyn fmt::Display,
-    ) {
-        let supervisor = self.reports.supervisor();
-        if let Some(node) = supervisor.home().owner() {
-            node.journal().note((Topic::Children, kind), &child, Some(supervisor), why);
-        }
     }
 
     pub(super) fn submit_request(
@@ -69,6 +69,8 @@ impl Supervisor {
         // Withdraw before stopping children, so that standbys on other nodes do not wait for a supervisor that is
         // giving up.
         self.withdraw_unwanted(about);
+        let deferrable = self.state.deferrable_start().filter(|key| !self.affects_election(*key));
+        self.reports.set_started_urgent(deferrable.is_none());
         for output in outbox {
             self.perform(output, cx);
         }
@@ -85,20 +87,12 @@ impl Supervisor {
                     self.start_standby_if_due(key, cx);
                 }
                 Report::Start(mut input) => {
-                    let started = if let Input::Started { pid, .. } = &input {
-                        Some(pid.clone())
-                    } else {
-                        None
-                    };
                     if let Some(key) = self.state.child_of(&input)
                         && self.screen_start_report(key, &mut input, cx)
                     {
                         self.note_start(key, &input, cx);
                         self.handle_input(input, cx);
                         self.check_name(key, cx);
-                    }
-                    if let Some(child) = started {
-                        cx.release_exit(&child);
                     }
                 }
             }
@@ -185,7 +179,8 @@ impl Supervisor {
                 let supervisor = cx.pid();
                 if cause == ExitCause::Intensity {
                     tracing::warn!(%node, %supervisor, "supervisor gives up: its children needed more restarts than allowed by `intensity`");
-                    self.record_in_journal(
+                    record_in_journal(
+                        supervisor.any(),
                         "GaveUp",
                         "",
                         &"the children needed more restarts than allowed by `intensity`",
@@ -216,10 +211,10 @@ impl Supervisor {
     /// again then. This avoids resetting it at every exit while many children are stopping.
     pub(super) fn set_alarm(&mut self, cx: &Cx<Self>) {
         let at = self.deadline();
-        let me = cx.pid();
-        if at.is_some() && self.alarm_at.is_some_and(|set| at >= Some(set)) {
+        if at == self.alarm_at || self.alarm_at.is_some_and(|set| at > Some(set)) {
             return;
         }
+        let me = cx.pid();
         self.alarm_at = at;
         self.alarm.set(cx.node(), at, move || {
             let _ = send_event(me.any(), Elapsed);

@@ -1,22 +1,28 @@
-//! Reports to a supervisor: the outcomes of its start tasks, the exits of children that it is stopping, and changes of
+//! Reports to a supervisor: the outcomes of its starts, the exits of children that it is stopping, and changes of
 //! the owners of cluster names.
 //!
 //! Reports have their own queue, because a supervisor also waits for them in `init` and `terminate`, where it does not
 //! read its mailbox.
+//!
+//! A successful restart wakes the supervisor only if something depends on it. Otherwise its `Reported` event waits in
+//! the mailbox, ahead of whatever wakes the supervisor next, so no caller can see the child as still starting.
 
 use std::fmt;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
 use super::send_event;
+use crate::actor::info::Info;
 use crate::error::SpawnError;
 use crate::pid::AnyPid;
 use crate::proto::supervision::{ChildKey, Input};
 use crate::reason::ExitReason;
 
-/// The event that tells the supervisor to read its report queue. At most one is in the mailbox at a time.
+/// The event that tells the supervisor to read its report queue. Each successful start sends its own, and the other
+/// reports share one.
 #[derive(Debug)]
 pub(super) struct Reported;
 
@@ -42,12 +48,14 @@ pub(super) struct Reports {
 struct Shared {
     queue: Mutex<Queue>,
     notify: Notify,
+    /// Whether a successful start wakes the supervisor.
+    is_started_urgent: AtomicBool,
 }
 
 #[derive(Default)]
 struct Queue {
     waiting: Vec<Report>,
-    /// Whether a `Reported` is in the mailbox.
+    /// Whether a `Reported` that has woken the supervisor is in the mailbox.
     is_notified: bool,
 }
 
@@ -74,13 +82,37 @@ impl Reports {
         self.shared.notify.notified().await;
     }
 
-    /// Creates the reporter for the task that starts this child.
+    /// Sets whether a successful start wakes the supervisor.
+    ///
+    /// The value is read under the mailbox's lock, which the supervisor takes before it goes idle. So either the
+    /// supervisor finds the event of a start, or the start finds the new value.
+    pub(super) fn set_started_urgent(&self, is_urgent: bool) {
+        self.shared.is_started_urgent.store(is_urgent, Ordering::Relaxed);
+    }
+
+    /// Creates the reporter for one start of this child.
     pub(super) fn reporter(&self, key: ChildKey) -> Reporter {
         Reporter { reports: self.clone(), key, is_done: false }
     }
 
+    /// Reports a successful start, and then releases the child's exit, which `proto::bonds` has held back.
+    fn push_started(&self, key: ChildKey, pid: &AnyPid) {
+        let Shared { queue, notify, is_started_urgent } = &*self.shared;
+        queue.lock().waiting.push(Report::Start(Input::Started { key, pid: pid.clone() }));
+        notify.notify_one();
+        let Some(cell) = self.supervisor.home().local_cell(self.supervisor.serial()) else {
+            return;
+        };
+        // A shared event would not do: another thread may still be about to send it, and the exit would overtake it.
+        cell.push_info_lazily(Info::new(Reported), &|| is_started_urgent.load(Ordering::Relaxed));
+        if let Ok(Some(exit)) = cell.core().with_bonds(|bonds| bonds.release(pid)) {
+            cell.push_info(Info::new(exit));
+        }
+    }
+
+    /// Queues a report, and wakes the supervisor.
     pub(super) fn push(&self, report: Report) {
-        let Shared { queue, notify } = &*self.shared;
+        let Shared { queue, notify, .. } = &*self.shared;
         let was_notified = {
             let mut queue = queue.lock();
             queue.waiting.push(report);
@@ -109,14 +141,19 @@ pub(super) struct Reporter {
 }
 
 impl Reporter {
+    pub(super) fn supervisor(&self) -> &AnyPid {
+        self.reports.supervisor()
+    }
+
     pub(super) fn report(mut self, outcome: Result<AnyPid, SpawnError>) {
         let key = self.key;
         self.is_done = true;
-        self.reports.push(Report::Start(match outcome {
-            Ok(pid) => Input::Started { key, pid },
+        let input = match outcome {
+            Ok(pid) => return self.reports.push_started(key, &pid),
             Err(SpawnError::InitFailed(ExitReason::Normal)) => Input::Ignored { key },
             Err(error) => Input::StartFailed { key, error },
-        }));
+        };
+        self.reports.push(Report::Start(input));
     }
 }
 

@@ -1,21 +1,29 @@
-//! Starts children. Each start runs as a task that reports its outcome, and is retried on another node if the chosen
-//! node is shutting down.
+//! Starts children. Each start reports its outcome, and is retried on another node if the chosen node is shutting down.
+//!
+//! A start begins in a task, because cloning or decoding the child's arguments runs user code, which may be slow. For a
+//! local child, that task exits once the child is spawned, and the rest of the start runs `inline`.
 
 use std::future::poll_fn;
 use std::pin::pin;
 use std::sync::Arc;
 use std::task::Poll;
+use std::time::Duration;
 
 use tokio::sync::oneshot;
+use tokio::time::Instant;
 
-use super::Supervisor;
 use super::adopted::ChildRecord;
 use super::child::ChildStart;
 use super::handover::Slot;
+use super::performing::record_in_journal;
 use super::placement::{Assignment, session_with};
+use super::{Supervisor, inline};
 use crate::actor::context::Cx;
 use crate::error::SpawnError;
 use crate::identity::NodeId;
+use crate::node::Node;
+use crate::node::alarm::Alarm;
+use crate::node::timers::saturating_add;
 use crate::pid::AnyPid;
 use crate::proto::supervision::{ChildKey, Input, Shutdown};
 use crate::reason::ExitReason;
@@ -50,7 +58,7 @@ impl Supervisor {
             }
         }
         if self.state.is_restarting(key) {
-            self.log_restart(key, report);
+            self.log_failed_restart(key, report);
         }
         true
     }
@@ -117,6 +125,8 @@ impl Supervisor {
     fn start_on_node(&mut self, key: ChildKey, target: Option<NodeId>, cx: &Cx<Self>) {
         let reporter = self.reports.reporter(key);
         let Some(record) = self.records.get_mut(&key) else { return };
+        let restarted_id = self.state.is_restarting(key).then(|| record.spec.id.clone());
+        let is_local = target.as_ref().is_none_or(|target| target == cx.node().name());
         let child_start = ChildStart {
             node: cx.node().clone(),
             target: target.clone(),
@@ -130,24 +140,30 @@ impl Supervisor {
         let (cancel, cancelled) = oneshot::channel();
         self.cancels.insert(key, cancel);
         let start = Arc::clone(&record.spec.start);
-        cx.node().run(async move {
+        let node = cx.node().clone();
+        let starting = async move {
             // Dropping the future kills a child whose start was abandoned, so the future must be dropped before the
             // report.
-            let outcome =
-                start_unless_cancelled(async move { start(child_start).await }, cancelled).await;
+            let start = async move { start(child_start).await };
+            let outcome = start_unless_cancelled(&node, start, cancelled).await;
+            // The start logs its own success, because the supervisor may read the report much later.
+            if let (Ok(pid), Some(child)) = (&outcome, &restarted_id) {
+                log_restart(reporter.supervisor(), child, pid);
+            }
             reporter.report(outcome);
-        });
+        };
+        if is_local {
+            cx.node().run(async move { inline::run(starting) });
+        } else {
+            cx.node().run(starting);
+        }
     }
 
-    fn log_restart(&self, key: ChildKey, report: &Input) {
+    fn log_failed_restart(&self, key: ChildKey, report: &Input) {
         let supervisor = self.reports.supervisor();
         let child = self.id_of(key);
         let node = supervisor.node();
         match report {
-            Input::Started { pid, .. } => {
-                tracing::info!(%node, %supervisor, child, %pid, "child restarted");
-                self.record_in_journal("Restarted", child.unwrap_or_default(), &"");
-            }
             Input::Ignored { .. } => {
                 tracing::info!(%node, %supervisor, child, "child declined to restart: its `init` exited with `Normal`");
             }
@@ -158,10 +174,11 @@ impl Supervisor {
             }
             Input::StartFailed { error, .. } => {
                 tracing::warn!(%node, %supervisor, child, %error, "child failed to restart");
-                self.record_in_journal("NotStarted", child.unwrap_or_default(), error);
+                record_in_journal(supervisor, "NotStarted", child.unwrap_or_default(), error);
             }
             Input::Init(_)
             | Input::Requested(..)
+            | Input::Started { .. }
             | Input::Exited { .. }
             | Input::Stopped { .. }
             | Input::Drained { .. }
@@ -173,16 +190,23 @@ impl Supervisor {
     }
 }
 
+fn log_restart(supervisor: &AnyPid, child: &str, pid: &AnyPid) {
+    let node = supervisor.node();
+    tracing::info!(%node, %supervisor, child, %pid, "child restarted");
+    record_in_journal(supervisor, "Restarted", child, &"");
+}
+
 /// Runs a child's start. Abandons the start if the supervisor is gone, or if the start is cancelled and then takes
 /// longer than the child's shutdown time.
 async fn start_unless_cancelled(
+    node: &Node,
     start: impl Future<Output = Result<AnyPid, SpawnError>>,
     cancelled: oneshot::Receiver<Shutdown>,
 ) -> Result<AnyPid, SpawnError> {
     let given_up = async {
         match cancelled.await {
             Ok(Shutdown::Brutal) | Err(_) => {}
-            Ok(Shutdown::After(time)) => tokio::time::sleep(time).await,
+            Ok(Shutdown::After(time)) => sleep(node, time).await,
             Ok(Shutdown::Infinity) => std::future::pending().await,
         }
     };
@@ -196,4 +220,13 @@ async fn start_unless_cancelled(
         given_up.as_mut().poll(cx).map(failed)
     })
     .await
+}
+
+/// Sleeps, and is woken by a task of the node. With tokio's `sleep`, an `inline` future would continue inside tokio's
+/// timer driver, even while the runtime shuts down.
+async fn sleep(node: &Node, time: Duration) {
+    let (ring, rung) = oneshot::channel::<()>();
+    let alarm = Alarm::default();
+    alarm.set(node, Some(saturating_add(Instant::now(), time)), move || drop(ring));
+    let _ = rung.await;
 }

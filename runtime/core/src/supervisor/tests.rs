@@ -1,4 +1,4 @@
-//! Tests of a supervisor whose child exits before the report of its start arrives.
+//! Tests of a supervisor whose child's start is reported late.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -123,4 +123,19 @@ async fn child_that_ends_before_its_start_is_reported_is_dealt_with_by_its_reaso
         assert_eq!(states, [ChildState::Stopped]);
         assert!(late.lives.try_recv().is_err());
     }
+}
+
+#[tokio::test]
+async fn restart_that_nothing_waits_for_does_not_wake_the_supervisor() {
+    let mut late = Late::new(ExitReason::error("early"), ChildSpec::permanent).await;
+    late.gate.notify_one();
+    late.lives.recv().await.unwrap();
+    late.settle().await;
+    let is_idle = || late.node.cell_of(late.supervisor.any()).unwrap().fill().is_waiting;
+    assert!(is_idle());
+    // This completes the start, which runs inline.
+    late.gate.notify_one();
+    assert!(late.node.journal().entries().iter().any(|(_, entry)| entry.kind == "Restarted"));
+    assert!(is_idle());
+    assert_eq!(late.supervisor.count_children().await.unwrap().active, 1);
 }

@@ -11,6 +11,7 @@ mod restarts;
 mod shutdown;
 mod significant;
 mod strategies;
+mod unread;
 mod worker;
 
 use std::time::Duration;

@@ -4,8 +4,8 @@
 //! An `unlink` cancels an exit that is still in the mailbox. Linking again while an exit is in the mailbox creates a
 //! new link, and the actor then receives the exits of both links.
 //!
-//! The exit of a supervised child is held back here, from the end of the child's `init` until its supervisor has
-//! handled the report of the start. A supervisor therefore never sees a child's exit before its start.
+//! The exit of a supervised child is held back here, from the end of the child's `init` until the report of the start
+//! is in its supervisor's mailbox. A supervisor therefore never sees a child's exit before its start.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -173,7 +173,8 @@ impl Children {
     pub(super) fn set_status(&mut self, key: ChildKey, status: ChildStatus) {
         let Some(child) = self.table.get_mut(&key) else { return };
         let significant = child.rules.significant;
-        let before = std::mem::replace(&mut child.status, status.clone());
+        let before = std::mem::replace(&mut child.status, status);
+        let status = &child.status;
         if before.known_pid() != status.known_pid() {
             if let Some(pid) = before.known_pid() {
                 self.pids.remove(pid);
@@ -188,10 +189,10 @@ impl Children {
         let counts_as_significant =
             |status: &ChildStatus| usize::from(significant && *status != ChildStatus::Stopped);
         let tally = &mut self.tally;
-        tally.running = tally.running + running(&status) - running(&before);
-        tally.in_transition = tally.in_transition + in_transition(&status) - in_transition(&before);
+        tally.running = tally.running + running(status) - running(&before);
+        tally.in_transition = tally.in_transition + in_transition(status) - in_transition(&before);
         tally.significant =
-            tally.significant + counts_as_significant(&status) - counts_as_significant(&before);
+            tally.significant + counts_as_significant(status) - counts_as_significant(&before);
     }
 
     pub(crate) fn get(&self, key: ChildKey) -> Option<&Child> {

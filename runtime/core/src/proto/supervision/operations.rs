@@ -42,7 +42,7 @@ impl State {
         starts: VecDeque<ChildKey>,
         outbox: &mut Outbox,
     ) {
-        self.tracks.occupy(track, Operation { purpose, stops, starts });
+        self.tracks.occupy(track, Operation { purpose, stops, starts, starting: None });
         self.advance(now, track, outbox);
     }
 
@@ -55,6 +55,7 @@ impl State {
                 }
                 self.mark_stopped(key, outbox);
             } else if let Some(key) = operation.starts.pop_front() {
+                operation.starting = Some(key);
                 // The child may be gone, because a temporary child is removed when its group is stopped.
                 let start_sequence = self.tracks.next_sequence();
                 if let Some(child) = self.children.get_mut(key) {

@@ -60,6 +60,8 @@ pub(super) struct Operation {
     pub(super) purpose: Purpose,
     pub(super) stops: Vec<ChildKey>,
     pub(super) starts: VecDeque<ChildKey>,
+    /// The child whose start began last. It has been removed from `starts`.
+    pub(super) starting: Option<ChildKey>,
 }
 
 #[derive(Debug, Clone, Copy)]
@@ -134,6 +136,14 @@ impl Tracks {
 
     pub(super) fn is_busy(&self, track: TrackKey) -> bool {
         self.busy.contains_key(&track)
+    }
+
+    /// Returns the child that is starting and the purpose of its start, if no track has anything else left to do.
+    pub(super) fn only_remaining_start(&self) -> Option<(ChildKey, Purpose)> {
+        let Track { operation, waiting } =
+            self.busy.values().next().filter(|_| self.busy.len() == 1)?;
+        let is_last = operation.starts.is_empty() && waiting.is_empty();
+        Some((operation.starting.filter(|_| is_last)?, operation.purpose))
     }
 
     pub(super) fn has_room(&self) -> bool {

@@ -25,6 +25,8 @@ pub(crate) enum Start {
     Hang(Arc<Notify>),
     /// It comes up, and crashes at once.
     Crash,
+    /// It comes up, and stops at once.
+    Stop,
 }
 
 #[derive(Debug, Clone)]
@@ -83,6 +85,7 @@ impl Worker {
             Start::Panic => panic!("told to panic"),
             Start::Hang(gate) => gate.notified().await,
             Start::Crash => cx.pid().crash().unwrap(),
+            Start::Stop => cx.stop(ExitReason::Normal),
         }
         plan.log.lock().push(format!("+{}", plan.name));
         if plan.deaf {

@@ -9,7 +9,14 @@ impl World<'_> {
         let mut outbox = Vec::new();
         let begins = matches!(input, Input::Init(_)) || self.begins;
         let about = self.state.child_of(&input);
+        let is_deferrable =
+            matches!(input, Input::Started { .. }) && self.state.deferrable_start().is_some();
+        let deadline = self.state.deadline();
         self.state.handle(self.now, input, &mut outbox);
+        if is_deferrable {
+            let has_effect = !outbox.is_empty() || self.state.deadline() != deadline;
+            assert!(!has_effect, "a deferred start had an effect\n{:?}\n{}", self.setup, self.log);
+        }
         self.begins = begins && !self.state.is_running();
         // Release the child's node, as the real driver does.
         let is_active = |key: &ChildKey| {
