@@ -1,14 +1,14 @@
-//! Nodes as real processes under faults: what the program `fault-node` is told and tells, and the
-//! oracle over what all of them have told.
+//! Fault tests with nodes as real processes: the commands and responses of the program `fault-node`, and the oracle
+//! that checks the logs of all nodes.
 //!
 //! ```text
-//!   test ── Command, one a line of JSON ──▶ fault-node        drives streams of numbered messages to
-//!        ◀── Said, likewise ───────────────                   the loggers of another one
-//!   oracle: what was sent (Driven), what came (LoggerLog), what was watched (WatchLog)
+//!   test ── Command, one line of JSON ──▶ fault-node   sends streams of numbered messages to
+//!        ◀── Said, one line of JSON ─────              the loggers of another node
+//!   oracle: what was sent (Driven), received (LoggerLog) and monitored (WatchLog)
 //! ```
 //!
-//! An epoch is what is sent after one command. Only the test has nodes connect, and only when all that was
-//! driven in the epoch before has ended, whole or with its session; so no epoch spans two sessions.
+//! An epoch is the traffic that one `Drive` command starts. Nodes connect only when the test tells them to, and only
+//! after the previous epoch has completed or lost its session. So no epoch spans two sessions.
 
 use std::collections::BTreeMap;
 
@@ -30,7 +30,7 @@ pub struct Setup {
     pub name: String,
     /// Where it listens.
     pub listen: String,
-    /// How often it says something, in ms.
+    /// The heartbeat interval.
     pub heartbeat_ms: u64,
     /// How many beats may be missed.
     pub missed_max: u32,
@@ -38,40 +38,40 @@ pub struct Setup {
     pub loggers: u32,
 }
 
-/// What a node is told to do.
+/// A command for a node.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub enum Command {
     /// Connect to a node.
     Connect {
         /// Its name.
         node: String,
-        /// Where it is.
+        /// Its address.
         address: String,
     },
-    /// End the session with a node in order.
+    /// Close the session with a node gracefully.
     Disconnect {
         /// Its name.
         node: String,
     },
-    /// Send numbered messages, from each of some senders to each of some loggers.
+    /// Send numbered messages from every sender to every logger.
     Drive(Drive),
-    /// Say how many messages were accepted for sending since the start.
+    /// Report how many messages were accepted for sending since the start.
     Progress,
-    /// Say how much has moved since the start, and what is waited for.
+    /// Report the progress counter and the pending operations.
     Moves,
-    /// Say who is connected.
+    /// List the connected nodes.
     Nodes,
-    /// Say what loggers and watcher have seen.
+    /// Report the logs of the loggers and the watcher.
     Log,
     /// Start a supervisor with these children.
     Supervise(Vec<ChildSetup>),
-    /// Tell that supervisor to end.
+    /// Ask that supervisor to stop.
     EndSupervisor,
-    /// Say what was seen of its children.
+    /// Report how its children exited.
     Children,
 }
 
-/// What is to be sent.
+/// The workload of one epoch.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct Drive {
     /// Which epoch this is.
@@ -84,44 +84,44 @@ pub struct Drive {
     pub messages: u64,
 }
 
-/// A line from a node: the number of the command, from 1, and what it answers; 0 for the start.
+/// A line of a node's output.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct Line {
-    /// The number.
+    /// The number of the command that is answered, counted from 1. The start-up line has 0.
     pub n: u64,
     /// The answer.
     pub said: Said,
 }
 
-/// What a node answers.
+/// A node's response.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Said {
-    /// It has started.
+    /// The node has started.
     Started(Started),
-    /// It is connected, or why not.
+    /// The error, if connecting failed.
     Connected(Option<String>),
     /// Whether there was a session to end.
     Disconnected(bool),
-    /// All was sent, or the session was lost.
+    /// Everything was sent, or the session was lost.
     Driven(Driven),
     /// How many messages were accepted.
     Progress(u64),
-    /// How much has moved, and what is waited for.
+    /// The progress counter and the pending operations.
     Moves {
-        /// How often something was sent, has come or has ended.
+        /// How many times something was sent, received or completed.
         moves: u64,
-        /// What has not ended, the first of it.
+        /// The first few pending operations.
         open: Vec<String>,
     },
-    /// Who is connected.
+    /// The connected nodes.
     Nodes(Vec<String>),
-    /// What was seen.
+    /// The node's logs.
     Log(NodeLog),
     /// All children are up.
     Supervised,
-    /// The supervisor has been told to end.
+    /// The supervisor has been asked to stop.
     Ending,
-    /// What was seen of the children.
+    /// The log of the supervisor's children.
     Children(ChildrenLog),
 }
 
@@ -141,121 +141,121 @@ pub struct Started {
 pub struct Driven {
     /// The epoch.
     pub epoch: u32,
-    /// One for each sender and logger.
+    /// One entry for each combination of sender and logger.
     pub streams: Vec<Sent>,
-    /// Likewise, of calls.
+    /// The same for calls.
     pub asks: Vec<Asked>,
     /// Pairs of actors that were linked.
     pub ties: Vec<Tied>,
 }
 
-/// What one sender asked one logger in one epoch: calls numbered from 0, one after another.
+/// One sender's calls to one logger in one epoch, numbered consecutively from 0.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Asked {
     /// Which sender.
     pub sender: u32,
-    /// Which logger, by its place in [`Drive::to`].
+    /// The logger's index in [`Drive::to`].
     pub logger: u32,
-    /// How many calls were made, each of which has ended.
+    /// How many calls were made and have finished.
     pub asked: u64,
     /// How many were answered.
     pub answered: u64,
-    /// Why the others were not, and how often.
+    /// How often each kind of error occurred.
     pub errors: BTreeMap<String, u64>,
-    /// Answers to something else, and calls that took longer than they may.
+    /// Violations: wrong or missing replies, and calls that took too long.
     pub broken: Vec<String>,
 }
 
-/// The name of a pair of actors.
+/// Identifies a pair of linked actors.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct TieId {
     /// The incarnation of the node that made it.
     pub life: u64,
-    /// In which epoch.
+    /// The epoch in which the pair was made.
     pub epoch: u32,
-    /// Which of that.
+    /// Its number within that epoch.
     pub number: u32,
 }
 
 /// A pair of actors that were linked.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Tied {
-    /// Its name.
+    /// The pair's id.
     pub tie: TieId,
-    /// Whether the other end has answered after it was linked.
+    /// Whether the partner replied after it was linked.
     pub is_settled: bool,
-    /// Whether the maker was told in time that the other one has ended, if it has.
+    /// Whether the maker was notified of its partner's exit in time, if the partner exited.
     pub is_told: bool,
-    /// Whether the end of the node that made it was killed.
+    /// Whether the maker was killed.
     pub maker_killed: bool,
-    /// Whether the other one was killed, or was to end by itself.
+    /// Whether the partner was killed or told to exit.
     pub other_ends: bool,
 }
 
-/// What one end of a pair has seen.
+/// What one actor of a pair has observed.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TieEnd {
-    /// Whether it made the tie, and monitors the other one.
+    /// Whether this actor created the link, and monitors its partner.
     pub is_maker: bool,
-    /// Exits of the other one.
+    /// The number of `Exit` signals received.
     pub exits: u32,
-    /// Downs of the monitor.
+    /// The number of `Down` signals received.
     pub downs: u32,
-    /// What the other one has said.
+    /// The number of messages received from the partner.
     pub words: u64,
-    /// What it has seen that must not be.
+    /// The violations that it has observed.
     pub broken: Vec<String>,
 }
 
-/// What one sender sent one logger in one epoch: the numbers from 0.
+/// One sender's messages to one logger in one epoch, numbered from 0.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Sent {
     /// Which sender.
     pub sender: u32,
-    /// Which logger, by its place in [`Drive::to`].
+    /// The logger's index in [`Drive::to`].
     pub logger: u32,
     /// How many messages were accepted for sending.
     pub accepted: u64,
     /// How many of them the logger has confirmed.
     pub confirmed: u64,
-    /// Why it ended early: the session was lost.
+    /// The error, if the stream ended early because the session was lost.
     pub failed: Option<String>,
-    /// That the session was not, and what must not be instead.
+    /// The violation, if the stream ended early although the session was not lost.
     pub broken: Option<String>,
 }
 
-/// What a node has seen.
+/// The logs of one node.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NodeLog {
-    /// Of each logger, in the order of [`Started::loggers`].
+    /// The log of each logger, in the order of [`Started::loggers`].
     pub loggers: Vec<LoggerLog>,
-    /// Of the actor that monitors the other node's actors.
+    /// The log of the actor that monitors the other node's actors.
     pub watcher: WatchLog,
 }
 
-/// What one logger was sent.
+/// What one logger received.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LoggerLog {
-    /// The sessions that it was told of, in order.
+    /// The sessions that it was notified of, in order.
     pub sessions: Vec<SessionLog>,
-    /// Calls that it has answered, of each stream.
+    /// The number of calls that it answered in each stream.
     pub asked: Vec<Came>,
-    /// What it has seen that must not be.
+    /// The violations that it has observed.
     pub broken: Vec<String>,
 }
 
-/// What one logger was sent between an up and the down after it.
+/// What one logger received between a node's `Up` event and the following `Down`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SessionLog {
     /// The incarnation of the peer.
     pub peer_life: u64,
-    /// What came: each stream's numbers from 0.
+    /// The number of messages received in each stream.
     pub streams: Vec<Came>,
-    /// Why it ended, if it has.
+    /// Why the session ended, if it has.
     pub ended: Option<String>,
 }
 
-/// What came of one stream.
+/// How much of one stream arrived.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Came {
     /// Who sent it.
@@ -266,21 +266,21 @@ pub struct Came {
     pub count: u64,
 }
 
-/// What one watcher was told.
+/// What one watcher has observed.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct WatchLog {
-    /// Monitors that were made.
+    /// The number of monitors created.
     pub made: u64,
-    /// Those that have ended once.
+    /// The number of monitors that have fired.
     pub ended: u64,
-    /// Those that have not, the first of them.
+    /// The first few monitors that have not fired.
     pub open: Vec<String>,
-    /// The reasons of the ends, and how often.
+    /// How often each exit reason was reported.
     pub reasons: BTreeMap<String, u64>,
     /// The reasons of `NodeDown`, in order.
     pub nodes_down: Vec<String>,
-    /// What the ends of pairs have seen that are on its node.
+    /// The observations of the paired actors on this node.
     pub ties: Vec<(TieId, TieEnd)>,
-    /// What it has seen that must not be.
+    /// The violations that it has observed.
     pub broken: Vec<String>,
 }

@@ -1,4 +1,4 @@
-//! What the tests and the nodes that they start have in common.
+//! Code that the tests share with the nodes that they start.
 
 pub mod faults;
 pub mod shop;

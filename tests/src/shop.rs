@@ -17,7 +17,7 @@ impl Clerk {
         Self(0)
     }
 
-    /// Gives back the order, by a task that takes so long.
+    /// Replies with the order from a task, after the delay `takes`.
     #[call]
     fn serve(&mut self, order: u64, takes: Duration, reply: Reply<u64>, cx: &mut Cx<Self>) {
         self.0 += 1;

@@ -1,5 +1,5 @@
-//! A shop with an observer: `observed-node NAME [PEER ADDRESS]..`. It prints its address and the link to its page. Tests
-//! make faults in it by its own commands.
+//! A shop with an observer: `observed-node NAME [PEER ADDRESS]..`. It prints its address and the URL of its page. Tests
+//! inject faults through its custom `make` command.
 
 use std::error::Error;
 use std::time::Duration;
@@ -12,7 +12,7 @@ use starlings_tests::shop::{COOKIE, Clerk, ClerkMethods as _};
 
 type Failure = Box<dyn Error + Send + Sync>;
 
-/// The threads of the program.
+/// The number of worker threads.
 const THREADS: usize = 2;
 
 struct Prices;
@@ -100,7 +100,7 @@ async fn main() -> Result<(), Failure> {
     let observer = Observer::new("127.0.0.1:0").live_within(Duration::from_secs(2));
     let url = observer.start(&node).await?.url();
     println!("{} {url}", node.address().ok_or("no address")?);
-    // Until the test that has started it is gone.
+    // Run until the test closes stdin.
     tokio::task::spawn_blocking(|| std::io::stdin().lines().count()).await?;
     Ok(())
 }
@@ -145,13 +145,13 @@ async fn make(node: Node, words: Vec<String>) -> Result<bool, Failure> {
         }
         ["name", name] => node.names().register(name, &node.spawn::<Cart>(()).await?)?,
         ["cut", peer] => return Ok(node.disconnect(&peer.parse()?)),
-        ["panic"] => panic!("it was asked to"),
+        ["panic"] => panic!("a panic requested by the test"),
         _ => return Err("no such fault".into()),
     }
     Ok(true)
 }
 
-/// Blocks one thread, once the answer has left.
+/// Blocks one worker thread, after a delay that lets the command's reply go out.
 fn block(ms: u64) {
     tokio::spawn(async move {
         tokio::time::sleep(Duration::from_secs(1)).await;

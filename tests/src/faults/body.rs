@@ -1,8 +1,8 @@
-//! What messages hold: bytes that follow from where they belong, so that a part of another message shows.
+//! Message bodies, derived from the stream and the message number, so that bytes from another message are detected.
 
-/// How long the message of this number is. Bytes.
+/// Returns the length in bytes of the message with this number.
 ///
-/// Most are small; some share their frame with no other, some are cut to fragments, a few to many.
+/// Most are small. Some need a frame of their own, some are fragmented, and a few need many fragments.
 #[must_use]
 pub fn length(number: u64) -> usize {
     match number {
@@ -30,7 +30,7 @@ pub fn is_body(stream: u64, number: u64, bytes: &[u8]) -> bool {
     bytes.len() == length(number) && bytes.chunks(8).zip(words(stream, number)).all(is_chunk)
 }
 
-/// What tells the streams apart.
+/// Returns the seed that distinguishes one stream's bodies from those of other streams.
 #[must_use]
 pub fn stream(sender: u32, epoch: u32, life: u64) -> u64 {
     (u64::from(sender) << 48) ^ (u64::from(epoch) << 32) ^ life

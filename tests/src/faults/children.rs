@@ -1,17 +1,17 @@
-//! Children of a supervisor on several nodes, and what is seen of their end.
+//! The children of a supervisor on several nodes, and the log of their shutdown.
 
 use serde::{Deserialize, Serialize};
 
 /// A child that is to be started.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ChildSetup {
-    /// What it is called: 1 and on, in start order.
+    /// Its number, counted from 1 in start order.
     pub number: u32,
-    /// On which node.
+    /// The node to start it on.
     pub on: String,
     /// How it is stopped.
     pub stop: Stop,
-    /// Whether it ends when it is asked to, or goes on until it is killed.
+    /// Whether it exits when asked to, instead of running until it is killed.
     pub obeys: bool,
 }
 
@@ -20,35 +20,35 @@ pub struct ChildSetup {
 pub enum Stop {
     /// Killed at once.
     Brutal,
-    /// Asked, and killed after so long.
+    /// Asked to stop, and killed after this many milliseconds.
     AfterMs(u64),
-    /// Asked, and waited for.
+    /// Asked to stop, and waited for without a limit.
     Infinity,
 }
 
-/// What a child says when it is stopped.
+/// What a child reports while it stops.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Word {
-    /// It was asked to stop; these are alive on its node then, itself included.
+    /// The child was asked to stop.
     Asked {
         /// Which child.
         number: u32,
-        /// The children, in order.
+        /// The children that were alive on its node at that moment, including itself, in order.
         alive: Vec<u32>,
     },
-    /// It has done what it does at the end.
+    /// The child has finished its `terminate`.
     Done(u32),
 }
 
 /// What a node has seen of the children of its supervisor.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ChildrenLog {
-    /// What they said, as it came.
+    /// The children's reports, in order of arrival.
     pub words: Vec<Word>,
-    /// Why each has ended, as it was told.
+    /// Each child's exit reason, in order of arrival.
     pub downs: Vec<(u32, String)>,
-    /// Why the supervisor has ended, and how many ms after it was told to.
+    /// The supervisor's exit reason, and how many milliseconds it took to stop.
     pub ended: Option<(String, u64)>,
-    /// Children of whatever supervisor that are on this node.
+    /// The children on this node, of any supervisor.
     pub here: Vec<u32>,
 }

@@ -1,33 +1,33 @@
-//! The oracle: what sending nodes say they sent, against what receiving nodes say has come.
+//! The oracle, which compares the senders' logs with the receivers' logs.
 //!
-//! | What must hold | Who looks |
+//! | Invariant | Checked by |
 //! |---|---|
-//! | no message twice, none out of order, no gap within a session | the logger, by its numbers |
-//! | what comes of a stream is a prefix of what was sent | here |
-//! | what was confirmed has come; what ended without a fault has come whole | here |
-//! | no epoch goes on in another session; what is followed by another epoch has lost nothing | here |
-//! | nothing comes to a later incarnation than it was sent to | the logger, by its own incarnation |
-//! | ups and downs alternate; nothing comes before the up or after the down | the logger |
-//! | each call ends once, in its time, with its own answer or an error; none is carried out twice | who asks, the logger, and their sums here |
-//! | each monitor ends exactly once | the watcher, and its sums here |
-//! | the downs of monitors come before the down of their node | the watcher |
-//! | a link that both ends knew of breaks once on each side that lives; any other at most once | here |
-//! | nothing comes of an actor after its exit or down, by pid or by name, short or long; all has come before an orderly one | the ends of pairs |
+//! | within a session, no message is duplicated, reordered or skipped | the logger, by sequence numbers |
+//! | the received part of a stream is a prefix of the sent part | this module |
+//! | confirmed messages have arrived; a stream without a fault has arrived completely | this module |
+//! | no epoch continues in another session; an epoch followed by another in its session lost nothing | this module |
+//! | no message reaches a later incarnation than it was sent to | the logger, by its own incarnation |
+//! | ups and downs alternate; nothing arrives before the up or after the down | the logger |
+//! | each call finishes once, in time, with its own reply or an error; none runs twice | the caller, the logger, and their totals here |
+//! | each monitor fires exactly once | the watcher, and its totals here |
+//! | monitors fire before their node is reported down | the watcher |
+//! | a link known to both actors breaks once on each surviving side; any other at most once | this module |
+//! | no message (by pid or name, short or long) follows its sender's exit or down; all precede a normal exit | the paired actors |
 //!
-//! With the product broken on purpose in one place, for each seventh chance, the tests fail with:
+//! When one of these bugs is injected into the library, at every seventh opportunity, the tests fail as follows:
 //!
-//! | Broken | Complaint |
+//! | Injected bug | Complaint |
 //! |---|---|
-//! | a `Down` or an exit from another node is dropped | nobody tells the maker of the end of a pair |
-//! | a `Down` is handed to its actor twice | the watcher: again |
-//! | a signal overtakes the casts before it | words after the end |
-//! | an answer goes to another call too | a call is answered with something else |
-//! | two casts change places | the count does not come right |
-//! | an envelope that is no cast is delivered twice | the node ends by a check of its own |
-//! | one answer to a call is dropped; all are | a later call is answered; all is quiet, and calls are open |
-//! | the end of a session leaves links and monitors as they are | the node is down before its monitors have ended |
-//! | a frame of a user lane is delivered twice, or not at all | one message in place of another |
-//! | a part of a long message is left out, or stands there twice | another body |
+//! | a `Down` or an exit from another node is dropped | the maker of a pair is not notified of the exit |
+//! | a `Down` is delivered twice | the watcher reports it "again" |
+//! | a signal overtakes earlier casts | messages arrive after the exit |
+//! | a reply also goes to another call | a call gets the wrong reply |
+//! | two casts are swapped | the count is wrong |
+//! | an envelope other than a cast is delivered twice | the node exits on one of its own assertions |
+//! | one reply is dropped; all replies are | a later call is answered; calls are pending without any progress |
+//! | the end of a session leaves links and monitors in place | the node is down before its monitors have fired |
+//! | a frame of a user lane is duplicated or dropped | a message has the wrong number |
+//! | a fragment of a long message is dropped or duplicated | a message has the wrong body |
 //!
 //! Source: `docs/guarantees.md`: messages, calls, links and monitors, nodes.
 
@@ -36,19 +36,18 @@ use std::iter::repeat;
 
 use super::{Came, Driven, LoggerLog, NodeLog, Sent, TieEnd, Tied, WatchLog};
 
-/// One direction: all that was driven to one life of a node.
+/// One direction of traffic: everything that was sent to one incarnation of a node.
 #[derive(Debug, Clone, Copy)]
 pub struct Sending<'a> {
     /// The send logs of all epochs in which its loggers were the receivers.
     pub driven: &'a [Driven],
-    /// Whether the life goes on, so that it could be asked for its log.
+    /// The receiver's log, which is available only while that incarnation runs.
     pub received: &'a NodeLog,
-    /// What the sending life has seen, if it could be asked at its end.
+    /// The sender's log, if it could be collected at the end.
     pub sender: Option<&'a NodeLog>,
 }
 
-/// What does not hold of what one node sent in an epoch, as far as it can tell by itself: nothing that comes
-/// later mends it.
+/// Returns the violations that the sender can detect by itself in one epoch. No later event can undo them.
 #[must_use]
 pub fn broken(driven: &Driven) -> Vec<String> {
     let of_streams = driven.streams.iter().filter_map(|sent| {
@@ -63,7 +62,7 @@ pub fn broken(driven: &Driven) -> Vec<String> {
     of_streams.chain(of_asks).chain(untold).collect()
 }
 
-/// What does not hold of what one node has seen so far, and nothing that comes later mends.
+/// Returns the violations that one node has observed so far. No later event can undo them.
 #[must_use]
 pub fn violations(log: &NodeLog) -> Vec<String> {
     let loggers = (0_u32..).zip(&log.loggers);
@@ -74,7 +73,7 @@ pub fn violations(log: &NodeLog) -> Vec<String> {
     of_loggers.chain(of_watcher).chain(broken_ties(&log.watcher)).collect()
 }
 
-/// What does not hold; empty if all does.
+/// Returns all violations of the invariants.
 #[must_use]
 pub fn complaints(sending: Sending<'_>) -> Vec<String> {
     let mut complaints = violations(sending.received);
@@ -97,13 +96,13 @@ pub fn complaints(sending: Sending<'_>) -> Vec<String> {
     complaints
 }
 
-/// What the ends of pairs complain of.
+/// The violations that the paired actors have observed.
 fn broken_ties(watcher: &WatchLog) -> impl Iterator<Item = String> {
     let broken = watcher.ties.iter().flat_map(|(tie, end)| end.broken.iter().zip(repeat(tie)));
     broken.map(|(what, tie)| format!("{tie:?}: {what}"))
 }
 
-/// How many messages have come in all.
+/// Returns the total number of messages received.
 #[must_use]
 pub fn came(log: &NodeLog) -> u64 {
     let sessions = log.loggers.iter().flat_map(|logger| &logger.sessions);
@@ -154,7 +153,7 @@ fn check_sessions(
             complaints.push(format!("epochs {epochs:?} in a session after that of {latest:?}"));
         }
         latest = latest.max(epochs.last().copied());
-        // What is followed by another epoch of the same session has lost nothing.
+        // An epoch that is followed by another in the same session must not have lost anything.
         let is_followed = |epoch: u32| epochs.contains(&epoch) && epochs.last() > Some(&epoch);
         for ((_, epoch), sent) in sent {
             if is_followed(*epoch) && sent.failed.is_some() {
@@ -164,7 +163,7 @@ fn check_sessions(
     }
 }
 
-/// Every answer was one of the logger's, which answered no more than it was asked.
+/// Checks that every call finished once, every reply came from the logger, and the logger handled no extra calls.
 fn check_asks(logger: u32, driven: &[Driven], log: &LoggerLog, complaints: &mut Vec<String>) {
     let asks = driven.iter().flat_map(|driven| driven.asks.iter().zip(repeat(driven.epoch)));
     for (asked, epoch) in asks.filter(|(asked, _)| asked.logger == logger) {
@@ -177,7 +176,7 @@ fn check_asks(logger: u32, driven: &[Driven], log: &LoggerLog, complaints: &mut 
     }
 }
 
-/// Each link has broken as it must, on the side that made it and on the other one.
+/// Checks that each broken link produced the right signals on both sides.
 fn check_ties(sending: Sending<'_>, complaints: &mut Vec<String>) {
     for tied in sending.driven.iter().flat_map(|driven| &driven.ties) {
         if let Some(sender) = sending.sender {

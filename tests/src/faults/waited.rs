@@ -1,12 +1,12 @@
-//! Time that passes while something is looked at again and again.
+//! Measures how long a polling loop has waited.
 
 use std::time::{Duration, Instant};
 
-/// What counts of the time between two looks at most: in a longer one the process was stopped, or the machine
-/// had no time for it, and what is waited for had none either.
+/// The most time that counts between two polls. A longer gap means that the process was paused or starved of CPU, and
+/// that the awaited work could not run either.
 const LOOK_MAX: Duration = Duration::from_millis(100);
 
-/// How long something has been waited for, by the looks at it.
+/// The time spent waiting, summed over the gaps between polls.
 #[derive(Debug)]
 pub struct Waited {
     looked: Instant,
@@ -14,13 +14,13 @@ pub struct Waited {
 }
 
 impl Waited {
-    /// From now on.
+    /// Starts measuring.
     #[must_use]
     pub fn start() -> Self {
         Self { looked: now(), waited: Duration::ZERO }
     }
 
-    /// Looks: whether it has been longer than this.
+    /// Records a poll, and returns whether the wait has exceeded `most`.
     pub fn is_over(&mut self, most: Duration) -> bool {
         self.looked_at(now());
         self.waited > most

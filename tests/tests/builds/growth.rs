@@ -1,4 +1,4 @@
-//! A service in two builds. The later one has a field, two messages and a variant more.
+//! A service in two builds. The later build adds a field, two messages and an enum variant.
 
 use std::collections::BTreeMap;
 use std::fmt::Debug;
@@ -21,19 +21,19 @@ const PATIENCE: Duration = Duration::from_secs(20);
 
 const SHOP: &str = "test.shop";
 
-/// What both builds say: a number, and in the later one also a name.
+/// A message of both builds: a number, to which the later build adds a name.
 const GREETING: u32 = 3;
-/// What only the later one says.
+/// A message that only the later build sends.
 const HINT: u32 = 4;
 const ORDER: u32 = 5;
 
-/// What things cost, in the earlier build.
+/// A price in the earlier build.
 #[derive(Debug, Clone, Copy, PartialEq, Serialize, serde::Deserialize)]
 enum Price {
     Fixed(u32),
 }
 
-/// The same in the later one.
+/// A price in the later build.
 #[derive(Debug, Clone, Copy, PartialEq, Serialize, serde::Deserialize)]
 enum LaterPrice {
     Fixed(u32),
@@ -58,7 +58,7 @@ fn read_later(message: &Message<'_>) -> Option<String> {
     }
 }
 
-/// The machine of either build.
+/// The state machine of either build.
 #[derive(Debug)]
 struct Shop<P> {
     prices: Facts<String, P>,
@@ -151,10 +151,10 @@ where
     let prices = prices.iter().map(|(key, price)| ((*key).to_owned(), price.clone())).collect();
     let is_so = |shop: &Shop<P>| shop.known == prices && shop.heard == heard;
     let came = until(PATIENCE, async || shop.read(is_so)).await;
-    shop.read(|shop| assert!(came.is_ok(), "{shop:?} has not {prices:?} and {heard:?}"));
+    shop.read(|shop| assert!(came.is_ok(), "expected {prices:?} and {heard:?} in {shop:?}"));
 }
 
-/// What is logged.
+/// Captures the log output.
 #[derive(Clone, Default)]
 struct Log(Arc<Mutex<Vec<u8>>>);
 
@@ -169,7 +169,7 @@ impl io::Write for Log {
 }
 
 impl Log {
-    /// What was logged of the service for this peer.
+    /// Returns the service's log lines about this peer.
     fn about(&self, peer: &Node) -> Vec<String> {
         let text = String::from_utf8(self.0.lock().unwrap().clone()).unwrap();
         let words = [format!("service={SHOP:?}"), format!("peer={}", peer.name())];
@@ -178,7 +178,7 @@ impl Log {
     }
 }
 
-/// Goal: a cluster can be upgraded node by node, also to a build whose services say more.
+/// Goal: a cluster can be upgraded node by node, even to a build whose services send additional data.
 // promise: node.builds
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_build_that_says_more_works_with_the_one_before() {
@@ -195,7 +195,7 @@ async fn a_build_that_says_more_works_with_the_one_before() {
     before.connect(after.name(), after.address().as_deref()).await.unwrap();
     knows(&new, &[("tea", LaterPrice::Fixed(3))], &[]).await;
     knows(&old, &[("coffee", Price::Fixed(2)), ("milk", Price::Fixed(1))], &[]).await;
-    // It is not known any more, and what it was before does not hold.
+    // The earlier build cannot decode the new price of coffee, and must drop the outdated one.
     set(&new, &[("coffee", LaterPrice::Between(2, 3)), ("juice", LaterPrice::Fixed(4))]);
     knows(&old, &[("juice", Price::Fixed(4)), ("milk", Price::Fixed(1))], &[]).await;
 

@@ -1,4 +1,4 @@
-//! Nodes of different builds: what earlier ones have sent is understood, and what later ones add does no harm.
+//! Compatibility between builds: messages of earlier builds are understood, and additions of later builds do no harm.
 
 #![expect(clippy::unwrap_used, reason = "helpers of tests are tests too")]
 

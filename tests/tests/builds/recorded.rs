@@ -1,7 +1,7 @@
-//! What nodes of earlier builds have said, played back to a node of today.
+//! Plays recorded messages of earlier builds back to a node of this build.
 //!
-//! The files in `transcripts/` must not be changed: nodes that say this are in the field. `docs/contributing/testing.md` says how to
-//! add one.
+//! Never change the files in `transcripts/`: deployed nodes send these messages. `docs/contributing/testing.md` explains
+//! how to add one.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -23,10 +23,10 @@ use player::{DIRECTORY, GROUPS, NAMES, Player};
 
 const PATIENCE: Duration = Duration::from_secs(20);
 
-/// The group that both a recorded node and one of today have members in.
+/// The group in which both the recorded node and the current node have members.
 const WORKERS: &str = "workers";
 
-/// A member of a group, which gets what is cast to all.
+/// A group member that records the broadcasts it receives.
 #[derive(Default)]
 struct Worker(Vec<u32>);
 
@@ -76,19 +76,19 @@ fn methods(greeting: &[u8]) -> Vec<[u8; 8]> {
     decode::<(Vec<String>, Vec<[u8; 8]>)>(greeting).unwrap().1
 }
 
-/// What a node of an earlier build has said.
+/// The messages that a node of an earlier build sent.
 #[derive(Debug, Default)]
 struct Recording {
-    /// That node.
+    /// The recorded node.
     instance: Option<NodeInstance>,
-    /// How it greets, of which the methods of servers matter.
+    /// Its greeting. Only the list of server methods matters.
     greeting: Bytes,
     /// The messages, each with the name of its service.
     said: Vec<(String, Bytes)>,
-    /// A question about a name, and the answer to the same question.
+    /// A request about a name, and the recorded node's reply to the same request.
     question: Bytes,
     answer: Bytes,
-    /// What was true at the end.
+    /// The recorded node's names and group members at the end.
     view: BTreeSet<String>,
 }
 
@@ -120,14 +120,14 @@ impl Recording {
         recording
     }
 
-    /// The numbers of the messages that its node knows, of one service.
+    /// The message numbers of one service that the recorded node knows.
     fn numbers(&self, service: &str) -> BTreeSet<u32> {
         let said = self.said.iter().filter(|(of, _)| of == service);
         said.flat_map(|(_, bytes)| numbers(bytes, false)).collect()
     }
 }
 
-/// The numbers of the messages in a batch; of all, or of those that matter.
+/// The message numbers in a batch, optionally only those of required messages.
 fn numbers(bytes: &[u8], only_required: bool) -> Vec<u32> {
     let messages = batch::read(bytes).unwrap().into_iter();
     messages.filter(|it| it.is_required || !only_required).map(|it| it.number).collect()
@@ -158,7 +158,10 @@ async fn plays(recording: &Recording) {
     let player = Player::start(&network, recording.instance.clone().unwrap()).await;
     let known = methods(&player.node.ingress().greeting());
     let greeted = methods(&recording.greeting);
-    assert!(greeted.iter().all(|method| known.contains(method)), "a server has other methods");
+    assert!(
+        greeted.iter().all(|method| known.contains(method)),
+        "a server lacks a method of the recorded build"
+    );
     player.connect(&today).await;
     for (_, bytes) in recording.said.iter().filter(|(service, _)| service == DIRECTORY) {
         player.says(&today, DIRECTORY, bytes);
@@ -170,10 +173,10 @@ async fn plays(recording: &Recording) {
     let came = until(PATIENCE, async || view(&today, &today) == recording.view).await;
     assert!(came.is_ok(), "{:#?} is not {:#?}", view(&today, &today), recording.view);
     until(PATIENCE, async || worker.done().await == Ok(vec![7])).await.unwrap();
-    // The recorded node has told of it.
+    // The current node learns of the third node from the recording.
     until(PATIENCE, async || today.nodes().contains(third.name())).await.unwrap();
 
-    // The question is to give up this name.
+    // The recorded request asks to unregister this name.
     today.names().register(recorder::ASKED, &worker).unwrap();
     let question = recording.question.clone();
     let answer = ask(&player.node, today.name(), NAMES, question).await.unwrap();

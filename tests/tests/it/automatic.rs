@@ -1,4 +1,4 @@
-//! Automatic connects, through the library: nodes of one process over loopback TCP.
+//! Automatic connections, tested with nodes in one process over loopback TCP.
 
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -37,7 +37,7 @@ async fn start(name: &str, peer: Option<(&str, String)>) -> Node {
     builder.spawnable::<Counter>().start().await.unwrap()
 }
 
-/// A counter on `b`, and its pid as text that needs no session to be read.
+/// Spawns a counter on `b`. Its pid is passed through text, so that it is not bound to any node or session.
 async fn counter_on(b: &Node) -> AnyPid {
     let counter = b.spawn::<Counter>(40).await.unwrap();
     format!("{:?}", counter.any()).parse().unwrap()
@@ -50,12 +50,12 @@ async fn the_first_message_to_a_known_node_connects_to_it() {
     let a = start("a@localhost", Some(("b@localhost", b.address().unwrap()))).await;
     let counter: Pid<Counter> = a.pid(&counter_on(&b).await);
     assert!(a.nodes().is_empty());
-    // Casts are kept while the session is made, and arrive before the call.
+    // Casts are buffered while the session is established, and arrive before the call.
     counter.add(1).unwrap();
     counter.add(1).unwrap();
     assert_eq!(counter.get().await, Ok(42));
     assert_eq!(a.nodes(), [b.name().clone()]);
-    // So does a spawn.
+    // A spawn connects too.
     let mut events = a.node_events();
     assert!(a.disconnect(b.name()));
     assert!(matches!(events.recv().await, Ok(NodeEvent::Down { .. })));
@@ -63,15 +63,15 @@ async fn the_first_message_to_a_known_node_connects_to_it() {
     assert_eq!(spawned.get().await, Ok(1));
 }
 
-/// Goal: a message connects, also when a dial was given up just before.
-/// Method: one thread, so that no task runs between the three.
+/// Goal: a message triggers a connection even if a dial was cancelled just before.
+/// Method: the runtime has one thread, so no task runs between the first cast, the disconnect and the second cast.
 #[tokio::test]
 async fn what_is_sent_right_after_a_disconnect_connects() {
     let b = start("b@localhost", None).await;
     let a = start("a@localhost", Some(("b@localhost", b.address().unwrap()))).await;
     let counter: Pid<Counter> = a.pid(&counter_on(&b).await);
     counter.add(100).unwrap();
-    assert!(!a.disconnect(b.name()), "there was a dial only");
+    assert!(!a.disconnect(b.name()), "there was only a dial, no session");
     counter.add(2).unwrap();
     assert_eq!(counter.get().await, Ok(42));
 }
@@ -98,7 +98,7 @@ async fn what_was_kept_for_a_node_that_cannot_be_reached_fails() {
     assert_eq!(down.await.reason, ExitReason::NoConnection);
 }
 
-/// The pid of an earlier life leads nowhere, also when the later life is met through it.
+/// A pid of an earlier incarnation reaches no actor, even if using it connects to the later incarnation.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_automatic_connect_that_finds_a_later_life_is_no_proc() {
     let old = start("b@localhost", None).await;
@@ -133,7 +133,7 @@ async fn a_node_that_does_not_listen_can_connect_and_keeps_its_session() {
     b.shutdown().await;
 }
 
-/// Two nodes; the first knows where the second is, and connects as the rule says. A counter on the second.
+/// Starts two nodes, and a counter on the second. The first knows the second's address, and connects according to `rule`.
 async fn ruled(rule: AutoConnect) -> (Node, Node, Pid<Counter>) {
     let b = start("b@localhost", None).await;
     let builder = Node::builder("a@localhost").cookie("it").auto_connect(rule);
@@ -142,7 +142,7 @@ async fn ruled(rule: AutoConnect) -> (Node, Node, Pid<Counter>) {
     (a, b, counter)
 }
 
-/// Whatever is sent to that node fails, and has nobody connected.
+/// Asserts that every operation on `b` fails without opening a connection.
 async fn nothing_goes(a: &Node, b: &Node, counter: &Pid<Counter>) {
     let node = || b.name().clone();
     assert_eq!(counter.add(100), Err(CastError::NoConnection(node())));
@@ -153,7 +153,7 @@ async fn nothing_goes(a: &Node, b: &Node, counter: &Pid<Counter>) {
     assert!(a.nodes().is_empty() && b.nodes().is_empty());
 }
 
-/// Ends the session at the other end, and waits until it is lost.
+/// Closes the session from `b`, and waits until both nodes have noticed.
 async fn lose(a: &Node, b: &Node) {
     let mut events = a.node_events();
     assert!(b.disconnect(a.name()));
@@ -163,7 +163,7 @@ async fn lose(a: &Node, b: &Node) {
             tokio::time::sleep(Duration::from_millis(5)).await;
         }
     };
-    timeout(Duration::from_secs(20), over).await.expect("it is over at both ends");
+    timeout(Duration::from_secs(20), over).await.expect("the session should end on both nodes");
 }
 
 // promise: node.automatic
@@ -173,7 +173,7 @@ async fn messages_never_connect_where_they_must_not() {
     nothing_goes(&a, &b, &counter).await;
     a.connect(b.name(), None).await.unwrap();
     counter.add(1).unwrap();
-    assert_eq!(counter.get().await, Ok(41), "what was refused has not come");
+    assert_eq!(counter.get().await, Ok(41), "the refused cast must not arrive");
     lose(&a, &b).await;
     nothing_goes(&a, &b, &counter).await;
     a.connect(b.name(), None).await.unwrap();
@@ -188,10 +188,10 @@ async fn messages_connect_once_until_the_session_is_lost() {
     lose(&a, &b).await;
     nothing_goes(&a, &b, &counter).await;
     a.connect(b.name(), None).await.unwrap();
-    assert_eq!(counter.get().await, Ok(41), "what was refused has not come");
+    assert_eq!(counter.get().await, Ok(41), "the refused cast must not arrive");
 }
 
-/// Goal: a session that was lost comes back without a message, for as long as the program wants it.
+/// Goal: with `keep_connected`, a lost session is restored without any message being sent.
 // promise: node.kept
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_peer_that_is_kept_connected_is_there_again_after_a_loss() {
@@ -208,7 +208,7 @@ async fn a_peer_that_is_kept_connected_is_there_again_after_a_loss() {
     assert!(matches!(events.recv().await, Ok(NodeEvent::Up { .. })));
 }
 
-/// Goal: a node that connects as it starts is connected once: nothing of it has to be there first.
+/// Goal: a session that a node opens during start-up survives, whichever parts of the node are running by then.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_node_that_starts_connected_is_not_lost_at_once() {
     let b = Node::builder("b@localhost").listen("127.0.0.1:0").cookie("it").full_mesh(false);
@@ -226,7 +226,7 @@ async fn a_node_that_starts_connected_is_not_lost_at_once() {
     }
 }
 
-/// Goal: the program's rule runs under no lock, and what it sends goes by the session that it allows.
+/// Goal: the `allow_peers` callback runs without a lock held, and its messages use the session that it allows.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_rule_for_peers_may_send_to_the_one_it_is_asked_about() {
     let b = start("b@localhost", None).await;
@@ -238,10 +238,10 @@ async fn a_rule_for_peers_may_send_to_the_one_it_is_asked_about() {
     let a = a.peer("b@localhost", b.address().unwrap()).start().await.unwrap();
     there.set(a.pid(counter.any())).unwrap();
     let sender = Arc::clone(&there);
-    // On a thread of its own: no timer ends a wait of a thread for itself.
+    // Use a separate thread, because a timer cannot interrupt a thread that has deadlocked.
     let (done, is_done) = oneshot::channel();
     std::thread::spawn(move || done.send(sender.get().unwrap().add(1)));
-    assert_eq!(timeout(DEADLINE, is_done).await.expect("it waits for no lock"), Ok(Ok(())));
+    assert_eq!(timeout(DEADLINE, is_done).await.expect("the cast should not deadlock"), Ok(Ok(())));
     let have_come = async { while there.get().unwrap().get().await.unwrap() < 42 {} };
-    timeout(DEADLINE, have_come).await.expect("the rule's too");
+    timeout(DEADLINE, have_come).await.expect("the callback's cast should arrive too");
 }

@@ -1,4 +1,4 @@
-//! A mailbox that is full, over a real session: who sends to it waits, and nobody else.
+//! Backpressure over a real session: a full mailbox makes only its own senders wait.
 
 use std::sync::Arc;
 
@@ -9,7 +9,7 @@ use tokio::time::{Duration, Instant, timeout};
 
 const PATIENCE: Duration = Duration::from_secs(20);
 
-/// Keeps what it is sent, and can be held up.
+/// Stores the items that it receives, and can be paused.
 #[derive(Debug)]
 struct Slow {
     kept: Vec<u32>,
@@ -53,11 +53,10 @@ impl Echo {
     }
 }
 
-/// Goal: a full mailbox pauses its senders on the other node, and holds up nobody else on their lane;
-/// nothing that was accepted is lost.
-/// Method: one user lane; a receiver that holds four messages and handles none. Each message to it is
-/// followed by a call of another actor on the same lane, which is answered after whatever there is to say
-/// about the message.
+/// Goal: a full mailbox pauses its remote senders without delaying other traffic on their lane, and no accepted message
+/// is lost.
+/// Method: there is one user lane, and a paused receiver with room for four messages. Each cast is followed by a call to
+/// another actor on that lane, whose reply arrives after any backpressure signal that the cast caused.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_full_mailbox_elsewhere_pauses_its_senders_and_nobody_else_on_the_lane() {
     let start = |name: &str| {
@@ -75,9 +74,9 @@ async fn a_full_mailbox_elsewhere_pauses_its_senders_and_nobody_else_on_the_lane
     let mut next = 0;
     let deadline = Instant::now() + PATIENCE;
     loop {
-        assert!(Instant::now() < deadline, "it is never full: {next}");
+        assert!(Instant::now() < deadline, "the mailbox never filled up: {next}");
         let kept = slow.keep(next);
-        assert_eq!(echo.echo(next).await, Ok(next), "another one on the lane answers");
+        assert_eq!(echo.echo(next).await, Ok(next), "another actor on the lane must reply");
         match kept {
             Ok(()) => next += 1,
             Err(error) => {
@@ -95,9 +94,9 @@ async fn a_full_mailbox_elsewhere_pauses_its_senders_and_nobody_else_on_the_lane
     for number in 0..1000 {
         assert_eq!(echo.echo(number).await, Ok(number));
     }
-    assert!(!waiter.is_finished(), "who sends to it still waits");
+    assert!(!waiter.is_finished(), "the sender must still be waiting");
     gate.notify_one();
-    let waited = timeout(PATIENCE, waiter).await.expect("it is let go");
+    let waited = timeout(PATIENCE, waiter).await.expect("the sender should be released");
     assert_eq!(waited.unwrap(), Ok(()));
     assert_eq!(slow.kept().await, Ok((0..=next).collect()), "in order, without a gap");
     a.shutdown().await;

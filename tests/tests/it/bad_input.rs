@@ -1,4 +1,4 @@
-//! What users and strangers do wrong: a typed error for the one, nothing at all for the others.
+//! Bad input: users get a typed error, and unauthenticated connections have no effect.
 
 use std::io::{Read as _, Write as _};
 use std::net::TcpStream;
@@ -71,7 +71,7 @@ fn a_wrong_cookie_is_refused_and_hurts_nobody() {
     c.connect(&a);
 }
 
-/// Goal: whatever a stranger writes to the listening port costs it its connection, and no more.
+/// Goal: garbage sent to the listening port closes that connection, and affects nothing else.
 #[test]
 fn strangers_on_the_port_hurt_nobody() {
     let (mut a, mut b) = Shell::pair();
@@ -86,14 +86,14 @@ fn strangers_on_the_port_hurt_nobody() {
         for bytes in [bytes, vec![0xff; length], vec![0; length], b"GET / HTTP/1.1\r\n\r\n".into()]
         {
             let mut stranger = TcpStream::connect(&b.address).unwrap();
-            // It may be closed on us at any point.
+            // The node may close the connection at any point.
             let _ = stranger.write_all(&bytes);
             let _ = stranger.shutdown(std::net::Shutdown::Write);
             stranger.set_read_timeout(Some(DEADLINE)).unwrap();
             let mut said = Vec::new();
             let ended = stranger.read_to_end(&mut said);
             let timed_out = ended.is_err_and(|e| e.kind() == std::io::ErrorKind::WouldBlock);
-            assert!(!timed_out, "the connection of a stranger is closed");
+            assert!(!timed_out, "the node must close an unauthenticated connection");
             assert!(said.len() < 4096 && !String::from_utf8_lossy(&said).contains(COOKIE));
         }
     }
@@ -103,7 +103,7 @@ fn strangers_on_the_port_hurt_nobody() {
     c.connect(&b);
 }
 
-/// Goal: a shell whose own actor is killed goes on with another one, and says so.
+/// Goal: if the shell's own actor is killed, the shell reports that and continues with a new one.
 #[test]
 fn a_shell_survives_the_death_of_its_own_actor() {
     let mut shell = Shell::start("a@localhost");

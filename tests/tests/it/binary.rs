@@ -4,10 +4,10 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::OnceLock;
 
-/// The path of `starlings`, built from the sources as they are, with the profile of this test.
+/// Returns the path of `starlings`, built from the current sources with the profile of this test.
 ///
-/// Cargo makes no binaries of other packages for a test, so this asks it to; when nothing has
-/// changed that takes a moment. `STARLINGS_BIN` names another program to test instead.
+/// Cargo does not build other packages' binaries for a test, so this function runs cargo, which is quick when nothing has
+/// changed. Set `STARLINGS_BIN` to test another binary instead.
 pub(crate) fn starlings() -> &'static Path {
     static BINARY: OnceLock<PathBuf> = OnceLock::new();
     BINARY.get_or_init(|| match std::env::var_os("STARLINGS_BIN") {

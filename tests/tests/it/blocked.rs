@@ -1,4 +1,4 @@
-//! A program that blocks every thread of its runtime: what goes on, and what waits. See D67.
+//! What continues and what waits when a program blocks every thread of its runtime. See D67.
 
 use std::sync::mpsc;
 use std::time::Duration;
@@ -34,8 +34,8 @@ fn block(runtime: &Runtime) -> Vec<mpsc::Sender<()>> {
     (0..THREADS).map(block_one).collect()
 }
 
-/// Goal: a node whose program blocks all threads keeps its sessions and admits new ones; its inspector, its reports and
-/// the services on its service thread go on. Its names, groups and caches wait, and lose nothing.
+/// Goal: a node whose program blocks all threads keeps its sessions and accepts new ones. Its inspector, its reports and
+/// the services on its service thread keep working. Its names, groups and caches wait, and lose nothing.
 // promise: node.blocked
 #[test]
 #[expect(deprecated, reason = "shells of earlier releases rely on the inspector")]
@@ -57,7 +57,7 @@ fn a_program_that_blocks_all_threads_stops_only_what_runs_on_them() {
         until(DEADLINE, async || flags_b.is_on("met")).await.unwrap();
         let watched = a.monitor(&a.names().whereis("of b").unwrap());
 
-        // The pid that `a` remembers of this server is stale from here on.
+        // This makes the pid that `a` has cached for the server stale.
         a.report(b.name(), "node").await.unwrap();
         let server = b.whereis("starlings.reports");
         b.kill(server.as_ref().unwrap());

@@ -35,7 +35,7 @@ fn links_hold_across_processes() {
     let reason = json!({"kind": "Panic", "message": "boom"});
     assert_eq!(a.event("Exit"), json!({"type": "Exit", "pid": crasher, "reason": reason}));
 
-    // A link that was ended is silent; one that was made by hand is not.
+    // A removed link reports no exit, but a link that was added after the spawn does.
     let silent = a.text("spawn crasher on b@localhost link");
     a.ok(&format!("unlink {silent}"));
     a.ok(&format!("kill {silent}"));
@@ -47,7 +47,7 @@ fn links_hold_across_processes() {
     let exits = a.events(|events| !events.is_empty());
     assert_eq!(exits, [json!({"type": "Exit", "pid": loud, "reason": {"kind": "Killed"}})]);
 
-    // An exit by hand ends who does not trap exits, and is told to who does.
+    // An explicit exit signal stops an actor that does not trap exits, and is delivered as a message to one that does.
     let counter = b.ok("spawn counter 1 monitor");
     let counter = counter["pid"].as_str().unwrap();
     let counter = counter.replace("<0.", "<b@localhost.");

@@ -46,14 +46,14 @@ fn writes_come_everywhere_and_watches_tell_of_them() {
     assert_eq!(a.ok("cache put c k 1 consistency all"), true);
     assert_eq!(b.ok("cache get c k"), 1);
     assert_eq!(a.refused("cache put c k 1 consistency some"), "BadCommand");
-    // A counter stays one: a service goes on to count.
+    // A counter remains a counter after a `put`, so that a service can keep counting.
     a.ok("cache count c hits 40");
     a.ok("cache put c hits 5");
     assert_eq!(a.ok("cache count c hits 1"), 6);
     assert_eq!(a.refused("cache put c hits [5]"), "BadValue");
 }
 
-/// Goal: replicas that were written to apart hold everything when they meet.
+/// Goal: replicas that were written to while disconnected hold all entries once they connect.
 #[test]
 fn replicas_that_meet_late_hold_everything() {
     let (mut a, mut b) = (Shell::start("a@localhost"), Shell::start("b@localhost"));
@@ -70,7 +70,7 @@ fn replicas_that_meet_late_hold_everything() {
     }
 }
 
-/// Goal: a value is read as the type that it was put as, or not at all, on each node.
+/// Goal: on every node, a value can only be read as the type with which it was written.
 // promise: cache.type
 #[tokio::test]
 async fn a_value_of_another_type_is_refused_everywhere() {
@@ -95,7 +95,7 @@ async fn a_value_of_another_type_is_refused_everywhere() {
         assert!(matches!(cache.get::<u32>("seven"), Err(CacheError::BadValue(_))));
         assert!(matches!(cache.get::<Vec<u8>>("text"), Err(CacheError::BadValue(_))));
     }
-    // The same bytes as another type are another value.
+    // The same bytes with another type are a different value.
     here.put("seven", &14_u32).unwrap();
     assert_eq!(here.get("seven"), Ok(Some(14_u32)));
     for node in [a, b] {
@@ -103,7 +103,7 @@ async fn a_value_of_another_type_is_refused_everywhere() {
     }
 }
 
-/// Goal: all commands of caches do what the help says.
+/// Goal: all cache commands behave as the help describes.
 #[test]
 fn the_shell_counts_fills_and_bounds() {
     let (mut a, mut b) = Shell::pair();
@@ -146,7 +146,7 @@ fn a_first_copy_with_large_values_does_not_keep_starting_over_on_a_slow_link() {
     });
 }
 
-/// Goal: a replica of more entries than a node could ever share before is whole when it says so.
+/// Goal: a replica with a million entries is complete when its node reports that it is ready.
 // promise: cache.ready
 #[tokio::test(flavor = "multi_thread")]
 async fn a_large_cache_arrives_whole() {
@@ -164,7 +164,8 @@ async fn a_large_cache_arrives_whole() {
     assert_eq!(there.get("own"), Ok(Some(1)));
 }
 
-/// Goal: of many who miss a key at once, one loads; and if that fails, panics or is cancelled, the others go on.
+/// Goal: when many callers miss a key at once, only one loads it. If that load fails, panics or is cancelled, the other
+/// callers continue.
 // promise: cache.load
 #[tokio::test(flavor = "multi_thread")]
 async fn a_missing_value_is_loaded_once() {
@@ -209,7 +210,7 @@ async fn a_missing_value_is_loaded_once() {
     assert_eq!(cache.get_or_load("third", load(Ok(9))).await.unwrap(), 9);
 }
 
-/// Goal: right after nodes have met, a write waits for the replicas of all, and for no longer than they take.
+/// Goal: right after nodes connect, `confirm` waits for all their replicas, and no longer than necessary.
 // promise: cache.confirm
 #[test]
 fn nodes_that_have_just_met_confirm() {
@@ -225,7 +226,7 @@ fn nodes_that_have_just_met_confirm() {
     });
 }
 
-/// Goal: a cache that is opened knows those that were opened before, and they know it.
+/// Goal: when `open_cache` returns, the new replica and the existing replicas know of each other.
 // promise: cache.confirm
 #[test]
 fn a_cache_is_open_once_connected_nodes_know_it() {
@@ -245,7 +246,7 @@ fn a_cache_is_open_once_connected_nodes_know_it() {
     });
 }
 
-/// Goal: an entry that is read in any way is in use.
+/// Goal: every kind of read resets an entry's idle time.
 // promise: cache.bound
 #[test]
 fn what_is_read_with_others_does_not_go_for_want_of_use() {
@@ -256,7 +257,7 @@ fn what_is_read_with_others_does_not_go_for_want_of_use() {
         set.insert(&1).unwrap();
         cache.put("entry/1", &1).unwrap();
         cache.put("unused", &1).unwrap();
-        // Its end says that enough time has passed.
+        // The eviction of the unused entry shows that enough time has passed.
         until(DEADLINE, async || {
             assert_eq!((set.elements().unwrap().len(), cache.prefix(b"entry/").len()), (1, 1));
             !cache.iter().any(|entry| entry.key() == b"unused")
@@ -266,7 +267,7 @@ fn what_is_read_with_others_does_not_go_for_want_of_use() {
     });
 }
 
-/// Goal: a removal also ends an older value that a node has loaded which is not connected yet.
+/// Goal: a removal also deletes an older value that was loaded by a node which is not connected yet.
 // promise: cache.load
 #[test]
 fn a_removal_before_nodes_meet_reaches_loaded_values() {
@@ -274,13 +275,13 @@ fn a_removal_before_nodes_meet_reaches_loaded_values() {
         let (a, b) = (start(&world, "a").await, start(&world, "b").await);
         let (here, there) = (a.open_cache("c").await.unwrap(), b.open_cache("c").await.unwrap());
         there.get_or_load("key", async { Ok::<_, String>(1) }).await.unwrap();
-        assert!(!here.remove("key"), "there is none yet");
+        assert!(!here.remove("key"), "this node has no such entry yet");
         connect(&a, &b).await;
         until(DEADLINE, async || there.get::<i32>("key") == Ok(None)).await.unwrap();
     });
 }
 
-/// Goal: a write is confirmed by those that are there, and says so if they are too few.
+/// Goal: reachable replicas confirm a write, and `confirm` fails if there are too few of them.
 // promise: cache.confirm
 #[test]
 fn a_majority_confirms_while_one_of_three_is_away() {
@@ -310,7 +311,7 @@ fn a_majority_confirms_while_one_of_three_is_away() {
     });
 }
 
-/// Goal: nobody waits for a node that was shut down in order.
+/// Goal: `confirm` does not wait for a node that has shut down gracefully.
 // promise: cache.confirm
 #[test]
 fn a_node_that_has_left_need_not_confirm() {
@@ -329,7 +330,7 @@ fn a_node_that_has_left_need_not_confirm() {
     });
 }
 
-/// Goal: the same for nodes that come and go in quick succession.
+/// Goal: `confirm` does not wait for nodes that joined and left in quick succession.
 // promise: cache.confirm
 #[test]
 fn nodes_that_come_and_go_leave_nobody_waiting() {
@@ -349,7 +350,7 @@ fn nodes_that_come_and_go_leave_nobody_waiting() {
     });
 }
 
-/// Method: on one thread, the caller gives up when the cache has begun its goodbye.
+/// Method: on a single thread, the caller cancels `close` once the cache has begun to refuse writes.
 #[tokio::test]
 async fn a_close_that_is_given_up_goes_on_and_the_cache_can_be_opened_again() {
     let [a, b] = network::cluster(&MemoryNetwork::default(), ["a", "b"]).await;
@@ -362,13 +363,13 @@ async fn a_close_that_is_given_up_goes_on_and_the_cache_can_be_opened_again() {
     tokio::select! {
         biased;
         () = is_refused => {}
-        closed = here.clone().close() => panic!("not given up: {closed:?}"),
+        closed = here.clone().close() => panic!("the close finished before it could be cancelled: {closed:?}"),
     }
     a.open_cache("c").await.unwrap().put("key", &2).unwrap();
     until(DEADLINE, async || there.get("key") == Ok(Some(2))).await.unwrap();
 }
 
-/// Goal: what a counter had replaced does not come back when the counter ends.
+/// Goal: a value that a counter replaced does not reappear when the counter expires.
 // promise: cache.expiry
 #[test]
 fn a_counter_that_ends_takes_along_what_it_had_replaced() {
@@ -376,7 +377,7 @@ fn a_counter_that_ends_takes_along_what_it_had_replaced() {
         let (a, b) = (start(&world, "a").await, start(&world, "b").await);
         let (here, there) = (a.open_cache("c").await.unwrap(), b.open_cache("c").await.unwrap());
         here.put("key", &5_i64).unwrap();
-        // Of two writes in one millisecond, either may be the later one.
+        // Of two writes in the same millisecond, either may win.
         let begun = tokio::time::Instant::now();
         until(DEADLINE, async || begun.elapsed() > Duration::from_millis(5)).await.unwrap();
         there.increment_with_ttl("key", 1, Duration::from_secs(1)).unwrap();
@@ -387,7 +388,7 @@ fn a_counter_that_ends_takes_along_what_it_had_replaced() {
     });
 }
 
-/// Goal: what nodes add at the same time adds up, elements of sets do not conflict, and a part of a map can go.
+/// Goal: concurrent increments add up, concurrent set insertions do not conflict, and map fields can be removed.
 // promise: cache.types
 #[test]
 fn counters_sets_and_maps_keep_the_changes_of_all() {
@@ -429,7 +430,7 @@ fn counters_sets_and_maps_keep_the_changes_of_all() {
     });
 }
 
-/// Goal: what a bounded cache has no room for is loaded once for all who wait for it too.
+/// Goal: concurrent callers share one load even if the value is too large for the cache's size limit.
 // promise: cache.load
 #[test]
 fn a_value_that_is_not_kept_is_loaded_once() {
@@ -452,7 +453,7 @@ fn a_value_that_is_not_kept_is_loaded_once() {
                 }
             };
             let mut callers: Vec<_> = (0..50).map(|_| Box::pin(load(cache.clone()))).collect();
-            // Each of them has come as far as it can.
+            // Poll each caller until it waits.
             for caller in &mut callers {
                 let waits =
                     std::future::poll_fn(|cx| std::task::Poll::Ready(caller.as_mut().poll(cx)));
@@ -469,7 +470,7 @@ fn a_value_that_is_not_kept_is_loaded_once() {
     });
 }
 
-/// Goal: a value that was put while an older one was loaded stays.
+/// Goal: a value that is written during a load wins over the loaded value.
 // promise: cache.load
 #[test]
 fn what_is_put_is_newer_than_what_is_loaded() {
@@ -481,7 +482,7 @@ fn what_is_put_is_newer_than_what_is_loaded() {
         };
         assert_eq!(cache.get_or_load("key", load).await.unwrap(), 2);
         assert_eq!(cache.get("key"), Ok(Some(2)));
-        // Handles that are left change nothing, and say so.
+        // Leftover handles of a closed cache fail with `NotOpen`.
         let left = cache.clone();
         cache.close().await.unwrap();
         assert!(matches!(left.take::<i32>("key"), Err(CacheError::NotOpen(_))));
@@ -489,7 +490,7 @@ fn what_is_put_is_newer_than_what_is_loaded() {
     });
 }
 
-/// Goal: an entry that is touched lives anew on all nodes, as long as was said.
+/// Goal: setting or clearing an entry's TTL takes effect on all nodes.
 #[test]
 fn an_entry_is_touched_everywhere() {
     simulate(async |world| {
@@ -507,7 +508,7 @@ fn an_entry_is_touched_everywhere() {
     });
 }
 
-/// Goal: whatever the names of sets and maps are, each has its own elements.
+/// Goal: sets and maps never share elements, whatever their names are.
 #[test]
 fn collections_with_zero_bytes_in_their_names_do_not_mix() {
     simulate(async |world| {
@@ -520,7 +521,7 @@ fn collections_with_zero_bytes_in_their_names_do_not_mix() {
     });
 }
 
-/// Goal: a counter that would leave the range of its type says so, and keeps its sum.
+/// Goal: an increment that would overflow fails, and leaves the counter unchanged.
 #[test]
 fn a_counter_at_its_end_refuses_more() {
     simulate(async |world| {
@@ -534,7 +535,7 @@ fn a_counter_at_its_end_refuses_more() {
     });
 }
 
-/// Goal: of many entries of which one is refused, none is put.
+/// Goal: if `put_all` refuses one entry, it writes none.
 #[test]
 fn many_entries_are_put_or_none() {
     simulate(async |world| {
@@ -546,7 +547,7 @@ fn many_entries_are_put_or_none() {
     });
 }
 
-/// Goal: a bounded replica keeps its bound, and takes nothing from others.
+/// Goal: a replica respects its size limit, and its evictions do not affect other replicas.
 // promise: cache.bound
 #[test]
 fn a_bounded_replica_evicts_for_itself_alone() {
@@ -570,7 +571,7 @@ fn a_bounded_replica_evicts_for_itself_alone() {
     });
 }
 
-/// Goal: a stream gives what there is and then each change, and a slow reader all of it once more.
+/// Goal: a stream yields a snapshot and then each change. A reader that lags gets a new snapshot.
 // promise: cache.watch
 #[tokio::test(flavor = "multi_thread")]
 async fn changes_come_as_a_stream() {
@@ -608,7 +609,7 @@ async fn changes_come_as_a_stream() {
     }
 }
 
-/// Sequence: others write while the entries are collected, at first and again when the reader was too slow.
+/// Sequence: a thread writes while the snapshot is collected, both at the start and after the reader has lagged.
 // promise: cache.watch
 #[tokio::test(flavor = "multi_thread")]
 async fn what_changes_while_a_stream_begins_is_not_missed() {
@@ -627,7 +628,7 @@ async fn what_changes_while_a_stream_begins_is_not_missed() {
     let is_begun = Arc::clone(&begun);
     let writer = std::thread::spawn(move || {
         let mut number = 50_001_u32;
-        // More than waits for a reader.
+        // Write more changes than the reader's queue holds.
         while is_begun.load(Ordering::Relaxed) == 0 || number < 500_000 {
             write(&writing, number.wrapping_mul(7919));
             number += 1;
@@ -656,7 +657,7 @@ async fn what_changes_while_a_stream_begins_is_not_missed() {
     }
 }
 
-/// Goal: a stream ends with its cache, and not before what was sent has been read.
+/// Goal: a stream ends when its cache is closed, but only after its queued items have been read.
 #[test]
 fn a_stream_ends_when_its_cache_is_closed() {
     simulate(async |world| {
@@ -674,7 +675,7 @@ fn a_stream_ends_when_its_cache_is_closed() {
     });
 }
 
-/// Goal: the longest time is no special case.
+/// Goal: `Duration::MAX` works like any other duration.
 #[test]
 fn times_may_be_as_long_as_they_can_be() {
     simulate(async |world| {
@@ -696,7 +697,7 @@ fn times_may_be_as_long_as_they_can_be() {
     });
 }
 
-/// Goal: a cache that is closed is empty when it is opened again, and fills from the others.
+/// Goal: a cache that is closed and reopened starts empty, and fills from the other replicas.
 #[test]
 fn a_closed_cache_can_be_opened_again() {
     simulate(async |world| {
@@ -708,7 +709,7 @@ fn a_closed_cache_can_be_opened_again() {
         let handle = here.clone();
         here.close().await.unwrap();
         assert_eq!(handle.put("key", &2), Err(CacheError::NotOpen("c".to_owned())));
-        // Nobody is told that a removal has arrived which was not made.
+        // A removal that was not performed must not be confirmed.
         assert!(!handle.remove("key"));
         let confirmed = handle.confirm(Confirm::All, DEADLINE).await;
         assert_eq!(confirmed, Err(CacheError::NotOpen("c".to_owned())));

@@ -1,4 +1,4 @@
-//! Calls, some at once, each of which has to end in its time.
+//! Makes calls in concurrent batches, and checks that each call finishes in time.
 
 use std::time::{Duration, Instant};
 
@@ -12,10 +12,10 @@ use crate::moves::Moves;
 /// How long a call may take.
 const TIMEOUT: Duration = Duration::from_millis(500);
 
-/// How much later it may end, on a machine that is busy or after the process was stopped.
+/// How far a call may overrun its timeout, on a busy machine or after the process was paused.
 const SLACK: Duration = Duration::from_secs(20);
 
-/// Calls that are made at once. Count.
+/// The number of concurrent calls.
 const AT_ONCE: u64 = 4;
 
 /// One sender's calls to one logger.
@@ -27,7 +27,7 @@ pub(crate) struct Asker {
 }
 
 impl Asker {
-    /// Makes so many calls, or as many as the session lasts.
+    /// Makes `calls` calls, or fewer if the session is lost or a check fails.
     #[expect(clippy::disallowed_methods, reason = "what it measures is real time")]
     pub(crate) async fn ask(self, node: Node, to: Pid<Logger>, calls: u64) -> Asked {
         let (Self { sender, epoch, life, logger }, moves) = (self, Moves::of(&node));
@@ -57,7 +57,7 @@ impl Asker {
                     Some(Err(error)) => {
                         *log.errors.entry(error.kind().to_owned()).or_default() += 1;
                     }
-                    // Said below, or it follows one of which it is.
+                    // This call's reply, or an earlier one, is missing. That is reported below.
                     None => {}
                 }
             }

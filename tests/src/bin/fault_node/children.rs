@@ -1,4 +1,4 @@
-//! A supervisor whose children are on several nodes, and the actor that writes down how they end.
+//! A supervisor whose children run on several nodes, and the actor that records how they exit.
 
 use std::time::{Duration, Instant};
 
@@ -6,7 +6,7 @@ use starlings::prelude::*;
 use starlings::{AnyPid, CallError, Placement, Shutdown, spec_on};
 use starlings_tests::faults::children::{ChildSetup, ChildrenLog, Stop, Word};
 
-/// A child says what it does at its end, to a clerk on the node of its supervisor.
+/// A child that reports the steps of its shutdown to a clerk on its supervisor's node.
 #[derive(Debug)]
 pub(crate) struct Child {
     number: u32,
@@ -27,7 +27,7 @@ impl Child {
         Ok(Self { number, obeys, clerk: cx.node().pid(&clerk) })
     }
 
-    /// Answers: what the asker sent to it before has come.
+    /// A reply proves that everything the caller sent earlier has arrived.
     #[call]
     fn is_there(&self) -> bool {
         true
@@ -43,7 +43,7 @@ impl Child {
     }
 }
 
-/// Children that a test may have.
+/// The most children that a test may have.
 const CHILDREN_MAX: u32 = 9;
 
 fn name(number: u32) -> String {
@@ -55,7 +55,7 @@ pub(crate) fn here(node: &Node) -> Vec<u32> {
     (1..=CHILDREN_MAX).filter(|number| node.whereis(&name(*number)).is_some()).collect()
 }
 
-/// Writes down what children say, and how they end.
+/// Records the children's reports and exit reasons.
 #[derive(Debug, Default)]
 pub(crate) struct Clerk {
     supervisor: Option<AnyPid>,
@@ -70,8 +70,8 @@ impl Clerk {
         Self::default()
     }
 
-    /// Watches a supervisor and its children, until each of them knows: what the supervisor sends to them
-    /// afterwards may overtake what the clerk has sent.
+    /// Monitors a supervisor and its children, and waits until the children's monitors are in place. Otherwise a later
+    /// signal from the supervisor could overtake the clerk's monitor request.
     #[call]
     async fn watch(
         &mut self,
@@ -89,7 +89,7 @@ impl Clerk {
         Ok(())
     }
 
-    /// Tells the supervisor to end.
+    /// Asks the supervisor to stop.
     #[call]
     #[expect(clippy::disallowed_methods, reason = "what it measures is real time")]
     fn end(&mut self, cx: &mut Cx<Self>) {

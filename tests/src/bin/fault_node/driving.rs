@@ -1,4 +1,4 @@
-//! Sends streams of numbered messages, as far as the session lasts.
+//! Sends streams of numbered messages for as long as the session lasts.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -17,25 +17,26 @@ use crate::logger::{Logger, LoggerMessage, LoggerMethods as _};
 use crate::moves::Moves;
 use crate::watcher::{Watcher, WatcherMethods as _};
 
-/// After so many messages of a stream the logger is asked how many have come. Count.
+/// After this many messages of a stream, the sender asks the logger how many have arrived.
 const CONFIRM_EVERY: u64 = 2048;
 
-/// How long that may take: longer than any fault lasts, and than all that is under way on a slow network.
+/// The timeout of that call. It outlasts any fault, and the delivery of everything in flight on a slow network.
 const CONFIRM_TIMEOUT: Duration = Duration::from_secs(120);
 
-/// How often each logger is monitored in each epoch.
+/// The number of monitors on each logger in each epoch.
 const MONITORS: usize = 8;
 
 /// Pairs of actors that are linked in each epoch.
 const TIES: u32 = 12;
 
-/// Calls of each sender to each logger in each epoch, at most.
+/// The most calls from each sender to each logger in each epoch.
 const ASKS_MAX: u64 = 500;
 
-/// Actors that are spawned there in each epoch, monitored, and killed while messages are on their way.
+/// The number of remote actors that are spawned and monitored in each epoch. Half are killed while messages are in
+/// flight.
 const VICTIMS: usize = 16;
 
-/// Sends all that is to be sent, and says what was.
+/// Runs the workload of one epoch, and returns the log of what was sent.
 pub(crate) async fn drive(
     node: Node,
     watcher: Pid<Watcher>,
@@ -76,7 +77,7 @@ pub(crate) async fn drive(
     Driven { epoch, streams: tasks.join_all().await, asks: asks.join_all().await, ties }
 }
 
-/// Spawns actors there, monitors them, and kills every other one.
+/// Spawns actors on the node `there`, monitors them, and kills every second one.
 async fn harm(node: &Node, watcher: &Pid<Watcher>, there: &NodeId) {
     let mut victims = Vec::new();
     for number in 0..VICTIMS {
@@ -100,9 +101,9 @@ struct Stream {
 
 /// Why a stream ends early.
 enum Early {
-    /// Its session was lost.
+    /// The session was lost.
     Failed(String),
-    /// It was not.
+    /// The session was not lost, so a guarantee was violated.
     Broken(String),
 }
 
@@ -148,7 +149,8 @@ impl Stream {
         Sent { sender, logger, accepted, confirmed, failed, broken }
     }
 
-    /// Asks whether all has come so far, twice: who answers the second has answered the first.
+    /// Checks that all messages so far have arrived. It calls twice, so that a reply to the second call exposes a lost
+    /// reply to the first.
     async fn confirm(&self, to: &Pid<Logger>, accepted: u64) -> Result<(), Early> {
         let broken = |what: &str| Err(Early::Broken(what.to_owned()));
         let ask = || to.count((self.sender, self.epoch)).timeout(CONFIRM_TIMEOUT).into_future();

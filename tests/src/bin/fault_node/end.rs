@@ -1,11 +1,11 @@
-//! Actors in pairs, one on each node: linked, monitored, and one of them speaking to the other.
+//! Pairs of actors ("ties"), one on each node. The maker links to and monitors the other, which sends it messages.
 //!
 //! ```text
-//!   maker                                  other
-//!        ── link, monitor ────────────────▶
-//!        ── is_there ─────────────────────▶     answered: both know of the link
-//!        ◀──────────────── word 0, 1, 2 ...     short and long, to its pid and to its name in turns
-//!        ◀──────────────────── exit, down       it ends, is killed, or the session is lost
+//!   maker                                other
+//!     ── link, monitor ────────────────▶
+//!     ── is_there ─────────────────────▶   once it replies, both know of the link
+//!     ◀──────────────── word 0, 1, 2 ...   short and long, alternately by pid and by name
+//!     ◀──────────────────── exit, down     it exits, is killed, or the session is lost
 //! ```
 
 use std::sync::Arc;
@@ -19,12 +19,12 @@ use starlings_tests::faults::{TieEnd, TieId, Tied, Waited};
 use crate::moves::Moves;
 use crate::watcher::{WATCHER, Watcher, WatcherMethods as _};
 
-/// One of a pair. Traps exits, and tells the watcher of its node what it sees.
+/// One actor of a pair. It traps exits, and reports its observations to the watcher on its node.
 #[derive(Debug)]
 pub(crate) struct End {
     tie: TieId,
     log: TieEnd,
-    /// Words that the other one says before it ends by itself.
+    /// The number of messages that the partner sends before it exits normally.
     words: u64,
     watcher: Pid<Watcher>,
     moves: Arc<Moves>,
@@ -40,7 +40,7 @@ impl End {
         Ok(Self { tie, log: TieEnd::default(), words: 0, watcher, moves })
     }
 
-    /// Becomes the maker of the tie.
+    /// Links to and monitors `other`, which makes this actor the maker of the pair.
     #[call]
     fn tie(&mut self, other: AnyPid, words: u64, cx: &mut Cx<Self>) {
         cx.link(&other);
@@ -50,25 +50,26 @@ impl End {
         self.tell();
     }
 
-    /// Whether the other one is there. It asks itself: what it sent to that one before has come then.
+    /// Checks that the partner is alive. This actor makes the call itself, so a reply proves that its link and monitor
+    /// have arrived.
     #[call]
     async fn settle(&mut self, other: AnyPid, cx: &mut Cx<Self>) -> Result<bool, CallError> {
         cx.node().pid::<Self>(&other).is_there().await
     }
 
-    /// Answers: what the asker sent to it before has come.
+    /// A reply proves that everything the caller sent earlier has arrived.
     #[call]
     fn is_there(&self) -> bool {
         true
     }
 
-    /// Whether it knows of the end of the other one, twice: by the link and by the monitor.
+    /// Whether both the link and the monitor have reported the partner's exit.
     #[call]
     fn knows(&self) -> bool {
         self.log.exits > 0 && self.log.downs > 0
     }
 
-    /// Says words from this one up to the last, and then ends, if it is to.
+    /// Sends the messages numbered `from..words`, and then exits if `ends` is set.
     #[cast]
     fn speak(&mut self, to: AnyPid, from: u64, words: u64, ends: bool, cx: &mut Cx<Self>) {
         let (listener, place) = (cx.node().pid::<Self>(&to), cx.node().on(to.node()));
@@ -81,7 +82,7 @@ impl End {
             match said {
                 Ok(()) => {}
                 Err(CastError::Overloaded) => {
-                    // Later; this one can always be told something.
+                    // Retry later. A cast to this actor itself is always accepted.
                     let _ = cx.pid().speak(to, number, words, ends);
                     return;
                 }
@@ -93,7 +94,7 @@ impl End {
         }
     }
 
-    /// The next word of the other one.
+    /// Receives the next message from the partner.
     #[cast]
     fn word(&mut self, number: u64, _bytes: ByteBuf) {
         if number != self.log.words {
@@ -139,41 +140,41 @@ impl End {
     }
 }
 
-/// How a tie comes to its end.
+/// How a link is broken.
 #[derive(Debug, Clone, Copy)]
 enum Fate {
-    /// With the session.
+    /// The session is lost.
     Session,
-    /// The other one ends when it has said all.
+    /// The partner exits after sending all its messages.
     Ends,
-    /// The other one is killed.
+    /// The partner is killed.
     OtherIsKilled,
     /// The maker is killed.
     MakerIsKilled,
 }
 
-/// Words of each tie.
+/// The number of messages that each maker is sent.
 const WORDS: u64 = 300;
 
-/// Bytes of a word that does not fit into a frame.
+/// The size of a message that does not fit into one frame.
 const LONG_BYTES: usize = 100 << 10;
 
-/// The name that the maker of a tie has on its node.
+/// The name under which the maker of a pair is registered on its node.
 fn name(tie: TieId) -> String {
     format!("maker.{}.{}.{}", tie.life, tie.epoch, tie.number)
 }
 
-/// How long the maker may take to say whether the other one is there. Its own call ends much sooner, and who
-/// runs the test looks whether anything moves: only a process that was stopped for long takes a part of it.
+/// The timeout for the maker's `settle`. Its inner call finishes much sooner, and the test detects stalls separately, so
+/// only a process that was paused for a long time uses much of it.
 const SETTLED_WITHIN: Duration = Duration::from_secs(3600);
 
-/// How long an end may take to be told, or the session to be lost. Longer than any fault lasts.
+/// How long it may take until the exit is reported or the session is lost. It outlasts any fault.
 const TOLD_WITHIN: Duration = Duration::from_secs(20);
 
-/// How long it may take when the session is lost: all that hung on it was told before that shows.
+/// The same limit after the session is lost. Its links and monitors have fired before the loss becomes visible.
 const TOLD_AFTERWARDS: Duration = Duration::from_secs(5);
 
-/// Makes one tie with an actor that it spawns there, if there is a session, and ends it.
+/// Spawns an actor on `there`, links a local actor to it, and breaks the link. Returns `None` if the spawn fails.
 pub(crate) async fn make(node: &Node, there: &NodeId, tie: TieId) -> Option<Tied> {
     let fate = match tie.number % 4 {
         0 => Fate::Session,
@@ -189,7 +190,9 @@ pub(crate) async fn make(node: &Node, there: &NodeId, tie: TieId) -> Option<Tied
     let is_settled = match maker.settle(other.any().clone()).timeout(SETTLED_WITHIN).await.unwrap()
     {
         Ok(there) => there,
-        Err(CallError::NoProc) => panic!("it was spawned, and nobody has killed it"),
+        Err(CallError::NoProc) => {
+            panic!("the maker's partner was spawned and never killed, so it must exist")
+        }
         Err(_) => false,
     };
     let _ = other.speak(maker.any().clone(), 0, WORDS, matches!(fate, Fate::Ends));
@@ -207,7 +210,7 @@ pub(crate) async fn make(node: &Node, there: &NodeId, tie: TieId) -> Option<Tied
     Some(Tied { tie, is_settled, is_told, maker_killed, other_ends })
 }
 
-/// Whether it learns of the end in time: the other one ends, or the session does.
+/// Whether the maker is notified in time that its partner has exited or the session is lost.
 async fn is_told(node: &Node, there: &NodeId, maker: &Pid<End>) -> bool {
     let (mut together, mut alone) = (Waited::start(), Waited::start());
     while !maker.knows().await.unwrap() {

@@ -1,5 +1,5 @@
-//! Calls that one sender makes at once to one actor: their answers come in the order of the calls, so an
-//! answer that is missing shows with the next one, and not only when the call is out of time.
+//! Concurrent calls from one sender to one actor. Replies arrive in the order of the calls, so the next reply exposes a
+//! missing one without waiting for a timeout.
 
 use std::future::poll_fn;
 use std::pin::Pin;
@@ -8,25 +8,25 @@ use std::time::{Duration, Instant};
 
 use starlings::{CallError, PendingCall};
 
-/// What came of calls: of each, and which one is still open though a later one is answered.
+/// The outcomes of a batch of calls.
 pub(crate) struct InOrder<R> {
-    /// In the order of the calls; `None` of those that have not ended.
+    /// The outcomes in call order, with `None` for calls that are still pending.
     pub(crate) ended: Vec<Option<Result<R, CallError>>>,
-    /// The place of the first of them whose answer is missing.
+    /// The index of the first call that is pending although a later one has been answered.
     pub(crate) missing: Option<usize>,
 }
 
-/// Waits for calls that have just been sent, in this order, each with this timeout.
+/// Waits for calls that were just sent in this order, each with this timeout.
 ///
-/// It ends with the last of them, or as soon as an answer is missing.
+/// Returns when all have finished, or as soon as a reply is found missing.
 #[expect(clippy::disallowed_methods, reason = "the calls have real time")]
 pub(crate) async fn in_order<R>(mut calls: Vec<PendingCall<R>>, timeout: Duration) -> InOrder<R> {
     let begun = Instant::now();
     let mut ended: Vec<_> = calls.iter().map(|_| None).collect();
-    // With a budget, one that has an answer could look as if it had none.
+    // Under tokio's cooperative budget, an answered call could appear to be pending.
     let missing = tokio::task::unconstrained(poll_fn(|cx| {
         let is_in_time = begun.elapsed() < timeout;
-        // The last one first: if it is answered, those before it are by then.
+        // Poll the last call first: if it has a reply, the earlier replies have arrived too.
         for (call, ended) in calls.iter_mut().zip(&mut ended).rev() {
             if ended.is_none()
                 && let Poll::Ready(outcome) = Pin::new(call).poll(cx)
@@ -36,7 +36,7 @@ pub(crate) async fn in_order<R>(mut calls: Vec<PendingCall<R>>, timeout: Duratio
         }
         let open = ended.iter().position(Option::is_none);
         let answered = ended.iter().rposition(|ended| matches!(ended, Some(Ok(_))));
-        // Whose time is over may have been given up by who was to answer it.
+        // After the timeout, the callee may have dropped the call, so a missing reply proves nothing.
         let missing = open.filter(|open| is_in_time && answered > Some(*open));
         match (open, missing) {
             (None, _) | (_, Some(_)) => Poll::Ready(missing),

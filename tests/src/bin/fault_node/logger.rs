@@ -1,4 +1,4 @@
-//! The actor that takes numbered messages, and checks what it can check itself.
+//! The actor that receives numbered messages, and runs the checks that need no send log.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -9,15 +9,15 @@ use starlings_tests::faults::{Came, LoggerLog, SessionLog, body};
 
 use crate::moves::Moves;
 
-/// More things that must not be are counted no more. Count.
+/// The most violations that a logger records.
 const BROKEN_MAX: usize = 20;
 
-/// Takes numbered messages.
+/// Receives numbered messages.
 #[derive(Debug)]
 pub(crate) struct Logger {
     life: u64,
     sessions: Vec<Session>,
-    /// The number of the next call of each stream, and how many have come.
+    /// For each stream, the number of the next call and the count of calls received.
     asked: BTreeMap<(u32, u32), (u64, u64)>,
     broken: Vec<String>,
     moves: Arc<Moves>,
@@ -26,7 +26,7 @@ pub(crate) struct Logger {
 #[derive(Debug)]
 struct Session {
     peer_life: u64,
-    /// How many have come of each stream: the number of the next one.
+    /// For each stream, the count of messages received, which is also the number of the next one.
     streams: BTreeMap<(u32, u32), u64>,
     ended: Option<String>,
 }
@@ -40,7 +40,7 @@ impl Logger {
         Self { life, sessions, asked: BTreeMap::new(), broken, moves }
     }
 
-    /// The next message of a stream, for an actor of this life.
+    /// Receives the next message of a stream, addressed to the node incarnation `life`.
     #[cast]
     fn take(&mut self, life: u64, stream: (u32, u32), number: u64, bytes: Bytes) {
         self.moves.note();
@@ -59,16 +59,16 @@ impl Logger {
         }
     }
 
-    /// How many messages of a stream have come in this session.
+    /// Returns how many messages of a stream have arrived in this session.
     #[call]
     fn count(&mut self, stream: (u32, u32)) -> u64 {
         self.next(stream).copied().unwrap_or_default()
     }
 
-    /// The next call of a stream. Those before it that have not come have failed.
+    /// Receives the next call of a stream. Gaps are allowed, because earlier calls may have failed.
     #[call]
     fn ask(&mut self, life: u64, stream: (u32, u32), number: u64) -> u64 {
-        // What moves is its answer, where it came from: a call that nobody answers is followed by the next.
+        // The caller counts the reply as progress. Counting here would hide lost replies, since new calls keep coming.
         let (next, count) = self.asked.entry(stream).or_default();
         let was = *next;
         (*next, *count) = (number + 1, *count + 1);
@@ -112,7 +112,7 @@ impl Logger {
     }
 }
 
-/// What a call is answered with: not what any other one is.
+/// The reply to a call, which differs from the reply to any other call.
 pub(crate) fn answer(life: u64, stream: (u32, u32), number: u64) -> u64 {
     body::stream(stream.0, stream.1, life).rotate_left(17) ^ number
 }

@@ -1,7 +1,7 @@
-//! A node that logs what it is sent, and sends what it is told to: see `starlings_tests::faults`.
+//! A node that logs the messages it receives and sends messages on command: see `starlings_tests::faults`.
 //!
-//! The first argument is a [`Setup`] in JSON. Commands come on stdin, one a line of JSON; each is carried
-//! out beside the others. It ends with its input.
+//! The first argument is a [`Setup`] in JSON. Commands arrive on stdin, one line of JSON each, and run concurrently. The
+//! program exits when stdin is closed.
 
 #![expect(clippy::unwrap_used, reason = "a helper of tests is a test too")]
 
@@ -30,7 +30,7 @@ use logger::{Logger, LoggerMethods as _};
 use moves::Moves;
 use watcher::{WATCHER, Watcher, WatcherMethods as _};
 
-/// What all commands share.
+/// The state that all commands share.
 #[derive(Clone)]
 struct Harness {
     node: Node,
@@ -59,7 +59,7 @@ async fn main() {
     harness.node.shutdown().await;
 }
 
-/// Has a panic of any task end the process: the command that the task belongs to would never be answered.
+/// Makes a panic in any task exit the process. Otherwise the task's command would never be answered.
 fn end_by_panics() {
     let report = std::panic::take_hook();
     std::panic::set_hook(Box::new(move |panic| {
@@ -68,7 +68,7 @@ fn end_by_panics() {
     }));
 }
 
-/// Messages belong to traces, which go nowhere.
+/// Turns on message tracing, and discards the output.
 fn trace_messages() {
     let wanted = EnvFilter::new(format!("{TRACE_TARGET}=trace"));
     tracing_subscriber::fmt().with_env_filter(wanted).with_writer(std::io::sink).init();

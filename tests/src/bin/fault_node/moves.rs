@@ -1,5 +1,4 @@
-//! Whether anything moves, and what is waited for: so that a test can tell that all is quiet and something
-//! is open all the same.
+//! Tracks progress and pending operations, so that a test can detect a stall: an operation is pending but nothing moves.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -7,10 +6,10 @@ use std::sync::{Arc, Mutex};
 
 use starlings::Node;
 
-/// Of open things, so many are named. Count.
+/// The most pending operations that are reported.
 const NAMED_MAX: usize = 20;
 
-/// What has moved on a node, and what is open there.
+/// A node's progress counter and pending operations.
 #[derive(Debug, Default)]
 pub(crate) struct Moves {
     count: AtomicU64,
@@ -18,7 +17,7 @@ pub(crate) struct Moves {
     opened: AtomicU64,
 }
 
-/// Something that is waited for, until it is dropped.
+/// Marks an operation as pending until this guard is dropped.
 #[must_use]
 pub(crate) struct Open {
     moves: Arc<Moves>,
@@ -26,24 +25,24 @@ pub(crate) struct Open {
 }
 
 impl Moves {
-    /// Those of this node.
+    /// Returns the tracker of this node.
     pub(crate) fn of(node: &Node) -> Arc<Self> {
         node.extension(Self::default)
     }
 
-    /// Something has come or has been sent. Who gives up waiting moves nothing.
+    /// Records that something was sent or received. A timeout does not count as progress.
     pub(crate) fn note(&self) {
         self.count.fetch_add(1, Ordering::Relaxed);
     }
 
-    /// This is waited for from now on.
+    /// Registers a pending operation.
     pub(crate) fn open(self: &Arc<Self>, what: String) -> Open {
         let number = self.opened.fetch_add(1, Ordering::Relaxed);
         self.open.lock().unwrap().insert(number, what);
         Open { moves: Arc::clone(self), number }
     }
 
-    /// How much has moved, and what is open.
+    /// Returns the progress counter and the first pending operations.
     pub(crate) fn look(&self) -> (u64, Vec<String>) {
         let open = self.open.lock().unwrap();
         let open = open.values().take(NAMED_MAX).cloned().collect();

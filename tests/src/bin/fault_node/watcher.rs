@@ -6,16 +6,16 @@ use starlings::prelude::*;
 use starlings::{AnyPid, MonitorRef};
 use starlings_tests::faults::{TieEnd, TieId, WatchLog};
 
-/// What it is registered as.
+/// The watcher's registered name.
 pub(crate) const WATCHER: &str = "watcher";
 
-/// Of monitors that are open, so many are named. Count.
+/// The most open monitors that a report lists.
 const NAMED_MAX: usize = 10;
 
-/// Monitors what it is told to, and is told by the ends of pairs what they see.
+/// Monitors the pids that it is given, and collects the observations of the linked pairs.
 #[derive(Debug, Default)]
 pub(crate) struct Watcher {
-    /// Whom, and whether the session that it was made in is known to have been there afterwards.
+    /// The target of each open monitor, and whether the session is known to have been up after the monitor was created.
     open: BTreeMap<MonitorRef, (AnyPid, bool)>,
     ended: BTreeSet<MonitorRef>,
     ties: BTreeMap<(TieId, bool), TieEnd>,
@@ -41,8 +41,8 @@ impl Watcher {
         made
     }
 
-    /// The other node has answered since these were made. A monitor that is made when the session has
-    /// ended, and its `NodeDown` waits here already, ends after that.
+    /// Records that the other node has replied since these monitors were created. Only such monitors must fire before
+    /// `NodeDown`: one that is created while `NodeDown` is already in this mailbox fires after it.
     #[call]
     fn settle(&mut self, made: Vec<MonitorRef>) {
         for monitor in made {
@@ -60,7 +60,7 @@ impl Watcher {
         WatchLog { ties: ties.collect(), open: open.collect(), ..self.log.clone() }
     }
 
-    /// What one end of a pair has seen so far.
+    /// Records what one actor of a pair has observed so far.
     #[cast]
     fn saw(&mut self, tie: TieId, end: TieEnd) {
         self.ties.insert((tie, end.is_maker), end);

@@ -47,7 +47,7 @@ impl Lists {
         committed.await
     }
 
-    /// `number` is that of the request.
+    /// `number` is the request's number, which selects a unique marker row.
     pub(crate) async fn read(
         &self,
         source: Source,

@@ -1,4 +1,4 @@
-//! The oracle has been seen to complain of each thing that it is there for.
+//! Checks that the oracle reports each kind of violation that it is meant to detect.
 
 use super::*;
 use crate::faults::{Asked, SessionLog, TieId};
@@ -13,7 +13,7 @@ fn session(streams: &[(u32, u64)]) -> SessionLog {
     SessionLog { peer_life: 1, streams: streams.iter().map(came).collect(), ended: None }
 }
 
-/// What the oracle says of these epochs and sessions.
+/// Returns the oracle's complaints about these epochs and sessions.
 fn judged(epochs: Vec<Sent>, sessions: Vec<SessionLog>, watcher: WatchLog) -> Vec<String> {
     let streams = |sent| vec![sent];
     let (asks, ties) = (Vec::new, Vec::new);
@@ -62,7 +62,7 @@ fn everything_else_is() {
     assert_eq!(judged(vec![], vec![], watcher).len(), 1);
 }
 
-/// What the oracle says of some calls, of which so many came.
+/// Counts the oracle's complaints about calls of which the logger received `count`.
 fn asked(asked: Asked, count: u64) -> usize {
     let driven = Driven { epoch: 3, streams: vec![], asks: vec![asked], ties: vec![] };
     let came = vec![Came { sender: 0, epoch: 3, count }];
@@ -78,16 +78,16 @@ fn calls_end_once_and_are_carried_out_once() {
     for count in 3..=5 {
         assert_eq!(asked(log(5), count), 0);
     }
-    assert_eq!(asked(log(5), 2), 1, "an answer that nobody gave");
-    assert_eq!(asked(log(5), 6), 1, "more than were asked");
-    assert_eq!(asked(log(6), 5), 1, "one that has not ended");
-    assert_eq!(asked(log(4), 4), 1, "one that has ended twice");
+    assert_eq!(asked(log(5), 2), 1, "a reply that the logger never sent");
+    assert_eq!(asked(log(5), 6), 1, "more calls received than made");
+    assert_eq!(asked(log(6), 5), 1, "a call that never finished");
+    assert_eq!(asked(log(4), 4), 1, "a call that finished twice");
     let broken = vec!["late".to_owned()];
     assert_eq!(asked(Asked { broken, ..log(5) }, 5), 1);
 }
 
-/// What the oracle says of a link: which of its ends are killed, whether both knew of it, the exits and
-/// downs of the maker, and the exits of the other one.
+/// Counts the oracle's complaints about a link. The arguments say which actors were killed, whether both knew of the
+/// link, how many exits and downs the maker received, and how many exits its partner received.
 fn tied(killed: (bool, bool), is_settled: bool, maker: (u32, u32), other: u32) -> usize {
     let tie = TieId { life: 1, epoch: 0, number: 0 };
     let (maker_killed, other_ends) = killed;
@@ -160,7 +160,7 @@ fn what_nothing_mends_is_said_at_once() {
     assert_eq!(violations(&log), ["logger 0: twice", "watcher: again"]);
 }
 
-/// What the oracle says of an epoch at once, which it says at the end too.
+/// Returns the immediate complaint about an epoch, and checks that the final verdict includes it.
 fn broken_of(driven: &Driven) -> Vec<String> {
     let received = NodeLog { loggers: vec![LoggerLog::default()], watcher: WatchLog::default() };
     let driven = std::slice::from_ref(driven);

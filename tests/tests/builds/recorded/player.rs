@@ -1,4 +1,4 @@
-//! A node without services of its own: it says what it is told to, and keeps what it hears.
+//! A node with stub services, which sends the messages that it is given and records those that it receives.
 
 use std::sync::{Arc, Mutex};
 
@@ -19,10 +19,10 @@ pub(super) const NAMES: &str = "starlings.names/default";
 pub(super) const FANOUT: &str = "starlings.fanout";
 pub(super) const MESH: &str = "starlings.mesh";
 
-/// The services that a node says it runs.
+/// The services that a node announces.
 pub(super) const SERVICES: [&str; 4] = [GROUPS, NAMES, FANOUT, MESH];
 
-/// Keeps what a service hears.
+/// Records the messages that a service receives.
 #[derive(Debug)]
 struct Tape {
     name: &'static str,
@@ -104,12 +104,12 @@ impl Player {
         cast(&self.node, to.name(), service, batch.clone()).unwrap();
     }
 
-    /// Answers every question so from now on.
+    /// Sets the reply to all later requests.
     pub(super) fn answers(&self, answer: &Bytes) {
         self.tapes.iter().for_each(|tape| *tape.answer.lock().unwrap() = answer.clone());
     }
 
-    /// What it has heard, each message once, with the name of the service.
+    /// Returns the distinct messages received, each with the name of its service.
     pub(super) fn heard(&self) -> Vec<(String, Bytes)> {
         let mut all = Vec::new();
         for tape in &self.tapes {
@@ -123,7 +123,7 @@ impl Player {
         all
     }
 
-    /// The last question.
+    /// Returns the last request received.
     pub(super) fn asked(&self) -> Option<Bytes> {
         self.tapes.iter().find_map(|tape| tape.asked.lock().unwrap().last().cloned())
     }

@@ -1,4 +1,4 @@
-//! Writes down what a node of this build says.
+//! Records the messages that a node of this build sends.
 
 use std::fmt::Write as _;
 use std::time::Duration;
@@ -25,16 +25,16 @@ use super::{PATIENCE, WORKERS, Worker, WorkerMessage, folder, start, view};
 /// A name that the recorded node owns at the end.
 pub(super) const OWNED: &str = "boss";
 
-/// A name that it has asked another node to give up, and was asked to give up itself.
+/// A name that the recorded node first asks another node to unregister, and is then asked to unregister itself.
 pub(super) const ASKED: &str = "theirs";
 
-/// A name that two other nodes claim, which do not see each other.
+/// A name that is claimed by two other nodes, which are not connected to each other.
 const CONTESTED: &str = "deputy";
 
-/// A group and a name that come after all others.
+/// The group and the name that are registered last, to mark the end of the recording.
 const LAST: &str = "last";
 
-/// What a machine says to a node that it meets, or has met.
+/// Returns the messages that a state machine sends to a new or an existing peer.
 fn said<M: Machine>(machine: &mut M, to: &Node, is_new: bool) -> Vec<Bytes> {
     let (home, mut outbox) = (home_of(to), Vec::new());
     if is_new {
@@ -49,7 +49,7 @@ fn home_of(node: &Node) -> AnyPid {
     AnyPid::unbound(node.instance().clone(), 0)
 }
 
-/// The facts that the player has been told of in all.
+/// Returns all facts that the player has received.
 fn told<V: DeserializeOwned>(player: &Player, service: &str) -> Vec<(FactKey, Option<V>)> {
     let (mut reading, mut facts) = (Reading::default(), Vec::new());
     for (_, bytes) in player.heard().iter().filter(|(of, _)| of == service) {
@@ -61,7 +61,7 @@ fn told<V: DeserializeOwned>(player: &Player, service: &str) -> Vec<(FactKey, Op
     facts
 }
 
-/// Whether the player was told how long claims have stood, of claims that two others see, and of another node.
+/// Whether the player has received the ages of claims, the claims that other nodes see, and news of a third node.
 fn is_complete(player: &Player) -> bool {
     let facts = told::<Fact>(player, NAMES);
     let has = |is_it: fn(&Fact) -> bool| facts.iter().filter_map(|(_, it)| it.as_ref()).any(is_it);
@@ -71,15 +71,15 @@ fn is_complete(player: &Player) -> bool {
         && knows_more
 }
 
-/// Whether the player was told of the last change.
+/// Whether the player has received the last change.
 fn is_settled(player: &Player) -> bool {
     let of_groups = told::<Metadata>(player, GROUPS).iter().any(|((_, group), _)| *group == LAST);
     of_groups && told::<Fact>(player, NAMES).iter().any(|((_, name), _)| *name == LAST)
 }
 
-/// Goal: later builds can be tested against what this one says.
-/// Method: with `STARLINGS_RECORD=COMMIT`, a node with members and names of all kinds meets a player, which keeps
-/// all that it hears. The file is then played back by the other test.
+/// Goal: later builds can be tested against the messages of this build.
+/// Method: with `STARLINGS_RECORD=COMMIT`, a node with all kinds of group members and names connects to a player, which
+/// records everything that it receives. The playback test then reads the file.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn this_build_is_recorded_if_that_is_asked_for() {
     let Ok(commit) = std::env::var("STARLINGS_RECORD") else { return };
@@ -108,7 +108,7 @@ async fn this_build_is_recorded_if_that_is_asked_for() {
     }
     third.names().register(CONTESTED, &third.spawn::<Worker>(()).await.unwrap()).unwrap();
     says(NAMES, said(&mut names, &writer, true));
-    // Without an address of its own, the player is told of the others.
+    // The player announces no address of its own, so the writer tells it about the other nodes.
     says(MESH, vec![Batch::of(1, Need::Required, &(None::<String>, false))]);
 
     let workers = [writer.spawn::<Worker>(()).await.unwrap(), writer.spawn(()).await.unwrap()];
@@ -127,7 +127,7 @@ async fn this_build_is_recorded_if_that_is_asked_for() {
     until(PATIENCE, async || writer.groups().snapshot(WORKERS).nodes().count() == 2).await.unwrap();
     assert_eq!(writer.groups().cast_all::<Worker>(WORKERS, &cast), Ok(2));
 
-    // The player does not understand it, so the name stays until the player gives it up.
+    // The player does not understand the request, so the name stays until the player unregisters it.
     assert!(writer.names().unregister(ASKED).await.is_err());
     let question = player.asked().unwrap();
     names.unregister(now, &key(ASKED), &mut Vec::new()).unwrap();

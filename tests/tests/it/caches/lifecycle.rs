@@ -25,7 +25,7 @@ async fn poll_once<F: Future>(mut future: Pin<&mut F>) -> Poll<F::Output> {
     poll_fn(|cx| Poll::Ready(future.as_mut().poll(cx))).await
 }
 
-/// What a new node finds in the file of a cache.
+/// Returns the value that a new node finds in a cache's file.
 async fn stored(node: Node, name: &str, file: &Path, key: &str) -> Option<u32> {
     let value = node.open_cache(name).stored_in(file).await.unwrap().get(key).unwrap();
     node.shutdown().await;
@@ -49,7 +49,7 @@ async fn kill(node: &Node, pid: &AnyPid) {
     ended.await;
 }
 
-/// Stops the server of the cache `c`, so that its node takes no writes of peers until the returned future is awaited.
+/// Stops the server of the cache `c`, so that its node accepts no writes from peers until the returned future is awaited.
 async fn stop_server(node: &Node) -> impl Future<Output = ()> + use<> {
     let supervisor = node.pid::<Supervisor>(&node.whereis("starlings.caches").unwrap());
     supervisor.terminate_child("server/c".to_owned()).await.unwrap().unwrap();
@@ -280,7 +280,10 @@ fn a_shutdown_waits_for_a_closing_that_is_under_way() {
         here.put("key", &1).unwrap();
         let closing = world.spawn(here.clone().close());
         refuses_writes(&here).await;
-        assert!(timeout(Duration::from_secs(1), a.shutdown()).await.is_err(), "it did not wait");
+        assert!(
+            timeout(Duration::from_secs(1), a.shutdown()).await.is_err(),
+            "the shutdown did not wait for the close"
+        );
         restart.await;
         a.shutdown().await;
         assert_eq!((closing.await.unwrap(), there.get("key")), (Ok(()), Ok(Some(1))));
@@ -312,7 +315,7 @@ fn a_kill_before_or_during_a_shutdown_loses_no_write() {
                 ended.await;
                 restart.await;
                 a.shutdown().await;
-                // So that neither value can come from the other node after the restart.
+                // Partition the nodes, so that neither can get the value from the other after the restart.
                 sever(&world, &a, &b);
                 let a = start(&world, "a").await;
                 let found = (there.get::<u32>("key"), stored(a, "c", &file, "key").await);
