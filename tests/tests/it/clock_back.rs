@@ -1,4 +1,4 @@
-//! A node that restarts after its clock was set back, so that its incarnation is below the one before.
+//! A node that restarts after its clock was set back, so that its incarnation number is lower than the previous one.
 
 use std::sync::Arc;
 
@@ -20,7 +20,7 @@ impl Worker {
     }
 }
 
-/// One life of the node `b@h`, with names and groups.
+/// Starts one incarnation of the node `b@h`, with names and groups.
 async fn live(network: &MemoryNetwork, incarnation: u64) -> Node {
     let instance =
         NodeInstance { node: "b@h".parse().unwrap(), incarnation: Incarnation(incarnation) };
@@ -35,8 +35,8 @@ async fn live(network: &MemoryNetwork, incarnation: u64) -> Node {
     node
 }
 
-/// Sequence: a node shares a name and a member, its session ends, and it comes back with the lowest incarnation that
-/// there is. The others see what it shares when it has connected, and it sees what they share.
+/// Sequence: a node publishes a name and a group member, its session ends, and it returns with the lowest possible
+/// incarnation number. Once it has connected, it and its peer see each other's entries.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_node_whose_clock_was_set_back_shares_names_and_groups() {
     for ends_in_order in [true, false] {

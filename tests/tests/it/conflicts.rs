@@ -1,4 +1,4 @@
-//! What happens to an actor that loses its name: two nodes that did not see each other have one each, and meet.
+//! Name conflicts: two disconnected nodes each register the same name, and then connect.
 
 use std::future::ready;
 use std::sync::{Arc, Mutex};
@@ -14,7 +14,7 @@ use crate::simulated::{simulate, start};
 
 const NAME: &str = "leader";
 
-/// Has clients, which must not be lost.
+/// An actor with a list of clients, which must not be lost.
 struct Leader {
     clients: Vec<String>,
     conflicts: usize,
@@ -59,7 +59,8 @@ async fn apart(world: &World) -> [Node; 2] {
     [start(world, "a").await, start(world, "b").await]
 }
 
-/// Two nodes meet, each with a leader that has claimed the name in this way. Gives the winner, then the loser.
+/// Connects two nodes whose leaders have each claimed the name with the options of `claim`. Returns the winner, then the
+/// loser.
 async fn meet(nodes: [Node; 2], claim: impl Fn(Claim) -> Claim) -> [Place; 2] {
     let mut places = Vec::new();
     for node in &nodes {
@@ -71,7 +72,7 @@ async fn meet(nodes: [Node; 2], claim: impl Fn(Claim) -> Claim) -> [Place; 2] {
     let owner = |node: &Node| node.names().whereis(NAME);
     on_all(&nodes, |node| owner(node).is_some() && owner(node) == owner(&nodes[0])).await;
     places.sort_by_key(|place| Some(place.leader.any()) != owner(&nodes[0]).as_ref());
-    places.try_into().unwrap_or_else(|_| unreachable!("there are two"))
+    places.try_into().unwrap_or_else(|_| unreachable!("there are exactly two nodes"))
 }
 
 // promise: name.loser
@@ -111,7 +112,7 @@ fn what_the_loser_knows_reaches_the_winner() {
     });
 }
 
-/// Goal: a function of the program decides, once, for the loser alone.
+/// Goal: the `resolve` callback runs once, and only for the loser.
 // promise: name.resolve
 #[test]
 fn the_program_may_keep_the_loser() {
@@ -126,7 +127,7 @@ fn the_program_may_keep_the_loser() {
         })
         .await;
         until(DEADLINE, async || !asked.lock().unwrap().is_empty()).await.unwrap();
-        // What it decided takes no time: had the loser been ended, it would not answer again and again.
+        // The decision takes effect at once, so a loser that had been stopped would not answer all these calls.
         for _ in 0..100 {
             assert_eq!(loser.leader.conflicts().await, Ok(0));
         }
@@ -138,9 +139,11 @@ fn the_program_may_keep_the_loser() {
 // promise: name.resolve
 #[tokio::test(flavor = "multi_thread")]
 async fn a_loser_whose_function_fails_ends() {
-    // Not in a world, which fails at the panic of a task that belongs to no actor.
+    // This does not run in a simulated world, which fails the test when a task outside any actor panics.
     let network = MemoryNetwork::default();
     let nodes = [network::start(&network, "a").await, network::start(&network, "b").await];
-    let [_, loser] = meet(nodes, |claim| claim.resolve(async |_, _| panic!("no idea"))).await;
+    let [_, loser] =
+        meet(nodes, |claim| claim.resolve(async |_, _| panic!("the callback fails on purpose")))
+            .await;
     assert_eq!(loser.end.await.reason.kind(), "NameConflict");
 }

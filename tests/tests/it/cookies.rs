@@ -22,7 +22,7 @@ async fn are_one(nodes: &[Node]) {
     }
 }
 
-/// Goal: three rolling restarts give a cluster another cookie, and none parts it.
+/// Goal: three rolling restarts rotate a cluster's cookie without splitting the cluster.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_cluster_changes_its_cookie_and_stays_one() {
     let names = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap();

@@ -38,7 +38,7 @@ async fn yields(rounds: Pin<Box<dyn Future<Output = ()> + '_>>) -> bool {
     poll_fn(|cx| Poll::Ready(rounds.as_mut().poll(cx).is_pending())).await
 }
 
-/// The source text of each future whose loop never yields.
+/// Returns the source text of each future whose loop never yields.
 macro_rules! starving {
     ($($future:expr,)*) => {{
         let mut starving = Vec::<&str>::new();

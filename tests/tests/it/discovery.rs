@@ -1,4 +1,4 @@
-//! Nodes that find each other, as processes.
+//! Discovery, mostly tested with nodes in separate processes.
 
 use std::net::TcpListener;
 use std::process::{Command, Stdio};
@@ -27,7 +27,7 @@ fn start(name: &str, options: &[&str], names: &str) -> Shell {
     Shell::start_named(name, options, COOKIE, ("off", Stdio::null()), names)
 }
 
-/// Goal: nodes of one machine connect by their names alone, also after the one has ended that served the names.
+/// Goal: nodes on one machine connect by name alone, even after the node that ran the port mapper has exited.
 // promise: node.machine
 #[test]
 fn a_name_is_enough_on_one_machine() {
@@ -39,14 +39,14 @@ fn a_name_is_enough_on_one_machine() {
     assert_eq!(b.refused("connect nobody@localhost"), "NoAddress");
     first.ok("quit");
     drop(first);
-    // On a busy machine, b may take some time to register with the next one.
+    // On a busy machine, `b` may take some time to register with the next port mapper.
     c.until("connect b@localhost", &json!(true));
     let mut again = start("a@localhost", &[], &names);
     again.until("connect c@localhost", &json!(true));
     b.until("nodes", &json!(["a@localhost", "c@localhost"]));
 }
 
-/// Goal: nodes that start at the same moment, and are told nothing but how to look, all find each other.
+/// Goal: nodes that start at the same moment, configured only with a discovery strategy, all find each other.
 // promise: node.discovery
 #[test]
 fn nodes_that_start_together_find_each_other() {
@@ -62,7 +62,7 @@ fn nodes_that_start_together_find_each_other() {
     c.until("nodes", &json!(["a@localhost", "b@localhost"]));
 }
 
-/// Goal: while the process that serves the names is stopped, the others find each other, and new ones too.
+/// Goal: while the process that runs the port mapper is paused, existing and new nodes still find each other.
 #[test]
 fn a_stopped_process_hides_no_other() {
     let names = free();
@@ -81,7 +81,7 @@ fn a_stopped_process_hides_no_other() {
     signal(&first, "-CONT");
 }
 
-/// Goal: of nodes with different cookies on one machine, the log names each once, and `connect` says why.
+/// Goal: a node on the same machine with a different cookie is logged once, and `connect` reports the mismatch.
 #[test]
 fn another_cookie_on_the_machine_is_named() {
     let (names, folder) = (free(), tempfile::tempdir().unwrap());
@@ -99,7 +99,7 @@ fn another_cookie_on_the_machine_is_named() {
     );
     let error = a.ask("connect b@localhost").unwrap_err();
     assert!(error["message"].as_str().unwrap().contains("the cookies differ"), "{error}");
-    // The second one is seen by a later look than the first.
+    // A later poll discovers `c`. That poll must not log `b` again.
     let mut lines = Vec::new();
     let mut until_named = |peer: &str| {
         let deadline = Instant::now() + DEADLINE;
@@ -115,7 +115,7 @@ fn another_cookie_on_the_machine_is_named() {
     assert_eq!(until_named("peer=c@localhost"), 1);
 }
 
-/// Goal: each strategy can be given as a value too, and says its URL.
+/// Goal: each strategy can also be constructed as a value, which reports the equivalent URL.
 #[test]
 fn strategies_are_values_too() {
     let named: [(&dyn DiscoveryStrategy, &str); 8] = [
@@ -133,7 +133,7 @@ fn strategies_are_values_too() {
     }
 }
 
-/// Goal: nodes that listen on all interfaces find those of their own machine too, if they look for them.
+/// Goal: nodes that listen on all interfaces find the nodes on their own machine with the `machine:` strategy.
 // promise: node.machine
 #[tokio::test(flavor = "multi_thread")]
 async fn nodes_on_all_interfaces_find_those_of_their_machine() {
@@ -146,8 +146,8 @@ async fn nodes_on_all_interfaces_find_those_of_their_machine() {
     until(DEADLINE, async || b.nodes() == [a.name().clone()]).await.unwrap();
 }
 
-/// Goal: a file of hosts is followed. A node that is killed is found again where the file says, and an address that is
-/// wrong is named and does not part anybody.
+/// Goal: discovery follows changes to a hosts file. A killed node is found again at its new address, and an invalid
+/// address is reported without disconnecting any node.
 #[test]
 fn a_file_of_hosts_is_followed() {
     let folder = tempfile::tempdir().unwrap();
@@ -173,7 +173,7 @@ fn a_file_of_hosts_is_followed() {
     assert_eq!(a.ok("nodes"), json!(["b@localhost"]));
 }
 
-/// Goal: a name of the DNS leads to the nodes behind it.
+/// Goal: discovery finds the nodes that a DNS name resolves to.
 #[test]
 fn a_name_of_the_dns_is_looked_up() {
     let b = start("b@localhost", &[], "off");
@@ -186,7 +186,7 @@ fn a_name_of_the_dns_is_looked_up() {
     assert_eq!(known[0]["error"], json!(null));
 }
 
-/// Three network namespaces on one bridge, as containers have them; deleted when this is dropped.
+/// Three network namespaces on one bridge, like containers. They are deleted on drop.
 struct Containers(Vec<String>);
 
 impl Containers {
@@ -250,7 +250,7 @@ fn nodes_in_containers_become_one_mesh() {
     }
 }
 
-/// Sequence: two hosts have 45 networks of containers each, and the network between them comes last.
+/// Sequence: two hosts have 45 container networks each, and the network between the hosts is created last.
 #[test]
 fn multicast_is_heard_on_more_than_twenty_interfaces() {
     let name = |at| format!("starlings-{}-many-{at}", std::process::id());

@@ -1,4 +1,4 @@
-//! Caches on disc.
+//! Caches that are stored on disk.
 
 mod formats;
 
@@ -21,7 +21,7 @@ async fn saved(cache: &Cache) {
     assert_eq!(cache.stats().unsaved, 0);
 }
 
-/// Sequence: a node is shut down, others write and remove meanwhile, and it comes back with its file.
+/// Sequence: a node shuts down, another node writes and removes entries, and the first node returns with its file.
 // promise: cache.durable
 #[tokio::test(flavor = "multi_thread")]
 async fn a_node_comes_back_with_its_entries_and_gets_what_changed() {
@@ -42,7 +42,7 @@ async fn a_node_comes_back_with_its_entries_and_gets_what_changed() {
     there.put("key-2", &"changed").unwrap();
     there.put("later", &1).unwrap();
 
-    // Another process would be the next life of the node.
+    // A new node stands in for the restarted process.
     let a = node(&network, "a").full_mesh(false).start().await.unwrap();
     let here = open(&a, &file).await.unwrap();
     assert_eq!((here.get("key-7"), here.get("key-1")), (Ok(Some(7)), Ok(Some(1))));
@@ -56,7 +56,7 @@ async fn a_node_comes_back_with_its_entries_and_gets_what_changed() {
     until(DEADLINE, async || there.contains("own") && there.len() == here.len()).await.unwrap();
 }
 
-/// Goal: a file that cannot be used is refused by its name, and left as it is.
+/// Goal: an unusable file is refused with an error that names it, and is left unchanged.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_file_that_is_torn_or_of_another_cache_is_refused() {
     let (network, folder) = (MemoryNetwork::default(), tempfile::tempdir().unwrap());
@@ -84,7 +84,7 @@ async fn a_file_that_is_torn_or_of_another_cache_is_refused() {
         std::fs::write(&file, bytes).unwrap();
         let why = refused(open(&a, &file).await);
         assert!(why.contains("move it away") && !why.contains('\n'), "{what}: {why}");
-        assert_eq!(std::fs::read(&file).unwrap(), bytes, "{what}: it is left as it was");
+        assert_eq!(std::fs::read(&file).unwrap(), bytes, "{what}: the file must be unchanged");
     }
     std::fs::write(&file, whole).unwrap();
     assert_eq!(open(&a, &file).await.unwrap().get("key"), Ok(Some(1)));
@@ -92,7 +92,7 @@ async fn a_file_that_is_torn_or_of_another_cache_is_refused() {
     assert!(matches!(nowhere, Err(CacheError::Storage { .. })));
 }
 
-/// Goal: whichever page is lost, nothing wrong is read, and the file is left as it is.
+/// Goal: whichever page is zeroed, no wrong data is read, and a refused file is left unchanged.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_file_with_an_empty_page_is_refused_or_does_not_need_it() {
     let folder = tempfile::tempdir().unwrap();
@@ -117,7 +117,10 @@ async fn a_file_with_an_empty_page_is_refused_or_does_not_need_it() {
             }
             Err(CacheError::Storage { why, .. }) => {
                 assert!(why.contains("move it away") && !why.contains('\n'), "{page}: {why}");
-                assert!(std::fs::read(&file).unwrap() == bytes, "{page}: it is left as it was");
+                assert!(
+                    std::fs::read(&file).unwrap() == bytes,
+                    "{page}: the file must be unchanged"
+                );
                 refused += 1;
             }
             Err(other) => panic!("{other}"),
@@ -126,7 +129,7 @@ async fn a_file_with_an_empty_page_is_refused_or_does_not_need_it() {
     assert!(refused > 10, "{refused}");
 }
 
-/// Race: an entry that was put while the cache is closed is in the file, or the put was refused.
+/// Race: a `put` that runs concurrently with `close` is either saved in the file or refused.
 // promise: cache.durable
 #[tokio::test(flavor = "multi_thread")]
 async fn what_is_put_while_a_cache_is_closed_is_saved() {
@@ -147,7 +150,7 @@ async fn what_is_put_while_a_cache_is_closed_is_saved() {
     }
 }
 
-/// Goal: what a node wrote before it was started again is confirmed by those that have it.
+/// Goal: `confirm` also covers writes from before the cache was reopened from its file.
 // promise: cache.confirm
 #[tokio::test(flavor = "multi_thread")]
 async fn what_was_written_before_a_restart_is_confirmed() {
@@ -163,7 +166,7 @@ async fn what_was_written_before_a_restart_is_confirmed() {
     assert_eq!(there.len(), 20_000);
 }
 
-/// Goal: what `saved` has waited for outlives the process, and nobody else reads it.
+/// Goal: changes that `saved` has waited for survive a crash, and other users cannot read the file.
 // promise: cache.saved
 #[tokio::test(flavor = "multi_thread")]
 async fn what_is_saved_is_on_disc() {
@@ -177,7 +180,8 @@ async fn what_is_saved_is_on_disc() {
         } else {
             cache.saved().await.unwrap();
         }
-        // As a process that is killed leaves it. The next save begins in 200 ms at the earliest, or finds nothing.
+        // The copy is what a killed process would leave. The next save starts after 200 ms at the earliest, or has
+        // nothing to write.
         let killed = folder.path().join(format!("{round}.redb"));
         std::fs::copy(&file, &killed).unwrap();
         let b = start(&MemoryNetwork::default(), "b").await;
@@ -193,13 +197,13 @@ async fn what_is_saved_is_on_disc() {
     assert_eq!(none.saved().await, Err(CacheError::NoFile("none".to_owned())));
 }
 
-/// Sequence: the file is damaged while it is in use, so that saves fail, also by a panic. Then it is put right.
+/// Sequence: the file is damaged while in use, so that saves fail, possibly by panicking. Then the file is restored.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_save_that_fails_loses_no_change() {
     let folder = tempfile::tempdir().unwrap();
     let (file, a) = (folder.path().join("c.redb"), start(&MemoryNetwork::default(), "a").await);
     let cache = open(&a, &file).await.unwrap();
-    // More than the database keeps in memory.
+    // Write more than the database caches in memory.
     for key in 0..4000_u32 {
         cache.put_bytes(&key.to_le_bytes(), &[1; 8000], None).unwrap();
     }
@@ -218,7 +222,7 @@ async fn a_save_that_fails_loses_no_change() {
     assert_eq!((cache.len(), cache.iter().all(|entry| entry.bytes() == [2])), (4000, true));
 }
 
-/// Goal: what is saved is at the path of the file, whatever others do there.
+/// Goal: saved data ends up at the configured path, even if the file is moved, removed or replaced.
 // promise: cache.durable
 #[tokio::test(flavor = "multi_thread")]
 async fn a_file_that_is_moved_is_made_again_and_one_of_others_stays() {
@@ -238,12 +242,14 @@ async fn a_file_that_is_moved_is_made_again_and_one_of_others_stays() {
         saved(&cache).await;
     }
     std::fs::remove_file(&file).unwrap();
-    until(DEADLINE, async || file.exists()).await.expect("also while nothing is written");
+    until(DEADLINE, async || file.exists())
+        .await
+        .expect("the file should be recreated even without writes");
     saved(&cache).await;
-    // By another way to the same folder.
+    // Open the same file by a different path.
     let around = folder.path().join("..").join(folder.path().file_name().unwrap()).join("c.redb");
     assert_eq!(open(&a, &around).await.unwrap().len(), cache.len());
-    // An earlier copy: changes are not saved on top of it.
+    // Replace the file with an earlier copy. Changes must not be saved on top of it.
     std::fs::rename(&file, &other).unwrap();
     std::fs::rename(&moved, &file).unwrap();
     cache.put("last", &1).unwrap();
@@ -252,7 +258,7 @@ async fn a_file_that_is_moved_is_made_again_and_one_of_others_stays() {
     assert!(matches!(cache.clone().close().await, Err(CacheError::Storage { .. })));
     std::fs::rename(&file, &moved).unwrap();
     saved(&cache).await;
-    // The same, written over the file in use.
+    // Do the same by overwriting the file that is in use.
     std::fs::copy(&moved, &file).unwrap();
     cache.put("very last", &1).unwrap();
     let _ = cache.saved().await;
@@ -263,7 +269,7 @@ async fn a_file_that_is_moved_is_made_again_and_one_of_others_stays() {
     assert_eq!(open(&a, &moved).await.unwrap().len(), 5);
 }
 
-/// Goal: a file belongs to one cache for as long as that is open, also while saves fail. Nothing else is written there.
+/// Goal: a file belongs exclusively to one cache for as long as that cache is open, and the cache uses no other file.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_file_has_one_cache() {
     let (network, folder) = (MemoryNetwork::default(), tempfile::tempdir().unwrap());
@@ -272,12 +278,12 @@ async fn a_file_has_one_cache() {
     #[cfg(unix)]
     std::os::unix::fs::symlink("c.redb", &link).unwrap();
     let cache = open(&a, if cfg!(unix) { &link } else { &file }).await.unwrap();
-    assert!(file.exists(), "a link stands for the file that it names");
+    assert!(file.exists(), "opening a symlink must create its target");
     for _ in 0..20 {
         let opened = open(&b, &file).await;
         assert!(matches!(opened, Err(CacheError::Storage { .. })), "{opened:?}");
     }
-    // The same cache again, by any path to its file.
+    // The same cache can be opened again, by any path to its file.
     open(&a, &file).await.unwrap();
     a.open_cache("c").await.unwrap();
     let other = folder.path().join("other.redb");
@@ -289,7 +295,7 @@ async fn a_file_has_one_cache() {
     open(&b, &file).await.unwrap();
 }
 
-/// Goal: files of earlier builds are read, whole. This one was written by the first build that had them.
+/// Goal: files of earlier builds are read completely. This file was written by the first build that stored caches.
 // promise: cache.durable
 #[tokio::test(flavor = "multi_thread")]
 async fn the_first_format_is_read() {
@@ -316,8 +322,8 @@ async fn the_first_format_is_read() {
     assert_eq!((cache.get("visits"), cache.get("long")), (Ok(Some(3_i64)), Ok(Some(1))));
 }
 
-/// Goal: a disc that is full at the first opening leaves nothing that is refused later.
-/// Method: as [`a_full_disc_is_waited_for`].
+/// Goal: if the disk is full when a cache is first opened, no partial file is left that would be refused later.
+/// Method: as in [`a_full_disc_is_waited_for`].
 #[tokio::test(flavor = "multi_thread")]
 async fn a_disc_that_is_full_at_first_leaves_no_file() {
     let name = "durable::a_disc_that_is_full_at_first_leaves_no_file";
@@ -339,11 +345,11 @@ async fn a_disc_that_is_full_at_first_leaves_no_file() {
     open(&start(&MemoryNetwork::default(), "b").await, &file).await.unwrap();
 }
 
-/// The process that has a full disc, in its environment: its file.
+/// The environment variable that passes the file's path to the child process with the full disk.
 const LIMITED: &str = "STARLINGS_LIMITED";
 
-/// Goal: a full disc loses nothing, and changes are saved when there is room again.
-/// Method: this test runs itself in a process that may only write short files, until the limit is lifted.
+/// Goal: a full disk loses nothing, and changes are saved once there is space again.
+/// Method: the test runs itself in a child process with a file size limit, and later lifts the limit.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_full_disc_is_waited_for() {
     let name = "durable::a_full_disc_is_waited_for";
@@ -387,7 +393,7 @@ async fn fill(file: &std::path::Path) {
         matches!(saved, Err(CacheError::Storage { .. })) && cache.stats().unsaved > 0
     };
     until(DEADLINE, is_full).await.unwrap();
-    // The cache is not closed without its changes.
+    // The cache refuses to close while it has unsaved changes.
     assert!(matches!(cache.clone().close().await, Err(CacheError::Storage { .. })));
     println!("the disc is full");
     assert_eq!(cache.len(), 20);

@@ -1,4 +1,4 @@
-//! The deprecated names and methods: each use of them compiles, and does what its successor does.
+//! Deprecated names and methods still compile, and behave like their replacements.
 
 #![expect(deprecated, unused_qualifications, reason = "they and their paths are what is tested")]
 
@@ -46,7 +46,7 @@ fn the_earlier_name_of_a_generic_wrapper_makes_and_matches_it() {
     assert!(matches!(made, Plain("a\nb")));
 }
 
-/// A program may have a glob import of the root beside one of its own names.
+/// A program may glob-import both the crate root and a module of its own that defines these names.
 mod beside_the_root {
     mod own {
         pub(super) type Table = u8;

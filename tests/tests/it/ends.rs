@@ -1,5 +1,5 @@
-//! What a program finds once a call has returned or an event has come: after an end, the name is free and the groups
-//! are without the dead; after `connect`, the names of the other node are known.
+//! What a program can rely on after a call returns or an event arrives. After an actor's exit, its name is free and it
+//! has left its groups. After `connect`, the other node's names are known.
 
 use starlings::prelude::*;
 use starlings::{NodeBuilder, until};
@@ -9,7 +9,7 @@ use crate::network::connect;
 use crate::shell::DEADLINE;
 use crate::simulated::{cluster, sever, simulate, start};
 
-/// Often enough that a race of two threads shows.
+/// Enough rounds to expose a race between two threads.
 const ROUNDS: usize = 200;
 
 /// A world orders the tasks differently in each round, and further seeds add further orders.
@@ -32,14 +32,14 @@ async fn join(world: &World) -> Node {
     b
 }
 
-/// Takes part on this node; the name has to be free and the group empty.
+/// Asserts that the name is free and the group is empty, and then spawns a member on this node.
 async fn succeed(node: &Node) -> Pid<Member> {
     assert_eq!(node.groups().members("members").len(), 0);
     assert_eq!(node.names().whereis("leader"), None);
     node.spawn::<Member>(()).await.unwrap()
 }
 
-/// Goal: a successor on the same node needs no second try.
+/// Goal: a successor on the same node can take the name without retrying.
 // promise: end.known
 #[tokio::test(flavor = "multi_thread")]
 async fn a_name_is_free_when_the_end_of_its_owner_is_heard_of() {
@@ -52,7 +52,7 @@ async fn a_name_is_free_when_the_end_of_its_owner_is_heard_of() {
     }
 }
 
-/// Goal: the same for an owner on another node, which ends while the nodes are connected.
+/// Goal: a successor needs no retry either when the owner exits on another, connected node.
 // promise: end.known
 #[test]
 fn a_name_is_free_when_the_end_of_its_remote_owner_is_heard_of() {
@@ -66,7 +66,7 @@ fn a_name_is_free_when_the_end_of_its_remote_owner_is_heard_of() {
             a.kill(&member);
             end.await;
             let successor = succeed(&b).await;
-            // The registration of the dead owner may reach this node after its end: it counts for nothing.
+            // The dead owner's registration may reach this node after its exit, and must be ignored.
             assert_eq!(b.names().whereis("leader").as_ref(), Some(successor.any()));
             until(DEADLINE, async || a.names().whereis("leader").is_some()).await.unwrap();
             let end = b.monitor(&successor);
@@ -77,7 +77,7 @@ fn a_name_is_free_when_the_end_of_its_remote_owner_is_heard_of() {
     });
 }
 
-/// Goal: the same when the owner's node is lost.
+/// Goal: a successor needs no retry either when the owner's node is lost.
 // promise: end.known
 #[test]
 fn a_name_is_free_when_the_loss_of_its_owners_node_is_heard_of() {
@@ -98,7 +98,7 @@ fn a_name_is_free_when_the_loss_of_its_owners_node_is_heard_of() {
     });
 }
 
-/// Goal: a node that joins a running cluster does not end its leader.
+/// Goal: a node that joins a running cluster does not displace its leader.
 // promise: node.connect
 #[test]
 fn a_name_of_the_other_node_is_taken_when_connect_returns() {
@@ -117,7 +117,7 @@ fn a_name_of_the_other_node_is_taken_when_connect_returns() {
     });
 }
 
-/// Goal: the order in which nodes start does not matter, nor that some never do.
+/// Goal: `ready` works regardless of the order in which nodes start, and even if some never start.
 // promise: node.ready
 #[test]
 fn a_name_of_another_node_is_taken_when_a_node_is_ready() {
@@ -136,8 +136,8 @@ fn a_name_of_another_node_is_taken_when_a_node_is_ready() {
     });
 }
 
-/// Sequence: a node starts beside one that runs, opens the cache, waits for it, and writes a default where it finds
-/// nothing.
+/// Sequence: a node starts beside a running one, opens the cache and waits until it is ready. It must see the existing
+/// entry, since a program would otherwise overwrite that entry with a default.
 // promise: cache.ready
 #[test]
 fn a_cache_that_is_ready_has_what_a_node_to_stay_connected_with_has() {

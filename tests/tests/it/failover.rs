@@ -1,4 +1,4 @@
-//! Who starts a child when its node, or the owner of its name, has gone.
+//! Failover: which supervisor starts a child after its node, or the owner of its cluster name, is gone.
 
 use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
@@ -13,7 +13,7 @@ use crate::network::{connect, node, on_all};
 use crate::shell::DEADLINE;
 use crate::simulated::{cluster, sever, simulate, start, start_with};
 
-/// What the leaders of all nodes have done, and how many of their next starts fail.
+/// The events of the leaders on all nodes, and the number of upcoming starts that must fail.
 #[derive(Clone, Default)]
 struct Log(Arc<Mutex<(Vec<&'static str>, usize)>>);
 
@@ -56,7 +56,7 @@ async fn supervise(node: &Node, child: ChildSpec) -> Pid<Supervisor> {
     Supervisor::one_for_one().child(child).start(node).await.unwrap()
 }
 
-/// Each node gets a leader, and the first one runs it.
+/// Gives each node a supervisor with the leader as its child. The leader runs on the first node.
 async fn lead(nodes: &[Node], log: &Log) -> Vec<Pid<Supervisor>> {
     let mut supervisors = Vec::new();
     for node in nodes {
@@ -67,7 +67,7 @@ async fn lead(nodes: &[Node], log: &Log) -> Vec<Pid<Supervisor>> {
     supervisors
 }
 
-/// Waits until all agree on a leader that is not the one before.
+/// Waits until all nodes agree on a leader other than `before`.
 async fn successor(nodes: &[Node], before: Option<&AnyPid>) -> AnyPid {
     let (owner, agreed) = (|node: &Node| node.names().whereis("leader"), OnceLock::new());
     let is_agreed = async || {
@@ -83,7 +83,7 @@ fn times(usual: usize, many: usize) -> usize {
     if std::env::var_os("STARLINGS_TEST_MANY").is_some() { many } else { usual }
 }
 
-/// Method: the leader's node shuts down, each fifth one out of reach, and a new node joins.
+/// Method: the leader's node shuts down, every fifth time behind a partition, and a new node joins.
 // promise: supervisor.successor
 #[test]
 fn each_failover_with_five_standbys_runs_one_init() {
@@ -108,7 +108,7 @@ fn each_failover_with_five_standbys_runs_one_init() {
             on_all(&nodes, |node| candidates(node, "leader").len() == 6).await;
             assert_eq!(log.count("init"), 1 + failover);
         }
-        assert_eq!(nodes[0].groups().list(), [""; 0], "programs see no candidates");
+        assert_eq!(nodes[0].groups().list(), [""; 0], "candidates must not be visible as groups");
     });
 }
 
@@ -150,14 +150,14 @@ fn the_next_in_rank_starts_when_a_start_fails() {
             all.sort_unstable();
             all
         };
-        // Two have stepped back, one is ready, one has the name.
+        // Two candidates have stepped back, one is ready, and one owns the name.
         on_all(&nodes, |node| standings(node) == [10, 10, 20, 30]).await;
         assert_eq!(log.count("init"), 4);
     });
 }
 
-/// Sequence: a standby loses its session with the owner, and gets it back. Then it loses it for good, starts, and
-/// hears of the owner from a third node.
+/// Sequence: a standby repeatedly loses and regains its session with the owner. Then it loses the session for good,
+/// starts its child, and learns of the owner through a third node.
 #[test]
 fn a_standby_takes_no_lost_connection_for_an_end() {
     simulate(async |world| {
@@ -177,7 +177,7 @@ fn a_standby_takes_no_lost_connection_for_an_end() {
         let attempts = async || loser.which_children().await.unwrap()[0].restarts;
         let (before, began) = (attempts().await, tokio::time::Instant::now());
         until(DEADLINE, async || attempts().await >= before + 2).await.unwrap();
-        assert!(began.elapsed().as_millis() >= 800, "it is at rest");
+        assert!(began.elapsed().as_millis() >= 800, "the standby must pause between attempts");
         assert_eq!(log.count("init"), 2);
     });
 }
@@ -204,8 +204,8 @@ fn a_loser_runs_terminate_or_is_notified_as_its_spec_says() {
     }
 }
 
-/// Sequence: for a moment, the session with a node that has shut down refuses spawns, and the node counts as connected.
-/// Each supervisor gives up at its second restart. That moment is a race of threads, so this test uses real ones.
+/// Sequence: for a moment, a node that has shut down still counts as connected, but its session refuses spawns. Each
+/// supervisor gives up at its second restart. The window is a race between threads, so this test uses real ones.
 // promise: supervisor.placement
 #[tokio::test(flavor = "multi_thread")]
 async fn supervisors_outlive_the_orderly_shutdowns_of_their_childrens_node() {
@@ -252,7 +252,7 @@ fn a_holder_whose_restart_fails_gives_way() {
     });
 }
 
-/// Sequence: each node has run both children, until they met.
+/// Sequence: each node runs both children until the nodes connect.
 #[test]
 fn a_child_behind_a_standby_is_no_candidate_for_its_own_name() {
     simulate(async |world| {
@@ -274,7 +274,8 @@ fn a_child_behind_a_standby_is_no_candidate_for_its_own_name() {
     });
 }
 
-/// Goal: the member on the leaving node stays one while it works, and the child that ends with that node finishes.
+/// Goal: an actor on a draining node stays in its group while it works, but is not picked. A remote child that stops with
+/// that node finishes its work too.
 #[test]
 fn nothing_that_ends_with_a_draining_node_is_picked_or_cut_short() {
     simulate(async |world| {

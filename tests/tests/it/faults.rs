@@ -1,9 +1,9 @@
-//! Nodes in processes of their own that are killed, stopped, cut off and cut in two, and the oracle over
-//! all that they sent and saw: `starlings_tests::faults`.
+//! Nodes in separate processes that are killed, paused, disconnected and partitioned. The oracle in
+//! `starlings_tests::faults` checks everything that they sent and received.
 //!
-//! `STARLINGS_FAULTS_MESSAGES` has the tests with a share of their own send so many messages in place of it.
-//! `STARLINGS_FAULTS_PEER` is the program of the nodes called b: `fault-node` of another build.
-//! With `STARLINGS_FAULTS_TRACED` the messages of all nodes belong to traces.
+//! - `STARLINGS_FAULTS_MESSAGES` sets the total number of messages, for the tests that support long runs.
+//! - `STARLINGS_FAULTS_PEER` is the path of another build's `fault-node`, which runs the nodes named `b`.
+//! - `STARLINGS_FAULTS_TRACED` turns on message tracing on all nodes.
 
 #![expect(
     clippy::disallowed_methods,
@@ -25,37 +25,37 @@ use std::time::Duration;
 use pair::Pair;
 use relay::{Fault, Way};
 
-/// Messages of each stream in each epoch of the run that is part of the tests.
+/// The number of messages per stream and epoch in a normal run.
 const MESSAGES: u64 = 5_000;
 
-/// Epochs of that run.
+/// The number of epochs in a normal run.
 const EPOCHS: u32 = 12;
 
-/// A fault strikes at the latest after so many bytes for each message of a stream: before the epoch ends.
+/// A fault strikes within this many bytes times the number of messages per stream, which is before the epoch ends.
 const BYTES: u64 = 2_500;
 
-/// Messages of each stream in each epoch of a long run.
+/// The number of messages per stream and epoch in a long run.
 const MESSAGES_LONG: u64 = 20_000;
 
-/// How many messages a long run is to send, if this is one.
+/// The total number of messages to send, if this is a long run.
 fn long_run() -> Option<u64> {
     std::env::var("STARLINGS_FAULTS_MESSAGES").ok().map(|messages| messages.parse().unwrap())
 }
 
-/// Messages of each stream in each epoch, which are so many in the usual run.
+/// The number of messages per stream and epoch: `usual`, except in a long run.
 fn messages(usual: u64) -> u64 {
     long_run().map_or(usual, |_| MESSAGES_LONG)
 }
 
-/// Whether another epoch follows on so many, in which so many messages were sent.
+/// Whether to run another epoch. A normal run has `usual` epochs, and a long run continues until it has sent enough.
 fn goes_on(epochs: u32, usual: u32, sent: u64) -> bool {
     long_run().map_or(epochs < usual, |most| sent < most)
 }
 
-/// Goal: whatever a network does to the connections of two nodes that send to each other at once,
-/// nothing comes twice, out of order, or behind a gap, and every monitor ends once.
-/// Method: a relay resets, truncates, silences and delays connections after numbers of bytes that follow
-/// from a seed; after each fault that ends the session the nodes meet again. The last epoch has no fault.
+/// Goal: whatever the network does to two nodes that send to each other, no message is duplicated, reordered or delivered
+/// after a gap, and every monitor fires once.
+/// Method: a relay resets, truncates, silences and delays connections at byte offsets derived from a seed. The nodes
+/// reconnect after each fault that ends the session. The last epoch has no fault.
 #[test]
 fn a_network_that_cuts_truncates_delays_and_goes_silent_loses_order_of_nothing() {
     let messages = messages(MESSAGES);
@@ -86,7 +86,7 @@ fn a_network_that_cuts_truncates_delays_and_goes_silent_loses_order_of_nothing()
     eprintln!("{sent} messages were sent and {came} came in {epoch} epochs with {strikes} faults");
 }
 
-/// Numbers that follow from a seed.
+/// A seeded random number generator.
 struct Random(u64);
 
 impl Random {

@@ -1,6 +1,6 @@
-//! A service on the kit, as `docs/contributing/adding-a-service.md` makes it: feature flags of the whole cluster.
+//! Cluster-wide feature flags, built on the replication kit as `docs/contributing/adding-a-service.md` describes.
 //!
-//! Each node publishes the latest setting that it knows of each flag. So a flag outlives the node that set it.
+//! Each node publishes the latest setting that it knows of each flag, so a flag outlives the node that set it.
 
 use std::error::Error;
 use std::sync::Arc;
@@ -15,7 +15,8 @@ use starlings_runtime::{NodeInstance, StartChildError};
 
 use crate::network::{cluster, connect, on_all, start};
 
-/// How often a flag was set, and whether it is on. The greater setting wins. Frozen: nodes send it.
+/// How many times a flag was set, and whether it is on. The greater setting wins. This is a wire type, and must not
+/// change.
 type Setting = (u64, bool);
 
 #[derive(Debug)]
@@ -69,7 +70,7 @@ impl Effects<State> for NoEffects {
     fn on_event(&self, _: &Node, _: &mut State, (): ()) {}
 }
 
-/// The flags, as a node knows them.
+/// One node's view of the flags.
 #[derive(Debug, Clone)]
 pub(crate) struct Flags(Arc<Driver<State, NoEffects>>);
 
@@ -91,7 +92,7 @@ impl Flags {
             rows
         });
         starlings_replication::start(node, Driver::child("flags", |node| Self::of(node).0)).await?;
-        // Else a flag that is set here at once would lose to an earlier setting of another node.
+        // Otherwise a flag that is set right away could lose to another node's earlier setting.
         Self::of(node).0.met().await;
         Ok(Self::of(node))
     }

@@ -1,4 +1,4 @@
-//! What is left of nodes that were shut down, in a process that goes on.
+//! Nodes that have shut down release their resources in a process that keeps running.
 
 use std::sync::Mutex;
 use std::sync::mpsc::{Receiver, sync_channel};
@@ -10,18 +10,18 @@ use tokio::time::{Instant, timeout};
 
 use crate::shell::DEADLINE;
 
-/// Set in the process that the test is alone in.
+/// Set in the child process that runs a single test.
 const ALONE: &str = "STARLINGS_ALONE";
 
-/// Threads of transports in this process.
+/// Counts the transport threads in this process.
 fn threads() -> usize {
     let tasks = std::fs::read_dir("/proc/self/task").unwrap();
     let names = tasks.map(|task| std::fs::read_to_string(task.unwrap().path().join("comm")));
-    // One that ended meanwhile has no name.
+    // A thread that has exited in the meantime has no name.
     names.filter(|name| name.as_ref().is_ok_and(|name| name.starts_with("starlings-"))).count()
 }
 
-/// Whether this process runs only this test. If not, the test has passed in a process of its own.
+/// Returns whether this process runs only this test. If not, it first runs the test in a child process, which must pass.
 fn is_alone(test: &str) -> bool {
     if std::env::var_os(ALONE).is_some() {
         return true;
@@ -37,9 +37,9 @@ async fn start(name: &str) -> Node {
     Node::builder(name).cookie("it").listen("127.0.0.1:0").start().await.unwrap()
 }
 
-/// Goal: a program that starts and stops nodes again and again does not grow by them.
-/// Method: the transport of a node has a thread, and is let go last. In a process of its own: other tests
-/// have nodes too.
+/// Goal: a program that repeatedly starts and stops nodes does not leak them.
+/// Method: count the transport threads, since a node's transport is released last. The test runs in its own process,
+/// because other tests have nodes too.
 // promise: shutdown.clean
 #[cfg(target_os = "linux")]
 #[test]
@@ -56,7 +56,7 @@ fn nodes_that_were_shut_down_leave_no_threads() {
             assert!(threads() >= 2);
             a.shutdown().await;
             b.shutdown().await;
-            // Whoever still has the node does not keep the rest of it.
+            // A remaining `Node` handle must not keep the node's threads alive.
             kept.push(a);
         }
         let deadline = Instant::now() + DEADLINE;
@@ -67,7 +67,7 @@ fn nodes_that_were_shut_down_leave_no_threads() {
     });
 }
 
-/// Runs on a thread of its own, which no tokio runtime ends.
+/// Runs on its own thread, which dropping a tokio runtime does not stop.
 struct Threaded;
 
 #[actor(thread = true)]
@@ -129,7 +129,7 @@ fn nodes_whose_runtime_is_dropped_free_their_files_ports_and_threads() {
     }
 }
 
-/// Blocks its thread until the other end is gone.
+/// Blocks its thread until the channel's sender is dropped.
 struct Stuck;
 
 #[actor]
@@ -144,8 +144,7 @@ impl Stuck {
     }
 }
 
-/// Goal: other nodes hear of an end in order, and do not take the node for lost, though one of its actors cannot
-/// even be killed.
+/// Goal: peers see a graceful shutdown instead of a lost node, even if one of the node's actors cannot be killed.
 // promise: shutdown.peers
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn a_node_that_runs_out_of_time_says_goodbye() {
@@ -163,7 +162,7 @@ async fn a_node_that_runs_out_of_time_says_goodbye() {
     drop(holds);
 }
 
-/// What comes of a future within so many polls. Then it is dropped.
+/// Polls a future at most `polls` times and then drops it. Returns its output if it finished.
 #[cfg(target_os = "linux")]
 async fn polled<T>(future: impl Future<Output = T>, polls: u32) -> Option<T> {
     let mut future = std::pin::pin!(future);
@@ -177,9 +176,9 @@ async fn polled<T>(future: impl Future<Output = T>, polls: u32) -> Option<T> {
     None
 }
 
-/// Goal: who gives up the start of a node can start it again.
-/// Method: it is given up after more and more polls, until it succeeds; several times, as the network has its own
-/// thread, and not each number of polls comes equally far. At an address that no other test has.
+/// Goal: a node can be started again after its start was cancelled.
+/// Method: cancel the start after more and more polls, until it succeeds. This is repeated, because the network has its
+/// own thread and the same number of polls does not always get equally far. No other test uses this address.
 // promise: shutdown.clean
 #[cfg(target_os = "linux")]
 #[tokio::test]

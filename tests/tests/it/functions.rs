@@ -1,4 +1,4 @@
-//! Functions run in another process.
+//! Remote function calls between processes.
 
 use std::process::Command;
 
@@ -16,14 +16,14 @@ fn a_function_runs_in_another_process() {
     assert_eq!(a.refused("run c@localhost 0"), "NoConnection");
     assert_eq!(a.refused("run b@localhost 60000 timeout 20"), "Timeout");
     assert_eq!(b.ok("run a@localhost 1"), "a@localhost");
-    // Its node goes while it runs.
+    // The function's node is killed while it runs.
     a.send("run b@localhost 60000 timeout 60000");
     b.kill();
     assert_eq!(a.answer().unwrap_err()["kind"], "NoConnection");
 }
 
-/// Goal: the deadline of a run is kept by the asker. Method: the other process is stopped by its
-/// system, as one that swaps or is being debugged, and goes on later.
+/// Goal: the caller enforces the timeout of a remote function call.
+/// Method: the other process is paused, as if it were swapping or being debugged, and resumed later.
 #[test]
 fn a_timeout_comes_on_time_from_a_process_that_stands_still() {
     let (mut a, b) = Shell::pair();
@@ -33,7 +33,11 @@ fn a_timeout_comes_on_time_from_a_process_that_stands_still() {
     let took = start.elapsed().as_millis();
     assert!((500..2000).contains(&took), "{took} ms");
     signal(&b, "CONT");
-    assert_eq!(a.ok("run b@localhost 1"), "b@localhost", "not the late answer of the first");
+    assert_eq!(
+        a.ok("run b@localhost 1"),
+        "b@localhost",
+        "must not be the late reply to the first call"
+    );
     assert_eq!(a.ok("flush"), json!([]));
 }
 

@@ -1,4 +1,4 @@
-//! Gossip membership, through the library: nodes of one process, with datagrams over loopback.
+//! Gossip membership, tested with nodes in one process and datagrams over loopback.
 
 use std::time::Duration;
 
@@ -31,7 +31,7 @@ pub(crate) async fn start(name: &str, seeds: &[String]) -> Node {
     builder.start().await.unwrap()
 }
 
-/// Asks until the answer is as wanted.
+/// Calls `echo` until the result satisfies `is_met`.
 pub(crate) async fn asks(
     echo: &Pid<Echo>,
     is_met: impl Fn(&std::result::Result<String, CallError>) -> bool,
@@ -56,11 +56,11 @@ async fn nodes_that_share_a_seed_reach_each_others_pids_on_demand() {
     let echo = b.spawn::<Echo>("hello".to_owned()).await.unwrap();
     let text = format!("{:?}", echo.any());
     let from_a: Pid<Echo> = a.pid(&text.parse().unwrap());
-    assert!(a.nodes().is_empty() && b.nodes().is_empty(), "nobody is connected yet");
+    assert!(a.nodes().is_empty() && b.nodes().is_empty(), "no node should be connected yet");
     asks(&from_a, Result::is_ok).await;
-    assert_eq!(a.nodes(), [b.name().clone()], "to the one that is used, and to no other");
+    assert_eq!(a.nodes(), [b.name().clone()], "only the node in use should be connected");
     assert!(seed.nodes().is_empty());
-    // Who has left is forgotten: there is nothing to dial.
+    // A node that has left is forgotten, so there is no address to dial.
     b.shutdown().await;
     let gone = |answer: &std::result::Result<String, CallError>| {
         matches!(answer, Err(CallError::NoConnection(_)))
@@ -68,12 +68,11 @@ async fn nodes_that_share_a_seed_reach_each_others_pids_on_demand() {
     asks(&from_a, gone).await;
 }
 
-/// How many nodes there are, and whom each one calls: so many places further.
+/// The number of nodes, and the index offsets of the nodes that each one calls.
 const NODES: usize = 80;
 const CALLED: [usize; 2] = [1, 7];
 
-/// Goal: in a large cluster a node holds the sessions that it uses and no others, and none when it uses
-/// none; pids work all the same.
+/// Goal: in a large cluster, a node holds only the sessions that it uses, and none when it is idle. Pids work regardless.
 /// Method: each node calls two others, and so is called by two.
 // promise: node.gossip
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -112,14 +111,14 @@ async fn eighty_nodes_hold_the_sessions_that_they_use() {
         }
         let deadline = Instant::now() + Duration::from_secs(30);
         while nodes.iter().any(|node| !node.nodes().is_empty()) {
-            assert!(Instant::now() < deadline, "sessions that nobody uses are left");
+            assert!(Instant::now() < deadline, "unused sessions are still open");
             sleep(Duration::from_millis(50)).await;
         }
     }
 }
 
-/// Goal: names, groups and caches work in a cluster in which no node stays connected without use; and a node that
-/// shares nothing adds no session.
+/// Goal: names and groups work in a cluster without permanent sessions, and a node that publishes nothing adds no
+/// session.
 // promise: node.gossip-facts
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn names_and_groups_reach_all_nodes_that_know_each_other_by_gossip() {

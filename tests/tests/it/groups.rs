@@ -47,13 +47,13 @@ impl Worker {
     }
 }
 
-/// Keeps who is a member of what, by events alone.
+/// Tracks group membership from events alone.
 struct Observer {
     members: BTreeSet<(String, AnyPid)>,
     lagged: usize,
 }
 
-/// Holds an observer up until the sender is dropped.
+/// Blocks an observer until the sender is dropped.
 #[derive(Debug)]
 struct Busy(oneshot::Receiver<()>);
 
@@ -86,7 +86,7 @@ impl Observer {
             Change::Joined => self.members.insert(member),
             Change::Left => self.members.remove(&member),
         };
-        assert!(is_news, "each change comes once");
+        assert!(is_news, "each change must be delivered once");
     }
 
     #[info]
@@ -114,7 +114,7 @@ fn has(count: usize) -> impl Fn(&Node) -> bool {
     move |node| node.groups().snapshot(GROUP).len() == count
 }
 
-/// Who is a member of what, as a node's tables say.
+/// Returns all group memberships that a node knows.
 fn members(node: &Node) -> BTreeSet<(String, AnyPid)> {
     let groups = node.groups();
     let of = |group: String| {
@@ -140,12 +140,11 @@ fn a_member_has_the_metadata_of_its_last_join_on_all_nodes() {
         }
         assert_eq!(b.groups().snapshot(GROUP).len(), 1);
         let refused = b.groups().join(GROUP, &worker);
-        assert_eq!(refused, Err(GroupError::NotLocal.into()), "it joins on its own node");
+        assert_eq!(refused, Err(GroupError::NotLocal.into()), "an actor must join on its own node");
     });
 }
 
-/// Goal: whoever spreads work by keys sends the same key to the same member, from every node, and loses only what a
-/// lost member had.
+/// Goal: `Pick::ByKey` maps a key to the same member on every node, and losing a member moves only that member's keys.
 // promise: group.pick
 #[test]
 fn a_key_leads_to_the_same_member_while_that_lives() {
@@ -201,13 +200,17 @@ fn members_are_picked_in_turn_at_random_or_nearby() {
             picks(a, Pick::Nearest, 1000),
             all[..2].iter().map(|pid| pid.any().clone()).collect()
         );
-        assert_eq!(picks(c, Pick::Nearest, 1000).len(), 5, "none is near");
+        assert_eq!(
+            picks(c, Pick::Nearest, 1000).len(),
+            5,
+            "without a local member, any may be picked"
+        );
         assert_eq!(c.groups().pick("nobody", Pick::Random), None);
         assert!(pick(c, Pick::ByKey("key")).works_on().await.is_ok());
     });
 }
 
-/// Goal: a member that fails does not hide the answers of the others.
+/// Goal: a member that fails does not hide the replies of the others.
 // promise: group.call
 #[test]
 fn a_call_to_a_group_gives_one_answer_or_error_for_each_member() {
@@ -215,7 +218,7 @@ fn a_call_to_a_group_gives_one_answer_or_error_for_each_member() {
         let nodes = cluster(&world, ["a", "b"]).await;
         let all = [workers(&nodes[0], 1).await, workers(&nodes[1], 2).await].concat();
         on_all(&nodes, has(3)).await;
-        // It ends before the call reaches it, and after the members were looked up.
+        // The member exits after the group was looked up, but before it handles the call.
         let call = |pid: &Pid<Worker>| {
             if *pid == all[2] {
                 pid.fail().unwrap();
@@ -250,7 +253,7 @@ fn a_cast_to_a_group_reaches_each_member_once() {
     });
 }
 
-/// Goal: a monitor of a scope knows all members of all groups, by its snapshot and the events after it.
+/// Goal: the monitor of a scope learns all members of all groups from its snapshot and the following events.
 // promise: group.monitor
 #[test]
 fn a_monitor_of_a_scope_follows_all_groups() {
@@ -269,12 +272,12 @@ fn a_monitor_of_a_scope_follows_all_groups() {
     });
 }
 
-/// Goal: an observer that is too slow costs bounded memory, and knows what holds once it reads again.
-/// Sequence: it is held up while many more join than its mailbox has room for.
+/// Goal: a slow observer uses bounded memory, and gets the current membership once it catches up. Sequence: the observer
+/// is blocked while far more changes happen than its mailbox holds.
 // promise: group.lagged
 #[tokio::test(flavor = "multi_thread")]
 async fn an_observer_that_did_not_keep_up_gets_the_members_instead() {
-    /// More than 64 Ki, which a mailbox takes beyond its capacity.
+    /// More than the 64 Ki events that a mailbox accepts beyond its capacity.
     const CHANGES: usize = 80_000;
     let network = MemoryNetwork::default();
     let [a, b] = network::cluster(&network, ["a", "b"]).await;
@@ -295,8 +298,8 @@ async fn an_observer_that_did_not_keep_up_gets_the_members_instead() {
     until(DEADLINE, async || has(3)(&a) && agrees().await).await.unwrap();
 }
 
-/// Goal: a node takes part in a scope exactly while it runs it.
-/// Sequence: its supervisor stops the server of the scope; a member ends; the server is started again.
+/// Goal: a node takes part in a scope exactly while it runs the scope's server. Sequence: the supervisor stops the
+/// server, a member exits, and the server is restarted.
 // promise: group.scope
 #[test]
 fn a_scope_that_is_stopped_leaves_and_comes_back_with_its_living_members() {
@@ -333,7 +336,7 @@ fn a_scope_that_is_stopped_leaves_and_comes_back_with_its_living_members() {
     });
 }
 
-/// Goal: what both sides of a partition did to a group holds after it.
+/// Goal: joins and leaves on both sides of a partition still apply after it heals.
 // promise: group.agree
 #[test]
 fn joins_and_leaves_on_both_sides_of_a_partition_are_merged() {

@@ -1,4 +1,4 @@
-//! Values that a child with a cluster name hands on to its next life.
+//! State handoff (`hand_on`) from a cluster singleton to its next instance.
 
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::sync::{Arc, Mutex};
@@ -11,7 +11,7 @@ use crate::network::{connect, on_all};
 use crate::shell::DEADLINE;
 use crate::simulated::{cluster, sever, simulate, start};
 
-/// How many of the next starts fail, after they have read their value.
+/// How many of the next starts fail, after reading the handoff state.
 type Failures = Arc<AtomicUsize>;
 
 #[derive(Debug)]
@@ -61,7 +61,7 @@ async fn supervise(node: &Node, child: ChildSpec) -> Pid<Supervisor> {
     Supervisor::one_for_one().child(child).start(node).await.unwrap()
 }
 
-/// Each node gets a till, and the first one runs it.
+/// Gives each node a supervisor with the till as its child. The till runs on the first node.
 async fn open(nodes: &[Node], failures: &Failures) -> Vec<Pid<Supervisor>> {
     let mut supervisors = Vec::new();
     for node in nodes {
@@ -94,7 +94,7 @@ impl Script {
     }
 }
 
-/// One life under the name `script`.
+/// Runs one instance under the cluster name `script`, and returns the result of `steps`.
 async fn live<T: Send + 'static>(
     node: &Node,
     steps: impl FnOnce(&mut Cx<Script>) -> T + Send + 'static,
@@ -182,7 +182,7 @@ fn the_owner_that_stays_after_a_partition_gets_the_value_of_the_other_one() {
     }
 }
 
-/// Sequence: the link between the owner and one standby is cut. Then the owner's node is lost by the other standby too.
+/// Sequence: one standby is partitioned from the owner. Then the other standby loses the owner's node too.
 // promise: supervisor.seen
 #[test]
 fn a_standby_starts_nothing_while_another_candidate_sees_the_owner() {
@@ -194,7 +194,7 @@ fn a_standby_starts_nothing_while_another_candidate_sees_the_owner() {
         let (owner, before) = (nodes[2].names().whereis("till"), attempts().await);
         failures.store(1, Relaxed);
         sever(&world, &nodes[0], &nodes[1]);
-        // These take longer than its turn, whichever that is.
+        // Three attempts outlast the standby's wait for its turn, whatever its rank.
         until(DEADLINE, async || attempts().await >= before + 3).await.unwrap();
         assert_eq!(
             (failures.swap(0, Relaxed), nodes[2].names().whereis("till")),

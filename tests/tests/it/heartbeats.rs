@@ -1,4 +1,4 @@
-//! The heartbeat of nodes that are connected, changed meanwhile: over a simulated network that goes silent.
+//! Changing the heartbeat of connected nodes, tested on a simulated network that goes silent.
 
 use std::time::Duration;
 
@@ -12,7 +12,7 @@ use tokio::time::{Instant, timeout};
 
 use crate::simulated::{simulate, start_with};
 
-/// With five missed: far longer than a test may take, and not long.
+/// Five of these intervals are far longer than any wait in these tests, but still a valid setting.
 const SLOW: Duration = Duration::from_secs(600);
 const FAST: Duration = Duration::from_millis(200);
 
@@ -31,13 +31,13 @@ async fn connect(a: &Node, b: &Node) {
 }
 
 async fn is_down(events: &mut Receiver<NodeEvent>) {
-    let event = timeout(PATIENCE, events.recv()).await.expect("the silence is found");
+    let event = timeout(PATIENCE, events.recv()).await.expect("the silent peer should be detected");
     let Ok(NodeEvent::Down { reason, .. }) = event else { panic!("{event:?}") };
     assert_eq!(reason, DownReason::HeartbeatTimeout);
 }
 
-/// Goal: what is asked for at one end counts at both, for the session that there is: the longer of both.
-/// Method: first one end alone asks for less, which changes nothing; then the other one too.
+/// Goal: an existing session uses the longer of the two nodes' intervals at both ends.
+/// Method: first one node shortens its interval, which changes nothing, and then the other does too.
 #[test]
 fn a_heartbeat_that_both_ends_shorten_finds_a_silent_peer_at_both() {
     simulate(async |world| {
@@ -46,7 +46,7 @@ fn a_heartbeat_that_both_ends_shorten_finds_a_silent_peer_at_both() {
         let (mut at_a, mut at_b) = (a.node_events(), b.node_events());
         a.set_heartbeat(FAST, MISSED_MAX).unwrap();
         b.set_heartbeat(FAST, MISSED_MAX).unwrap();
-        // Nothing is lost by the change, and both have heard of it once this is over.
+        // The change does not drop the session, and both nodes know of it after this wait.
         assert!(timeout(2 * MISSED_MAX * FAST, at_a.recv()).await.is_err());
         world.partition(&[&a], &[&b]);
         is_down(&mut at_a).await;
@@ -54,8 +54,8 @@ fn a_heartbeat_that_both_ends_shorten_finds_a_silent_peer_at_both() {
     });
 }
 
-/// Goal: one end that asks for more is given it by the other one.
-/// Method: silence for longer than both would take without it.
+/// Goal: when one node lengthens its interval, the other node adopts it.
+/// Method: the network stays silent for longer than the original timeout.
 #[test]
 fn a_heartbeat_that_one_end_prolongs_counts_at_both() {
     simulate(async |world| {
@@ -63,7 +63,7 @@ fn a_heartbeat_that_one_end_prolongs_counts_at_both() {
         connect(&a, &b).await;
         let (mut at_a, mut at_b) = (a.node_events(), b.node_events());
         a.set_heartbeat(SLOW, MISSED_MAX).unwrap();
-        // The other end has heard of it when it has answered something that was sent later.
+        // A reply to a later request proves that the other node has received the change.
         let lookup = a.on(b.name()).whereis("nobody").await;
         assert_eq!(lookup, Ok(None));
         assert!(timeout(MISSED_MAX * FAST, at_b.recv()).await.is_err());

@@ -1,5 +1,4 @@
-//! Sessions that are closed for want of use, through the library: nodes of one process over loopback TCP,
-//! which find each other by gossip.
+//! Closing idle sessions, tested with nodes in one process that find each other by gossip over loopback.
 
 use std::time::Duration;
 
@@ -7,7 +6,7 @@ use starlings::prelude::*;
 use starlings::{AnyPid, CallError, CastError, DownReason, MembershipConfig, until};
 use tokio::time::sleep;
 
-/// Long enough that a busy machine does not close what is used meanwhile.
+/// Long enough that a busy machine does not close a session that is in use.
 const AFTER: Duration = Duration::from_millis(400);
 
 const PATIENCE: Duration = Duration::from_secs(20);
@@ -53,16 +52,16 @@ async fn cluster() -> [Node; 3] {
     [a, start("b@localhost", &seeds).await, start("c@localhost", &seeds).await]
 }
 
-/// A pid on `to`, as `from` has it without a session.
+/// Spawns an actor on `to`, and returns its pid for `from` without opening a session.
 async fn tally(from: &Node, to: &Node) -> Pid<Tally> {
     let tally = to.spawn::<Tally>(()).await.unwrap();
     let text = format!("{:?}", tally.any());
     from.pid(&text.parse::<AnyPid>().unwrap())
 }
 
-/// Waits until gossip has told of the node, and it answers.
+/// Waits until gossip has announced the actor's node and the actor replies.
 async fn answers(tally: &Pid<Tally>) {
-    until(PATIENCE, async || tally.all().await.is_ok()).await.expect("it answers");
+    until(PATIENCE, async || tally.all().await.is_ok()).await.expect("the actor should reply");
 }
 
 fn is_connected(a: &Node, b: &Node) -> bool {
@@ -72,10 +71,10 @@ fn is_connected(a: &Node, b: &Node) -> bool {
 async fn closes(a: &Node, b: &Node) {
     until(PATIENCE, async || !is_connected(a, b) && !is_connected(b, a))
         .await
-        .expect("they are not connected");
+        .expect("the idle session should close");
 }
 
-/// Waits for several times as long as it takes to close a session, as seen by one that is closed twice.
+/// Asserts that the session `between` stays up while the session of the `witness` nodes is closed twice for being idle.
 async fn stays(between: [&Node; 2], witness: [&Node; 2]) {
     let [a, b] = between;
     let mut events = a.node_events();
@@ -90,8 +89,8 @@ async fn stays(between: [&Node; 2], witness: [&Node; 2]) {
     assert!(is_connected(a, b));
 }
 
-/// Goal: a pid that was got while the session was there works after the session has been closed, for casts
-/// and calls, and nothing is lost or overtaken however often that is.
+/// Goal: a pid keeps working for casts and calls after its idle session is closed. Nothing is lost or reordered, however
+/// often that happens.
 // promise: node.idle
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_pid_works_across_any_number_of_ends_for_want_of_use() {
@@ -116,10 +115,10 @@ async fn a_pid_works_across_any_number_of_ends_for_want_of_use() {
         assert_eq!(there.all().await, Ok(sent.clone()));
         assert!(is_connected(&b, &c));
     }
-    assert!(a.nodes().is_empty(), "nobody needs the seed");
+    assert!(a.nodes().is_empty(), "no session with the seed is needed");
 }
 
-/// Goal: names of a node lead to it as pids do, whether or not there is a session at the moment.
+/// Goal: like a pid, a name on another node can be used whether or not a session is open.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_name_of_another_node_works_after_its_session_was_closed() {
     let [_a, b, c] = cluster().await;
@@ -136,8 +135,8 @@ async fn a_name_of_another_node_works_after_its_session_was_closed() {
     assert_eq!(refused, Err(CastError::NoConnection(stranger)));
 }
 
-/// Goal: the end of a session is never in the way of what is sent at that very moment.
-/// Method: casts at intervals about as long as the time after which the session is closed.
+/// Goal: closing an idle session never interferes with a message that is sent at the same moment.
+/// Method: casts at intervals close to the idle timeout.
 // promise: node.idle
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn what_is_sent_while_a_session_is_being_closed_arrives_once_and_in_order() {
@@ -173,7 +172,7 @@ async fn links_monitors_calls_and_holds_keep_their_session() {
     drop(hold);
     closes(&b, &c).await;
 
-    // A call that takes many times as long as a session lasts.
+    // This call takes many times as long as the idle timeout.
     assert_eq!(there.slow(3000).await, Ok(3000));
     let mut events = b.node_events();
     closes(&b, &c).await;
@@ -225,7 +224,7 @@ async fn peers_that_are_kept_connected_and_a_mesh_keep_their_sessions() {
     stays([&b, &mesh], [&a, &b]).await;
 }
 
-/// A pid of a node that has left is no connection, also when the session with it was closed before.
+/// The pid of a node that has left fails with `NoConnection`, even if its session was already closed for being idle.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn who_leaves_after_the_session_was_closed_is_no_connection() {
     let [_a, b, c] = cluster().await;
@@ -236,5 +235,5 @@ async fn who_leaves_after_the_session_was_closed_is_no_connection() {
     let name = c.name().clone();
     until(PATIENCE, async || there.all().await == Err(CallError::NoConnection(name.clone())))
         .await
-        .expect("it is no connection");
+        .expect("the call should fail with `NoConnection`");
 }

@@ -18,7 +18,7 @@ use crate::network::{self, connect, on_all};
 use crate::shell::DEADLINE;
 use crate::simulated::{cluster, sever, simulate, start, start_with};
 
-/// The starts and ends of the carts of all nodes: key, and `init` or the kind of the exit reason.
+/// Records the starts and exits of the carts on all nodes, as the key and either `init` or the kind of the exit reason.
 #[derive(Debug, Clone, Default)]
 struct Log(Arc<Mutex<Vec<(String, String)>>>);
 
@@ -78,13 +78,13 @@ impl Cart {
     /// Adds an item to another cart, and then to this one.
     #[call]
     async fn share(&mut self, other: String, item: u64, cx: &mut Cx<Self>) -> Result<()> {
-        // Work takes no virtual time otherwise, and a move would never meet it.
+        // Without this, the handler would take no virtual time, and a move could never overlap with it.
         sleep(Duration::from_millis(10)).await;
         add(cx.node(), other, item).await?;
         self.items.push(item);
         Ok(())
     }
-    /// Is answered by the next `put`.
+    /// The next `put` sends the reply.
     #[call]
     fn next_put(&mut self, reply: Reply<u64>) {
         self.poll = Some(reply);
@@ -96,7 +96,7 @@ impl Cart {
     }
     #[call]
     fn crash(&self) {
-        panic!("asked to");
+        panic!("a crash requested by the test");
     }
     #[info]
     fn merge(&mut self, other: HandedOn) -> Result<(), HandOnError> {
@@ -116,7 +116,7 @@ async fn declare(node: &Node, carts: Keyed<Cart>) -> Result<Pid<Supervisor>, Spa
     Supervisor::one_for_one().child(carts.into_child("carts")).start(node).await
 }
 
-/// All nodes declare the kind, and have their shares.
+/// Declares the kind on all nodes, and waits until the shards are balanced.
 async fn share(nodes: &[Node], carts: Keyed<Cart>) -> Vec<Pid<Supervisor>> {
     let mut supervisors = Vec::new();
     for node in nodes {
@@ -170,7 +170,7 @@ async fn each_key_has_one_actor_whichever_node_asks() {
         others.insert(node_of(format!("{key}/game")).await);
     }
     assert_eq!((games.len(), others.len()), (1, 3));
-    assert_eq!(nodes[3].names().list(), [], "programs see no slots");
+    assert_eq!(nodes[3].names().list(), [], "shards must not be visible as names");
 }
 
 // promise: keyed.direct
@@ -229,7 +229,7 @@ fn casts_and_values_are_kept_in_order_over_moves() {
     });
 }
 
-/// Sequence: the slot closes while one of its actors calls another one, which answers only after the move.
+/// Sequence: the shard closes while one of its actors calls another, which replies only after the move.
 // promise: keyed.move
 #[test]
 fn keys_that_call_each_other_move_without_a_loss() {
@@ -242,7 +242,7 @@ fn keys_that_call_each_other_move_without_a_loss() {
         declare(&nodes[1], log.carts().shards(1)).await.unwrap();
         let pid = alice.pid().await.unwrap();
         let calls = async {
-            // By its pid, so that it is at work while its slot is closed.
+            // Call by pid, so that the actor is busy while its shard is closed.
             while let Ok(done) = pid.share("game/board".to_owned(), 1).await {
                 done.unwrap();
                 shared += 1;
@@ -261,7 +261,7 @@ fn keys_that_call_each_other_move_without_a_loss() {
     });
 }
 
-/// Sequence: the slot moves twice while one of its actors is still at work on the first node.
+/// Sequence: the shard moves twice while one of its actors is still busy on the first node.
 #[test]
 fn a_slow_actor_holds_up_its_own_key_alone() {
     simulate(async |world| {
@@ -286,7 +286,7 @@ fn a_slow_actor_holds_up_its_own_key_alone() {
     });
 }
 
-/// Method: the pauses between the casts of each key are around its lease, and around its idle time.
+/// Method: the pauses between each key's casts range from around its lease to around its idle time.
 // promise: keyed.idle
 #[test]
 fn no_cast_meets_an_idle_end_and_the_next_life_has_the_value() {
@@ -348,7 +348,7 @@ fn an_actor_with_more_work_than_its_time_allows_still_hands_on() {
     });
 }
 
-/// Sequence: the session with the only other host ends, and is back only when the actors have ended.
+/// Sequence: the session with the only other host ends, and is restored only after the actors have exited.
 // promise: handoff.kept
 #[test]
 fn a_node_that_shuts_down_waits_for_a_successor_whose_session_was_reset() {
@@ -544,7 +544,7 @@ fn keys_kinds_and_settings_out_of_bounds_are_refused() {
     });
 }
 
-/// Method: 20,000 keys ask for 1,000 places; with `STARLINGS_TEST_MANY`, 10 million for 1,048,576.
+/// Method: 20,000 keys with a limit of 1,000 actors; with `STARLINGS_TEST_MANY`, 10 million with a limit of 1,048,576.
 #[tokio::test(flavor = "multi_thread")]
 async fn keys_beyond_the_bound_are_refused_and_the_others_served() {
     let is_many = std::env::var_os("STARLINGS_TEST_MANY").is_some();
@@ -659,7 +659,7 @@ fn nodes_with_different_slots_are_refused_or_one_gives_way() {
         assert!(
             matches!(add(&a, "k", 1).await, Err(KeyedError::Mismatch(why)) if why.contains("c@h"))
         );
-        // Neither has stood for 5 s, so either may give way.
+        // Neither declaration is 5 s old, so either may give way.
         let stays = tokio::select! {
             biased;
             _ = a.monitor(&earlier) => c.name(),

@@ -1,4 +1,4 @@
-//! What services say when they end in order: the others hear it, and see the service go after that.
+//! The graceful shutdown of a service: its peers receive its goodbye before they see it go down.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -21,14 +21,14 @@ const GUESTS: &str = "test.guests";
 const GOODBYE: u32 = 1;
 const HEARD: u32 = 2;
 
-/// Says goodbye to each of its like, and waits for the answers.
+/// Says goodbye to the same service on each peer, and waits for the acknowledgements.
 #[derive(Debug, Default)]
 struct Guests {
     others: BTreeSet<NodeInstance>,
     has_said: bool,
-    /// Gives no answers.
+    /// Whether it never acknowledges a goodbye.
     is_silent: bool,
-    /// What has happened, in order.
+    /// The events that it has seen, in order.
     saw: Vec<&'static str>,
 }
 
@@ -102,8 +102,8 @@ async fn are_met(guests: &[Running; 2]) {
     until(DEADLINE, async || guests.iter().all(knows)).await.unwrap();
 }
 
-/// Sequence: the program's actors end, then the services say goodbye, then the sessions end. The service stands where
-/// caches do: its server ends after the sessions.
+/// Sequence: the program's actors exit, the services say goodbye, and the sessions end. The service runs under the
+/// supervisor of caches, so its server exits after the sessions.
 // promise: shutdown.order
 #[test]
 fn a_node_that_shuts_down_has_its_services_say_goodbye() {
@@ -128,8 +128,8 @@ fn a_service_that_is_closed_says_goodbye() {
         let has_gone = |_: &Node| there.read(|guests| guests.saw.contains(&"down"));
         on_all(std::slice::from_ref(&b), has_gone).await;
         assert_eq!(there.read(|guests| guests.saw.clone()), ["goodbye", "down"]);
-        assert_eq!(b.nodes(), [a.name().clone()], "the session stands");
-        // It comes back, and leaves again.
+        assert_eq!(b.nodes(), [a.name().clone()], "the session must stay up");
+        // The service restarts, and then leaves again.
         supervisor.restart_child("guests".to_owned()).await.unwrap().unwrap();
         are_met(&guests).await;
         a.shutdown().await;
@@ -139,13 +139,13 @@ fn a_service_that_is_closed_says_goodbye() {
     });
 }
 
-/// Goal: a peer that does not answer holds up a shutdown for a moment only, and the service still closes.
+/// Goal: an unresponsive peer delays a shutdown only briefly, and the service still closes.
 #[test]
 fn a_silent_peer_does_not_hold_up_a_shutdown() {
     simulate(async |world| {
         let ([a, b], [here, there]) = pair(&world, "starlings.caches", true).await;
         let shutdown = tokio::time::timeout(Duration::from_secs(4), a.shutdown());
-        shutdown.await.expect("the services have a second");
+        shutdown.await.expect("services should get only one second to say goodbye");
         assert!(here.check_open().is_err());
         on_all(std::slice::from_ref(&b), |_| there.read(|guests| guests.saw.len() == 2)).await;
         b.shutdown().await;

@@ -1,4 +1,4 @@
-//! What an operator reads: the log of real nodes at `info`.
+//! The log of real nodes at level `info`, as an operator reads it.
 
 use std::fs::{self, File};
 use std::path::PathBuf;
@@ -40,7 +40,7 @@ impl Logged {
         events.map(|(_, event)| event.trim().to_owned()).collect()
     }
 
-    /// Waits for a line with all of these, and gives all lines up to then.
+    /// Waits for a line that contains all these words, and returns all lines so far.
     fn says(&mut self, words: &[&str]) -> Vec<String> {
         let deadline = Instant::now() + DEADLINE;
         loop {
@@ -75,7 +75,7 @@ fn what_happens_to_a_node_is_one_line_each() {
     assert!(down.starts_with("INFO"), "{down}");
 }
 
-/// Sequence: a node is to stay connected with one that is not there, then has another cookie, and is right in the end.
+/// Sequence: a node must stay connected to a peer that is first absent, then has the wrong cookie, and finally works.
 #[test]
 fn a_peer_that_cannot_be_connected_with_is_warned_of_once_for_each_reason() {
     let folder = tempfile::tempdir().unwrap();
@@ -93,7 +93,7 @@ fn a_peer_that_cannot_be_connected_with_is_warned_of_once_for_each_reason() {
     shell.quit();
     let _right = Logged::start(&folder, "right", "a@localhost", &listen);
     let lines = b.says(&["node up", "peer=a@localhost"]);
-    // It may have been seen to be away once more.
+    // The peer may have been found absent once more, between its restarts.
     assert!((2..=3).contains(&count(&lines, "WARN")), "{lines:#?}");
 }
 
@@ -118,7 +118,7 @@ fn two_processes_with_one_name_are_warned_of_at_both_ends() {
     first.says(&["node down", "peer=a@localhost", "a later process has the name of this node"]);
 }
 
-/// Sequence: the process that read the log has ended, so each write of a line fails.
+/// Sequence: the reader of the log has exited, so every write to the log fails.
 #[test]
 fn a_log_without_a_reader_ends_no_actor() {
     let (reader, log) = std::io::pipe().unwrap();

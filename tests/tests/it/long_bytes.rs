@@ -1,17 +1,17 @@
-//! Long bytes as arguments and answers: they arrive whole, and are not copied out of their message.
+//! Large `Bytes` as arguments and replies arrive intact, and are not copied out of their message.
 
 use bytes::Bytes;
 use starlings::Compress;
 use starlings::prelude::*;
 
-/// Keeps what it is sent, and at what kind of address it was.
+/// Stores the bytes that it receives, and whether each payload was at an odd address.
 #[derive(Default)]
 struct Keeper {
     kept: Vec<Bytes>,
     is_odd: Vec<bool>,
 }
 
-/// The arguments are called like what the macro might call its own.
+/// The arguments have names that the macro might use for its own variables.
 #[actor(name = "it.keeper")]
 impl Keeper {
     fn init() -> Self {
@@ -46,7 +46,7 @@ async fn node(name: &str, compress: Compress) -> Node {
     builder.compress(compress).start().await.unwrap()
 }
 
-/// Bytes of which no two pieces are alike.
+/// Returns pseudo-random bytes, so that no two parts are alike.
 fn long(bytes: usize) -> Bytes {
     let mut word = bytes as u64;
     let next = std::iter::repeat_with(|| {
@@ -56,7 +56,7 @@ fn long(bytes: usize) -> Bytes {
     next.take(bytes).collect()
 }
 
-/// Goal: long bytes are the same there, alone and among others, whatever stands behind them.
+/// Goal: large `Bytes` arrive intact, whatever other arguments precede or follow them.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn long_bytes_arrive_whole_among_other_arguments() {
     for compress in [Compress::default(), Compress::above(1000)] {
@@ -76,9 +76,9 @@ async fn long_bytes_arrive_whole_among_other_arguments() {
     }
 }
 
-/// Goal: they are where they were read to.
-/// Method: of two messages whose bytes begin one further, one has them at an odd address, where no memory of
-/// their own begins.
+/// Goal: large `Bytes` point into the receive buffer.
+/// Method: send two messages whose payload offsets differ by one. One payload must then be at an odd address, where no
+/// separate allocation would start.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn long_bytes_are_not_copied_out_of_their_message() {
     let of = Compress::default();

@@ -4,13 +4,12 @@ use std::collections::BTreeSet;
 
 use crate::shell::Shell;
 
-/// Goal: a node with ten thousand actors, each monitored from another node, is killed; each monitor
-/// ends once, with `NoConnection`.
+/// Goal: when a node with ten thousand remotely monitored actors is killed, each monitor fires once, with `NoConnection`.
 // promise: monitor.once
 #[test]
 fn ten_thousand_monitors_end_once_each_when_their_node_is_killed() {
     const COUNT: usize = 10_000;
-    /// Commands under way at once: fewer than fill the pipes.
+    /// The number of commands in flight, which is too few to fill the pipes.
     const WINDOW: usize = 500;
 
     let (mut a, mut b) = Shell::pair();
@@ -27,7 +26,7 @@ fn ten_thousand_monitors_end_once_each_when_their_node_is_killed() {
             assert!(monitors.insert(monitor.as_str().unwrap().to_owned()));
         }
     }
-    // The signals may still be on their way: those are answered like the others.
+    // Some monitor requests may still be in flight. Those monitors fire like the others.
     let last = pids[COUNT - 1];
     while a.ok(&format!("info {last}"))["watchers"] != 1 {}
     b.kill();
@@ -39,7 +38,7 @@ fn ten_thousand_monitors_end_once_each_when_their_node_is_killed() {
             (down["type"].as_str(), down["reason"]["kind"].as_str()),
             (Some("Down"), Some("NoConnection"),)
         );
-        assert!(monitors.remove(down["ref"].as_str().unwrap()), "twice: {down}");
+        assert!(monitors.remove(down["ref"].as_str().unwrap()), "a monitor fired twice: {down}");
     }
     assert!(monitors.is_empty());
     assert_eq!(a.ok("flush").as_array().unwrap().len(), 0);

@@ -1,4 +1,4 @@
-//! Nodes that come to know each other through others, over loopback TCP or a network that can be parted.
+//! The full mesh: nodes learn of each other through their peers, over loopback TCP or a network that can be partitioned.
 
 use starlings::pipe::MemoryNetwork;
 use starlings::prelude::*;
@@ -18,7 +18,7 @@ async fn connect(from: &Node, to: &Node) {
     from.connect(to.name(), to.address().as_deref()).await.unwrap();
 }
 
-/// Waits until each of these is connected with all others of them, and with nobody else.
+/// Waits until each of these nodes is connected to all the others, and to no other node.
 async fn meshed(nodes: &[&Node]) {
     for node in nodes {
         let others = nodes.iter().filter(|other| other.name() != node.name());
@@ -28,10 +28,10 @@ async fn meshed(nodes: &[&Node]) {
     }
 }
 
-/// Waits until what is connected with a node fulfils a condition.
+/// Waits until the list of a node's peers satisfies `is_met`.
 async fn sees(node: &Node, is_met: impl Fn(&[NodeId]) -> bool) {
     let waited = until(DEADLINE, async || is_met(&node.nodes())).await;
-    assert!(waited.is_ok(), "{} has {:?}", node.name(), node.nodes());
+    assert!(waited.is_ok(), "{} is connected to {:?}", node.name(), node.nodes());
 }
 
 /// A node at `memory:NAME`.
@@ -40,8 +40,7 @@ async fn start_in(network: &MemoryNetwork, name: &str) -> Node {
     builder.listen(format!("memory:{name}")).start().await.unwrap()
 }
 
-/// Goal: a node that connects with one node of a cluster is connected with all, whichever one it is and
-/// whoever dials.
+/// Goal: a node that connects to any one node of a cluster becomes connected to all, regardless of which side dials.
 // promise: node.mesh
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_node_that_connects_with_one_is_connected_with_all() {
@@ -53,14 +52,14 @@ async fn a_node_that_connects_with_one_is_connected_with_all() {
     let d = start("d@localhost").await;
     connect(&a, &d).await;
     meshed(&[&a, &b, &c, &d]).await;
-    // Two clusters that meet at one place become one.
+    // One connection merges two clusters.
     let (e, f) = (start("e@localhost").await, start("f@localhost").await);
     connect(&e, &f).await;
     connect(&f, &c).await;
     meshed(&[&a, &b, &c, &d, &e, &f]).await;
 }
 
-/// Sequence: a session breaks as soon as it is up, before either end has said where it is.
+/// Sequence: a session breaks as soon as it is up, before either node has announced its address.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_session_that_breaks_at_once_is_made_again() {
     for _ in 0..20 {
@@ -75,7 +74,7 @@ async fn a_session_that_breaks_at_once_is_made_again() {
     }
 }
 
-/// Goal: what is found through others is what names and groups are shared with.
+/// Goal: names are also replicated to nodes that were found through the mesh.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn names_reach_nodes_that_were_met_through_another() {
     struct Idle;
@@ -97,7 +96,7 @@ async fn names_reach_nodes_that_were_met_through_another() {
     assert_eq!(c.names().whereis("boss").as_ref(), Some(idle.any()));
 }
 
-/// Goal: a node that nobody can dial dials those that come after it.
+/// Goal: a node that does not listen dials the nodes that join later.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_node_that_does_not_listen_dials_those_that_come_later() {
     let (b, c) = (start("b@localhost").await, start("c@localhost").await);
@@ -107,7 +106,7 @@ async fn a_node_that_does_not_listen_dials_those_that_come_later() {
     meshed(&[&a, &b, &c]).await;
 }
 
-/// Goal: a node that listens on all addresses tells of none of them, but of the one it was given.
+/// Goal: a node that listens on a wildcard address announces its advertised address instead.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_node_behind_a_wildcard_address_is_found_where_it_says() {
     let (b, c) = (start("b@localhost").await, start("c@localhost").await);
@@ -123,8 +122,8 @@ async fn a_node_behind_a_wildcard_address_is_found_where_it_says() {
     meshed(&[&a, &b, &c]).await;
 }
 
-/// Goal: who does not want to be part of the mesh is not: hidden nodes, those that say so, those that
-/// connect only when asked for, and those that close sessions nobody needs.
+/// Goal: some nodes stay out of the mesh: hidden nodes, and those that opt out, restrict automatic connections or close
+/// idle sessions.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn nodes_that_stay_apart_are_left_alone() {
     let (a, b) = (start("a@localhost").await, start("b@localhost").await);
@@ -142,12 +141,12 @@ async fn nodes_that_stay_apart_are_left_alone() {
         connect(&node, &b).await;
         kept.push(node);
     }
-    // One that comes later is told of all that are to be known.
+    // A node that joins later learns of all members of the mesh.
     let c = start("c@localhost").await;
     connect(&c, &b).await;
     sees(&a, |found| found.contains(c.name())).await;
     sees(&c, |found| found.contains(a.name())).await;
-    // Whoever was going to be told has been told before the last one was.
+    // Any announcement of the other nodes would have come before that of `c`.
     assert_eq!(a.nodes(), [b.name().clone(), c.name().clone()]);
     assert_eq!(c.nodes(), [a.name().clone(), b.name().clone()]);
     for node in kept {
@@ -156,7 +155,7 @@ async fn nodes_that_stay_apart_are_left_alone() {
     }
 }
 
-/// Goal: a node that connects only when asked for takes part in a mesh that it asks for.
+/// Goal: a node without automatic connections joins the mesh if it sets `full_mesh(true)`.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_node_that_asks_for_the_mesh_is_part_of_it() {
     let (b, c) = (start("b@localhost").await, start("c@localhost").await);
@@ -167,7 +166,7 @@ async fn a_node_that_asks_for_the_mesh_is_part_of_it() {
     meshed(&[&a, &b, &c]).await;
 }
 
-/// Goal: a node that does not talk to another one is in the mesh of all others.
+/// Goal: a node that refuses one peer still connects to all others.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_node_that_is_not_allowed_is_left_out_by_that_one_alone() {
     let (b, c) = (start("b@localhost").await, start("c@localhost").await);
@@ -175,7 +174,7 @@ async fn a_node_that_is_not_allowed_is_left_out_by_that_one_alone() {
     let a = a.listen("127.0.0.1:0").start().await.unwrap();
     connect(&a, &b).await;
     connect(&c, &b).await;
-    // Who comes last is told of both, and they of nobody after that.
+    // The last node learns of both `a` and `c`, and no announcements follow.
     let d = start("d@localhost").await;
     connect(&d, &b).await;
     sees(&d, |found| found.len() == 3).await;
@@ -185,7 +184,7 @@ async fn a_node_that_is_not_allowed_is_left_out_by_that_one_alone() {
     assert_eq!(refused, Err(ConnectError::NotAllowed(c.name().clone())));
 }
 
-/// Goal: a partition heals by itself, with nothing sent.
+/// Goal: the mesh recovers from a partition without any traffic from the program.
 // promise: node.heal
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_mesh_that_was_parted_is_whole_again_by_itself() {
@@ -204,7 +203,7 @@ async fn a_mesh_that_was_parted_is_whole_again_by_itself() {
     meshed(&[&a, &b, &c, &d]).await;
 }
 
-/// Goal: two nodes that were disconnected by hand stay so, though others tell them of each other.
+/// Goal: two nodes that were explicitly disconnected stay apart, although their peers announce them to each other.
 // promise: node.disconnected
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn who_was_disconnected_by_hand_is_not_connected_by_the_mesh() {
@@ -217,7 +216,7 @@ async fn who_was_disconnected_by_hand_is_not_connected_by_the_mesh() {
     assert!(a.disconnect(b.name()));
     sees(&a, |found| found == [c.name().clone()]).await;
     sees(&b, |found| found == [c.name().clone()]).await;
-    // Both meet it anew, and are told of each other.
+    // Both reconnect to `c`, which announces them to each other.
     network.cut("a", "c");
     network.cut("b", "c");
     let d = start_in(&network, "d").await;
@@ -229,7 +228,7 @@ async fn who_was_disconnected_by_hand_is_not_connected_by_the_mesh() {
     meshed(&[&a, &b, &c, &d]).await;
 }
 
-/// Goal: a cluster of twenty nodes comes of as few connects as can be.
+/// Goal: the minimum number of `connect` calls is enough to form a mesh of twenty nodes.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn twenty_nodes_that_connect_in_a_row_are_one_mesh() {
     let network = MemoryNetwork::default();

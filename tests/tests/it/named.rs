@@ -1,4 +1,4 @@
-//! Actors that are started under a name of the cluster.
+//! Actors that are spawned with a cluster name.
 
 use starlings::pipe::MemoryNetwork;
 use starlings::prelude::*;
@@ -25,8 +25,8 @@ async fn start(network: &MemoryNetwork, name: &str) -> Node {
     node(network, name).full_mesh(false).spawnable::<Leader>().start().await.unwrap()
 }
 
-/// Goal: an actor has its cluster name before its `init` runs, on its own node or another; a second one is refused and
-/// leaves no child; the name is free when the actor has ended.
+/// Goal: an actor owns its cluster name before its `init` runs, whether it is spawned locally or remotely. A second spawn
+/// is refused and leaves no actor behind. The name is free once the actor has exited.
 // promise: name.spawn
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_spawn_takes_a_name_of_the_cluster() {

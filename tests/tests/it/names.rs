@@ -12,7 +12,7 @@ use crate::network::{self, connect, node, on_all};
 use crate::shell::DEADLINE;
 use crate::simulated::{cluster, sever, simulate, start};
 
-/// Often enough that a race of two threads shows.
+/// Enough rounds to expose a race between two threads.
 const ROUNDS: usize = 200;
 
 /// A world orders the tasks differently in each round, and further seeds add further orders.
@@ -94,7 +94,7 @@ fn a_newcomer_does_not_take_the_name_of_a_leader() {
     });
 }
 
-/// Sequence: two nodes that cannot reach each other register the same name, and then meet over a third one.
+/// Sequence: two nodes that cannot reach each other register the same name, and then both connect to a third node.
 // promise: name.over
 // promise: name.conflict
 #[test]
@@ -118,7 +118,7 @@ fn nodes_that_are_apart_agree_on_an_owner_over_a_third_one() {
             let told = if *leader.any() == winner { vec![] } else { vec![winner.clone()] };
             until(DEADLINE, async || leader.winners().await.unwrap() == told).await.unwrap();
         }
-        // And nothing changes when they see each other.
+        // Nothing changes when they connect directly.
         world.heal();
         connect(a, b).await;
         assert!(agree().await);
@@ -126,7 +126,7 @@ fn nodes_that_are_apart_agree_on_an_owner_over_a_third_one() {
     });
 }
 
-/// Goal: whoever may change a name may do so from any node.
+/// Goal: a name can be claimed, updated and unregistered from any node.
 // promise: name.anywhere
 #[test]
 fn a_name_is_given_changed_and_taken_from_any_node() {
@@ -141,7 +141,7 @@ fn a_name_is_given_changed_and_taken_from_any_node() {
             let wanted = Some((owner.any().clone(), metadata(text)));
             move |node: &Node| node.names().lookup(NAME) == wanted
         };
-        assert!(seen("one")(b), "the owner's node did it");
+        assert!(seen("one")(b), "the owner's node must have applied the claim");
         on_all(&nodes, seen("one")).await;
         c.names().set_metadata(NAME, metadata("two")).await.unwrap();
         on_all(&nodes, seen("two")).await;
@@ -169,7 +169,7 @@ fn a_name_is_given_changed_and_taken_from_any_node() {
     });
 }
 
-/// Goal: a name in a scope that a node does not run is an error, and not a name that nobody else sees.
+/// Goal: using a scope that the node does not run is an error, instead of creating a name that no other node sees.
 // promise: name.scope
 #[test]
 fn a_name_needs_a_node_that_runs_its_scope() {
@@ -188,7 +188,7 @@ fn a_name_needs_a_node_that_runs_its_scope() {
     });
 }
 
-/// Goal: a service that anybody may start runs once.
+/// Goal: when several nodes call `find_or_start` at once, only one actor remains.
 // promise: name.start
 #[test]
 fn of_two_actors_that_are_started_at_once_one_stays() {
@@ -226,7 +226,7 @@ fn of_two_actors_that_are_started_at_once_one_stays() {
     });
 }
 
-/// Goal: whoever calls by name does not have to know that another actor has taken over, nor where.
+/// Goal: a caller that uses a name need not know that another actor has taken over, or on which node.
 // promise: name.via
 #[test]
 fn a_call_by_name_reaches_the_successor_of_an_actor_that_was_killed() {
@@ -251,7 +251,8 @@ fn a_call_by_name_reaches_the_successor_of_an_actor_that_was_killed() {
     });
 }
 
-/// Sequence: six nodes, each with an owner of the same name, are connected in a line. Their mesh does the rest.
+/// Sequence: six nodes, each with an owner of the same name, are connected in a line. The mesh adds the other
+/// connections.
 // promise: name.owner
 #[tokio::test(flavor = "multi_thread")]
 async fn nodes_that_are_connected_in_a_line_agree_on_one_owner() {
@@ -275,8 +276,8 @@ async fn nodes_that_are_connected_in_a_line_agree_on_one_owner() {
     on_all(&nodes, has_name(alive().next().unwrap())).await;
 }
 
-/// Goal: the other side does not bring back what its owner's node has taken away.
-/// Sequence: a name is known on both sides of a partition. During it, one side frees the name.
+/// Goal: a peer does not resurrect a name that the owner's node has unregistered. Sequence: a name is known on both sides
+/// of a partition, during which one side unregisters it.
 // promise: name.owner
 #[test]
 fn a_name_that_is_given_up_during_a_partition_stays_free() {
@@ -290,7 +291,9 @@ fn a_name_that_is_given_up_during_a_partition_stays_free() {
         on_all(&nodes, |node| node.names().list().len() == 2).await;
         sever(&world, a, b);
         on_all(&nodes, |node| node.nodes().is_empty()).await;
-        until(DEADLINE, async || is_free(b)).await.expect("the owner cannot be reached");
+        until(DEADLINE, async || is_free(b))
+            .await
+            .expect("the name of an unreachable owner should disappear");
         a.names().unregister(NAME).await.unwrap();
         world.heal();
         connect(b, a).await;
@@ -300,7 +303,7 @@ fn a_name_that_is_given_up_during_a_partition_stays_free() {
     });
 }
 
-/// Goal: nothing is left of thousands of actors that end at once on several nodes.
+/// Goal: thousands of actors that exit at once on several nodes leave no names or group members behind.
 // promise: name.death
 // promise: group.death
 #[tokio::test(flavor = "multi_thread")]
@@ -323,7 +326,7 @@ async fn the_names_of_thousands_that_end_at_once_become_free() {
     assert!(nodes.iter().all(|node| node.groups().list().is_empty()));
 }
 
-/// Sequence: a node joins while another one registers names, and some of their owners end.
+/// Sequence: a node joins while another one registers names, and some of their owners exit.
 // promise: name.owner
 #[tokio::test(flavor = "multi_thread")]
 async fn a_node_that_joins_in_the_middle_of_registrations_knows_all_of_them() {
@@ -350,7 +353,7 @@ async fn a_node_that_joins_in_the_middle_of_registrations_knows_all_of_them() {
     on_all(&nodes, |node| known(node) == living).await;
 }
 
-/// Goal: nothing is left of an actor that ends in the very moment in which it gets a name and joins a group.
+/// Goal: an actor that exits just as it is registered and joins a group leaves nothing behind.
 // promise: name.death
 // promise: group.death
 #[tokio::test(flavor = "multi_thread")]

@@ -1,4 +1,4 @@
-//! Nodes of this process, in a network that a test can part. Each is connected with those that the test says.
+//! In-process nodes on a network that a test can partition. They connect only when the test tells them to.
 
 use starlings::pipe::MemoryNetwork;
 use starlings::prelude::*;
@@ -12,7 +12,7 @@ pub(crate) fn node(network: &MemoryNetwork, name: &str) -> NodeBuilder {
     builder.listen(format!("memory:{name}")).pipe(network.pipe(name))
 }
 
-/// Starts a node that connects with nobody by itself.
+/// Starts a node that does not join a mesh by itself.
 pub(crate) async fn start(network: &MemoryNetwork, name: &str) -> Node {
     node(network, name).full_mesh(false).start().await.unwrap()
 }
@@ -21,7 +21,7 @@ pub(crate) async fn connect(from: &Node, to: &Node) {
     from.connect(to.name(), to.address().as_deref()).await.unwrap();
 }
 
-/// Nodes that are connected, each with each.
+/// Starts fully connected nodes.
 pub(crate) async fn cluster<const N: usize>(
     network: &MemoryNetwork,
     names: [&str; N],
@@ -37,7 +37,7 @@ pub(crate) async fn cluster<const N: usize>(
     nodes.try_into().unwrap()
 }
 
-/// Waits until it holds on each of these nodes.
+/// Waits until `holds` is true on each of these nodes.
 #[track_caller]
 pub(crate) fn on_all(nodes: &[Node], holds: impl Fn(&Node) -> bool) -> impl Future<Output = ()> {
     let held = until(DEADLINE, async move || nodes.iter().all(&holds));

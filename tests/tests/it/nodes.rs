@@ -1,10 +1,10 @@
-//! Nodes that come, go, return, and meet.
+//! Nodes that join, leave, restart and reconnect.
 
 use serde_json::json;
 
 use crate::shell::Shell;
 
-/// Three nodes, each connected with each.
+/// Starts three fully connected nodes.
 fn three() -> (Shell, Shell, Shell) {
     let (mut a, mut b) = Shell::pair();
     let c = Shell::start("c@localhost");
@@ -13,10 +13,10 @@ fn three() -> (Shell, Shell, Shell) {
     (a, b, c)
 }
 
-/// Goal: actors that block every thread of their node for longer than a peer may be silent do not make
-/// the node look dead, nor to one that connects meanwhile.
-/// Method: more burners than threads, for 7 s; the silent period is 5 s. The node itself casts to them, from
-/// outside of these threads: what comes by one session wakes one thread, and would leave others idle.
+/// Goal: actors that block all of a node's threads for longer than the silent period do not make the node look dead, even
+/// to a peer that connects meanwhile.
+/// Method: more burners than threads run for 7 s, and the silent period is 5 s. The node itself casts to them from
+/// outside those threads, because messages from one session wake only one thread and would leave the others idle.
 // promise: node.blocked
 #[test]
 fn a_node_whose_threads_are_all_blocked_stays_connected() {
@@ -41,8 +41,8 @@ fn a_node_whose_threads_are_all_blocked_stays_connected() {
     }
 }
 
-/// Goal: after a `kill -9` of a node the others know it, and nothing of it is left in groups and
-/// names, while its cache entries, which are everyone's, are.
+/// Goal: after a `kill -9`, the other nodes detect the loss and remove the node's names and group members. Its cache
+/// entries remain, since they belong to all nodes.
 #[test]
 fn a_node_that_is_killed_leaves_nothing_but_its_cache_entries() {
     let (mut a, mut b, mut c) = three();
@@ -87,11 +87,11 @@ fn a_node_that_is_killed_leaves_nothing_but_its_cache_entries() {
     a.until("global whereis boss", &json!(b_there));
 }
 
-/// Goal: a node that shuts down in order is told from one that is lost.
+/// Goal: a graceful shutdown can be distinguished from a lost node.
 #[test]
 fn a_node_that_shuts_down_says_so() {
     let (mut a, b) = Shell::pair();
-    // In one step: a monitor sent afterwards could come when the counter has ended already.
+    // Spawn and monitor in one step, since a separate monitor request could arrive after the counter has exited.
     a.ok("spawn counter 1 on b@localhost monitor");
     a.ok("monitor-nodes");
     b.quit();
@@ -102,14 +102,13 @@ fn a_node_that_shuts_down_says_so() {
     assert_eq!(reasons, ["Shutdown", "Shutdown"]);
 }
 
-/// Goal: a pid of a life that is over never reaches an actor of the next one, though that has an
-/// actor with the same number.
+/// Goal: a pid of an earlier incarnation never reaches an actor of the next one, even one with the same serial.
 // promise: node.life
 #[test]
 fn pids_of_an_earlier_life_lead_nowhere() {
     let (mut a, b) = Shell::pair();
     let address = b.address.clone();
-    // Not the first one, so that its number is still to come in the next life.
+    // Skip some serials, so that the next incarnation has not used this one yet when it starts.
     let mut spawn = || a.text("spawn counter 40 on b@localhost");
     let old = (0..9).map(|_| spawn()).last().unwrap();
     a.ok("monitor-nodes");
@@ -120,17 +119,17 @@ fn pids_of_an_earlier_life_lead_nowhere() {
     assert_eq!(a.event("NodeUp")["node"], "b@localhost");
     let mut spawn = || b.text("spawn counter 7").replace("<0.", "<b@localhost.");
     let new = (0..20).map(|_| spawn()).find(|new| *new == old);
-    let new = new.expect("the number comes again");
+    let new = new.expect("the next incarnation should reuse the serial");
     assert_eq!(a.refused(&format!("call {old} get")), "NoProc");
     assert_eq!(a.ok(&format!("monitor {old}")).as_str().unwrap().chars().next(), Some('#'));
     assert_eq!(a.event("Down")["reason"]["kind"], "NoProc");
-    // Once the shell has printed the new one, that is who is meant.
+    // Once the shell has printed the new pid, the short form refers to the new actor.
     b.ok(&format!("group join g {new}"));
     a.until("group members g", &json!([new]));
     assert_eq!(a.ok(&format!("call {new} get")), 7);
 }
 
-/// Goal: two nodes that dial each other at the same moment end with one session.
+/// Goal: two nodes that dial each other at the same moment end up with one session.
 #[test]
 fn dials_that_cross_make_one_session() {
     for _ in 0..5 {
@@ -167,7 +166,7 @@ fn hidden_nodes_are_in_nobodys_nodes() {
     assert_eq!(hidden.ok(&format!("call {counter} get")), 3);
 }
 
-/// Goal: nobody takes what a hidden shell has for what the nodes have that it is connected with.
+/// Goal: a hidden shell warns that its answers describe its own state, and not that of the connected nodes.
 #[test]
 fn a_hidden_shell_says_that_its_answers_are_its_own() {
     let asked = "cache open c; cache size c; group members g; global names; nodes";
@@ -181,9 +180,10 @@ fn a_hidden_shell_says_that_its_answers_are_its_own() {
     }
 }
 
-/// Goal: what a hidden node has of names, groups and caches is its own, and it sees nothing of the others',
-/// whether that was there before they met or came later; a session it has all the same.
-/// Method: a third node that is not hidden sees all of the first one's, so that there was time for it.
+/// Goal: a hidden node has sessions, but shares no names, groups or caches in either direction, whether they were created
+/// before or after it connected.
+/// Method: wait until a third, visible node has seen all entries of the first, which shows that there was time to
+/// replicate.
 // promise: node.hidden
 #[test]
 fn hidden_nodes_take_no_part_in_names_groups_and_caches() {
@@ -213,7 +213,7 @@ fn hidden_nodes_take_no_part_in_names_groups_and_caches() {
         c.until(&format!("cache get cache a.{when}"), &json!(1));
     }
     for shell in [&mut a, &mut c] {
-        // All that was sent before is there when this is answered.
+        // The reply proves that everything sent earlier has arrived.
         let counter = hidden.text(&format!("spawn counter 1 on {}", shell.name));
         assert_eq!(hidden.ok(&format!("call {counter} get")), 1);
         let counter = shell.text("spawn counter 2 on h@localhost");

@@ -1,4 +1,4 @@
-//! Order between two actors on two nodes of one process, with several lanes and long messages.
+//! Message order between two actors on two in-process nodes, with several lanes and large messages.
 
 use std::collections::BTreeMap;
 use std::future::Future;
@@ -14,40 +14,40 @@ use tokio::time::{Instant, sleep};
 
 const PATIENCE: Duration = Duration::from_secs(60);
 
-/// Rounds of each of the pairs that are at it at once, each with new actors. What the pairs have under way
-/// together is less than a session takes.
+/// The number of rounds for each concurrent pair, each with new actors. All pairs together have less in flight than a
+/// session can buffer.
 const ROUNDS: u32 = 40;
 const PAIRS: u32 = 3;
 
-/// Signals that the teller sends in a round, before those of its end.
+/// The number of signals that the teller sends in a round, before those that its exit causes.
 const SIGNALS: u32 = 42;
 
-/// Bytes of a message that goes by the bulk lane, and how many of a round are so long at most.
+/// The size of a message that uses the bulk lane, and the most such messages in a round.
 const LONG_BYTES: usize = 100 << 10;
 const LONG_MAX: u32 = 7;
 
-/// The number of what the teller sends as its state is dropped, and what stands for exit and down.
+/// The sequence numbers of the message that the teller sends from `drop`, of the link's exit, and of the monitor's down.
 const LAST_WORDS: u32 = SIGNALS;
 const LINKED: u32 = SIGNALS + 1;
 const DOWN: u32 = SIGNALS + 2;
 
-/// In which way a number is sent.
+/// How a sequence number is sent.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Way {
     Pid,
     Name,
     Call,
     Exit,
-    /// The answer of a call that the scribe looks at.
+    /// As the reply to a call that the scribe polls.
     AnswerLookedAt,
-    /// The answer of a call that a task of the scribe waits for.
+    /// As the reply to a call that a task of the scribe awaits.
     AnswerAwaited,
 }
 
 const WAYS: [Way; 6] =
     [Way::Pid, Way::AnswerLookedAt, Way::Name, Way::Call, Way::AnswerAwaited, Way::Exit];
 
-/// A permutation that the round decides: each way follows each other one.
+/// Varies the order of the ways by round, so that each way follows every other.
 fn way(round: u32, number: u32) -> Way {
     WAYS[(number * (1 + round % 5) + number / 6 + round) as usize % WAYS.len()]
 }
@@ -62,7 +62,7 @@ fn bytes(round: u32, number: u32) -> ByteBuf {
     ByteBuf::from(vec![7; if is_long { LONG_BYTES } else { 9 }])
 }
 
-/// Sends numbers to a scribe, in all ways there are, once that has asked what it is to answer.
+/// Sends sequence numbers to a scribe in every possible way, after the scribe has made the calls that need replies.
 #[derive(Debug)]
 struct Teller {
     round: u32,
@@ -82,7 +82,7 @@ impl Teller {
         self.replies.insert(number, reply);
     }
 
-    /// Tells all, and ends: stopped, killed or by a panic.
+    /// Sends everything, and then exits by stopping, being killed or panicking.
     #[cast]
     fn tell(&mut self, cx: &mut Cx<Self>) {
         let place = cx.node().on(self.scribe.any().node());
@@ -94,7 +94,7 @@ impl Teller {
                     let message = ScribeMessage::Hear { number, bytes };
                     place.cast_named::<Scribe>(&self.name, message).unwrap();
                 }
-                // The answer is of no interest.
+                // The reply is ignored.
                 Way::Call => drop(self.scribe.take(number, bytes).send()),
                 Way::Exit => {
                     cx.exit(&self.scribe, ExitReason::custom("Number", number.to_string()));
@@ -118,11 +118,11 @@ impl Drop for Teller {
     }
 }
 
-/// Notes the numbers that come, and what is wrong with their order.
+/// Records the sequence numbers that arrive, and any violations of their order.
 #[derive(Debug)]
 struct Scribe {
     round: u32,
-    /// What came into the mailbox.
+    /// The numbers that arrived through the mailbox.
     noted: Vec<u32>,
     looked_at: BTreeMap<u32, PendingCall<ByteBuf>>,
     awaited: u32,
@@ -137,7 +137,7 @@ impl Scribe {
         Self { round, noted, looked_at: BTreeMap::new(), awaited: 0, broken }
     }
 
-    /// Bonds with the teller, and asks it all that it is to answer.
+    /// Links to and monitors the teller, and makes all calls that the teller must answer.
     #[call]
     fn begin(&mut self, teller: AnyPid, cx: &mut Cx<Self>) {
         let teller = cx.node().pid::<Teller>(&teller);
@@ -192,7 +192,7 @@ impl Scribe {
         }
     }
 
-    /// What is wrong, once all has come.
+    /// Returns the violations, once everything has arrived.
     #[call]
     fn complaints(&self) -> Option<Vec<String>> {
         let is_over = self.noted.contains(&LINKED) && self.noted.contains(&DOWN);
@@ -201,7 +201,7 @@ impl Scribe {
 }
 
 impl Scribe {
-    /// Whether what has this number comes into the mailbox.
+    /// Whether this number arrives through the mailbox, rather than as a reply.
     fn has_place(&self, number: u32) -> bool {
         let is_answer = matches!(way(self.round, number), Way::AnswerLookedAt | Way::AnswerAwaited);
         number >= SIGNALS || !is_answer
@@ -223,7 +223,7 @@ impl Scribe {
                 self.broken.push(format!("answer {before} is not there before {number}"));
             }
         }
-        // An answer is looked at once only when it is there.
+        // Poll each reply only once, when it must already be there.
         self.looked_at = self.looked_at.split_off(&number);
     }
 }
@@ -240,23 +240,23 @@ async fn round(a: &Node, b: &Node, pair: u32, round: u32) {
         let info = node.actor_info(&pid).unwrap();
         info.handled == asked && info.watchers == 1 && info.links.len() == 1
     };
-    until(PATIENCE, has_all).await.expect("the teller is asked");
+    until(PATIENCE, has_all).await.expect("the teller should receive all calls");
     teller.tell().unwrap();
     let deadline = Instant::now() + PATIENCE;
     let complaints = loop {
         if let Some(complaints) = scribe.complaints().await.unwrap() {
             break complaints;
         }
-        assert!(Instant::now() < deadline, "round {round} of pair {pair} does not end");
+        assert!(Instant::now() < deadline, "round {round} of pair {pair} did not finish");
         sleep(Duration::from_millis(1)).await;
     };
     assert_eq!(complaints, <[String; 0]>::default(), "round {round} of pair {pair}");
 }
 
-/// Goal: whatever one actor sends another comes in the order sent: casts to its pid and its name, calls,
-/// answers, exits by hand, what is sent as the state is dropped, the exit of a link and the down.
-/// Method: two nodes over loopback TCP with five user lanes; three pairs at once, 40 rounds each, every
-/// sixth message longer than a frame.
+/// Goal: everything that one actor sends to another arrives in order: casts by pid and by name, calls, replies, explicit
+/// exit signals, messages sent from `drop`, a link's exit and a monitor's down.
+/// Method: two nodes over loopback TCP with five user lanes. Three pairs run concurrently for 40 rounds each, and every
+/// sixth message is longer than a frame.
 // promise: message.order
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn all_that_an_actor_sends_to_another_comes_in_order() {

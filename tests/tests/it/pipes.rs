@@ -1,4 +1,4 @@
-//! Two nodes over each pipe: connect, spawn there, call, lose one, see it.
+//! Two nodes over each transport (`Pipe`): they connect, spawn and call, and detect the loss of a peer.
 
 mod between;
 
@@ -23,7 +23,7 @@ use tokio::time::timeout;
 
 use crate::shell::DEADLINE;
 
-/// How often a node that is not let in tries each thing. Count.
+/// How many times a refused node repeats each attempt.
 const TRIES: u32 = 5;
 
 struct Counter(i64);
@@ -44,7 +44,7 @@ impl Counter {
         self.0
     }
 
-    /// Gives back what it got: a message of many frames.
+    /// Returns its argument, to test messages of many frames.
     #[call]
     fn echo(&self, bytes: Vec<u8>) -> Vec<u8> {
         bytes
@@ -56,9 +56,9 @@ fn builder(name: &str, pipe: impl Pipe) -> NodeBuilder {
     builder.heartbeat(Duration::from_millis(200), 5)
 }
 
-/// Goal: over this pipe nodes do all that they do over TCP, part in order, come back to the same
-/// address, and the loss of one shows.
-/// Method: each node has a tokio runtime of its own; that of the second ends without a word.
+/// Goal: over this transport, nodes work as over TCP: they shut down gracefully, restart at the same address, and detect
+/// the loss of a peer.
+/// Method: each node has its own tokio runtime, and that of the second node is shut down abruptly.
 fn nodes_live_and_die_over<P: Pipe + Clone>(pipes: [P; 2], address: &str) {
     let (here, there) = (Runtime::new().unwrap(), Runtime::new().unwrap());
     let [ours, theirs] = pipes;
@@ -90,15 +90,15 @@ fn nodes_live_and_die_over<P: Pipe + Clone>(pipes: [P; 2], address: &str) {
     });
 }
 
-/// Messages small and large, to an actor that is spawned there and given back.
+/// Connects, spawns an actor on `b`, sends it small and large messages, and returns its pid.
 async fn connect_and_work(a: &Node, b: &Node) -> Pid<Counter> {
     connect_and_work_at(a, b, &b.address().unwrap()).await
 }
 
-/// The same, by this address.
+/// Like `connect_and_work`, with an explicit address.
 async fn connect_and_work_at(a: &Node, b: &Node, address: &str) -> Pid<Counter> {
     let connected = async {
-        // Right after a `Down` the session that it tells of may still be in the way.
+        // Right after a `Down`, the old session may still block a new one.
         while a.nodes().is_empty() {
             a.connect(b.name(), Some(address)).await.unwrap();
             tokio::task::yield_now().await;
@@ -114,7 +114,7 @@ async fn connect_and_work_at(a: &Node, b: &Node, address: &str) -> Pid<Counter> 
     counter
 }
 
-/// Waits until a node is down; why it is.
+/// Waits until a node is down, and returns the reason.
 async fn down(events: &mut Receiver<NodeEvent>) -> DownReason {
     loop {
         if let NodeEvent::Down { reason, .. } =
@@ -125,7 +125,7 @@ async fn down(events: &mut Receiver<NodeEvent>) -> DownReason {
     }
 }
 
-/// Whether a node ended without a goodbye: what the system says of its connections, or silence.
+/// Whether the node was lost without a goodbye, through a closed connection or a heartbeat timeout.
 fn is_loss(reason: &DownReason) -> bool {
     matches!(reason, DownReason::Closed | DownReason::HeartbeatTimeout)
 }
@@ -142,7 +142,7 @@ fn unix_sockets() {
     nodes_live_and_die_over([UnixPipe, UnixPipe], &address);
 }
 
-/// Makes certificates.
+/// A certificate authority (CA) for tests.
 struct Authority(TempDir, Issuer<'static, KeyPair>);
 
 impl Authority {
@@ -156,12 +156,12 @@ impl Authority {
         Self(folder, Issuer::new(params, key))
     }
 
-    /// Of a node with this name, on this machine.
+    /// Issues credentials for a node on loopback.
     fn credentials(&self, node: &str) -> Credentials {
         self.credentials_of(node, "127.0.0.1")
     }
 
-    /// Of a node on this host.
+    /// Issues credentials for a node on this host.
     fn credentials_of(&self, node: &str, host: &str) -> Credentials {
         let mut params = CertificateParams::new(vec![host.to_owned()]).unwrap();
         let uri = format!("starlings://{node}");
@@ -183,7 +183,7 @@ fn tls() {
     nodes_live_and_die_over([pipe("a@localhost"), pipe("b@localhost")], "127.0.0.1:0");
 }
 
-/// Goal: nodes with DNS names in their certificates, and no numbers, meet through another one.
+/// Goal: nodes whose certificates have DNS names but no IP addresses find each other through a common peer.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn nodes_whose_certificates_have_names_are_found_by_hearsay() {
     let authority = Authority::new();
@@ -235,7 +235,7 @@ fn websocket_over_tls() {
     nodes_live_and_die_over([pipe("a@localhost"), pipe("b@localhost")], "wss://127.0.0.1:0");
 }
 
-/// This was refused, and it was told why.
+/// Asserts that the connection was refused, and that the error gives this reason.
 fn assert_told(connected: &Result<(), ConnectError>, refusal: &Refusal) {
     let Err(ConnectError::HandshakeFailed { why, .. }) = connected else {
         panic!("{connected:?}");
@@ -243,9 +243,8 @@ fn assert_told(connected: &Result<(), ConnectError>, refusal: &Refusal) {
     assert!(why.contains(&refusal.to_string()), "{why}");
 }
 
-/// Goal: whatever the pipe, a node that is not let in is told why, and does not only see its connection end.
-/// Method: each node has worker threads, so that what it says last and the end of the connection go their
-/// own ways.
+/// Goal: over every transport, a refused node learns the reason instead of only seeing its connection close.
+/// Method: the nodes have worker threads, so that the last message and the closing of the connection can race.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn node_that_is_not_let_in_is_told_why_over_each_pipe() {
     let (authority, folder) = (Authority::new(), folder());
@@ -274,13 +273,14 @@ async fn node_that_is_not_let_in_is_told_why_over_each_pipe() {
     }
 }
 
-/// Goal: a node that says another name than its certificate has is refused by the end that asks for
-/// the name, whether that dials or listens, though it knows the cookie.
+/// Goal: a node whose name differs from its certificate is refused by a peer that checks names, whether that peer dials
+/// or listens, and even with the right cookie.
 #[tokio::test]
 async fn certificate_of_another_node_is_refused() {
     let authority = Authority::new();
     let (asks, asks_not) = (Binding::Node, Binding::Authority);
-    // The bindings of who dials and who listens, and the name in the certificate of each.
+    // The columns are the dialler's and the listener's bindings, the names in their certificates, and whether they
+    // connect.
     let table = [
         (asks, asks_not, "a@localhost", "b@localhost", true),
         (asks, asks_not, "a@localhost", "c@localhost", false),

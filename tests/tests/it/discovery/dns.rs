@@ -1,4 +1,4 @@
-//! Nodes that find each other by a DNS server that others wrote: dnsmasq.
+//! DNS discovery against a third-party server, dnsmasq.
 
 use std::fs;
 use std::io::{Read as _, Write as _};
@@ -16,7 +16,7 @@ use super::{Containers, free, ip, start};
 use crate::binary::starlings;
 use crate::shell::{COOKIE, DEADLINE, Shell};
 
-/// A server with the addresses of a file.
+/// A DNS server that serves the addresses in a hosts file.
 struct Dnsmasq {
     child: Child,
     folder: TempDir,
@@ -73,7 +73,7 @@ impl Drop for Dnsmasq {
     }
 }
 
-/// Goal: three processes are given a name, and nothing else. One is killed, and found again at another address.
+/// Goal: three processes find each other with only a DNS name. One is killed, and is found again at another address.
 // promise: node.discovery
 #[test]
 fn nodes_behind_a_name_find_each_other() {
@@ -97,7 +97,7 @@ fn nodes_behind_a_name_find_each_other() {
     a.until("nodes", &json!(["b@shop", "c@shop"]));
 }
 
-/// What a node knows once this holds.
+/// Waits until the node's discovery status satisfies `holds`, and returns that status.
 async fn known_once(node: &Node, holds: impl Fn(&[StrategyStatus]) -> bool) -> Vec<StrategyStatus> {
     let waited = starlings::until(DEADLINE, async || holds(&node.discovery())).await;
     let known = node.discovery();
@@ -105,7 +105,7 @@ async fn known_once(node: &Node, holds: impl Fn(&[StrategyStatus]) -> bool) -> V
     known
 }
 
-/// Goal: answers of all kinds are read, and a server that fails changes nothing of what is known.
+/// Goal: all kinds of DNS responses are parsed, and known addresses are kept when the server fails.
 #[tokio::test(flavor = "multi_thread")]
 async fn answers_of_all_kinds_are_read() {
     let many = (0..200).map(|at| format!("127.1.0.{at} many.test\n")).collect::<String>();
@@ -118,7 +118,7 @@ async fn answers_of_all_kinds_are_read() {
         for stream in broken.incoming() {
             let (mut stream, mut query) = (stream.unwrap(), [0; 512]);
             while let Ok(len @ 5..) = stream.read(&mut query) {
-                // Behind the length and the id: an answer, SERVFAIL.
+                // Set the flags that follow the length and the id to "response, SERVFAIL".
                 (query[4], query[5]) = (0x81, 0x82);
                 let _ = stream.write_all(&query[..len]);
             }
@@ -144,8 +144,8 @@ async fn answers_of_all_kinds_are_read() {
     assert_eq!(known[0].places.len(), 2);
 }
 
-/// Goal: SRV records are read from the servers of the system, also if there are so many that the answer is truncated.
-/// Their targets are not looked for in the search domains.
+/// Goal: SRV records are read from the system's DNS servers, even if there are so many that the response is truncated.
+/// The search domains are not applied to their targets.
 #[test]
 fn the_servers_of_the_system_are_asked() {
     if !Dnsmasq::is_here() {
@@ -156,7 +156,7 @@ fn the_servers_of_the_system_are_asked() {
     let make = || {
         ip(&format!("netns add {name}"))?;
         ip(&format!("-n {name} link set lo up"))?;
-        // Programs in the namespace see what is in there in place of /etc/resolv.conf.
+        // Programs in the namespace see this folder's `resolv.conf` in place of `/etc/resolv.conf`.
         let folder = fs::create_dir_all("/etc/netns").and_then(|()| {
             tempfile::Builder::new().prefix(&name).rand_bytes(0).tempdir_in("/etc/netns")
         });

@@ -1,4 +1,4 @@
-//! Nodes that find each other by an API server that others wrote: kmock.
+//! Kubernetes discovery against a third-party mock of the API server, kmock.
 
 use std::fs;
 use std::io::{BufRead as _, BufReader, Write as _};
@@ -9,7 +9,7 @@ use serde_json::json;
 
 use super::{free, start};
 
-/// Goal: nodes in pods find each other by their labels, also a pod that comes later.
+/// Goal: nodes in pods find each other by label, including a pod that starts later.
 #[test]
 fn pods_find_each_other() {
     let python = std::env::var("STARLINGS_PYTHON").unwrap_or_else(|_| "python3".to_owned());
@@ -50,7 +50,7 @@ fn pods_find_each_other() {
     a.until("nodes", &json!(["b@shop", "c@shop"]));
     let known = a.ok("discovery");
     assert_eq!(known[0]["error"], json!(null), "{known}");
-    // It ends with its input.
+    // The server exits when its stdin is closed.
     drop(pods);
     server.wait().unwrap();
 }

@@ -1,4 +1,4 @@
-//! What `ready` says while a node that was found is being connected.
+//! The behaviour of `ready` while a node connects to a peer that it has discovered.
 
 use std::io;
 use std::pin::pin;
@@ -12,7 +12,7 @@ use starlings::pipe::MemoryNetwork;
 use starlings::prelude::*;
 use tokio::sync::Notify;
 
-/// Asks whether a node is ready at the moment at which it logs that it has found another, as another thread might.
+/// Polls `ready` at the moment when the node logs that it has found a peer, as another thread might.
 #[derive(Clone, Default)]
 struct Probe {
     node: Arc<Mutex<Option<Node>>>,
@@ -56,7 +56,7 @@ impl DiscoveryStrategy for Delayed {
     }
 }
 
-/// Goal: a node that is ready too early would start a second instance of each singleton.
+/// Goal: a node does not become ready too early, which would start a second instance of each singleton.
 #[tokio::test(start_paused = true)]
 async fn a_node_is_not_ready_between_finding_a_peer_and_dialling_it() {
     let probe = Probe::default();

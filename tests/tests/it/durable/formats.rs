@@ -1,4 +1,4 @@
-//! Files of each format stay readable for ever. Neither the files nor these tests change with a later format.
+//! Files of every format stay readable forever. A new format must change neither these files nor these tests.
 
 use std::collections::BTreeMap;
 
@@ -12,7 +12,7 @@ use crate::network::start;
 /// The file of node `a`, which was connected with node `b`.
 const FORMAT_1: &[u8] = include_bytes!("format-1-all.redb");
 
-/// The same. Both nodes had counted visits before, and node `b` had taken them.
+/// The same in format 2. Both nodes had incremented `visits` earlier, and node `b` had taken that counter.
 const FORMAT_2: &[u8] = include_bytes!("format-2-all.redb");
 
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
@@ -36,7 +36,7 @@ fn item() -> Item {
     Item { id: u64::MAX, name: "item".to_owned(), tags, parent: Some(Box::new(parent)), kind }
 }
 
-/// The entries, beside those that two nodes wrote together.
+/// Checks all entries except those that the two nodes wrote together.
 fn check(cache: &Cache) {
     assert_eq!(cache.get("number"), Ok(Some(-7_i32)));
     assert_eq!(cache.get("float"), Ok(Some(0.5_f64)));
@@ -57,7 +57,7 @@ fn check(cache: &Cache) {
     }
 }
 
-/// Goal: a file of format 1 is read, whole, with every kind of content.
+/// Goal: a file of format 1 is read completely, with every kind of content.
 // promise: cache.durable
 #[tokio::test(flavor = "multi_thread")]
 async fn format_1_is_read() {
@@ -87,7 +87,7 @@ async fn is_read(bytes: &[u8]) {
         assert_eq!(tags, Ok(vec!["red".to_owned(), "blue".to_owned()]));
         let fields = cache.map::<u32>("user").fields();
         assert_eq!(fields, Ok(vec![("age".to_owned(), 7), ("size".to_owned(), 9)]));
-        // It is used on: what is written is there when the next node opens it.
+        // The file remains writable, and the next node can open it after these writes.
         cache.increment("visits", 5).unwrap();
         assert_eq!(cache.get("visits"), Ok(Some(17_i64)));
         cache.increment("visits", -5).unwrap();

@@ -1,4 +1,4 @@
-//! Two network namespaces joined by a cable that can be pulled: the kernel's own TCP under real loss.
+//! Two network namespaces joined by a virtual cable that can be unplugged, to test the kernel's TCP under real loss.
 
 use std::process::Command as Program;
 
@@ -6,7 +6,7 @@ use super::pair::Epochs;
 use super::process::{Process, STREAMS};
 use super::{goes_on, messages};
 
-/// Two namespaces with names of their own, deleted when this is dropped.
+/// Two uniquely named namespaces, which are deleted on drop.
 struct Namespaces {
     names: [String; 2],
 }
@@ -14,7 +14,7 @@ struct Namespaces {
 /// The two ends of the cable.
 const ADDRESSES: [&str; 2] = ["10.213.0.1", "10.213.0.2"];
 
-/// Runs `ip` with these words; what it says if it fails.
+/// Runs `ip` with these arguments, and returns its error output if it fails.
 fn ip(words: &str) -> Result<(), String> {
     let output = Program::new("ip").args(words.split(' ')).output();
     let output = output.map_err(|error| format!("ip: {error}"))?;
@@ -23,7 +23,7 @@ fn ip(words: &str) -> Result<(), String> {
 }
 
 impl Namespaces {
-    /// `Err` where the system has none or does not let us.
+    /// Fails if the system lacks network namespaces or does not permit creating them.
     fn new() -> Result<Self, String> {
         let id = std::process::id();
         let names = ["a", "b"].map(|end| format!("starlings-{id}-{end}"));
@@ -39,7 +39,7 @@ impl Namespaces {
         Ok(namespaces)
     }
 
-    /// A node at one end.
+    /// Starts a node at one end of the cable.
     fn node(&self, end: usize, name: &str) -> Process {
         let listen = format!("{}:0", ADDRESSES[end]);
         Process::start_at(name, 200, &listen, &["ip", "netns", "exec", &self.names[end]])
@@ -58,8 +58,8 @@ impl Drop for Namespaces {
     }
 }
 
-/// Goal: when the cable between two nodes is pulled while both send, each gives the other up for its
-/// silence alone; they meet again when it is back, and the oracle has nothing to say.
+/// Goal: when the cable is unplugged while both nodes send, each detects the loss by heartbeat timeout. They reconnect
+/// once it is plugged in again, and the oracle finds no violation.
 #[test]
 fn nodes_whose_cable_is_pulled_give_each_other_up_and_meet_again() {
     let namespaces = match Namespaces::new() {

@@ -1,4 +1,4 @@
-//! Two nodes that send to each other, epoch by epoch, and all that they sent.
+//! Two nodes that send to each other epoch by epoch, and the logs of what they sent.
 
 use std::time::Duration;
 
@@ -9,10 +9,10 @@ use super::process::{Asked, Process};
 use super::quiet::until_driven;
 use super::relay::Relay;
 
-/// How long what has ended may take to stand in the logs.
+/// How long a completed operation may take to appear in the logs.
 const SETTLES: Duration = Duration::from_secs(10);
 
-/// Two nodes, and a relay through which the one dials the other.
+/// Two nodes, and a relay through which `a` dials `b`.
 pub(crate) struct Pair {
     pub(crate) a: Process,
     pub(crate) b: Process,
@@ -20,7 +20,7 @@ pub(crate) struct Pair {
     pub(crate) epochs: Epochs,
 }
 
-/// What was sent between two lives of nodes.
+/// The send logs between two node incarnations.
 #[derive(Default)]
 pub(crate) struct Epochs {
     pub(crate) count: u32,
@@ -39,14 +39,14 @@ impl Pair {
         Self { a, b, relay, epochs: Epochs::default() }
     }
 
-    /// Connects unless a session is up, and has each send so many messages in each stream to the other.
-    /// Both have ended, whole or by the loss of the session, when this returns.
+    /// Connects if necessary, and has each node send `messages` messages per stream to the other. Returns when both
+    /// directions have completed or lost the session.
     pub(crate) fn drive_both(&mut self, messages: u64) {
         self.a.meet(&mut self.b, &self.relay.address);
         self.epochs.drive_both((&mut self.a, &mut self.b), messages);
     }
 
-    /// As [`Pair::drive_both`], after the end of a session that may be there, and nothing may fail.
+    /// Like [`Pair::drive_both`], but asserts that no stream fails.
     pub(crate) fn connect_and_drive_both(&mut self, messages: u64) {
         self.drive_both(messages);
         let downs = [self.a.log(), self.b.log()].map(|log| log.watcher.nodes_down);
@@ -62,7 +62,7 @@ impl Pair {
         self.epochs.sent()
     }
 
-    /// Ends the session and judges all; how many messages have come.
+    /// Closes the session, runs the oracle, and returns how many messages arrived.
     pub(crate) fn judge(mut self) -> u64 {
         self.a.disconnect("b@localhost");
         self.epochs.judge((&mut self.a, &mut self.b))
@@ -76,14 +76,14 @@ impl Epochs {
         driven.flat_map(|driven| &driven.streams).map(|sent| sent.accepted).sum()
     }
 
-    /// Begins an epoch: each sends to the other.
+    /// Begins an epoch in which each node sends to the other.
     pub(crate) fn begin(&mut self, a: &mut Process, b: &mut Process, messages: u64) -> [Asked; 2] {
         self.count += 1;
         let (to_a, to_b) = (a.started.clone(), b.started.clone());
         [a.drive(self.count, &to_b, messages), b.drive(self.count, &to_a, messages)]
     }
 
-    /// Waits until an epoch has ended on both sides. What is broken by then stays so.
+    /// Waits until the epoch has ended on both sides, and fails on any violation that no later event can undo.
     pub(crate) fn end(&mut self, a: &mut Process, b: &mut Process, [from_a, from_b]: &[Asked; 2]) {
         let [from_a, from_b] = until_driven([&mut *a, &mut *b], [from_a, from_b]);
         for (node, driven) in [(a, &from_a), (b, &from_b)] {
@@ -100,7 +100,7 @@ impl Epochs {
         self.end(a, b, &asked);
     }
 
-    /// Judges what was sent both ways, when no session is left; how many messages have come.
+    /// Runs the oracle on both directions after all sessions have ended, and returns how many messages arrived.
     pub(crate) fn judge(&self, (a, b): (&mut Process, &mut Process)) -> u64 {
         let mut came = 0;
         settled(|| {
@@ -114,7 +114,7 @@ impl Epochs {
     }
 }
 
-/// Judges until there is nothing to complain of: what is missing may be on its way to the logs.
+/// Repeats `judge` until it has no complaints, since missing events may still be on their way to the logs.
 pub(crate) fn settled(mut judge: impl FnMut() -> Vec<String>) {
     let mut waited = Waited::start();
     loop {

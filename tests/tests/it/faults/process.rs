@@ -13,19 +13,19 @@ use starlings_tests::faults::{
 
 use super::quiet;
 
-/// How long a node may take over anything.
+/// How long a node may take for any operation.
 pub(crate) const PATIENCE: Duration = Duration::from_secs(120);
 
 /// How many loggers each node has.
 const LOGGERS: u32 = 3;
 
-/// How many senders each node has for each of them.
+/// The number of senders that each node has for each logger.
 const SENDERS: u32 = 2;
 
-/// Streams of each direction in each epoch.
+/// The number of streams per direction and epoch.
 pub(crate) const STREAMS: u64 = LOGGERS as u64 * SENDERS as u64;
 
-/// One node in a process of its own. Killed when it is dropped.
+/// A node in its own process, which is killed on drop.
 pub(crate) struct Process {
     pub(crate) name: String,
     pub(crate) started: Started,
@@ -43,12 +43,12 @@ pub(crate) struct Process {
 pub(crate) struct Asked(u64);
 
 impl Process {
-    /// A node on this machine's loopback, with a heartbeat of so many ms, of which 5 may be missed.
+    /// Starts a node on loopback with this heartbeat interval. It tolerates 5 missed heartbeats.
     pub(crate) fn start(name: &str, heartbeat_ms: u64) -> Self {
         Self::start_at(name, heartbeat_ms, "127.0.0.1:0", &[])
     }
 
-    /// A node that listens here, started by another program: all of `by`.
+    /// Starts a node that listens at `listen`. `by` is a command prefix, such as `ip netns exec NAME`.
     pub(crate) fn start_at(name: &str, heartbeat_ms: u64, listen: &str, by: &[&str]) -> Self {
         let (name, listen) = (name.to_owned(), listen.to_owned());
         let setup = Setup { name, listen, heartbeat_ms, missed_max: 5, loggers: LOGGERS };
@@ -72,7 +72,8 @@ impl Process {
             }
         });
         let (stdin, id) = (child.stdin.take().unwrap(), child.id());
-        let first = lines.recv_timeout(PATIENCE).expect("a node that starts says so");
+        let first =
+            lines.recv_timeout(PATIENCE).expect("the node should report that it has started");
         let Line { n: 0, said: Said::Started(started) } = first else { panic!("{first:?}") };
         let answers = BTreeMap::new();
         Self { name: setup.name, started, child, stdin, lines, answers, asked: 0, id }
@@ -95,7 +96,7 @@ impl Process {
             match self.lines.recv_timeout(deadline.saturating_duration_since(Instant::now())) {
                 Ok(line) => drop(self.answers.insert(line.n, line.said)),
                 Err(RecvTimeoutError::Timeout) => return None,
-                Err(RecvTimeoutError::Disconnected) => panic!("{} has ended", self.name),
+                Err(RecvTimeoutError::Disconnected) => panic!("{} has exited", self.name),
             }
         }
     }
@@ -105,7 +106,7 @@ impl Process {
         said.unwrap_or_else(|| panic!("{}: no answer {}", self.name, asked.0))
     }
 
-    /// Connects, as often as it takes: the other end may still know of the session before.
+    /// Connects, retrying as needed, since the peer may still hold the previous session.
     fn connect(&mut self, node: &str, address: &str) {
         let command = Command::Connect { node: node.to_owned(), address: address.to_owned() };
         let deadline = Instant::now() + PATIENCE;
@@ -125,15 +126,15 @@ impl Process {
                 | Said::Log(_)
                 | Said::Supervised
                 | Said::Ending
-                | Said::Children(_) => panic!("a connect is answered by another command's answer"),
+                | Said::Children(_) => panic!("`Connect` got the response to another command"),
             }
         }
     }
 
-    /// Connects as [`Process::connect`] does, until both ends have the session.
+    /// Connects like [`Process::connect`], until both nodes report the session.
     ///
-    /// One end alone proves nothing: a fault may strike in between, and who has just lost a session may
-    /// still name the peer for a moment.
+    /// One node's report is not enough: a fault may strike in between, and a node that has just lost a session may still
+    /// list the peer for a moment.
     pub(crate) fn meet(&mut self, other: &mut Self, address: &str) {
         let deadline = Instant::now() + PATIENCE;
         loop {
@@ -144,46 +145,57 @@ impl Process {
             if !is_up_here {
                 self.connect(&other.name, address);
             }
-            assert!(Instant::now() < deadline, "{} and {} do not meet", self.name, other.name);
+            assert!(
+                Instant::now() < deadline,
+                "{} and {} failed to connect",
+                self.name,
+                other.name
+            );
         }
     }
 
-    /// Waits until it is connected with nobody.
+    /// Waits until the node has no connections.
     pub(crate) fn settle_alone(&mut self) {
         let deadline = Instant::now() + PATIENCE;
         while !self.nodes().is_empty() {
-            assert!(Instant::now() < deadline, "{} does not find out that it is alone", self.name);
+            assert!(
+                Instant::now() < deadline,
+                "{} did not detect the loss of its peers",
+                self.name
+            );
         }
     }
 
-    /// Begins to send the loggers of `to` so many messages in each stream.
+    /// Starts sending `messages` messages per stream to the loggers of `to`.
     pub(crate) fn drive(&mut self, epoch: u32, to: &Started, messages: u64) -> Asked {
         let to = to.loggers.clone();
         self.ask(&Command::Drive(Drive { epoch, to, senders: SENDERS, messages }))
     }
 
-    /// What was driven, waiting for it as long as anything moves here: whom it is sent to may stand still.
+    /// Waits for the send log for as long as this node makes progress. The receiver may be paused.
     pub(crate) fn driven(&mut self, asked: &Asked) -> Driven {
         let [driven] = quiet::until_driven([self], [asked]);
         driven
     }
 
-    /// How much has moved on it so far, and what is waited for there.
+    /// Returns the node's progress counter and pending operations.
     pub(crate) fn moves(&mut self) -> (u64, Vec<String>) {
         let asked = self.ask(&Command::Moves);
-        let Said::Moves { moves, open } = self.answer(&asked) else { panic!("moves are moves") };
+        let Said::Moves { moves, open } = self.answer(&asked) else {
+            panic!("expected `Said::Moves`")
+        };
         (moves, open)
     }
 
-    /// What was driven, if that has ended within this time.
+    /// Returns the send log, if the epoch ends within this time.
     pub(crate) fn driven_within(&mut self, asked: &Asked, within: Duration) -> Option<Driven> {
         let Said::Driven(driven) = self.answer_within(asked, within)? else {
-            panic!("drives are driven")
+            panic!("expected `Said::Driven`")
         };
         Some(driven)
     }
 
-    /// Waits until so many messages were accepted for sending, as long as anything moves here.
+    /// Waits until `count` messages were accepted for sending, for as long as this node makes progress.
     pub(crate) fn until_sent(&mut self, count: u64) {
         quiet::until_sent(self, count);
     }
@@ -191,26 +203,28 @@ impl Process {
     /// How many messages were accepted for sending so far.
     pub(crate) fn progress(&mut self) -> u64 {
         let asked = self.ask(&Command::Progress);
-        let Said::Progress(count) = self.answer(&asked) else { panic!("progress is a count") };
+        let Said::Progress(count) = self.answer(&asked) else {
+            panic!("expected `Said::Progress`")
+        };
         count
     }
 
-    /// Whom it is connected with.
+    /// Returns the connected nodes.
     pub(crate) fn nodes(&mut self) -> Vec<String> {
         let asked = self.ask(&Command::Nodes);
-        let Said::Nodes(nodes) = self.answer(&asked) else { panic!("nodes are nodes") };
+        let Said::Nodes(nodes) = self.answer(&asked) else { panic!("expected `Said::Nodes`") };
         nodes
     }
 
-    /// What its actors have seen so far.
+    /// Returns the node's logs so far.
     pub(crate) fn log(&mut self) -> NodeLog {
         let asked = self.ask(&Command::Log);
-        let Said::Log(log) = self.answer(&asked) else { panic!("a log is a log") };
+        let Said::Log(log) = self.answer(&asked) else { panic!("expected `Said::Log`") };
         log
     }
 
-    /// What its actors have seen, once all of them have seen the ends of all sessions. What is open
-    /// nevertheless is for the oracle to say.
+    /// Returns the node's logs once all loggers have seen every session end. The oracle judges anything that is still
+    /// open.
     pub(crate) fn log_at_end(&mut self) -> NodeLog {
         let deadline = Instant::now() + PATIENCE;
         loop {
@@ -227,14 +241,16 @@ impl Process {
         }
     }
 
-    /// Ends the session with another node in order.
+    /// Closes the session with another node gracefully.
     pub(crate) fn disconnect(&mut self, node: &str) -> bool {
         let asked = self.ask(&Command::Disconnect { node: node.to_owned() });
-        let Said::Disconnected(was) = self.answer(&asked) else { panic!("it was or was not") };
+        let Said::Disconnected(was) = self.answer(&asked) else {
+            panic!("expected `Said::Disconnected`")
+        };
         was
     }
 
-    /// Sends its process a signal, as `kill` names it.
+    /// Sends a signal to the process. `signal` is an option of `kill`, such as `-STOP`.
     pub(crate) fn signal(&self, signal: &str) {
         let id = self.id.to_string();
         assert!(Program::new("kill").args([signal, &id]).status().unwrap().success());
@@ -245,14 +261,14 @@ impl Process {
         std::fs::read_dir(format!("/proc/{}/fd", self.id)).unwrap().count() as u64
     }
 
-    /// How much memory it has that is in use. Bytes.
+    /// Returns the resident memory of the process, in bytes.
     pub(crate) fn memory(&self) -> u64 {
         let status = std::fs::read_to_string(format!("/proc/{}/status", self.id)).unwrap();
         let resident = status.lines().find_map(|line| line.strip_prefix("VmRSS:")).unwrap();
         resident.trim().trim_end_matches(" kB").parse::<u64>().unwrap() << 10
     }
 
-    /// As `kill -9`.
+    /// Kills the process, like `kill -9`.
     pub(crate) fn kill(mut self) {
         self.child.kill().unwrap();
         self.child.wait().unwrap();

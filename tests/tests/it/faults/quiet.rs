@@ -1,4 +1,4 @@
-//! Waits that go on as long as anything moves: what is open when all is quiet stays so.
+//! Waits that last as long as the nodes make progress. An operation that is still pending after progress stops is stuck.
 
 use std::time::Duration;
 
@@ -6,26 +6,25 @@ use starlings_tests::faults::{Driven, Waited};
 
 use super::process::{Asked, Process};
 
-/// When nothing has moved for this long, nothing will. Longer than the silent period, and than a spawn or a
-/// call without a timeout of its own waits.
+/// After this long without progress, the nodes are considered stalled. It exceeds the silent period, and the default
+/// timeouts of spawns and calls.
 const QUIET_AFTER: Duration = Duration::from_secs(10);
 
-/// How often it is looked whether anything moves.
+/// The interval between polls for progress.
 const LOOKS_EVERY: Duration = Duration::from_millis(50);
 
-/// What has moved on some nodes, as it was looked at again and again.
+/// The progress counters of some nodes at the last poll, and how long they have been unchanged.
 struct Quiet {
     moves: Vec<u64>,
     waited: Waited,
 }
 
 impl Quiet {
-    /// From now on.
     fn start() -> Self {
         Self { moves: Vec::new(), waited: Waited::start() }
     }
 
-    /// Looks at these nodes, the same ones each time. Panics with what is open on them once nothing moves.
+    /// Polls the nodes, which must be the same each time. Panics with their pending operations once they have stalled.
     fn look(&mut self, nodes: &mut [&mut Process]) {
         let (mut moves, mut open) = (Vec::new(), Vec::new());
         for node in nodes {
@@ -37,11 +36,11 @@ impl Quiet {
             *self = Self { moves, waited: Waited::start() };
         }
         let is_quiet = self.waited.is_over(QUIET_AFTER);
-        assert!(!is_quiet, "all is quiet, and this is open: {open:#?}");
+        assert!(!is_quiet, "no progress, but these operations are pending: {open:#?}");
     }
 }
 
-/// Waits until all of these nodes have sent what they were to, as long as anything moves on one of them.
+/// Waits until all these nodes have finished their epochs, for as long as any of them makes progress.
 pub(crate) fn until_driven<const N: usize>(
     mut nodes: [&mut Process; N],
     asked: [&Asked; N],
@@ -58,7 +57,7 @@ pub(crate) fn until_driven<const N: usize>(
     }
 }
 
-/// Waits until a node has sent more than this many messages, as long as anything moves on it.
+/// Waits until a node has sent at least `count` messages, for as long as it makes progress.
 pub(crate) fn until_sent(node: &mut Process, count: u64) {
     let mut quiet = Quiet::start();
     while node.progress() < count {

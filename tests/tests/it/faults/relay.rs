@@ -1,4 +1,4 @@
-//! What stands between two nodes and does them harm: a TCP relay in the process of the test.
+//! A TCP relay in the test's process that injects faults between two nodes.
 
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -9,23 +9,22 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::runtime::Runtime;
 use tokio::sync::watch;
 
-/// What is done to connections.
+/// The fault to inject.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Fault {
-    /// Nothing.
+    /// No fault.
     None,
-    /// Each piece that is read waits for up to so long before it goes on.
+    /// Each chunk is delayed by up to this long.
     Delay(Duration),
-    /// After so many bytes in all, whichever connection carries them is reset in the middle of a piece.
+    /// After this many bytes in total, the connection that carries the next byte is reset, even in the middle of a chunk.
     Reset(u64),
-    /// As `Reset`, but both ends see an orderly end of the stream.
+    /// Like `Reset`, but both ends see a clean end of stream.
     Truncate(u64),
-    /// After so many bytes in all, nothing comes through any more that way, on any connection that is
-    /// there; none of them is closed.
+    /// After this many bytes in total, all existing connections stop forwarding in this direction, but stay open.
     Silence(Way, u64),
 }
 
-/// Who sends.
+/// The direction of traffic.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Way {
     FromDialler,
@@ -44,19 +43,19 @@ struct State {
     /// Bytes that went through since the fault was set.
     passed: u64,
     has_struck: bool,
-    /// How many faults were set.
+    /// How many faults have been set, which also identifies the current one.
     faults: u64,
     random: u64,
 }
 
-/// What becomes of a piece.
+/// What happens to a chunk.
 enum Fate {
     Pass(Duration),
-    /// So much of it passes, and then the connection is reset.
+    /// This many bytes pass, and then the connection is reset.
     Reset(usize),
-    /// So much of it passes, and then the connection is closed.
+    /// This many bytes pass, and then the connection is closed.
     Close(usize),
-    /// This connection carries nothing more that way.
+    /// The connection forwards nothing more in this direction.
     Silent,
 }
 
@@ -72,7 +71,7 @@ impl Relay {
         let (shared, target) = (Arc::clone(&state), target.to_owned());
         runtime.spawn(async move {
             while let Ok((dialler, _)) = listener.accept().await {
-                // Who dials a node that is gone is closed on.
+                // If the target is gone, drop the dialler's connection.
                 let Ok(listener) = TcpStream::connect(&target).await else { continue };
                 join(&shared, dialler, listener);
             }
@@ -80,14 +79,14 @@ impl Relay {
         Self { address, state, _runtime: runtime }
     }
 
-    /// From now on this is done. What is silent already stays so.
+    /// Sets the fault to inject from now on. Connections that are already silent stay silent.
     pub(crate) fn set(&self, fault: Fault) {
         let mut state = self.state.lock().unwrap();
         (state.fault, state.passed, state.has_struck) = (fault, 0, false);
         state.faults += 1;
     }
 
-    /// Whether a fault that strikes has done so.
+    /// Whether the current fault has been triggered.
     pub(crate) fn has_struck(&self) -> bool {
         self.state.lock().unwrap().has_struck
     }
@@ -151,7 +150,7 @@ fn join(state: &Arc<Mutex<State>>, dialler: TcpStream, listener: TcpStream) {
             };
             end.send_replace(Some(how));
             if how == End::Reset {
-                // Has effect when the second half of each connection is dropped, without a last word.
+                // The reset is sent when the other half of each connection is dropped, with no FIN before it.
                 let _ = pump.from.as_ref().set_zero_linger();
                 let _ = pump.to.as_ref().set_zero_linger();
                 pump.to.forget();
@@ -170,7 +169,7 @@ enum End {
 struct Pump {
     state: Arc<Mutex<State>>,
     way: Way,
-    /// The fault that had struck when the connection was made: it goes on with those that were there.
+    /// The fault that had already struck when this connection was made. It affects only older connections.
     spared: Option<u64>,
     from: OwnedReadHalf,
     to: OwnedWriteHalf,

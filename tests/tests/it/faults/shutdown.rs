@@ -1,4 +1,4 @@
-//! The orderly end of a supervisor whose children are in other processes, and what may come between.
+//! The graceful shutdown of a supervisor whose children are in other processes, and faults during that shutdown.
 
 use std::time::Instant;
 
@@ -14,7 +14,7 @@ struct Three {
     c: Process,
 }
 
-/// Heartbeat in ms; a peer that is silent for five of them is lost.
+/// The heartbeat interval. A peer that is silent for five intervals is lost.
 const HEARTBEAT_MS: u64 = 200;
 
 impl Three {
@@ -46,12 +46,12 @@ fn say(node: &mut Process, command: &Command) -> Said {
 
 fn children(node: &mut Process) -> ChildrenLog {
     let Said::Children(log) = say(node, &Command::Children) else {
-        panic!("children are children")
+        panic!("expected `Said::Children`")
     };
     log
 }
 
-/// Waits until what a node has seen is so.
+/// Waits until the node's log of children satisfies `holds`.
 fn until(node: &mut Process, what: &str, holds: impl Fn(&ChildrenLog) -> bool) -> ChildrenLog {
     let deadline = Instant::now() + PATIENCE;
     loop {
@@ -63,7 +63,7 @@ fn until(node: &mut Process, what: &str, holds: impl Fn(&ChildrenLog) -> bool) -
     }
 }
 
-/// Waits until the supervisor, all its children, and those on node a have ended.
+/// Waits until node `a` has seen the supervisor and all its children exit.
 fn ended(a: &mut Process, children: usize) -> ChildrenLog {
     until(a, "it does not end", |log| log.ended.is_some() && log.downs.len() == children)
 }
@@ -72,7 +72,7 @@ fn child(number: u32, on: &str, stop: Stop) -> ChildSetup {
     ChildSetup { number, on: format!("{on}@localhost"), stop, obeys: true }
 }
 
-/// One that goes on until it is killed.
+/// A child that keeps running until it is killed.
 fn stubborn(number: u32, on: &str, stop: Stop) -> ChildSetup {
     ChildSetup { obeys: false, ..child(number, on, stop) }
 }
@@ -81,16 +81,17 @@ fn asked(number: u32, alive: &[u32]) -> Word {
     Word::Asked { number, alive: alive.to_vec() }
 }
 
-/// Why each child has ended, in their order.
+/// Returns each child's exit reason, ordered by child number.
 fn reasons(log: &ChildrenLog) -> Vec<&str> {
     let mut downs: Vec<_> = log.downs.iter().collect();
     downs.sort();
     downs.iter().map(|(_, reason)| reason.as_str()).collect()
 }
 
-/// Goal: children in other processes are stopped in reverse order, one after another, each as its spec
-/// says: killed at once, after its time and not before, or waited for.
-/// Method: each child that is asked to stop says who is alive on its node then; two nodes take turns.
+/// Goal: remote children are stopped one at a time in reverse order, each according to its spec: killed at once, killed
+/// only after its timeout, or waited for.
+/// Method: each child that is asked to stop reports which children are alive on its node. The children are spread over
+/// two nodes.
 #[test]
 fn children_elsewhere_stop_in_reverse_order_each_within_its_time() {
     let mut nodes = Three::start();
@@ -122,14 +123,14 @@ fn children_elsewhere_stop_in_reverse_order_each_within_its_time() {
     assert_eq!(reasons(&log), [stopped, stopped, killed, stopped, killed, stopped]);
     let (reason, took_ms) = log.ended.unwrap();
     assert_eq!(reason, "Shutdown");
-    assert!(took_ms >= 400, "the stubborn one was killed after {took_ms} ms");
+    assert!(took_ms >= 400, "the stubborn child was killed after only {took_ms} ms");
     for node in [&mut nodes.b, &mut nodes.c] {
         assert_eq!(children(node).here, [0; 0]);
     }
     assert_eq!(nodes.a.nodes(), ["b@localhost", "c@localhost"]);
 }
 
-/// What comes between, while a child on node b is being stopped.
+/// The fault that strikes while a child on node `b` is being stopped.
 #[derive(Debug, Clone, Copy)]
 enum Harm {
     Kill,
@@ -137,8 +138,8 @@ enum Harm {
     Disconnect,
 }
 
-/// Has a supervisor end that waits without a bound for a child on node b, does harm to that node, and
-/// waits for the end of the supervisor; the nodes that are left, and what was seen.
+/// Stops a supervisor that waits without a limit for a child on node `b`, injects a fault into that node, and waits for
+/// the supervisor to exit. Returns the nodes, unless `b` was killed, and the log.
 fn ends_all_the_same(harm: Harm) -> (Option<Three>, ChildrenLog) {
     let mut nodes = Three::start();
     nodes.supervise(&[
@@ -168,7 +169,7 @@ fn ends_all_the_same(harm: Harm) -> (Option<Three>, ChildrenLog) {
         }
     };
     let log = ended(&mut a, 5);
-    // Those on the other node are still stopped in order, and nobody is started again.
+    // The children on the other node are still stopped in reverse order, and none is restarted.
     let words = [
         asked(5, &[1, 3, 5]),
         Word::Done(5),
@@ -192,8 +193,8 @@ fn a_supervisor_ends_though_the_node_of_a_child_is_killed_meanwhile() {
     ends_all_the_same(Harm::Kill);
 }
 
-/// Goal: a node that stands still in the middle of the end of a supervisor elsewhere holds it up no longer
-/// than it may be silent; when it goes on, none of the children is left there.
+/// Goal: a node that is paused during the shutdown of a remote supervisor delays it by at most the silent period. After
+/// the node resumes, none of the children is left on it.
 #[test]
 fn a_supervisor_ends_though_the_node_of_a_child_stands_still_meanwhile() {
     let (nodes, _) = ends_all_the_same(Harm::Stop);

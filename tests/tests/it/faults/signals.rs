@@ -1,4 +1,4 @@
-//! Processes that are stopped for a while, or for good.
+//! Processes that are paused or killed.
 
 use std::time::{Duration, Instant};
 
@@ -9,8 +9,7 @@ use super::pair::{Pair, settled};
 use super::process::{Process, STREAMS};
 use super::{goes_on, messages};
 
-/// Waits until the other node has sent so much that nothing more is taken, or this long has passed: the
-/// time that a process is to be stopped, which nothing else tells.
+/// Lets `time` pass while polling the sending node. The length of a pause is not a condition that could be waited for.
 fn pass(time: Duration, while_driving: &mut Process) {
     let until = Instant::now() + time;
     while Instant::now() < until {
@@ -18,8 +17,8 @@ fn pass(time: Duration, while_driving: &mut Process) {
     }
 }
 
-/// Goal: a node that is stopped for less than the silent period keeps its session, and nothing is lost
-/// or doubled, though the other one goes on sending until its buffers are full.
+/// Goal: a node that is paused for less than the silent period keeps its session. Nothing is lost or duplicated, although
+/// its peer keeps sending until the buffers are full.
 #[test]
 fn a_node_that_is_stopped_for_a_moment_keeps_its_session() {
     let mut pair = Pair::over_relay(1000, 2);
@@ -48,8 +47,8 @@ fn a_node_that_is_stopped_for_a_moment_keeps_its_session() {
     );
 }
 
-/// Goal: a node that is stopped for longer is down for the other one by `HeartbeatTimeout`; when it goes
-/// on it finds that out, and they meet again when asked to.
+/// Goal: a node that is paused for longer than the silent period is reported down with `HeartbeatTimeout`. It detects the
+/// loss when it resumes, and the nodes can reconnect.
 #[test]
 fn a_node_that_is_stopped_for_long_is_given_up_and_comes_back() {
     let mut pair = Pair::over_relay(200, 3);
@@ -73,8 +72,8 @@ fn a_node_that_is_stopped_for_long_is_given_up_and_comes_back() {
     pair.judge();
 }
 
-/// Goal: after a `kill -9`, nothing that was sent to one life of a node comes to the next one, which has
-/// the same name, address and numbers of actors; all monitors of the old one end.
+/// Goal: after a `kill -9`, no message for the old incarnation of a node reaches the next one, although that has the same
+/// name, address and actor serials. All monitors of the old incarnation's actors fire.
 #[test]
 fn a_node_that_is_killed_leaves_nothing_to_its_next_life() {
     let mut a = Process::start("a@localhost", 200);
@@ -107,13 +106,13 @@ fn a_node_that_is_killed_leaves_nothing_to_its_next_life() {
         });
         driven.extend([lost, late, new]);
         for driven in driven.iter_mut() {
-            // What came of it is judged where it came, and the first two have nobody left for that.
+            // Streams and calls are checked against the receiver's log, and the receiver of the first two epochs is gone.
             driven.streams.clear();
             driven.asks.clear();
         }
         round += 1;
     }
-    // Of the pairs of all rounds one end is left.
+    // Only this node's actor is left of each pair, so the remote side cannot be checked.
     for tied in driven.iter_mut().flat_map(|driven| &mut driven.ties) {
         tied.is_settled = false;
     }
@@ -127,7 +126,7 @@ fn a_node_that_is_killed_leaves_nothing_to_its_next_life() {
     eprintln!("{} messages were sent to {round} nodes that were killed", a.progress());
 }
 
-/// The numbers of its loggers.
+/// Returns the serials of the node's loggers.
 fn serials(node: &Started) -> Vec<&str> {
     node.loggers.iter().map(|pid| pid.rsplit_once('.').unwrap().1).collect()
 }

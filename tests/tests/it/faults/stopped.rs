@@ -1,4 +1,4 @@
-//! A process that is stopped while another one sends to it, and what a third one notices of that: nothing.
+//! Pausing a process while another node sends to it does not affect a third node.
 
 use std::time::{Duration, Instant};
 
@@ -7,18 +7,18 @@ use starlings_transport::LANE_BYTES_HARD;
 
 use super::process::{PATIENCE, Process, STREAMS};
 
-/// Long enough that nobody is given up while the test runs.
+/// Long enough that no heartbeat times out during the test.
 const HEARTBEAT_MS: u64 = 60_000;
 
-/// Messages of each stream: more than could be kept for the node that stands still, and those for the third
-/// one, after which all of them have been asked for.
+/// Messages per stream. `TOO_MANY` is more than can be buffered for the paused node. `FEW` is for the streams that must
+/// complete, such as those to the third node.
 const TOO_MANY: u64 = 1_000_000;
 const FEW: u64 = 3_000;
 
-/// How long nothing more must have been taken until it is sure that nothing more will be.
+/// The lane counts as full once it has accepted nothing for this long.
 const STANDS_STILL: Duration = Duration::from_secs(1);
 
-/// Waits until the lane to the stopped node takes nothing more; how much was taken in all.
+/// Waits until the lane to the paused node is full, and returns the total number of messages accepted.
 fn until_full(node: &mut Process) -> u64 {
     let deadline = Instant::now() + PATIENCE;
     let (mut accepted, mut since) = (node.progress(), Instant::now());
@@ -27,13 +27,13 @@ fn until_full(node: &mut Process) -> u64 {
         if now != accepted {
             (accepted, since) = (now, Instant::now());
         }
-        assert!(Instant::now() < deadline, "it is never full: {accepted}");
+        assert!(Instant::now() < deadline, "the lane never filled up: {accepted}");
     }
     accepted
 }
 
-/// Goal: a node that stands still costs who sends to it no more than a lane may hold, and holds up nobody
-/// else: messages and calls to a third node go on meanwhile, all of them.
+/// Goal: a paused node costs its sender no more memory than one lane's limit, and delays no other traffic: all messages
+/// and calls to a third node continue.
 #[test]
 fn a_node_that_stands_still_costs_no_memory_and_holds_up_no_third_one() {
     let [mut a, mut b, mut c] = ["a@localhost", "b@localhost", "c@localhost"]
@@ -60,8 +60,8 @@ fn a_node_that_stands_still_costs_no_memory_and_holds_up_no_third_one() {
         assert!(oracle::broken(&driven).is_empty(), "{driven:?}");
     }
     let grown = a.memory().saturating_sub(memory);
-    assert!(grown <= LANE_BYTES_HARD as u64, "{grown} bytes more");
-    assert_eq!(a.nodes(), ["b@localhost", "c@localhost"], "it is not given up");
+    assert!(grown <= LANE_BYTES_HARD as u64, "memory grew by {grown} bytes");
+    assert_eq!(a.nodes(), ["b@localhost", "c@localhost"], "the paused node must stay connected");
     b.kill();
     let lost = a.driven(&to_b);
     assert!(lost.streams.iter().all(|sent| sent.failed.is_some()), "{lost:?}");

@@ -1,6 +1,6 @@
-//! Strangers that connect and never end their handshake, by the ten thousand.
+//! Tens of thousands of unauthenticated connections ("strangers") that never finish their handshake.
 //!
-//! `STARLINGS_STRANGERS` has so many of them come in place of the usual share.
+//! `STARLINGS_STRANGERS` overrides their number.
 
 use std::io;
 use std::net::SocketAddr;
@@ -21,28 +21,28 @@ use tokio::time::timeout;
 use super::pair::settled;
 use super::process::{PATIENCE, Process};
 
-/// How many come in the run that is part of the tests.
+/// The number of connections in a normal run.
 const STRANGERS: u64 = 20_000;
 
-/// How many are there at once: more than twice as many as the listener has places for.
+/// The number of concurrent connections: more than twice the listener's limit on handshakes.
 const AT_ONCE: u64 = 600;
 
-/// How long each of them waits for the listener to close it.
+/// How long each connection waits for the listener to close it.
 const GIVES_UP: Duration = Duration::from_secs(6);
 
-/// How many addresses they come from, that of the peers among them.
+/// The number of source addresses. The real peers use one of them too.
 const SOURCES: u64 = 8;
 
-/// Messages of each stream in each epoch.
+/// The number of messages per stream and epoch.
 const MESSAGES: u64 = 1_000;
 
-/// Memory that the node may take beyond what it had. Bytes.
+/// How many bytes the node's memory may grow by.
 const GROWTH_MAX: u64 = 32 << 20;
 
-/// Open files of the node beyond those of handshakes and sessions. Count.
+/// How many files the node may open in addition to those of handshakes and sessions.
 const FILES_SLACK: u64 = 16;
 
-/// Those who come, and how many have gone again.
+/// The unauthenticated clients, and how many of them have finished.
 struct Strangers {
     gone: Arc<AtomicU64>,
     count: u64,
@@ -61,8 +61,8 @@ impl Strangers {
                     if n >= count {
                         return;
                     }
-                    // However it ends: the listener may close it at any time. The system of the
-                    // listener forgets some that it has no room for without telling them.
+                    // Any outcome is fine. The listener may close the connection at any time, and its kernel silently
+                    // drops connections that it has no room for.
                     let comes = async {
                         while stranger(n, to, &hello).await.is_err_and(|error| is_ours(&error)) {}
                     };
@@ -79,12 +79,12 @@ impl Strangers {
     }
 }
 
-/// Whether it was never there: no port was free here.
+/// Whether the connection was never made because no local port was free.
 fn is_ours(error: &io::Error) -> bool {
     matches!(error.kind(), io::ErrorKind::AddrInUse | io::ErrorKind::AddrNotAvailable)
 }
 
-/// One of them, until the listener closes it.
+/// Opens one connection, and holds it until the listener closes it.
 async fn stranger(n: u64, to: SocketAddr, hello: &[u8]) -> io::Result<()> {
     let socket = TcpSocket::new_v4()?;
     let source = [127, 0, 0, 1 + u8::try_from(n % SOURCES).unwrap()];
@@ -92,13 +92,13 @@ async fn stranger(n: u64, to: SocketAddr, hello: &[u8]) -> io::Result<()> {
     let mut stream = socket.connect(to).await?;
     stream.set_zero_linger()?;
     match n / SOURCES % 4 {
-        // Says nothing.
+        // Send nothing.
         0 => {}
-        // Says a half, and then nothing.
+        // Send half of the hello.
         1 => stream.write_all(&hello[..hello.len() / 2]).await?,
-        // Says what anybody can, and does not answer.
+        // Send the hello, which needs no cookie, and never answer the reply.
         2 => stream.write_all(hello).await?,
-        // Says a byte a second.
+        // Send one byte per second.
         _ => {
             for byte in hello {
                 stream.write_all(&[*byte]).await?;
@@ -117,7 +117,7 @@ async fn ends(stream: &mut TcpStream) -> io::Result<()> {
     Ok(())
 }
 
-/// The first message of a dialler, which takes no cookie.
+/// Returns a dialler's first message, which can be built without knowing the cookie.
 fn hello(to: &str) -> Vec<u8> {
     let me = starlings::NodeInstance {
         node: "stranger@localhost".parse().unwrap(),
@@ -134,9 +134,9 @@ fn hello(to: &str) -> Vec<u8> {
     [&u32::try_from(body.len()).unwrap().to_le_bytes()[..], &body].concat()
 }
 
-/// Goal: strangers that connect and say nothing, a half, a whole hello, or a byte a second, cost the node
-/// no more than the places that it has for them; a session that is there notices nothing, and a peer
-/// that comes gets in, though it has the address of some of them.
+/// Goal: connections that send nothing, half a hello, a whole hello or one byte per second use no more resources than the
+/// handshake limit allows. An existing session is unaffected, and a new peer can connect although it shares its address
+/// with some of them.
 #[test]
 fn strangers_that_never_end_their_handshake_keep_nobody_out() {
     let count = std::env::var("STARLINGS_STRANGERS").map_or(STRANGERS, |n| n.parse().unwrap());
@@ -145,7 +145,7 @@ fn strangers_that_never_end_their_handshake_keep_nobody_out() {
     let mut c = Process::start("c@localhost", 1000);
     let address = a.started.address.clone();
     b.meet(&mut a, &address);
-    // Only one way: the loggers of the other one would be told of sessions with the third.
+    // Send in one direction only, because the loggers of `a` also see its sessions with `c`.
     let asked = a.drive(0, &b.started, MESSAGES);
     let mut driven = vec![a.driven(&asked)];
     let (files, memory) = (a.files(), a.memory());
@@ -161,7 +161,7 @@ fn strangers_that_never_end_their_handshake_keep_nobody_out() {
         memory_most = memory_most.max(a.memory());
         assert!(c.disconnect("a@localhost"));
         while a.nodes().len() > 1 {
-            assert!(begun.elapsed() < PATIENCE, "a session that has ended is over at both ends");
+            assert!(begun.elapsed() < PATIENCE, "a closed session must end on both nodes");
         }
         assert_eq!(b.nodes(), ["a@localhost"]);
     }
@@ -171,13 +171,13 @@ fn strangers_that_never_end_their_handshake_keep_nobody_out() {
     driven.push(a.driven(&asked));
     for driven in &driven {
         assert!(driven.streams.iter().all(|sent| sent.failed.is_none()), "{driven:?}");
-        // On a machine that is busy, or that stops for a moment, a call may be late.
+        // On a machine that is busy or briefly paused, a call may time out.
         let ends_well = |asked: &Asked| asked.errors.keys().all(|kind| kind == "Timeout");
         assert!(driven.asks.iter().all(ends_well), "{driven:?}");
     }
     let deadline = Instant::now() + PATIENCE;
     while a.files() > files {
-        assert!(Instant::now() < deadline, "{} files are open, and {files} were", a.files());
+        assert!(Instant::now() < deadline, "{} files are open, up from {files}", a.files());
     }
     met.sort();
     let (median, slowest) = (met[met.len() / 2], met[met.len() - 1]);
@@ -188,14 +188,17 @@ fn strangers_that_never_end_their_handshake_keep_nobody_out() {
         met.len(),
         growth >> 10
     );
-    assert!(more_files <= HANDSHAKES_MAX as u64 + FILES_SLACK, "{more_files} files more");
-    assert!(growth <= GROWTH_MAX, "{growth} bytes more");
-    assert!(more_files >= HANDSHAKES_MAX as u64 / 2, "there was a crowd: {more_files} files more");
+    assert!(more_files <= HANDSHAKES_MAX as u64 + FILES_SLACK, "{more_files} more files were open");
+    assert!(growth <= GROWTH_MAX, "memory grew by {growth} bytes");
+    assert!(
+        more_files >= HANDSHAKES_MAX as u64 / 2,
+        "too little load: only {more_files} more files were open"
+    );
     assert!(b.disconnect("a@localhost"));
     settled(|| {
         let (received, sender) = (&b.log_at_end(), Some(&a.log()));
         oracle::complaints(Sending { driven: &driven, received, sender })
     });
     let downs = b.log_at_end().watcher.nodes_down;
-    assert_eq!(downs, ["Disconnected"], "the session that was there notices nothing");
+    assert_eq!(downs, ["Disconnected"], "the existing session must be unaffected");
 }
