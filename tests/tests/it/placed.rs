@@ -1,4 +1,4 @@
-//! Services in the cluster on real processes: the example with carts, and the commands of the shell.
+//! Singletons and keyed actors in real processes: the `carts` example, and the shell's commands.
 
 use std::process::Command;
 
@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 
 use crate::shell::Shell;
 
-/// Runs the example, which checks itself: one round, or 20.
+/// Runs the self-checking example for one round, or for 20 with `STARLINGS_TEST_MANY`.
 fn carts(args: &[&str]) {
     let rounds = if std::env::var_os("STARLINGS_TEST_MANY").is_some() { "20" } else { "1" };
     let status = Command::new(env!("CARGO_BIN_EXE_carts")).arg(rounds).args(args).status();
@@ -26,7 +26,7 @@ fn the_carts_of_a_node_that_is_killed_answer_on_the_others() {
     carts(&["kill"]);
 }
 
-/// Repeats `placed` until its answer fits.
+/// Repeats the command `placed` until its result satisfies `fits`.
 fn placed(shell: &mut Shell, name: &str, fits: impl Fn(&Value) -> bool) -> Value {
     let deadline = tokio::time::Instant::now() + crate::shell::DEADLINE;
     loop {

@@ -1,5 +1,5 @@
-//! The program as scripts of the first release use it: its options and commands, and what they answer. Lines
-//! are added here for what is new, and none is changed.
+//! The options, commands and output that scripts written for the first release rely on. Add lines for new features, but
+//! never change an existing line.
 
 use std::io::Write as _;
 
@@ -17,7 +17,7 @@ const COMMANDS: &str = "\
     group send, cache open, cache put, cache get, cache del, cache keys, cache size, \
     cache watch, tree, info, stats, sleep, await, quit, ready, group pick";
 
-/// Whether an answer is this one. Objects may have gained keys.
+/// Whether `answer` matches `wanted`. Objects may have additional keys.
 fn has(answer: &Value, wanted: &Value) -> bool {
     match (answer, wanted) {
         (Value::Object(answer), Value::Object(wanted)) => {
@@ -34,11 +34,11 @@ fn has(answer: &Value, wanted: &Value) -> bool {
 fn play(shell: &mut Shell, script: impl IntoIterator<Item = (String, Value)>) {
     for (command, wanted) in script {
         let answer = shell.ok(&command);
-        assert!(has(&answer, &wanted), "{command}: {answer}, not {wanted}");
+        assert!(has(&answer, &wanted), "{command}: got {answer}, expected {wanted}");
     }
 }
 
-/// Waits until each of these events has come.
+/// Waits until each of these events has arrived.
 fn hear(shell: &mut Shell, wanted: &[Value]) {
     shell.events(|events| {
         let is_there = |wanted| events.iter().any(|event| has(event, wanted));
@@ -56,7 +56,7 @@ fn options_of_the_first_release_count() {
     let listen = "--listen=127.0.0.1:0";
     let options: [&str; 8] =
         ["--connect", &peer, "--cookie-file", file, listen, "--hidden", "--eval", eval];
-    // The file counts, and not the variable.
+    // The cookie file takes precedence over the environment variable.
     let mut b = Shell::start_with("b@localhost", &options, "another cookie");
     assert_eq!(b.answer(), Ok(json!(["a@localhost"])), "connected before the first command");
     assert_eq!(b.answer(), Ok(json!("a@localhost")));

@@ -1,4 +1,4 @@
-//! Reports of nodes, of this build and of others, and answers of the kit that come later.
+//! Reports from nodes of this build and of other builds, and deferred replies in the replication kit.
 
 use std::process::{Command, Stdio};
 use std::sync::Arc;
@@ -73,7 +73,11 @@ async fn the_report_keyed_counts_what_happens_to_the_kinds_that_a_node_hosts() {
     let expected = [8, 0, 1, 3, 1, 1, 0].map(Some);
     until(DEADLINE, async || counts(&keyed().await, columns) == expected).await.unwrap();
     assert_eq!(keyed().await.column("kind").collect::<Vec<_>>(), [&"carts".into()]);
-    assert_eq!(a.report(a.name(), "keyed").await.unwrap().total, 0, "it hosts no kind");
+    assert_eq!(
+        a.report(a.name(), "keyed").await.unwrap().total,
+        0,
+        "this node hosts no keyed actors"
+    );
 
     carts.via("broken").call(|cart| cart.ping()).await.unwrap_err();
     let has_failed = async || counts(&keyed().await, ["failed_starts"]) >= [Some(1)];
@@ -86,7 +90,7 @@ async fn the_report_keyed_counts_what_happens_to_the_kinds_that_a_node_hosts() {
     until(DEADLINE, is_even).await.unwrap();
 }
 
-/// Method: the second round asks without the server of reports, and so gets its rows from the inspector.
+/// Method: the second round stops the report server, so its rows come from the inspector.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_report_actor_describes_one_actor_with_all_its_names_and_links() {
     let [a, b] = cluster(&MemoryNetwork::default(), ["a", "b"]).await;
@@ -122,7 +126,7 @@ async fn the_report_actor_describes_one_actor_with_all_its_names_and_links() {
     }
 }
 
-/// Method: the shell looks at one node twice, the second time without the node's server of reports.
+/// Method: the shell inspects one node twice, the second time with the node's report server stopped.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_shell_shows_a_node_in_the_same_way_with_and_without_its_reports() {
     let mut shell = Shell::start("b@localhost");
@@ -203,7 +207,7 @@ async fn the_fullest_mailboxes_of_another_node_are_found() {
 
     let Some(Cell::Pid(fullest)) = report.cell(0, "pid") else { panic!("{report:?}") };
     assert_eq!(fullest, stuck[299].any());
-    assert!(!fullest.is_local(), "it is bound to the node that asked");
+    assert!(!fullest.is_local(), "the pid must be bound to the requesting node");
     assert_eq!(a.report(b.name(), "actors").await.unwrap().rows.len(), 100);
 }
 
@@ -222,7 +226,7 @@ async fn a_wrong_query_is_told_what_there_is() {
     assert_eq!(a.report(&nobody, "node").await, Err(CallError::NoConnection(nobody).into()));
 }
 
-/// Goal: an answer that comes later holds up no other, and a node makes few reports at once.
+/// Goal: a slow report does not delay others, and a node limits how many reports run concurrently.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn slow_reports_hold_up_no_other_up_to_a_bound() {
     let [a, b] = cluster(&MemoryNetwork::default(), ["a", "b"]).await;
@@ -293,7 +297,7 @@ async fn an_added_service_runs_whatever_its_id_and_also_after_it_was_stopped() {
     assert!(node.whereis("mine").is_some());
 }
 
-/// Goal: the pid that a node remembers of another node's server does not outlast that server.
+/// Goal: a node discards its cached pid of another node's report server when that server exits.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_server_that_was_restarted_is_asked_again() {
     let [a, b] = cluster(&MemoryNetwork::default(), ["a", "b"]).await;
@@ -305,7 +309,8 @@ async fn a_server_that_was_restarted_is_asked_again() {
     a.report(b.name(), "actors").await.unwrap();
 }
 
-/// Goal: the start and the end of a node wait for no other thread with a timeout, which would be over at once.
+/// Goal: starting and stopping a node never waits for another thread with a timeout, which a paused clock would expire at
+/// once.
 #[test]
 #[expect(deprecated, reason = "the inspector must work under a paused clock too")]
 fn a_node_starts_and_ends_under_a_paused_clock() {
@@ -322,7 +327,7 @@ fn a_node_starts_and_ends_under_a_paused_clock() {
     });
 }
 
-/// The keys must not be changed: nodes that know them are in the field.
+/// These keys must not change, because deployed nodes use them.
 #[test]
 #[expect(deprecated, reason = "nodes of earlier releases call the inspector")]
 fn methods_of_inspector_and_servers_have_their_keys() {
@@ -335,8 +340,8 @@ fn methods_of_inspector_and_servers_have_their_keys() {
     assert_eq!(keys::<ServerApart>(), keys::<Server>());
 }
 
-/// Method: `b` is the shell that `STARLINGS_SHELL_PEER` names, of an earlier release. Without it, it is that of today
-/// without its server of reports.
+/// Method: `b` is the shell of an earlier release, named by `STARLINGS_SHELL_PEER`. Without that variable, `b` is the
+/// current shell with its report server stopped.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn nodes_of_two_builds_read_the_reports_of_each_other() {
     let earlier = std::env::var_os("STARLINGS_SHELL_PEER");
@@ -355,7 +360,11 @@ async fn nodes_of_two_builds_read_the_reports_of_each_other() {
     let has = |cells: Vec<&Cell>, text: &str| cells.contains(&&text.into());
     let counts = a.report(&name, "node").await.unwrap();
     assert_eq!(counts.cell(0, "peers"), Some(&Cell::Count(1)));
-    assert_eq!(counts.cell(0, "overflows"), Some(&Cell::Empty), "that build does not tell");
+    assert_eq!(
+        counts.cell(0, "overflows"),
+        Some(&Cell::Empty),
+        "the other build does not report this count"
+    );
     assert!(has(a.report(&name, "tree").await.unwrap().column("id").collect(), "inspector"));
     let services = a.report(&name, "services").await.unwrap();
     assert!(has(services.column("service").collect(), "starlings.names/default"));

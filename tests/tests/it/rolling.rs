@@ -1,4 +1,4 @@
-//! Three processes that are restarted in turn, killed or suspended, while a fourth node calls them.
+//! Three processes undergo rolling restarts, are killed or are paused, while a fourth node calls them.
 
 use std::process::Stdio;
 use std::time::Duration;
@@ -20,7 +20,7 @@ struct Shop {
 }
 
 impl Shop {
-    /// Returns when the client sees its clerk.
+    /// Starts a shop, and returns once the client sees its clerk.
     async fn start(name: &str, client: &Node, others: &[Self]) -> Self {
         let mut command = Command::new(env!("CARGO_BIN_EXE_shop-node"));
         command.args([name, client.name().as_str(), &client.address().unwrap()]);
@@ -44,7 +44,8 @@ async fn client() -> Node {
     builder.listen("127.0.0.1:0").start().await.unwrap()
 }
 
-/// Calls the group or the name, once. Some calls take longer than the others need to hear that a node leaves.
+/// Makes one call, to the group or to the singleton. Some calls last longer than it takes peers to learn that a node is
+/// leaving.
 async fn order(client: Node, number: u64) -> Result<(), (CallError, Instant)> {
     let answer = if number.is_multiple_of(2) {
         let clerk = client.groups().pick_as::<Clerk>("clerks", Pick::RoundRobin).unwrap();
@@ -56,8 +57,8 @@ async fn order(client: Node, number: u64) -> Result<(), (CallError, Instant)> {
     answer.map(|answer| assert_eq!(answer, number)).map_err(|error| (error, Instant::now()))
 }
 
-/// Restarts each node in turn under 500 calls a second: twice, or 20 times. Gives the errors, each with the node that
-/// got the signal last before it.
+/// Runs 2 rolling restarts (20 with `STARLINGS_TEST_MANY`) under 500 calls per second. Returns each error with the node
+/// that was last signalled before it.
 async fn roll(signal: &str) -> Vec<(CallError, String)> {
     let rounds = if std::env::var_os("STARLINGS_TEST_MANY").is_some() { 20 } else { 2 };
     let (client, mut shops, mut signals) = (client().await, Vec::new(), Vec::new());
@@ -113,8 +114,8 @@ async fn only_calls_to_a_node_that_is_killed_fail() {
     }
 }
 
-/// Sequence: calls with a long timeout, and casts, wait in mailbox and socket of a stopped process until its peer gives
-/// it up.
+/// Sequence: casts and calls with a long timeout wait in the mailbox and the socket of a paused process, until its peer
+/// declares it down.
 // promise: node.suspended
 #[tokio::test(flavor = "multi_thread")]
 async fn a_node_that_was_suspended_past_its_silence_carries_out_nothing_that_came_meanwhile() {

@@ -1,4 +1,4 @@
-//! Two builds whose types differ in a field that no method key covers, as it stands behind a validated id.
+//! Two builds whose types differ in a field that no method key covers, because the field follows a validated id.
 
 use serde::{Deserialize, Serialize};
 use starlings::pipe::MemoryNetwork;
@@ -163,7 +163,7 @@ async fn refuses_calls(bank: &Pid<Bank>) {
     for answer in answers {
         assert!(matches!(answer, Err(CallError::BadMessage(_))), "{answer:?}");
     }
-    assert_eq!(total(bank).await, Ok(0), "a method that has not changed is answered");
+    assert_eq!(total(bank).await, Ok(0), "an unchanged method must still work");
 }
 
 // promise: message.schema

@@ -1,5 +1,4 @@
-//! Groups and names in scopes beside the default one, through the library: nodes of one process over
-//! loopback TCP.
+//! Groups and names in non-default scopes, tested with nodes in one process over loopback TCP.
 
 use std::time::Duration;
 
@@ -25,7 +24,7 @@ impl Member {
     }
 }
 
-/// How a parent asks for the group of its child.
+/// The order in which a parent sets the options of a spawn.
 #[derive(Debug, Clone, Copy, serde::Serialize, serde::Deserialize)]
 enum Asked {
     GroupThenMonitor,
@@ -67,7 +66,7 @@ impl Parent {
     }
 }
 
-/// A node that runs the scope beside the default one.
+/// Starts a node that runs this scope in addition to the default one.
 async fn start(name: &str) -> Node {
     let builder = Node::builder(name).listen("127.0.0.1:0").cookie("it");
     let node = builder.spawnable::<Member>().start().await.unwrap();
@@ -86,8 +85,8 @@ fn jobs(node: &Node) -> Groups {
     node.groups_in(SCOPE)
 }
 
-/// Goal: a child is in the group of the scope that its spawn names when that is answered, on its own
-/// node and in no other scope; here and on another node, with a monitor and without.
+/// Goal: when a spawn returns, the child is in the requested group on its own node, and in no other scope. This holds for
+/// local and remote spawns, with and without a monitor.
 // promise: spawn.anywhere
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_spawn_joins_its_group_in_the_scope_that_it_names() {
@@ -98,25 +97,25 @@ async fn a_spawn_joins_its_group_in_the_scope_that_it_names() {
         let on = node.name().clone();
         let child = a.on(&on).spawn::<Member>(()).group_in(SCOPE, "g").await.unwrap();
         assert_eq!(jobs(node).local_members("g"), [node.bind(child.any())]);
-        assert_eq!(node.groups().list(), [""; 0], "nobody is in the default scope");
+        assert_eq!(node.groups().list(), [""; 0], "the default scope must be empty");
         let mut here = vec![child.into()];
         for asked in [Asked::GroupThenMonitor, Asked::MonitorThenGroup] {
             here.push(parent.bear(on.clone(), asked, "g".to_owned()).await.unwrap());
             let here: Vec<_> = here.iter().map(|pid| node.bind(pid)).collect();
             assert_eq!(jobs(node).local_members("g"), here, "{asked:?}");
         }
-        assert_eq!(node.groups().list(), [""; 0], "nor are these");
+        assert_eq!(node.groups().list(), [""; 0], "the default scope must still be empty");
         born.extend(here);
     }
     for node in [&a, &b] {
         let all: Vec<_> = born.iter().map(|pid| node.bind(pid)).collect();
         until(PATIENCE, async || *jobs(node).members("g") == all)
             .await
-            .expect("all are seen in the scope");
+            .expect("all members should be visible in the scope");
         assert_eq!(node.groups().list(), [""; 0]);
     }
 
-    // And so does a child of a supervisor.
+    // A supervisor's child joins its group in the same way.
     let spec = spec::<Member>(()).group_in(SCOPE, "children");
     let supervisor = Supervisor::one_for_one().child(spec).start(&a).await.unwrap();
     let children = supervisor.which_children().await.unwrap();
@@ -124,31 +123,35 @@ async fn a_spawn_joins_its_group_in_the_scope_that_it_names() {
     assert_eq!((child.len(), jobs(&a).local_members("children")), (1, child));
     a.kill(&supervisor);
     for node in [&a, &b] {
-        until(PATIENCE, async || jobs(node).list() == ["g"]).await.expect("it has left");
+        until(PATIENCE, async || jobs(node).list() == ["g"])
+            .await
+            .expect("the child should leave its group");
     }
 
-    // The default scope has a name too, and is the one of `group`.
+    // The default scope is named `default`, and is the one that `group` uses.
     let named = b.spawn::<Member>(()).group_in("default", "h").await.unwrap();
     let other = parent.bear(b.name().clone(), Asked::MonitorThenDefault, "h".to_owned()).await;
     assert_eq!(b.groups().local_members("h"), [named.any().clone(), b.bind(&other.unwrap())]);
     assert!(jobs(&b).members("h").is_empty());
 
-    // The monitor stands with the group, and who dies is in it no longer.
+    // The monitor works together with the group, and a killed member leaves the group.
     let (first, last) = (&born[1], &born[5]);
     for pid in [first, last] {
         a.kill(pid);
     }
     let killed = |pid: &AnyPid| (pid.clone(), ExitReason::Killed);
     let told = async || parent.downs().await.unwrap();
-    until(PATIENCE, async || told().await.len() == 2).await.expect("both downs are told");
+    until(PATIENCE, async || told().await.len() == 2).await.expect("both monitors should fire");
     let mut downs = told().await;
     downs.sort_by_key(|(pid, _)| pid != first);
     assert_eq!(downs, [killed(first), killed(last)]);
-    until(PATIENCE, async || jobs(&a).members("g").len() == 4).await.expect("they have left");
+    until(PATIENCE, async || jobs(&a).members("g").len() == 4)
+        .await
+        .expect("the killed members should leave the group");
     assert!(!jobs(&a).members("g").iter().any(|pid| pid == first || pid == last));
 }
 
-/// Goal: a group that cannot be joined leaves no child, in every scope, here and on another node.
+/// Goal: a local or remote spawn into an invalid group fails, and leaves no actor behind.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_spawn_into_a_group_that_cannot_be_is_refused_and_leaves_no_child() {
     let (a, b) = pair().await;
@@ -158,15 +161,15 @@ async fn a_spawn_into_a_group_that_cannot_be_is_refused_and_leaves_no_child() {
         assert!(matches!(refused, SpawnError::BadArguments(_)), "{refused:?}");
         assert_eq!(node.whereis("nobody"), None);
         assert_eq!(jobs(node).local_members("g"), []);
-        // The name is free, and the node takes others.
+        // The name is free again, and the node accepts further spawns.
         let spawn = a.on(node.name()).spawn::<Member>(()).name("nobody").group_in(SCOPE, "g");
         assert_eq!(spawn.await.unwrap().is_there().await, Ok(true));
         assert_eq!(jobs(node).local_members("g").len(), 1);
     }
 }
 
-/// Goal: one name in two scopes has two owners, and each is found in its own scope only, also from
-/// another node.
+/// Goal: the same name can have a different owner in each scope, and each owner is found only in its own scope, on all
+/// nodes.
 // promise: name.scope
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn names_of_two_scopes_do_not_see_each_other() {
@@ -175,11 +178,13 @@ async fn names_of_two_scopes_do_not_see_each_other() {
     let names = |node: &Node, scope: &str| node.names_in(scope);
     names(&a, SCOPE).register("boss", &one).unwrap();
     let seen = |node: &Node, scope: &str| names(node, scope).whereis("boss");
-    until(PATIENCE, async || seen(&b, SCOPE).is_some()).await.expect("it is seen there");
+    until(PATIENCE, async || seen(&b, SCOPE).is_some()).await.expect("the name should reach `b`");
     assert_eq!(seen(&b, "default"), None);
     assert_eq!(seen(&a, "default"), None);
     names(&b, "default").register("boss", &two).unwrap();
-    until(PATIENCE, async || seen(&a, "default").is_some()).await.expect("so is the other");
+    until(PATIENCE, async || seen(&a, "default").is_some())
+        .await
+        .expect("the name should reach `a`");
     for node in [&a, &b] {
         assert_eq!(seen(node, SCOPE), Some(node.bind(one.any())));
         assert_eq!(seen(node, "default"), Some(node.bind(two.any())));

@@ -1,4 +1,4 @@
-//! The session that every newcomer types, and the other ways to talk to a shell.
+//! The introductory shell session, and the other ways to use a shell.
 
 use std::process::{Command, Stdio};
 
@@ -18,12 +18,12 @@ fn the_seed_session_works_as_typed() {
     let member = one.text("self").replace("<0.", "<node1@localhost.");
     two.until("group members service_foo", &json!([member]));
 
-    // The pid works at home in both of its forms, and the member can be sent to.
+    // On the actor's own node, the pid works in both its local and its full form. The group member can be sent to.
     let serial = counter.trim_start_matches("<node2@localhost.");
     assert_eq!(two.ok(&format!("cast <0.{serial} add 2")), true);
     two.until(&format!("call {counter} get"), &json!(42));
     assert_eq!(two.ok("group send service_foo hello to all"), true);
-    // One after the other: a send to a group is not ordered with one to a member.
+    // Wait for the first message, since a send to a group is not ordered with a send to one member.
     let text = |text| json!({"type": "Message", "text": text});
     assert_eq!(one.event("Message"), text("hello to all"));
     assert_eq!(two.ok(&format!("send {member} \"and to one\"")), true);
@@ -32,7 +32,7 @@ fn the_seed_session_works_as_typed() {
     two.quit();
 }
 
-/// Goal: what a user sees without `--json`, and that commands given on the command line run first.
+/// Goal: the output without `--json` is plain lines, and commands given on the command line run first.
 #[test]
 fn people_read_plain_lines() {
     let mut command = Command::new(starlings());
@@ -47,7 +47,7 @@ fn people_read_plain_lines() {
     assert_eq!(lines[3..5], ["null", "true"], "{printed}");
     assert!(lines[5].starts_with("error BadCommand: "), "{printed}");
     assert_eq!(lines[6], "true");
-    assert_eq!(ended.status.code(), Some(1), "one of them has failed");
+    assert_eq!(ended.status.code(), Some(1), "a failed command must set the exit code");
 }
 
 #[test]
@@ -68,7 +68,7 @@ fn options_that_are_wrong_end_with_2_and_say_why() {
     assert!(String::from_utf8_lossy(&ended.stderr).contains("name@host"));
 }
 
-/// Goal: every command of the table that needs no other node answers as the table says.
+/// Goal: every command in the command table that needs no other node behaves as the table describes.
 #[test]
 fn one_node_alone_answers_all_commands() {
     let mut shell = Shell::start("alone@localhost");

@@ -40,10 +40,10 @@ impl Shop {
         assert!(
             Command::new("kill").arg(self.process.id().to_string()).status().unwrap().success()
         );
-        assert!(self.process.wait().unwrap().success(), "it shuts down in order");
+        assert!(self.process.wait().unwrap().success(), "the service must shut down gracefully");
     }
 
-    /// Reads on until this line.
+    /// Reads the output until this line appears.
     fn says(&self, wanted: &str) {
         self.says_like(wanted, |line| line == wanted);
     }
@@ -66,7 +66,7 @@ fn free_port() -> u16 {
     TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().port()
 }
 
-/// Goal: what the example promises.
+/// Goal: the example behaves as documented.
 #[test]
 fn a_till_takes_over_from_one_that_is_killed() {
     let (port_a, port_b) = (free_port(), free_port());
@@ -93,7 +93,7 @@ fn a_till_keeps_its_number_when_its_node_is_stopped() {
     });
 }
 
-/// Method: `b` is the program that `STARLINGS_SERVICE_PEER` names, of an earlier release; without it, that of today.
+/// Method: `b` is the program of an earlier release, named by `STARLINGS_SERVICE_PEER`, or else the current one.
 #[test]
 fn a_till_goes_to_a_node_of_another_build_and_back() {
     let own = env!("CARGO_BIN_EXE_service");

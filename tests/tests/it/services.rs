@@ -1,5 +1,4 @@
-//! The node's own services, killed one by one: what they keep is still there, and new nodes can
-//! connect.
+//! Kills the node's own services one by one. Their data survives, and new nodes can still connect.
 
 use serde_json::{Value, json};
 use starlings::prelude::*;
@@ -8,7 +7,7 @@ use starlings::{ConnectError, SpawnError, until};
 use crate::gossip::{self, Echo, EchoMethods as _, asks};
 use crate::shell::{DEADLINE, Shell};
 
-/// The first line of a tree with this id, or one that begins so if it ends with a dash.
+/// Finds the first entry of a tree with this id. An id that ends with a dash matches as a prefix.
 fn find(tree: &Value, id: &str) -> Option<Value> {
     tree.as_array()?.iter().find_map(|line| {
         let found = line["id"].as_str().unwrap();
@@ -25,8 +24,8 @@ fn pid(shell: &mut Shell, id: &str) -> Option<String> {
     found["pid"].as_str().map(ToOwned::to_owned)
 }
 
-/// Kills a service of a node that holds a member, a name and an entry, and checks that all of it is
-/// there for the nodes that know it and for a new one, and that news of the new one comes back.
+/// Kills a service on a node that has a group member, a name and a cache entry. Checks that existing and new peers still
+/// see all three, and that the node receives a new peer's data.
 fn survives_the_death_of(id: &str) {
     let (mut a, mut b) = Shell::pair();
     a.ok("cache open c");
@@ -60,7 +59,7 @@ fn survives_the_death_of(id: &str) {
     b.until("cache get c k2", &json!(2));
     b.ok("cache open another");
     a.ok(&format!("connect b@localhost {}", b.address));
-    // The nodes that were connected with that node only meet through it.
+    // `a` and `c` find each other through `b`, their only common peer.
     a.until("nodes", &json!(["b@localhost", "c@localhost"]));
     a.until("group members g", &json!([boss, deputy]));
     let counter = a.text("spawn counter 1 on b@localhost");
@@ -127,13 +126,13 @@ async fn child(node: &Node, supervisor: &str, id: &str) -> Option<AnyPid> {
     children.into_iter().find(|child| child.id == id)?.pid
 }
 
-/// Kills a service, and waits for the next one; `None` if its supervisor has ended.
+/// Kills a service and waits for its restart. Returns `None` if its supervisor has exited.
 async fn kill(node: &Node, supervisor: &str, id: &str) -> Option<AnyPid> {
     let before = child(node, supervisor, id).await?;
     node.kill(&before);
     let after = async || child(node, supervisor, id).await.filter(|after| *after != before);
     let is_settled = async || after().await.is_some() || node.whereis(supervisor).is_none();
-    until(DEADLINE, is_settled).await.expect("it is back, or will not be");
+    until(DEADLINE, is_settled).await.expect("the service should restart, or its supervisor exit");
     after().await
 }
 
@@ -145,7 +144,7 @@ async fn the_membership_comes_back() {
     for node in [&seed, &a] {
         assert!(kill(node, "starlings.sessions", "membership").await.is_some());
     }
-    // Without it nobody would hear of who joins, or could say where the others are.
+    // Without the membership service, these nodes would not learn of new nodes, or tell them the others' addresses.
     let b = gossip::start("b@localhost", &seeds).await;
     for (from, to) in [(&a, &b), (&b, &a)] {
         let echo = to.spawn::<Echo>("hello".to_owned()).await.unwrap();
@@ -170,7 +169,7 @@ async fn a_node_whose_services_end_for_good_shuts_down() {
         let echo = b.spawn::<Echo>("hello".to_owned()).await.unwrap();
         let there = a.pid::<Echo>(echo.any());
         let (heard, ended) = (a.monitor(&there), b.monitor(&echo));
-        assert!(there.echo().await.is_ok(), "and the monitor before it has arrived");
+        assert!(there.echo().await.is_ok(), "the reply shows that the earlier monitor has arrived");
         if is_killed {
             b.kill(b.system().unwrap());
         } else {
@@ -179,11 +178,15 @@ async fn a_node_whose_services_end_for_good_shuts_down() {
         assert_eq!(ended.await.reason, ExitReason::Shutdown);
         let reason = heard.await.reason;
         assert!([ExitReason::Shutdown, ExitReason::NoConnection].contains(&reason), "{reason}");
-        until(DEADLINE, async || b.actors_count() == 0).await.expect("its actors end");
-        until(DEADLINE, async || a.nodes().is_empty()).await.expect("its peer sees it go");
+        until(DEADLINE, async || b.actors_count() == 0)
+            .await
+            .expect("the node's actors should exit");
+        until(DEADLINE, async || a.nodes().is_empty())
+            .await
+            .expect("the peer should see the node go down");
         assert_eq!(b.spawn::<Echo>(String::new()).await, Err(SpawnError::ShuttingDown));
         let again = a.connect(b.name(), to_b).await;
-        assert!(again.is_err(), "nobody is let in: {again:?}");
+        assert!(again.is_err(), "the node must refuse connections: {again:?}");
         let out = b.connect(a.name(), to_a).await;
         assert!(matches!(out, Err(ConnectError::NoTransport)), "{out:?}");
     }

@@ -13,14 +13,14 @@ use crate::binary::starlings;
 /// How long anything may take before a test fails. Far above what it takes on a busy machine.
 pub(crate) const DEADLINE: Duration = Duration::from_secs(60);
 
-/// The secret of all nodes but those that are to be refused.
+/// The cookie of all nodes, except those that a test expects to be refused.
 pub(crate) const COOKIE: &str = "the cookie of the tests";
 
 pub(crate) struct Shell {
     child: Child,
     stdin: Option<ChildStdin>,
     lines: Receiver<Value>,
-    /// Commands so far.
+    /// The number of answers read so far.
     n: u64,
     /// Where it listens.
     pub(crate) address: String,
@@ -37,7 +37,7 @@ impl Shell {
         Self::start_logged(name, options, cookie, ("off", Stdio::null()))
     }
 
-    /// With what of its log goes where.
+    /// Starts a node with this log filter and log destination.
     pub(crate) fn start_logged(
         name: &str,
         options: &[&str],
@@ -48,7 +48,7 @@ impl Shell {
         Self::start_named(name, options, cookie, log, "off")
     }
 
-    /// With the place where the names of its machine are served.
+    /// Starts a node that uses the port mapper at the address `names`.
     pub(crate) fn start_named(
         name: &str,
         options: &[&str],
@@ -59,7 +59,7 @@ impl Shell {
         Self::start_by(Command::new(starlings()), name, options, cookie, log, names)
     }
 
-    /// By a command that runs the program.
+    /// Starts a node with a custom command that runs the program.
     pub(crate) fn start_by(
         mut command: Command,
         name: &str,
@@ -84,7 +84,8 @@ impl Shell {
             }
         });
         let stdin = child.stdin.take();
-        let first: Value = lines.recv_timeout(DEADLINE).expect("a node that starts says so");
+        let first: Value =
+            lines.recv_timeout(DEADLINE).expect("the node should report that it has started");
         assert_eq!(first["n"], 0, "{first}");
         assert_eq!(first["ok"], true, "{first}");
         assert_eq!(first["value"]["node"], name, "{first}");
@@ -133,7 +134,7 @@ impl Shell {
         self.ask(command).unwrap_or_else(|error| panic!("{name}> {command}: {error}"))
     }
 
-    /// As [`Shell::ok`], for a text.
+    /// Like [`Shell::ok`], for a string result.
     pub(crate) fn text(&mut self, command: &str) -> String {
         self.ok(command).as_str().unwrap().to_owned()
     }
@@ -151,13 +152,13 @@ impl Shell {
         error["kind"].as_str().unwrap().to_owned()
     }
 
-    /// Waits until a command answers this.
+    /// Waits until a command returns this value.
     pub(crate) fn until(&mut self, command: &str, value: &Value) {
         let ms = DEADLINE.as_millis() / 2;
         self.ok(&format!("await {ms} {command} == {value}"));
     }
 
-    /// Collects what comes into the mailbox until it is enough.
+    /// Collects events from the shell's mailbox until they satisfy `enough`.
     pub(crate) fn events(&mut self, enough: impl Fn(&[Value]) -> bool) -> Vec<Value> {
         let (mut events, deadline) = (Vec::new(), Instant::now() + DEADLINE);
         loop {
@@ -167,7 +168,11 @@ impl Shell {
             if enough(&events) {
                 return events;
             }
-            assert!(Instant::now() < deadline, "{}: not enough: {events:?}", self.name);
+            assert!(
+                Instant::now() < deadline,
+                "{}: the expected events did not arrive: {events:?}",
+                self.name
+            );
             self.ok("sleep 5");
         }
     }
@@ -189,7 +194,7 @@ impl Shell {
         self.child.wait().unwrap();
     }
 
-    /// Ends the input, and waits for the process to shut down in order.
+    /// Closes stdin, and waits for the process to shut down gracefully.
     pub(crate) fn quit(mut self) {
         drop(self.stdin.take());
         assert!(self.child.wait().unwrap().success());

@@ -1,5 +1,5 @@
-//! Messages between nodes that are as large as they may be, and larger: the sender has a typed error, and
-//! nothing else is touched. What is sent is compressed on the way.
+//! Messages between nodes at and above the size limit. The sender gets a typed error, and nothing else is affected. The
+//! messages are compressed in transit.
 
 use std::pin::pin;
 use std::task::{Context, Waker};
@@ -10,7 +10,7 @@ use starlings::{CallError, CastError, Compress, RunError, SpawnError};
 
 use crate::shell::DEADLINE;
 
-/// Bytes of an envelope that a node takes from another one.
+/// The size of the largest envelope that a node accepts from a peer.
 const ENVELOPE_BYTES_MAX: usize = 128 << 20;
 
 struct Store(usize);
@@ -84,16 +84,16 @@ async fn what_is_too_large_for_another_node_is_a_typed_error_of_its_sender() {
     }
     match a.on(b.name()).run(remote_zeros, ENVELOPE_BYTES_MAX).await {
         Err(RunError::BadOutput(_)) => {}
-        other => panic!("a run: {:?}", other.map(|bytes| bytes.len())),
+        other => panic!("a remote function call: {:?}", other.map(|bytes| bytes.len())),
     }
-    // Nothing of these was carried out but the call with the large reply, and the session is the same.
+    // Only the call with the large reply was executed, and the session is still the same.
     assert_eq!(store.held().await, Ok(70_000 + 500 + (100 << 20) + 1));
     let long = store.swap(zeros(300_000), 300_000).await.map(|bytes| bytes.len());
     assert_eq!(long, Ok(300_000));
 }
 
-/// process_SUITE: dist_frag_alias, dist_frag_unaliased: a long answer comes whole; one on its way to a caller
-/// who gives up comes to nobody
+/// A large reply arrives intact, and is discarded if its caller gives up while it is in transit.
+/// Source: `dist_frag_alias` and `dist_frag_unaliased` in OTP's `process_SUITE`.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_long_answer_is_whole_or_unseen() {
     const LONG: usize = 20 << 20;
@@ -106,7 +106,7 @@ async fn a_long_answer_is_whole_or_unseen() {
     let mut caught = 0;
     for round in 1..=20 {
         let mut late = pin!(store.swap(zeros(0), LONG).send());
-        // It gets further in each round; what another one answers overtakes it.
+        // The large reply gets further in each round, while the replies to other calls overtake it.
         for _ in 1..round {
             assert_eq!(a.on(b.name()).run(remote_zeros, 1).await, Ok(zeros(1)));
         }
@@ -115,6 +115,6 @@ async fn a_long_answer_is_whole_or_unseen() {
         late.set(store.swap(zeros(0), round).send());
         assert_eq!(late.await, Ok(zeros(round)));
     }
-    assert!(caught > 1, "no long answer was on its way when its caller gave up");
+    assert!(caught > 1, "too few large replies were in transit when their caller gave up");
     assert_eq!(store.swap(zeros(0), LONG).await, Ok(zeros(LONG)));
 }

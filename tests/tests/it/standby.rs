@@ -1,4 +1,4 @@
-//! A supervised actor that runs once in the cluster, and elsewhere when it has ended.
+//! A supervised cluster singleton that fails over to another node when it exits.
 
 use starlings::prelude::*;
 use starlings::until;
@@ -26,8 +26,8 @@ async fn lead(world: &World, name: &str) -> (Node, Pid<Supervisor>) {
     (node, supervisor)
 }
 
-/// Sequence: two nodes that do not see each other have a leader each, and meet. The loser finds the name taken when
-/// it is started again. Then the winner ends.
+/// Sequence: two disconnected nodes each have a leader, and then connect. The loser finds the name taken when it is
+/// restarted. Then the winner exits.
 // promise: name.loser
 // promise: supervisor.standby
 #[test]
@@ -62,7 +62,7 @@ impl Singleton {
     }
 }
 
-/// Goal: each node has the same child, one of them runs, and it is followed as soon as it ends.
+/// Goal: every node has the same child, only one instance runs, and a successor starts as soon as that instance exits.
 // promise: supervisor.standby
 #[test]
 fn child_with_a_cluster_name_runs_once_and_moves_when_its_node_ends() {

@@ -1,4 +1,4 @@
-//! Starts of children that hold up neither each other nor their supervisor.
+//! Child starts block neither each other nor their supervisor.
 
 use std::sync::{Arc, Barrier};
 
@@ -17,7 +17,7 @@ impl Loaded {
     }
 }
 
-/// A sender is refused while 1 MiB of its long messages waits. The starts of one supervisor are no such sender.
+/// A sender is refused while 1 MiB of its large messages is queued. A supervisor's starts must not count as one sender.
 #[tokio::test]
 async fn the_long_arguments_of_one_child_do_not_refuse_the_start_of_the_next() {
     let network = MemoryNetwork::default();
@@ -36,7 +36,7 @@ async fn the_long_arguments_of_one_child_do_not_refuse_the_start_of_the_next() {
     }
 }
 
-/// Its copy begins and ends when the test comes to the barrier.
+/// An argument whose `clone` waits twice at the test's barrier: once to begin and once to finish.
 struct Slow(Arc<Barrier>);
 
 impl Clone for Slow {

@@ -9,7 +9,7 @@ use nix::sys::termios::tcgetattr;
 
 use crate::binary::starlings;
 
-/// Sequence: a service manager ends the program while it waits at its prompt.
+/// Sequence: a service manager sends SIGTERM while the program waits at its prompt.
 #[test]
 fn a_shell_that_is_told_to_end_at_its_prompt_leaves_the_terminal_as_it_was() {
     let terminal = openpty(None, None).unwrap();
@@ -28,7 +28,11 @@ fn a_shell_that_is_told_to_end_at_its_prompt_leaves_the_terminal_as_it_was() {
         }
     };
     reads_until(b"a@localhost(1)> ");
-    assert_ne!(tcgetattr(&terminal.slave).unwrap(), before, "the line editor has it");
+    assert_ne!(
+        tcgetattr(&terminal.slave).unwrap(),
+        before,
+        "the line editor should have changed the terminal's mode"
+    );
     assert!(Command::new("kill").arg(child.id().to_string()).status().unwrap().success());
     assert!(child.wait().unwrap().success());
     assert_eq!(tcgetattr(&terminal.slave).unwrap(), before);

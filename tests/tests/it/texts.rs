@@ -1,4 +1,4 @@
-//! Texts of others stay text wherever a person reads them.
+//! Control characters in untrusted text are escaped wherever a person reads that text.
 
 use std::process::Stdio;
 

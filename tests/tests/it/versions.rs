@@ -1,5 +1,4 @@
-//! Nodes of different versions, through the library: one that speaks the protocol of before, one of
-//! today, over loopback TCP.
+//! Nodes with earlier protocol versions work with current nodes, over loopback TCP.
 
 use starlings::prelude::*;
 use starlings::{CallError, DownReason};
@@ -35,7 +34,7 @@ async fn start(name: &str, version_max: u16) -> Node {
     builder.protocol_max(version_max).spawnable::<Log>().start().await.unwrap()
 }
 
-/// All that passes between two nodes, from one to the other.
+/// Exercises spawns, casts, calls and monitors from one node to the other.
 async fn talks_to(from: &Node, to: &Node) {
     let log = from.on(to.name()).spawn::<Log>(()).await.unwrap();
     let sizes = [0, 10, 100_000, 10, 1_000_000, 0];
@@ -51,8 +50,8 @@ async fn talks_to(from: &Node, to: &Node) {
 }
 
 /// Goal: a cluster can be upgraded node by node.
-/// Method: a node of each version before, and one of today, each dialling the other; what both can is used,
-/// and a loss is seen.
+/// Method: a node of each earlier version and a current node connect, once in each direction. They use their common
+/// features, and detect the loss of the session.
 // promise: node.versions
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn nodes_of_the_versions_before_and_of_today_work_together() {
@@ -88,7 +87,9 @@ async fn process_that_a_later_one_replaces_learns_why_if_its_version_can_say_so(
         first.connect(peer.name(), peer.address().as_deref()).await.unwrap();
         let mut events = first.node_events();
         second.connect(peer.name(), peer.address().as_deref()).await.unwrap();
-        let Ok(NodeEvent::Down { reason, .. }) = events.recv().await else { panic!("no down") };
+        let Ok(NodeEvent::Down { reason, .. }) = events.recv().await else {
+            panic!("expected `NodeEvent::Down`")
+        };
         assert_eq!(
             reason.is_replaced(),
             version >= Goodbye::Replaced.since(),

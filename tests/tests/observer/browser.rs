@@ -1,4 +1,4 @@
-//! Chromium without a window, by the W3C's WebDriver.
+//! Headless Chromium, driven through W3C WebDriver.
 
 use std::io::{BufRead as _, BufReader};
 use std::path::PathBuf;
@@ -17,11 +17,12 @@ pub(crate) struct Browser {
     address: String,
     session: String,
     _driver: Process,
-    /// Its profile, and what it downloads.
+    /// Holds the browser's profile and downloads.
     pub(crate) folder: TempDir,
 }
 
-/// The driver and its address, or what it has said. It chooses a port that is free for IPv6, and ends if it is taken for IPv4.
+/// Returns the driver and its address, or its output if it fails. The driver picks a port that is free for IPv6, and
+/// exits if that port is taken for IPv4.
 fn start_driver() -> Result<(Process, String), Vec<String>> {
     let mut command = Command::new("chromedriver");
     command.arg("--port=0").stdout(Stdio::piped()).stderr(Stdio::null());
@@ -34,7 +35,7 @@ fn start_driver() -> Result<(Process, String), Vec<String>> {
 }
 
 impl Browser {
-    /// A browser that shows this address; `None` if none is installed.
+    /// Opens this URL in a new browser. Returns `None` if `chromedriver` is not installed.
     pub(crate) fn open(url: &str) -> Option<Self> {
         has("chromedriver").then_some(())?;
         let ((driver, address), folder) =
@@ -98,7 +99,7 @@ impl Browser {
         until(act, Result::is_ok).unwrap();
     }
 
-    /// Clicks the first link that has this in its text.
+    /// Clicks the first link whose text contains `text`.
     #[track_caller]
     pub(crate) fn click(&self, text: &str) {
         self.act(("partial link text", text), "click", &json!({}));
@@ -109,7 +110,7 @@ impl Browser {
         self.act(("css selector", "input"), "value", &json!({"text": format!("{text}\u{e007}")}));
     }
 
-    /// Waits until the first element of a selector shows all these texts, and gives its text.
+    /// Waits until the first element that matches the selector shows all these texts, and returns its text.
     #[track_caller]
     pub(crate) fn shows(&self, selector: &str, texts: &[&str]) -> String {
         let script = format!(
@@ -122,7 +123,7 @@ impl Browser {
         until(|| self.run(&script), has_all)[0].as_str().unwrap().to_owned()
     }
 
-    /// What the page has logged as errors, and what its policy has refused.
+    /// Returns the errors that the page has logged, including violations of its content security policy.
     pub(crate) fn errors(&self) -> Value {
         self.post("/se/log", &json!({"type": "browser"}))
     }
@@ -140,7 +141,8 @@ impl Browser {
         self.emulate("setDeviceMetricsOverride", &metrics);
     }
 
-    /// Takes `NAME-light.png` and `NAME-dark.png`, into the folder `STARLINGS_PICTURES` or else that of cargo for tests.
+    /// Saves the screenshots `NAME-light.png` and `NAME-dark.png` in the folder `STARLINGS_PICTURES`, or else in cargo's
+    /// temporary folder for tests.
     pub(crate) fn picture(&self, name: &str) {
         let folder = std::env::var_os("STARLINGS_PICTURES")
             .unwrap_or_else(|| env!("CARGO_TARGET_TMPDIR").into());

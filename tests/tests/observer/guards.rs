@@ -1,4 +1,4 @@
-//! What the port refuses, and what callers can cost.
+//! The requests that the observer's port refuses, and the limits on the resources that clients can use.
 
 use std::io::{Read as _, Write as _};
 use std::net::TcpStream;
@@ -62,7 +62,7 @@ fn a_thousand_slow_readers_keep_out_no_probe_and_hold_few_files() {
         std::fs::read_dir(format!("/proc/{}/fd", shop.process.0.id())).map_or(0, Iterator::count)
     };
     let before = files();
-    // This process may have 1,024 files: it lets go of the connections that the observer must have closed.
+    // This process may be limited to 1,024 open files, so it drops the connections that the observer must have closed.
     let mut slow = std::collections::VecDeque::new();
     for at in 0..1000 {
         let mut stream = TcpStream::connect(shop.observer()).unwrap();
@@ -134,7 +134,7 @@ async fn a_report_that_hangs_holds_two_threads() {
     assert!(get(&address, "/metrics").1.contains("starlings_reports_failed{node=\"a@h\"} 0"));
 }
 
-/// `STARLINGS_ACTORS=1000000` for a million, with `--release`.
+/// To test with a million actors, set `STARLINGS_ACTORS=1000000` and use `--release`.
 #[test]
 fn of_very_many_actors_few_rows_leave_the_node() {
     let len: u64 = std::env::var("STARLINGS_ACTORS").map_or(30_000, |len| len.parse().unwrap());
@@ -164,7 +164,7 @@ async fn an_observer_that_cannot_start_says_why_and_one_that_runs_ends_with_its_
         let error = Observer::new(place).start(&node).await.unwrap_err();
         assert!(error.to_string().contains(&format!("cannot listen on {place}")), "{error}");
     }
-    // The only thread of the program waits here, and the node has no service thread.
+    // This call blocks the program's only thread, and the node has no service thread.
     assert!(get(&address, "/metrics").1.contains("starlings_actors_spawned_total"));
     node.shutdown().await;
     until(|| get(&address, "/health/live").0, |status| *status == 0);

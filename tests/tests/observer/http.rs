@@ -1,17 +1,17 @@
-//! One request on one connection, written by hand: the tests send what no client library would.
+//! A minimal HTTP client with one request per connection, since the tests send requests that no client library would.
 
 use std::io::{self, BufRead as _, BufReader, Read as _, Write as _};
 use std::net::TcpStream;
 
 use crate::DEADLINE;
 
-/// The status and the body of `GET`, without any further header; status 0 if there is no answer.
+/// Returns the status and body of a plain `GET`. The status is 0 if there is no response.
 pub(crate) fn get(address: &str, path: &str) -> (u16, String) {
     let answer = send(address, &format!("GET {path} HTTP/1.0\r\nHost: {address}"), "");
     answer.map_or_else(|error| (0, error.to_string()), |(status, _, body)| (status, body))
 }
 
-/// The status, the head and the body.
+/// Sends a request, and returns the status, headers and body of the response.
 pub(crate) fn send(address: &str, head: &str, body: &str) -> io::Result<(u16, String, String)> {
     let mut stream = TcpStream::connect(address)?;
     stream.set_read_timeout(Some(DEADLINE))?;

@@ -1,6 +1,6 @@
-//! The observer and the attached shell, on real processes, in a real browser, and before Prometheus' own tools.
+//! The observer and the attached shell, tested with real processes, a real browser and Prometheus' own tools.
 //!
-//! Tests that need Chromium or `promtool` say that they are skipped where those are missing; `.ci/run` has them.
+//! Tests that need Chromium or `promtool` report that they are skipped if those are missing. `.ci/run` has both.
 
 #![expect(
     clippy::unwrap_used,
@@ -31,7 +31,7 @@ use tokio::time::Instant;
 /// How long anything may take before a test fails. Far above what it takes on a busy machine.
 const DEADLINE: Duration = Duration::from_secs(60);
 
-/// Looks until what is seen fits, and gives it.
+/// Polls `look` until its result satisfies `fits`, and returns that result.
 #[track_caller]
 fn until<T: Debug>(mut look: impl FnMut() -> T, fits: impl Fn(&T) -> bool) -> T {
     let deadline = Instant::now() + DEADLINE;
@@ -40,12 +40,12 @@ fn until<T: Debug>(mut look: impl FnMut() -> T, fits: impl Fn(&T) -> bool) -> T 
         if fits(&seen) {
             return seen;
         }
-        assert!(Instant::now() < deadline, "it never came to fit; last: {seen:#?}");
+        assert!(Instant::now() < deadline, "the condition was never met; last value: {seen:#?}");
         std::thread::park_timeout(Duration::from_millis(100));
     }
 }
 
-/// Whether a program of the system is there; says so if it is not.
+/// Whether a program is installed. If not, reports the test as skipped.
 fn has(program: &str) -> bool {
     let is_there = Command::new(program).arg("--version").output().is_ok();
     if !is_there {

@@ -1,4 +1,5 @@
-//! The page beyond the ten questions: texts of strangers, silent nodes, many nodes, the saved file, and its pictures.
+//! Tests of the page beyond those in `questions`: untrusted text, silent nodes, many nodes, the saved file, and
+//! screenshots.
 
 use std::fs;
 use std::time::Duration;
@@ -87,7 +88,7 @@ fn a_wrong_token_is_told_and_a_hidden_tab_asks_nothing() {
     page.shows("#notice", &["The token is missing or wrong"]);
     page.go(&shop.url);
     page.shows("#summary", &["Connected and healthy"]);
-    // Hidden for three of its intervals, by its own clock.
+    // Hide the tab for three polling intervals, measured by the page's own clock.
     let script = "const done = arguments[0], asked = () => performance.getEntriesByType('resource').filter(it => it.startTime > since).length;
         const hide = value => { Object.defineProperty(document, 'hidden', { value, configurable: true }); document.dispatchEvent(new Event('visibilitychange')); };
         hide(true);
@@ -104,7 +105,11 @@ fn observe_finds_all_nodes_by_one_and_sees_both_sides_of_a_partition() {
     let (_observe, url) = observe(&[&a]);
     let Some(page) = Browser::open(&url) else { return };
     page.shows("#summary", &["Connected and healthy", "3\nnodes"]);
-    assert_eq!(b.ok("report node")["rows"][0]["peers"], 2, "the cluster does not count it");
+    assert_eq!(
+        b.ok("report node")["rows"][0]["peers"],
+        2,
+        "the observing node must not count as a peer"
+    );
     c.ok("make cut shop@a; make cut shop@b");
     page.shows(
         "#findings",
@@ -123,7 +128,7 @@ fn parts_that_have_started_apart_are_not_whole() {
     let (_observe, url) = observe(&[&a, &x]);
     let Some(page) = Browser::open(&url) else { return };
     page.shows("#findings", &["split into 2 parts", "shop@a, shop@b | shop@x"]);
-    // It has no peer that could miss it.
+    // `x` has no peer that could report its loss.
     drop(x);
     page.shows("#findings", &["shop@x cannot be reached from this observer"]);
     page.shows("#summary", &["Degraded: 1 of 3"]);
@@ -145,7 +150,7 @@ fn observe_finds_the_others_again_without_the_node_that_it_was_given() {
     page.shows("#findings", &["shop@a has been gone"]);
 }
 
-/// `starlings observe` with these nodes, and its link.
+/// Starts `starlings observe` with these nodes, and returns the process and its URL.
 fn observe(shops: &[&Shop]) -> (Process, String) {
     let mut command = shell();
     command.args(["observe", "--name", "observe@localhost", "--observer", "127.0.0.1:0"]);
@@ -154,7 +159,7 @@ fn observe(shops: &[&Shop]) -> (Process, String) {
     (process, words.remove(0))
 }
 
-/// The picture of the README: `STARLINGS_PICTURES=$PWD/docs/pictures cargo test --test observer at_work`.
+/// Takes the README's screenshot: `STARLINGS_PICTURES=$PWD/docs/pictures cargo test --test observer at_work`.
 #[test]
 fn a_shop_at_work_has_its_picture_taken() {
     let [a, b, c] = Shop::three();
@@ -173,7 +178,7 @@ fn a_shop_at_work_has_its_picture_taken() {
     assert_eq!(page.errors(), json!([]));
 }
 
-/// `STARLINGS_NODES=100` for the largest cluster that the page is made for.
+/// Set `STARLINGS_NODES=100` to test the largest cluster that the page is designed for.
 #[test]
 fn many_nodes_are_a_matrix_in_which_a_partition_shows() {
     let len = std::env::var("STARLINGS_NODES").map_or(16, |len| len.parse().unwrap());
@@ -200,7 +205,7 @@ fn many_nodes_are_a_matrix_in_which_a_partition_shows() {
     });
     let Some(page) = Browser::open(&url) else { return };
     page.shows("#summary", &["Connected", &format!("{len}\nnodes")]);
-    // The node of the page stays connected with both sides.
+    // The node that serves the page stays connected to both sides.
     let (few, many): (Vec<_>, Vec<_>) =
         nodes.iter().enumerate().skip(1).partition(|(at, _)| at % 4 == 0);
     for ((_, one), (_, other)) in

@@ -1,7 +1,7 @@
-//! The pods of `examples/kubernetes`, as processes under a stand-in for the kubelet and the Service.
+//! The pods of `examples/kubernetes`, run as processes under a stand-in for the kubelet and the Service.
 //!
-//! The stand-in takes paths, periods and thresholds from `shop.yaml`. It is harsher than Kubernetes in one point: a pod that
-//! is told to end gets requests until its readiness probe has failed.
+//! The stand-in reads paths, periods and thresholds from `shop.yaml`. It is harsher than Kubernetes in one respect: a
+//! terminating pod keeps receiving requests until its readiness probe has failed.
 
 use std::net::{Shutdown, TcpListener, TcpStream};
 use std::process::{Command, Stdio};
@@ -17,7 +17,7 @@ use crate::until;
 
 const SPEC: &str = include_str!("../../../examples/kubernetes/shop.yaml");
 
-/// The value behind a key, on the line of the spec that has a word.
+/// Returns the value of `key` on the first line of the spec that contains `word`.
 fn spec(word: &str, key: &str) -> &'static str {
     let line = SPEC.lines().find(|line| line.contains(word)).unwrap();
     line.split_once(&format!("{key}: "))
@@ -29,7 +29,7 @@ fn spec(word: &str, key: &str) -> &'static str {
         .trim_matches('"')
 }
 
-/// Carries the connections of one pod to another, while it is not cut. Then all is lost, and nothing closed.
+/// Forwards one pod's connections to another. While it is cut, it drops all data but closes no connection.
 struct Cable {
     address: String,
     target: Arc<Mutex<String>>,
@@ -77,9 +77,9 @@ struct Status {
     observer: String,
     http: String,
     is_ready: AtomicBool,
-    /// Probes of liveness that have passed.
+    /// The number of liveness probes that have passed.
     lives: AtomicU32,
-    /// Whether the kubelet would have restarted the pod, or taken it out of the Service, before it was told to end.
+    /// Whether the kubelet would have restarted the pod, or removed it from the Service, before it was told to terminate.
     has_failed: AtomicBool,
     is_ending: AtomicBool,
 }
@@ -108,7 +108,7 @@ fn probe(
 }
 
 struct Pods {
-    /// From each pod to each; a pod gives others its own, which leads nowhere.
+    /// A cable from each pod to each pod. A pod advertises the address of its cable to itself, which leads nowhere.
     cables: [[Cable; 3]; 3],
     cookie: tempfile::NamedTempFile,
     running: Vec<Process>,
@@ -222,7 +222,11 @@ fn no_request_fails_while_the_pods_are_rolled() {
     is_over.store(true, SeqCst);
     let answers = customers.map(|customer| customer.join().unwrap()).concat();
     let failed: Vec<_> = answers.iter().filter(|(status, _)| *status != 200).collect();
-    assert!(answers.len() > 300 && failed.is_empty(), "of {}: {failed:?}", answers.len());
+    assert!(
+        answers.len() > 300 && failed.is_empty(),
+        "failures among {} requests: {failed:?}",
+        answers.len()
+    );
     pods.assert_none_has_failed();
     println!("{} requests, none failed", answers.len());
 }

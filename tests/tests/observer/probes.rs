@@ -40,7 +40,7 @@ async fn checks_of_the_program_decide_also_if_they_panic_or_hang() {
     ] {
         stage.store(next, Ordering::Relaxed);
         until(|| get(&address, "/health/ready").1, |body| body.contains(said));
-        assert_eq!(statuses(&address)[..2], [200, 200], "startup is asked no more");
+        assert_eq!(statuses(&address)[..2], [200, 200], "the startup check must not run again");
     }
     observing.withdraw(Duration::ZERO).await;
     assert_eq!(statuses(&address), [200, 200, 503]);

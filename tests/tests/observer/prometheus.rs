@@ -1,4 +1,4 @@
-//! The metrics, the alert rules and the dashboard, before `promtool` and in a real Prometheus.
+//! The metrics, alert rules and dashboard, checked with `promtool` and a real Prometheus.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -16,7 +16,7 @@ use crate::{has, until};
 
 const MONITORING: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../examples/monitoring");
 
-/// The value of the series that begins like this, behind its label `node`.
+/// Returns the value of the first series with this name whose line contains `labels`, or NaN if there is none.
 fn value(metrics: &str, name: &str, labels: &str) -> f64 {
     let line = metrics
         .lines()
@@ -43,7 +43,10 @@ fn counts_follow_what_happens_and_outlive_their_sessions() {
     assert_eq!(value(&after, "starlings_child_events_total", "Restarted"), 1.0);
     assert_eq!(value(&after, "starlings_name_events_total", "Taken"), 1.0);
     assert!((1e6..1.01e6).contains(&value(&after, "starlings_cache_bytes", "photos")));
-    assert!(!after.contains("no rate") && !after.contains("shop@b"), "labels are few: {after}");
+    assert!(
+        !after.contains("no rate") && !after.contains("shop@b"),
+        "labels must have low cardinality: {after}"
+    );
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -1,11 +1,11 @@
-//! The ten questions that people ask at night. Each fault is made in one of three processes, and found on the page of
-//! another one within two clicks.
+//! Ten questions that an operator asks during an incident. Each fault is injected into one of three processes, and must
+//! be found on the page of another within two clicks.
 
 use crate::browser::Browser;
 use crate::shop::Shop;
 use crate::until;
 
-/// Runs a test on three shops, with the page of the first open and well.
+/// Runs a test on three shops, once the page of the first is open and shows a healthy cluster.
 fn asked(test: impl FnOnce(&Browser, [Shop; 3])) {
     let shops = Shop::three();
     let Some(browser) = Browser::open(&shops[0].url) else { return };
@@ -80,7 +80,7 @@ fn what_fills_the_memory() {
 fn why_did_the_node_leave() {
     asked(|page, [a, _b, c]| {
         drop(c);
-        // A crash loop after it does not hide the reasons.
+        // A later crash loop does not hide why the node left.
         a.ok(&["cast prices fail again; sleep 5"; 60]
             .join("; ")
             .replace("cast prices fail again", "await 9000 cast prices fail again == true"));

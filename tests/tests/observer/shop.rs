@@ -16,13 +16,13 @@ pub(crate) struct Process(pub(crate) Child);
 pub(crate) struct Shop {
     pub(crate) name: String,
     pub(crate) address: String,
-    /// The link to its page, with the token.
+    /// The URL of its page, including the token.
     pub(crate) url: String,
     pub(crate) process: Process,
 }
 
 impl Process {
-    /// Starts a program, and gives the words of its first line.
+    /// Starts a program, and returns it with the words of its first line of output.
     pub(crate) fn start(command: &mut Command) -> (Self, Vec<String>) {
         command.stdin(Stdio::piped()).stdout(Stdio::piped()).env_remove("STARLINGS_OBSERVER_TOKEN");
         let (mut process, mut line) = (Self(command.spawn().unwrap()), String::new());
@@ -63,7 +63,7 @@ impl Shop {
         Self { name: name.to_owned(), address: words[0].clone(), url: words[1].clone(), process }
     }
 
-    /// `shop@a`, `shop@b` and `shop@c`, each connected with each. The first has the name `head`.
+    /// Starts the fully connected nodes `shop@a`, `shop@b` and `shop@c`. The first owns the name `head`.
     pub(crate) fn three() -> [Self; 3] {
         let a = Self::start("shop@a", None);
         let (b, c) = (Self::start("shop@b", Some(&a)), Self::start("shop@c", Some(&a)));
@@ -82,7 +82,7 @@ impl Shop {
         self.url.split_once("#token=").unwrap().1
     }
 
-    /// The answer to a command of an attached shell with these options.
+    /// Runs a command in an attached shell with these options, and returns its answer.
     pub(crate) fn ask_as(&self, options: &[&str], line: &str) -> Value {
         let place = format!("{}={}", self.name, self.address);
         let output = shell()
@@ -112,7 +112,7 @@ impl Shop {
         format!("{}: {}", error["kind"].as_str().unwrap(), error["message"].as_str().unwrap())
     }
 
-    /// Has its actor `prices` fail, and waits for the next one.
+    /// Makes the actor `prices` fail, and waits for its restart.
     pub(crate) fn fail_prices(&self, why: &str) {
         let before = self.ok("whereis prices");
         self.ok(&format!("cast prices fail {}", Value::from(why)));

@@ -70,7 +70,7 @@ fn a_transaction_that_is_dropped_does_not_overwrite_a_later_state() {
     });
 }
 
-/// Sequence: the write is sent into silence, and its outcome is unknown after 5 s.
+/// Sequence: the write is sent over a network that has gone silent, and its outcome is unknown after 5 s.
 #[test]
 fn a_transaction_outlasts_a_short_outage_and_is_not_safe_to_retry_after_a_long_one() {
     for (outage, expected) in [(8 * SECOND, Ok(())), (20 * SECOND, Err(false))] {

@@ -75,7 +75,7 @@ async fn ranges_and_prefixes_are_in_the_order_of_keys() {
     assert_eq!(table.range(..key("b", 1)).unwrap().next_back().unwrap().unwrap().0, key("ab", 0));
     table.remove(&key("b", 1)).await.unwrap();
     assert_eq!((snapshot.stats().rows, table.snapshot().unwrap().stats().rows), (6, 5));
-    assert_eq!(snapshot.get(&key("b", 1)).unwrap(), Some(()), "a snapshot stays as it was");
+    assert_eq!(snapshot.get(&key("b", 1)).unwrap(), Some(()), "a snapshot must not change");
 }
 
 // promise: table.serial
@@ -115,7 +115,8 @@ async fn threads_that_add_to_one_row_lose_nothing() {
     assert_eq!(table.get(&0).unwrap(), Some(4000));
 }
 
-/// Goal: each row of such a loop counts once. So a write behind its rows is no conflict, and one among them is.
+/// Goal: such a loop reads each of its rows once, and no others. So a write after those rows does not conflict, but a
+/// write among them does.
 #[tokio::test]
 async fn a_loop_that_takes_the_first_row_has_read_those_rows_alone() {
     for (written, runs_wanted) in [(19_999, 1), (9001, 2)] {

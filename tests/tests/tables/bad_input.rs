@@ -1,4 +1,4 @@
-//! What a program may get wrong: a typed error names the cause, and nothing is lost.
+//! Invalid use of tables fails with a typed error that names the cause, and loses no data.
 
 use starlings::pipe::MemoryNetwork;
 use starlings::prelude::*;
@@ -16,7 +16,7 @@ fn keys_values_and_transactions_are_taken_up_to_their_bounds() {
     simulate(async |world| {
         let [_, node, other] = three_voters(&world).await;
         let table = node.open_table::<String, String>("texts").await.unwrap();
-        // A key takes two bytes more than its text, and this value three.
+        // A key takes two bytes more than its text, and this value takes three more.
         let (key, value) = ("k".repeat(KEY_BYTES_MAX - 2), "v".repeat(VALUE_BYTES_MAX - 3));
         table.put(&key, &value).await.unwrap();
         let refused = table.put(&format!("{key}k"), &String::new()).await;
@@ -32,7 +32,7 @@ fn keys_values_and_transactions_are_taken_up_to_their_bounds() {
         write(3, &value).await.unwrap();
         assert_fails!(write(4, &value).await, TableError::TooLarge { .. });
         write(WRITES_MAX, &String::new()).await.unwrap();
-        // Neither the description of a new table counts, nor a row that is written again.
+        // Neither a new table's description nor a second write to the same row counts towards the limit.
         let (new, keys) = (numbers(&node).await, || (0..WRITES_MAX as u64).chain([0]));
         node.transaction(|tx| keys().try_for_each(|key| tx.put(&new, &key, &0))).await.unwrap();
         let refused = write(WRITES_MAX + 1, &String::new()).await;
@@ -60,7 +60,8 @@ async fn wrong_names_and_types_are_refused() {
     assert_eq!(agreed(&node).await, [(1, 1)]);
 }
 
-/// Sequence: a table is opened while it is empty, and is then first written with other keys of the same length.
+/// Sequence: an empty table is opened with one key type, and is then first written with another key type of the same
+/// length.
 #[tokio::test(start_paused = true)]
 async fn a_handle_with_other_keys_reads_nothing() {
     let node = alone().await;
@@ -75,7 +76,7 @@ async fn a_handle_with_other_keys_reads_nothing() {
     assert_fails!(node.transaction(|tx| tx.range(&early, ..)).await, TableError::WrongKey { .. });
 }
 
-/// Method: each run of the closure has another thread write what it has read.
+/// Method: in each run of the closure, a concurrent write changes the row that the closure has read.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_transaction_that_never_settles_is_given_up() {
     let node = alone().await;
@@ -97,11 +98,11 @@ async fn a_transaction_that_never_settles_is_given_up() {
     assert_fails!(never.await, TableError::Contended);
     assert_eq!((std::mem::take(&mut runs), table.get(&0).unwrap()), (16, Some(1)));
 
-    // One that only reads needs no quiet moment.
+    // A read-only transaction succeeds despite concurrent writes.
     let reading = node.transaction(|tx| disturb().and_then(|()| tx.get(&table, &19_999)));
     assert_eq!(reading.await.unwrap(), Some(1));
 
-    // It reads more rows than are compared one by one, and the last of them changes once.
+    // This transaction reads too many rows for them to be compared individually, and the last row changes once.
     let everything = node.transaction(|tx| {
         runs += 1;
         let sum = tx.range(&table, ..)?.iter().map(|(_, value)| value).sum();
@@ -119,7 +120,11 @@ async fn a_closure_that_panics_writes_nothing_and_stops_nothing() {
     let node = alone().await;
     let (there, table) = (node.clone(), numbers(&node).await);
     let panics = tokio::spawn(async move {
-        there.transaction::<()>(|tx| tx.put(&table, &1, &1).map(|()| panic!("asked to"))).await
+        there
+            .transaction::<()>(|tx| {
+                tx.put(&table, &1, &1).map(|()| panic!("a panic requested by the test"))
+            })
+            .await
     });
     assert!(panics.await.is_err());
     put(&node, 2, 2).await;
@@ -161,8 +166,8 @@ fn nodes_without_a_list_keep_their_own_tables() {
     });
 }
 
-/// Sequence: a second node of the same name reaches one voter, while the first one reaches the other.
-/// A world cannot run two nodes of one name.
+/// Sequence: a second node with the same name reaches one voter, while the first node reaches the other. This test does
+/// not use a simulated world, which cannot run two nodes with one name.
 #[tokio::test(start_paused = true)]
 async fn a_voter_that_is_started_twice_votes_once() {
     let network = MemoryNetwork::default();
@@ -233,7 +238,7 @@ async fn a_table_that_is_reset_takes_another_kind_of_key() {
     assert_fails!(both.await, TableError::WrongKey { .. });
     numbers(&node).await.put(&1, &1).await.unwrap();
     assert_eq!(table.get(&1).unwrap(), Some(1));
-    assert!(!mistaken.unwatch(watch), "it has ended");
+    assert!(!mistaken.unwatch(watch), "the reset must have ended the watch");
     assert_fails!(mistaken.range(..), TableError::WrongKey { .. });
     assert_fails!(mistaken.put("x", &1).await, TableError::WrongKey { .. });
 }

@@ -11,7 +11,7 @@ use tokio::time::{Instant, sleep};
 use crate::common::{DEADLINE, add, assert_fails, leader_first, numbers, until_whole};
 use crate::in_process::{self, stored};
 
-/// Longer than a session lasts without a renewal.
+/// Longer than a client session lasts without a renewal.
 const BLOCKED_FOR: Duration = Duration::from_secs(12);
 
 #[test]
@@ -32,7 +32,7 @@ fn a_leader_whose_program_blocks_all_threads_leads_on_and_keeps_its_lock() {
     runtimes[3].block_on(async {
         until_whole(&nodes).await;
         let [leader, writer, gone] = leader_first(nodes.clone());
-        // So that each write needs the file of the leader.
+        // With one voter gone, each write needs the leader to write its file.
         gone.shutdown().await;
         let lock = leader.lock(["x"]).await.unwrap();
         let (table, term) = (numbers(&writer).await, writer.tables().voters().term);

@@ -1,4 +1,4 @@
-//! More writers than a node has room for.
+//! Bursts of more concurrent writes than a node has room for.
 
 use std::time::Duration;
 
@@ -11,7 +11,7 @@ use crate::common::{Numbers, agreed, numbers, put};
 use crate::ledger::{Ledger, LedgerMethods as _};
 use crate::simulated::{cut_off, fix_delay, heal, silence, simulate, spawn_all, three_voters};
 
-/// Starts writes at once. The result waits for their outcomes.
+/// Starts the writes concurrently, and returns a future of their outcomes.
 fn put_all(
     world: &World,
     table: &Numbers,

@@ -12,19 +12,19 @@ pub(crate) const LIST: [&str; 3] = ["a@h", "b@h", "c@h"];
 
 pub(crate) type Numbers = Table<u64, i64>;
 
-/// Fails unless a result is an error of this form.
+/// Asserts that a result is an error that matches the pattern.
 macro_rules! assert_fails {
     ($result:expr, $error:pat $(if $guard:expr)?) => {
         match $result {
             Err($error) $(if $guard)? => {}
-            Err(other) => panic!("another error: {other:?}"),
-            Ok(_) => panic!("no error"),
+            Err(other) => panic!("unexpected error: {other:?}"),
+            Ok(_) => panic!("expected an error"),
         }
     };
 }
 pub(crate) use assert_fails;
 
-/// Waits until each node knows a leader and three voters that are up, and has all that was written.
+/// Waits until each node knows a leader and three live voters, and has caught up with all writes.
 pub(crate) async fn until_whole(nodes: &[Node]) {
     for node in nodes {
         let is_whole = async || {
@@ -38,7 +38,7 @@ pub(crate) async fn until_whole(nodes: &[Node]) {
     }
 }
 
-/// The leader, then the others.
+/// Orders the nodes with the leader first.
 pub(crate) fn leader_first(mut nodes: Vec<Node>) -> [Node; 3] {
     let leader = nodes[0].tables().voters().leader.unwrap();
     nodes.sort_by_key(|node| *node.name() != leader);
@@ -59,20 +59,20 @@ pub(crate) async fn numbers(node: &Node) -> Numbers {
     node.open_table("numbers").await.unwrap()
 }
 
-/// Writes a number, also if a leader has to be elected first.
+/// Writes a number, retrying if a leader must be elected first.
 pub(crate) async fn put(node: &Node, key: u64, value: i64) {
     let table = numbers(node).await;
     until(DEADLINE, async || table.put(&key, &value).await.is_ok()).await.unwrap();
 }
 
-/// All numbers that were acknowledged.
+/// Returns all rows after a linearizable read, so all acknowledged writes are included.
 pub(crate) async fn agreed(node: &Node) -> Vec<(u64, i64)> {
     let table = numbers(node).await;
     until(DEADLINE, async || table.fresh().await.is_ok()).await.unwrap();
     table.range(..).unwrap().map(Result::unwrap).collect()
 }
 
-/// Adds to a number.
+/// Increments a number in a transaction, and returns the new value.
 pub(crate) async fn add(node: &Node, table: &Numbers, key: u64) -> Result<i64, TableError> {
     node.transaction(|tx| {
         let sum = tx.get(table, &key)?.unwrap_or(0) + 1;

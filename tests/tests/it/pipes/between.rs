@@ -1,4 +1,4 @@
-//! Somebody in between who has a certificate of the cluster's authority, and not its cookie.
+//! A man in the middle who has a certificate from the cluster's CA, but not the cookie.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -13,7 +13,7 @@ use super::{Authority, assert_told, builder, connect_and_work_at};
 
 const ANY: &str = "127.0.0.1:0";
 
-/// Ends the channel of whoever dials it, and dials on by another one: it reads all that it passes on, as it is.
+/// Terminates each incoming secure channel and opens a new one to the target, so it sees the plaintext that it forwards.
 struct Relay {
     address: String,
     passes: Arc<AtomicU64>,
@@ -46,11 +46,11 @@ async fn pass_on(mut from: impl AsyncRead + Unpin, mut to: impl AsyncWrite + Unp
     let _ = to.shutdown().await;
 }
 
-/// The pipe of the node with this name.
+/// Makes the transport for the node with this name.
 type PipeOf<'a> = dyn Fn(&str) -> Arc<dyn Pipe> + 'a;
 
-/// Goal: who ends TLS or QUIC at both ends, with a certificate that both accept, cannot pass the handshake of
-/// the nodes on; only where one of them speaks a version of before, which does not look at the channel, it can.
+/// Goal: a relay that terminates TLS or QUIC with a certificate that both nodes accept cannot forward their handshake,
+/// unless one node speaks an earlier protocol version without channel binding.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn somebody_in_between_cannot_pass_the_handshake_on() {
     let authority = Authority::new();
@@ -72,11 +72,11 @@ async fn somebody_in_between_cannot_pass_the_handshake_on() {
                 connect_and_work_at(&a, &b, &relay.address).await;
             } else {
                 let connected = a.connect(b.name(), Some(&relay.address)).await;
-                // What passes on says why, as it says all else.
+                // The relay forwards the reason for the refusal like any other data.
                 assert_told(&connected, &Refusal::WrongCookie);
                 assert!(a.nodes().is_empty() && b.nodes().is_empty());
                 assert_eq!(relay.passes.load(Ordering::Relaxed), 1);
-                // Without it they meet.
+                // Without the relay, the nodes connect.
                 connect_and_work_at(&a, &b, &b.address().unwrap()).await;
             }
             a.shutdown().await;

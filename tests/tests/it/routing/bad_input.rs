@@ -179,7 +179,11 @@ fn casts_that_wait_too_long_for_a_paused_host_are_counted() {
         until(secs(31), async || b.counters().read().undeliverable == 10).await.unwrap();
         world.resume(&a);
         for key in keys(10) {
-            assert_eq!(workers(&b).get(key).count().await, Ok(0), "a dead letter is not handled");
+            assert_eq!(
+                workers(&b).get(key).count().await,
+                Ok(0),
+                "a dead letter must not be handled"
+            );
         }
     });
 }

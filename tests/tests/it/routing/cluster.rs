@@ -88,7 +88,7 @@ pub(super) async fn host(world: &World, node: &Node, keyed: Keyed<Worker>) {
     until(DEADLINE, async || world.nodes().iter().all(knows)).await.unwrap();
 }
 
-/// Calls [`host`] for each of these nodes in turn.
+/// Calls [`host`] for each of these nodes, one after another.
 pub(super) async fn host_all(world: &World, nodes: &[&Node], keyed: Keyed<Worker>) {
     for node in nodes {
         host(world, node, keyed.clone()).await;
@@ -102,7 +102,7 @@ pub(super) async fn host_singleton(world: &World, nodes: &[&Node], setup: &Setup
         let knows = |other: &Node| other.names().whereis(name).is_some();
         until(DEADLINE, async || world.nodes().iter().all(knows)).await.unwrap();
     }
-    // Nothing shows when the other nodes have learned of a standby.
+    // There is no way to observe when the other nodes have learned of a standby.
     tokio::time::sleep(ms(500)).await;
 }
 

@@ -29,7 +29,7 @@ impl Subscription {
         Self(nodes.iter().map(|node| node.dead_letters()).collect())
     }
 
-    /// Returns all that are reported until the deadline.
+    /// Returns all dead letters that are reported before the deadline.
     async fn collect(mut self) -> Vec<DeadLetter> {
         sleep(DEADLINE).await;
         self.0.iter_mut().flat_map(|it| std::iter::from_fn(|| it.try_recv().ok())).collect()

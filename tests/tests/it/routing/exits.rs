@@ -8,7 +8,7 @@ use tokio::time::sleep;
 use super::cluster::{host, host_singleton, ms, start, workers};
 use super::worker::{End, Entry, Setup, Worker, WorkerMethods as _};
 
-/// Runs the test four times, each in a world of its own: for a key and for a singleton, from their own node and from
+/// Runs the test four times, each in its own world: for a key and for a singleton, each from the local node and from
 /// another. The test gets the address, its key or name, and the sender's node.
 #[track_caller]
 fn for_each_route(test: impl AsyncFn(&Setup, Ref<Worker>, &str, &Node)) {
@@ -38,7 +38,7 @@ async fn kill_if_hanging(end: End, node: &Node, pid: &Pid<Worker>) {
     }
 }
 
-/// Casts and a call queue up behind the handler that ends the instance, and more casts follow the call.
+/// Casts and a call queue up behind the handler that makes the instance exit, and more casts follow the call.
 #[track_caller]
 fn queued_messages_survive(end: End) {
     for_each_route(async |setup, worker, name, sender| {

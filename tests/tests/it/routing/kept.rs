@@ -47,7 +47,7 @@ async fn release_all(node: &Node) {
     }
 }
 
-/// Asserts that this many actors come to run on all hosts together, and that this lasts for longer than the idle time.
+/// Asserts that the hosts together reach this many running actors, and keep them for longer than the idle time.
 async fn expect_running(node: &Node, count: usize) {
     let running = async || {
         let all = node.kind_stats(KIND).await.into_iter();

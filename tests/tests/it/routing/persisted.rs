@@ -219,7 +219,7 @@ fn the_old_casts_of_a_replaced_instance_do_not_undo_a_later_write() {
     }
 }
 
-/// The remover leads, so it learns of the commit long before the actor's node does.
+/// The remover is the Raft leader, so it learns of the commit long before the actor's node does.
 // promise: state.outside
 #[test]
 fn a_cast_that_follows_a_removal_goes_to_a_new_instance() {

@@ -1,4 +1,4 @@
-//! Bad casts, slow keys, broken links and shutdowns cost no more than they must.
+//! Bad casts, slow keys, broken connections and shutdowns cause no avoidable losses.
 
 use std::time::Duration;
 

@@ -22,7 +22,7 @@ pub(super) enum Entry {
     Init,
     /// A message with this number was handled.
     Note(u64),
-    /// A handler that ends its instance has begun.
+    /// A handler that makes its instance exit has begun.
     Ending,
     /// `terminate` has finished, after an exit reason of this kind.
     Exit(String),
@@ -132,7 +132,7 @@ fn partner(key: &str) -> String {
     (key.parse::<u64>().unwrap() ^ 1).to_string()
 }
 
-/// How a handler ends its instance.
+/// How a handler makes its instance exit.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) enum End {
     Stop,
@@ -284,7 +284,7 @@ impl Worker {
         self.note(done.result.unwrap());
     }
 
-    /// Ends the instance after 100 ms, during which further messages can queue up.
+    /// Makes the instance exit after 100 ms, during which further messages can queue up.
     #[cast]
     async fn end(&mut self, end: End, cx: &mut Cx<Self>) {
         self.setup.journal.write(&self.key, Entry::Ending);
