@@ -11,7 +11,7 @@ mod manual;
 #[path = "tidy/pages.rs"]
 mod pages;
 
-/// Lines of an example.
+/// The most lines that an example may have.
 const EXAMPLE_LINES_MAX: usize = 120;
 
 /// Which crates each crate may depend on.
@@ -69,8 +69,8 @@ const LIBRARIES: &[&str] = &[
     "extensions/testing/src",
 ];
 
-/// What may not stand in a `proto` folder, and what to do instead. The same inputs are to give the same outputs: so a
-/// machine asks the system nothing, and walks nothing whose order differs from run to run.
+/// Text that must not appear in a `proto` folder, and what to do instead. The same inputs must produce the same outputs,
+/// so a state machine never queries the system, and never iterates in an order that differs between runs.
 const IMPURE: &[(&str, &str)] = &[
     ("async ", "drivers wait; a state machine is called"),
     (".await", "drivers wait; a state machine is called"),
@@ -91,8 +91,8 @@ const IMPURE: &[(&str, &str)] = &[
     ("DefaultHashBuilder", "randomness is an argument"),
 ];
 
-/// The files of `proto` folders that may use `hashbrown`: a cache looks its entries up by the million. Its `HashTable`
-/// has no hasher and no seed; it is given the hash of the key, which is the same in every run and on every node.
+/// The files in `proto` folders that may use `hashbrown`, because a cache performs millions of lookups. Its `HashTable`
+/// has no hasher and no seed: it is given the key's hash, which is the same in every run and on every node.
 const HASH_TABLES: &[&str] = &["cache/src/proto/table/part.rs", "cache/src/proto/bound/policy.rs"];
 
 /// Words that code must not use, each with its replacement. The manual may use any term that readers search for.
@@ -171,8 +171,8 @@ fn nothing_is_static() {
             let is_static = ["static ", "pub static ", "pub(crate) static ", "thread_local!"]
                 .iter()
                 .any(|start| line.starts_with(start));
-            // What a thread decodes for, handles and acts for right now, the buffer that it encodes into,
-            // a unit of tokio's budget, the constants of the macros, and the aliases of stored enums, which depend on types only.
+            // The exceptions are a thread's current decoding context, trace and sender, its encoding buffer, a unit of
+            // tokio's budget, the macros' constants, and the aliases of stored enums, which depend only on types.
             let excused = [
                 "runtime/core/src/remote/wire/form/variants.rs",
                 "runtime/core/src/remote/wire/form/variants/tests.rs",
@@ -197,7 +197,7 @@ fn nothing_is_static() {
 fn ractor_has_one_door() {
     let mut complaints = Vec::new();
     for (path, text) in sources(&product()) {
-        // How actors of ractor get pids, with the tests of that.
+        // The exceptions are the code that gives pids to ractor's actors, and its tests.
         let is_door = path == "runtime/core/src/interop.rs"
             || path.starts_with("runtime/core/src/interop/")
             || path.starts_with("runtime/core/tests/actors/interop");
@@ -208,7 +208,7 @@ fn ractor_has_one_door() {
     report(&complaints);
 }
 
-/// Goal: a wall clock that jumps ends no session, and moves no timer.
+/// Goal: a jump of the wall clock ends no session, and shifts no timer.
 // promise: node.clock
 #[test]
 fn the_wall_clock_has_one_reader() {
@@ -254,7 +254,7 @@ fn one_word_for_one_idea() {
         "examples",
     ];
     for (path, text) in sources(&folders) {
-        // The system's own word for what it does about idle connections.
+        // TCP keepalive is the operating system's own term, so it is allowed.
         let text = text.to_lowercase().replace("tcpkeepalive", "").replace("tcp_keepalive", "");
         complaints.extend(find(&path, &text, GLOSSARY));
     }
@@ -314,17 +314,17 @@ fn code_lines(text: &str) -> impl Iterator<Item = (usize, &str)> {
     numbered.filter(|(_, line)| !line.trim_start().starts_with("//"))
 }
 
-/// The folders of what programs run: the libraries and the shell.
+/// The folders of the shipped code: the libraries and the shell.
 fn product() -> Vec<&'static str> {
     [LIBRARIES, &["shell"]].concat()
 }
 
-/// The same, with the folder of the tests.
+/// The folders of the shipped code and of the tests.
 fn with_tests() -> Vec<&'static str> {
     [LIBRARIES, &["shell", "tests"]].concat()
 }
 
-/// All sources and papers below some folders of the workspace, by path.
+/// Returns all Rust and Markdown files below these folders of the workspace, by path.
 fn sources(folders: &[&str]) -> BTreeMap<String, String> {
     let mut files = BTreeMap::new();
     for folder in folders {
@@ -338,7 +338,7 @@ fn collect(folder: &Path, files: &mut BTreeMap<String, String>) {
         let (path, name) = (entry.path(), entry.file_name());
         let name = name.to_string_lossy();
         if path.is_dir() {
-            // Programs of released versions stay as they were.
+            // `compat` holds programs for released versions, which must not change.
             if name != "target" && name != "compat" && !name.starts_with('.') {
                 collect(&path, files);
             }

@@ -1,4 +1,4 @@
-//! Tables on disc.
+//! Tables that are stored on disk.
 
 use std::path::Path;
 
@@ -83,7 +83,7 @@ async fn what_takes_the_time_of_an_election() {
     tokio::join!(a_backup_halts(), all_go_back_to_a_backup());
 }
 
-/// The steps of the manual.
+/// Follows the manual's steps for restoring all nodes from a backup.
 async fn all_go_back_to_a_backup() {
     let (folder, restored, network) =
         (tempdir().unwrap(), tempdir().unwrap(), MemoryNetwork::default());
@@ -168,7 +168,7 @@ fn a_file_of_another_group_is_named() {
     });
 }
 
-/// Goal: a file that cannot be used is refused by its name, and left as it is.
+/// Goal: an unusable file is refused with an error that names it, and is left unchanged.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_file_that_is_in_use_torn_or_of_another_node_is_refused() {
     let folder = tempdir().unwrap();
@@ -194,11 +194,11 @@ async fn a_file_that_is_in_use_torn_or_of_another_node_is_refused() {
     assert_eq!(agreed(&alone_in(&file).await.unwrap()).await, [(1, 1)]);
 }
 
-/// The process that has a full disc, in its environment: its file.
+/// The environment variable that passes the file's path to the child process with the full disk.
 const LIMITED: &str = "STARLINGS_LIMITED";
 
-/// Goal: a full disc is named and loses nothing, and writes go on when there is room again.
-/// Method: this test runs itself in a process that may only write short files, until it lifts the limit.
+/// Goal: a full disk is reported and loses nothing, and writes continue once there is space again.
+/// Method: the test runs itself in a child process with a file size limit, which that process later lifts.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_full_disc_is_waited_for() {
     if let Some(file) = std::env::var_os(LIMITED) {
@@ -274,7 +274,7 @@ async fn a_node_on_its_own_goes_back_to_a_backup_and_its_tokens_rise() {
     assert_eq!(agreed(&alone_in(&file).await.unwrap()).await, [(0, 1)]);
 }
 
-/// Method: a copy of the file of a node that runs is what a kill leaves.
+/// Method: a copy of a running node's file is what a kill would leave.
 #[tokio::test(flavor = "multi_thread")]
 async fn damage_to_the_last_write_before_a_kill_is_noticed() {
     let folder = tempdir().unwrap();
@@ -294,7 +294,8 @@ async fn damage_to_the_last_write_before_a_kill_is_noticed() {
         if why.contains("only if no other node has a tables file"));
 }
 
-/// Sequence: a copy of a file is opened by a node without a list, which may have any name, and then gets the list.
+/// Sequence: a copy of a file is opened by a node without a list of voters, which may have any name. That node then
+/// restarts with the list.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_node_with_the_copy_of_a_file_halts_when_it_meets_the_owner() {
     let (folder, network) = (tempdir().unwrap(), MemoryNetwork::default());

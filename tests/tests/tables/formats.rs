@@ -1,4 +1,4 @@
-//! Files of each format stay readable for ever. Neither the files nor these tests change with a later format.
+//! Files of every format stay readable forever. A new format must change neither these files nor these tests.
 
 use std::time::Duration;
 
@@ -41,14 +41,14 @@ impl Keeper {
     }
 }
 
-/// What the last life of the keeper has saved.
+/// Returns the state that the previous instance of the keeper saved.
 async fn kept(node: &Node) -> Option<String> {
     let child = spec::<Keeper>(()).cluster_name("keeper");
     Supervisor::one_for_one().child(child).start(node).await.unwrap();
     node.names().via::<Keeper>("keeper").call(|it| it.before()).await.unwrap()
 }
 
-/// Goal: a file of format 1 is read, whole, with every kind of content, and is used on.
+/// Goal: a file of format 1 is read completely, with every kind of content, and remains writable.
 // promise: table.stored
 #[tokio::test(flavor = "multi_thread")]
 async fn format_1_is_read() {

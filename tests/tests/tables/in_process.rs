@@ -41,7 +41,7 @@ pub(crate) async fn three_voters(
     nodes
 }
 
-/// A voter of [`LIST`] with a file of its name in a folder.
+/// The configuration of a voter of [`LIST`] whose file is `folder/name`.
 pub(crate) fn stored(folder: &Path, name: &str) -> TablesConfig {
     TablesConfig::voters(LIST).stored_in(folder.join(name))
 }

@@ -1,4 +1,4 @@
-//! Indexes.
+//! Secondary indexes of tables.
 
 use std::time::Duration;
 
@@ -83,7 +83,7 @@ fn a_transaction_keeps_the_keys_of_an_index_unique() {
     });
 }
 
-/// Sequence: a removal breaks off, the table changes, and the index is built again.
+/// Sequence: the removal of an index is interrupted, the table changes, and the index is built again.
 #[test]
 fn an_index_that_is_built_again_has_no_rows_of_a_removal_that_broke_off() {
     simulate(async |world| {
@@ -99,7 +99,7 @@ fn an_index_that_is_built_again_has_no_rows_of_a_removal_that_broke_off() {
         };
         tokio::select! {
             biased;
-            _ = index.remove() => panic!("it takes many transactions"),
+            _ = index.remove() => panic!("the removal finished before it could be interrupted"),
             () = is_begun => {}
         }
         table.put(&1999, &7).await.unwrap();
@@ -108,7 +108,8 @@ fn an_index_that_is_built_again_has_no_rows_of_a_removal_that_broke_off() {
     });
 }
 
-/// Method: one build stands still after some batches, while another node removes the index and only begins it again.
+/// Method: one build is paused after a few batches, while another node removes the index and begins a new build without
+/// finishing it.
 #[test]
 fn a_build_begins_again_if_its_index_was_removed_and_begun_meanwhile() {
     simulate(async |world| {
@@ -128,9 +129,9 @@ fn a_build_begins_again_if_its_index_was_removed_and_begun_meanwhile() {
         let [other, index] = tables.map(|table| table.index("all", |value: &i64| *value).unwrap());
         fix_delay(&world, 2 * MILLISECOND);
         let mut build = Box::pin(index.build());
-        tokio::select! { biased; _ = &mut build => panic!("too fast"), () = entries(&follower, 4) => {} }
+        tokio::select! { biased; _ = &mut build => panic!("the first build finished before it could be paused"), () = entries(&follower, 4) => {} }
         other.remove().await.unwrap();
-        tokio::select! { biased; _ = other.build() => panic!("too fast"), () = entries(&leader, 1) => {} }
+        tokio::select! { biased; _ = other.build() => panic!("the second build finished before it could be interrupted"), () = entries(&leader, 1) => {} }
         numbers(&follower).await.fresh().await.unwrap();
         build.await.unwrap();
         assert_eq!(index.get(&1).unwrap().len(), 1000);
@@ -149,7 +150,7 @@ async fn a_row_whose_key_is_too_long_for_an_index_can_be_mended() {
     assert_eq!(index.get("y").unwrap(), [(1, "y".to_owned())]);
 }
 
-/// Sequence: without a pause, the leader appends rows and writes one again, with the same key in the index.
+/// Sequence: the leader continuously appends rows and rewrites one row, all with the same index key.
 #[test]
 fn a_build_ends_whatever_is_written_meanwhile() {
     simulate(async |world| {
@@ -178,7 +179,8 @@ fn a_build_ends_whatever_is_written_meanwhile() {
     });
 }
 
-/// Sequence: the leader writes the rows again in their order, so each batch of the builder has one that it changes next.
+/// Sequence: the leader rewrites the rows in key order, so each of the builder's batches contains a row that is about to
+/// change.
 #[test]
 fn a_build_outlasts_a_writer_that_is_ahead_of_it() {
     simulate(async |world| {

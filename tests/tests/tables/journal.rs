@@ -87,14 +87,14 @@ impl Journal {
         self.entries = entries;
         Ok(())
     }
-    /// Gives a booking up while its write is in flight, and adds another entry instead.
+    /// Cancels a booking while its write is in flight, and adds another entry instead.
     #[call]
     pub(crate) async fn book_or_add(&mut self, first: u64, second: u64, cx: &mut Cx<Self>) {
         if timeout(SECOND / 2, self.book(first, cx)).await.is_err() {
             self.push(second, cx);
         }
     }
-    /// Writes a row and not the state, after a pause.
+    /// After a pause, writes a row without saving the state.
     #[call]
     pub(crate) async fn mark_slowly(&self, key: u64, cx: &mut Cx<Self>) -> Result<(), TableError> {
         sleep(SECOND).await;
@@ -118,7 +118,7 @@ pub(crate) async fn start_rival(node: &Node) -> Pid<Journal> {
     start(node).await.0
 }
 
-/// The entries of the singleton that are durable.
+/// Returns the singleton's durable entries.
 pub(crate) async fn stored(node: &Node) -> Vec<u64> {
     node.tables().singleton_states().get("journal").await.unwrap().unwrap_or_default()
 }

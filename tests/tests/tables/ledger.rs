@@ -26,7 +26,7 @@ impl Ledger {
     fn entries(&self) -> Vec<u64> {
         self.0.clone()
     }
-    /// Answers with the kind of the error, which therefore does not end the actor.
+    /// Replies with the kind of the error, so that a failed save does not stop the actor.
     #[call]
     async fn add(&mut self, entry: u64, cx: &mut Cx<Self>) -> Result<(), String> {
         self.0.push(entry);
@@ -37,7 +37,7 @@ impl Ledger {
         sleep(SECOND).await;
         self.add(entry, cx).await
     }
-    /// Takes the next message while it saves.
+    /// Saves in a task, so that the actor handles the next message meanwhile.
     #[call]
     fn add_in_task(&mut self, entry: u64, reply: Reply<Result<(), String>>, cx: &mut Cx<Self>) {
         self.0.push(entry);
@@ -108,7 +108,7 @@ pub(crate) async fn singleton_on(home: &Node, seen_by: &Node) -> Pid<Ledger> {
     find().unwrap()
 }
 
-/// How many owner rows a node has.
+/// Counts the rows in the node's replica that record which instance owns a saved state.
 pub(crate) async fn count_owner_rows(node: &Node) -> u64 {
     let tables = node.report(node.name(), "tables").await.unwrap();
     let row = tables.column("table").position(|it| *it == Cell::Text("starlings.lives".to_owned()));

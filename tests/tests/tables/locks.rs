@@ -98,7 +98,8 @@ fn a_lock_outlasts_a_leader_that_falls_silent() {
     });
 }
 
-/// Sequence: a holder sends a write while it has the lock, and the write arrives when another one has that.
+/// Sequence: a holder sends a write while it has the lock, and the write arrives after another node has acquired the
+/// lock.
 // promise: lock.fence
 #[test]
 fn a_write_that_outlasts_its_lock_is_not_applied() {
@@ -107,7 +108,9 @@ fn a_write_that_outlasts_its_lock_is_not_applied() {
         let (lock, table) = (holder.lock(["x"]).await.unwrap(), numbers(&holder).await);
         silence(&world, &holder);
         let late = holder.transaction(|tx| tx.holds(&lock).and_then(|()| tx.put(&table, &1, &1)));
-        let Err(TableError::Unknown(late)) = late.await else { panic!("it is known") };
+        let Err(TableError::Unknown(late)) = late.await else {
+            panic!("expected `TableError::Unknown`")
+        };
         cut_off(&world, &holder).await;
         let next = leader.lock(["x"]).await.unwrap();
         heal(&world).await;
@@ -131,7 +134,8 @@ fn a_lease_runs_out_unless_it_is_extended() {
     });
 }
 
-/// Goal: waiters cost the group a grant and a release each, and those of one node and key are served in their order.
+/// Goal: each waiter costs the Raft group only one grant and one release, and one node's waiters for a key are served in
+/// order.
 #[test]
 fn many_waiters_for_one_key_ask_one_after_the_other() {
     simulate(async |world| {
@@ -151,7 +155,7 @@ fn many_waiters_for_one_key_ask_one_after_the_other() {
         });
         let waiters = spawn_all(&world, waiters);
         sleep(SECOND).await;
-        // Who waits for one key keeps nobody from its others.
+        // A waiter for one key does not block its other keys.
         node.lock(["own/0"]).timeout(Duration::ZERO).await.unwrap().unlock().await.unwrap();
         first.unlock().await.unwrap();
         let mut tokens = waiters.await;

@@ -1,4 +1,4 @@
-//! Nodes without files that come and go.
+//! Membership changes among nodes that keep their tables only in memory.
 
 use std::time::Duration;
 
@@ -48,7 +48,7 @@ fn a_node_off_the_list_has_a_copy_and_no_vote() {
     simulate(async |world| {
         let [leader, ..] = three_voters(&world).await;
         let big = leader.open_table::<u8, String>("big").await.unwrap();
-        // More than the log keeps, so that the copy begins with a snapshot.
+        // Write more than the log keeps, so that the new replica starts from a snapshot.
         for key in 0..20 {
             big.put(&key, &"x".repeat(VALUE_BYTES_MAX - 3)).await.unwrap();
         }
@@ -107,7 +107,7 @@ fn a_survivor_reforms_a_group_whose_majority_has_lost_its_rows() {
     });
 }
 
-/// Goal: `reform` beyond a partition costs the majority nothing, also when that later loses its leader.
+/// Goal: a `reform` on the minority side of a partition does not harm the majority, even if that later loses its leader.
 #[test]
 fn a_majority_keeps_its_rows_beside_a_group_that_was_reformed_by_mistake() {
     simulate(async |world| {

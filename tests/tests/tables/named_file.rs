@@ -1,4 +1,4 @@
-//! A file with named values stays readable for ever. Neither the file nor this test changes with a later format.
+//! A file with named values stays readable forever. A new format must change neither the file nor this test.
 
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};

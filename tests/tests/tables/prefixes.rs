@@ -29,7 +29,7 @@ async fn a_prefix_of_another_type_is_an_error() {
     assert_fails!(small.prefix("7").next_back().unwrap(), TableError::WrongKey { .. });
     assert_fails!(small.prefix(&(7_u32, 1_u64)).next().unwrap(), TableError::WrongKey { .. });
 
-    // The bytes of this literal begin those of every small `i64`.
+    // The encoding of this `i32` literal is a prefix of the encoding of every small `i64`.
     let signed = table_with(&node, "signed", &[(0_i64, true), (1, true)]).await.snapshot().unwrap();
     assert_fails!(signed.prefix(&0).next().unwrap(), TableError::WrongKey { .. });
 }
@@ -51,7 +51,11 @@ async fn texts_are_found_by_their_start() {
     let table = table_with(&node, "paths", &paths).await;
     assert_eq!(values(table.starts_with("user/").unwrap()), [1, 2, 3]);
     assert_eq!(values(table.snapshot().unwrap().starts_with("").rev()), [4, 3, 2, 1, 0]);
-    assert_eq!(values(table.snapshot().unwrap().prefix("user/")), [1], "a prefix is a whole part");
+    assert_eq!(
+        values(table.snapshot().unwrap().prefix("user/")),
+        [1],
+        "`prefix` must match whole key components"
+    );
 
     let pairs = table_with(&node, "pairs", &paths.map(|path| (path, 0_u8))).await;
     assert_eq!(values(pairs.starts_with("user/").unwrap()), [1, 2, 3]);

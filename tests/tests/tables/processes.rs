@@ -1,10 +1,10 @@
 //! Real processes with files, which are killed, paused, partitioned and restarted under load.
 //!
-//! Every request and answer goes into a history. Two checkers from other projects judge it: `adya` the lists, and
+//! Every request and answer goes into a history. Two third-party checkers verify it: `adya` checks the lists, and
 //! `porcupine-rs` the lock.
 //!
-//! For long runs, `STARLINGS_HISTORY_SECONDS` sets for how long random faults follow each other, and `STARLINGS_KILLS`
-//! how often all nodes are killed at once. `STARLINGS_HISTORY_SEED` chooses the faults and the transactions.
+//! For long runs, `STARLINGS_HISTORY_SECONDS` sets how long random faults are injected, and `STARLINGS_KILLS` how often
+//! all nodes are killed at once. `STARLINGS_HISTORY_SEED` chooses the faults and the transactions.
 
 mod clients;
 mod faults;
@@ -77,7 +77,7 @@ async fn histories_under_faults_satisfy_the_outside_checkers() {
     run.judge().await;
 }
 
-/// The control for lists: a partitioned node answers a read from its own replica.
+/// A negative control for the list checker: a partitioned node answers a read from its own replica.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_history_with_a_stale_read_is_rejected() {
     let run = Run::start(&Program::current(), &[]).await;
@@ -96,7 +96,7 @@ async fn a_history_with_a_stale_read_is_rejected() {
     assert!(report.anomaly_types.iter().any(|it| it == "G-single-item-realtime"), "{report:?}");
 }
 
-/// The control for the lock: a former holder writes without `tx.holds`.
+/// A negative control for the lock checker: a former holder writes without `tx.holds`.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_history_with_an_unfenced_write_is_rejected() {
     let run = Run::start(&Program::current(), &[]).await;

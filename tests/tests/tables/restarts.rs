@@ -46,7 +46,8 @@ impl io::Write for Log {
 #[test]
 fn a_voter_waits_for_a_restarted_one_that_has_not_connected_yet() {
     simulate(async |world| {
-        // A node dials only those that were started before it. So in the first two rounds, the node that waits has to accept.
+        // A node dials only nodes that started before it, so in the first two rounds the waiting node must accept the
+        // connection.
         for name in ["c", "b", "a"] {
             start(&world, name, LIST).await;
         }
@@ -101,7 +102,7 @@ fn the_only_voter_logs_an_error_if_it_leaves_a_replica_behind() {
     });
 }
 
-/// Method: many seeds, since only in some does the end of a session overtake the hello that announces the departure.
+/// Method: use many seeds, because the end of a session overtakes the hello that announces the departure only in some.
 #[test]
 fn a_cluster_that_shuts_down_together_neither_waits_nor_logs_an_error() {
     World::seeds(50).allow_nondeterminism().run(async |world| {

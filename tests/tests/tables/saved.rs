@@ -1,4 +1,4 @@
-//! State that is saved.
+//! Persistent actor state (`saved` and `save`).
 
 use std::time::Duration;
 

@@ -20,7 +20,7 @@ fn keys(rows: Result<SavedRows<Vec<u64>>, TableError>) -> Vec<String> {
     rows.unwrap().map(|row| row.unwrap().0).collect()
 }
 
-/// Goal: the kinds before and after this one, and the singletons, are in the same table and must not show.
+/// Goal: a range omits the neighbouring kinds and the singletons, although they are stored in the same table.
 // promise: state.outside
 #[tokio::test(start_paused = true)]
 async fn a_range_lists_the_keys_of_one_kind_in_order() {

@@ -35,7 +35,7 @@ pub(crate) async fn by_role(world: &World) -> [Node; 3] {
     leader_first(world.nodes())
 }
 
-/// Holds back what a node sends and is sent, which nobody notices for 5 s.
+/// Holds back all traffic to and from a node. No node notices this for 5 s.
 pub(crate) fn silence(world: &World, node: &Node) {
     others(world, node).for_each(|other| world.partition(&[node], &[&other]));
 }
@@ -62,7 +62,7 @@ pub(crate) fn fix_delay(world: &World, delay: Duration) {
     }
 }
 
-/// Runs futures as tasks of the world. They start at once, and the result waits for their outputs.
+/// Spawns the futures as tasks of the world at once, and returns a future of their outputs.
 pub(crate) fn spawn_all<F: Future + 'static, I: IntoIterator<Item = F>>(
     world: &World,
     futures: I,

@@ -48,7 +48,7 @@ async fn an_actor_is_monitored_only_while_it_has_a_strong_name() {
     until(DEADLINE, async || watchers().await == 0).await.unwrap();
 }
 
-/// How many run, and the most that ever did.
+/// The number of running instances, and its highest value so far.
 #[derive(Debug, Default)]
 struct Census(AtomicU32, AtomicU32);
 
@@ -63,7 +63,7 @@ impl Single {
     }
     #[cast]
     fn crash(&self) {
-        panic!("asked to");
+        panic!("a crash requested by the test");
     }
 }
 
@@ -78,7 +78,7 @@ async fn supervise(node: &Node, census: &Arc<Census>) -> Pid<Supervisor> {
     Supervisor::one_for_one().child(child).start(node).await.unwrap()
 }
 
-/// Waits until it runs, and is not this one.
+/// Waits until exactly one instance runs and the name's owner differs from `before`. Returns that owner.
 async fn next(node: &Node, census: &Census, before: Option<&AnyPid>) -> AnyPid {
     let owner = || node.names().whereis("single").filter(|pid| Some(pid) != before);
     let runs = async || owner().is_some() && census.0.load(Ordering::SeqCst) == 1;
@@ -128,7 +128,7 @@ async fn a_child_with_a_strong_name_is_restarted_on_a_node_of_its_own() {
     assert_eq!(node.tables().whereis_strong("single").await.unwrap(), Some(second));
 }
 
-/// Goal: nodes start one after the other, each with its supervisor.
+/// Goal: nodes can start one after another, each with its supervisor.
 #[test]
 fn a_supervisor_starts_without_a_quorum_and_its_child_with_one() {
     simulate(async |world| {

@@ -13,7 +13,8 @@ use crate::ledger::{
 };
 use crate::simulated::{cut_off, heal, silence, simulate, three_voters, three_voters_with};
 
-/// Lets a second instance of the singleton add an entry and exit, while the first one runs on and keeps its name.
+/// Lets a second instance of the singleton add an entry and exit. The first instance keeps running, and gets its name
+/// back.
 async fn rival_adds(node: &Node, entry: u64) {
     let first = node.names().whereis("ledger").unwrap();
     node.names().unregister("ledger").await.unwrap();
@@ -34,8 +35,8 @@ enum Outage {
     Pause,
 }
 
-/// Sequence: the instances on one node are senior, so they win the name and the keys back when the node returns. Their
-/// successors have saved meanwhile.
+/// Sequence: one node's instances have the oldest claims, so they win the name and the keys back when that node returns.
+/// Their successors have saved in the meantime.
 // promise: state.owner
 #[test]
 fn all_nodes_read_the_latest_state_after_a_partition_or_a_pause() {
@@ -82,7 +83,7 @@ fn all_nodes_read_the_latest_state_after_a_partition_or_a_pause() {
     }
 }
 
-/// Sequence: a call turns `Replaced` into its answer, so no error ends the actor. No further message arrives.
+/// Sequence: a call returns `Replaced` in its reply, so no error stops the actor. No further message arrives.
 // promise: state.saved
 #[tokio::test(start_paused = true)]
 async fn an_instance_whose_save_is_refused_exits_and_is_started_again() {
@@ -99,8 +100,8 @@ async fn an_instance_whose_save_is_refused_exits_and_is_started_again() {
     assert!(node.is_alive(supervisor.any()));
 }
 
-/// Sequence: a cast fails with `Replaced`. Behind it wait casts and calls in the batch, a cast for its guard, and more in
-/// the mailbox.
+/// Sequence: a cast fails with `Replaced`. Casts and calls wait behind it in the current batch and in the mailbox, and
+/// one cast waits for its guard.
 // promise: state.owner
 #[tokio::test(start_paused = true)]
 async fn the_successor_gets_the_messages_that_a_replaced_instance_has_not_begun() {
@@ -147,8 +148,8 @@ fn casts_follow_the_name_to_another_node() {
     }
 }
 
-/// Starts the singleton on `old`, cuts that node off, and lets a successor on `main` add the entry 1. The first instance is
-/// senior, so it will win the name back.
+/// Starts the singleton on `old`, cuts that node off, and lets a successor on `main` add the entry 1. The first instance
+/// has the older claim, so it will win the name back.
 async fn with_a_stale_senior(world: &World, old: &Node, main: &Node) -> [Pid<Ledger>; 2] {
     supervise(old, singleton()).await;
     let senior = singleton_on(old, main).await;
@@ -177,7 +178,8 @@ fn a_backlog_of_casts_is_not_lost_at_a_stale_instance_that_wins_the_name() {
     });
 }
 
-/// Sequence: the stale instance has given up waiting for its check. A caller reaches it again 100 ms before the leader does.
+/// Sequence: the stale instance has given up waiting for its ownership check. A caller reaches it again 100 ms before the
+/// leader does.
 // promise: state.owner
 #[test]
 fn an_instance_waits_for_its_check_again_when_a_partition_heals() {
@@ -290,7 +292,7 @@ fn casts_to_a_replaced_keyed_actor_start_its_successor() {
     });
 }
 
-/// Sequence: the sender loses the node that holds its casts, and goes on to a new instance. Then that node returns.
+/// Sequence: the sender loses the node that holds its casts, and continues with a new instance. Then that node returns.
 // promise: state.owner
 #[test]
 fn the_casts_of_a_replaced_instance_do_not_follow_later_messages_of_their_sender() {
@@ -373,7 +375,7 @@ fn with_max_staleness_an_instance_answers_only_while_it_is_confirmed() {
             ledger.nap().unwrap();
             sleep(SECOND).await;
             let reason = apart.stop_within(&ledger, ExitReason::Shutdown, SECOND).await;
-            assert_eq!(reason, ExitReason::Shutdown, "it can be stopped while it waits");
+            assert_eq!(reason, ExitReason::Shutdown, "the actor must be stoppable while it waits");
         });
     }
 }

@@ -1,4 +1,4 @@
-//! Three voters: what transactions and reads promise, also in a partition.
+//! The guarantees of transactions and reads with three voters, including during a partition.
 
 use std::time::Duration;
 
@@ -15,7 +15,7 @@ use crate::simulated::{
     by_role, cut_off, fix_delay, heal, silence, simulate, spawn_all, three_voters,
 };
 
-/// Method: real threads, since a world cannot find races between them.
+/// Method: use real threads, since a simulated world cannot find races between threads.
 // promise: table.serial
 #[tokio::test(flavor = "multi_thread")]
 async fn all_nodes_add_to_one_row_and_each_sum_is_given_once() {
@@ -38,7 +38,7 @@ async fn all_nodes_add_to_one_row_and_each_sum_is_given_once() {
     assert_eq!(sums, (1..=300).collect::<Vec<_>>());
 }
 
-/// Goal: no write skew, and no phantom. Each node adds a row of its own if a range is empty.
+/// Goal: there is no write skew and no phantom read. Each node inserts its own row if a range is empty.
 // promise: table.serial
 #[test]
 fn a_row_that_comes_into_a_range_is_a_conflict() {
@@ -116,7 +116,7 @@ async fn unknown(node: &Node) -> PendingWrite {
     }
 }
 
-/// Sequence: a leader takes a write that reaches nobody, and the others go on without it.
+/// Sequence: a leader accepts a write that reaches no other node, and the others continue without that leader.
 // promise: table.once
 #[test]
 fn a_write_of_a_deposed_leader_is_settled_as_what_became_of_it() {
@@ -126,7 +126,9 @@ fn a_write_of_a_deposed_leader_is_settled_as_what_became_of_it() {
         silence(&world, &leader);
         let write = unknown(&leader).await;
         cut_off(&world, &leader).await;
-        let Err(TableError::Unknown(write)) = write.settle().await else { panic!("it is known") };
+        let Err(TableError::Unknown(write)) = write.settle().await else {
+            panic!("expected `TableError::Unknown`")
+        };
         put(&other, 1, 1).await;
         heal(&world).await;
         assert!(!write.settle().await.unwrap());
@@ -134,7 +136,7 @@ fn a_write_of_a_deposed_leader_is_settled_as_what_became_of_it() {
     });
 }
 
-/// Method: the link of a follower is silenced ever later, so before and after each message of its write.
+/// Method: a follower's link is silenced a little later in each round, so before and after each message of its write.
 // promise: table.once
 #[test]
 fn a_write_whose_answer_is_lost_is_applied_once_or_never() {

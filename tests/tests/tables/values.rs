@@ -122,7 +122,7 @@ async fn a_write_is_acknowledged_only_if_it_can_be_read_back() {
 
         let mut deep = (0..10_000).fold(Value::Null, |inner, _| Value::Array(vec![inner]));
         assert_bad_value(documents.put(&7, &deep).await, &["row 7 of table `orders`", "nested"]);
-        // Level by level, since `drop` would recurse.
+        // Drop the value level by level, since `drop` would recurse.
         while let Value::Array(mut inner) = deep {
             deep = inner.remove(0);
         }
@@ -295,7 +295,8 @@ async fn a_state_is_saved_only_if_the_next_instance_can_load_it() {
     }
 }
 
-/// Goal: a released program may ask for a new type only after the old one has failed. A program with the setting may not.
+/// Goal: a program written for an earlier release may save a type that it has not loaded, because it may load a new type
+/// only after the old one has failed. A program with `named_values` may not.
 #[tokio::test]
 async fn a_state_of_a_type_that_was_not_loaded_is_refused_only_with_named_values() {
     let (plain, named) = (alone().await, named().await);

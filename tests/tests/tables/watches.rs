@@ -11,7 +11,7 @@ use starlings::{CAPACITY_DEFAULT, until};
 use crate::common::{DEADLINE, Idle, Numbers, agreed, alone, assert_fails, numbers, put};
 use crate::simulated::{cut_off, heal, simulate, three_voters};
 
-/// Keeps a copy of a range by a watch.
+/// Maintains a copy of a range from a watch.
 #[derive(Debug)]
 struct Mirror {
     table: Numbers,
@@ -39,7 +39,7 @@ impl Mirror {
     #[info]
     fn lagged(&mut self, lagged: TableLagged, cx: &mut Cx<Self>) -> Result<(), TableError> {
         assert!(!self.table.unwatch(lagged.watch));
-        assert!(Arc::strong_count(&lagged.table) < 10, "each watch that has ended left something");
+        assert!(Arc::strong_count(&lagged.table) < 10, "ended watches have leaked references");
         self.lags += 1;
         self.watch(cx)
     }

@@ -61,7 +61,7 @@ fn the_exit_of_an_instance_waits_for_its_saves() {
     });
 }
 
-/// Sequence: the write is sent into silence, and its outcome is unknown after 5 s.
+/// Sequence: the write is sent over a network that has gone silent, and its outcome is unknown after 5 s.
 #[test]
 fn a_save_outlasts_a_short_outage_and_fails_in_a_long_one() {
     for (outage, expected) in [(8 * SECOND, Ok(())), (20 * SECOND, Err("Unknown".to_owned()))] {
@@ -141,7 +141,8 @@ fn saves_that_wait_for_room_fail_in_a_long_outage() {
     });
 }
 
-/// Sequence: saves that wait for a silent leader take all the room for three times the start timeout.
+/// Sequence: saves that wait for a silent leader use up all room for writes, for three times as long as the start
+/// timeout.
 // promise: state.burst
 #[test]
 fn the_wait_for_room_does_not_count_towards_the_start_timeout() {

@@ -1,4 +1,4 @@
-//! What the manual promises has tests, and its limits are those of the code.
+//! Every guarantee in the manual has a test, and the manual's limits match the code.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -40,7 +40,7 @@ fn every_promise_has_a_test() {
     report(&complaints);
 }
 
-/// Goal: the page of limits says what the constants say.
+/// Goal: `docs/limits.md` agrees with the constants in the code.
 #[test]
 fn limits_are_those_of_the_code() {
     let page = fs::read_to_string(root().join("docs/limits.md")).unwrap();
@@ -64,7 +64,7 @@ fn limits_are_those_of_the_code() {
     report(&complaints);
 }
 
-/// Count, bytes or milliseconds: `64 MiB`.
+/// Parses a limit in the manual, such as `64 MiB`, as a count, bytes or milliseconds.
 fn amount_in_words(text: &str) -> Option<u64> {
     let (number, unit) = text.split_once(' ').unwrap_or((text, ""));
     let unit = match unit.split(' ').next()? {
@@ -77,7 +77,7 @@ fn amount_in_words(text: &str) -> Option<u64> {
     Some(number.replace(',', "").parse::<u64>().ok()? * unit)
 }
 
-/// The same: `64 << 20`, `Duration::from_secs(24 * 60 * 60)`.
+/// Parses a constant in the code, such as `64 << 20` or `Duration::from_secs(24 * 60 * 60)`, in the same units.
 fn amount_in_code(text: &str) -> Option<u64> {
     let unit = if text.starts_with("Duration::from_secs(") { 1000 } else { 1 };
     let number = text.rsplit('(').next()?.trim_end_matches(')').replace('_', "");

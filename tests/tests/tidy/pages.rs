@@ -6,7 +6,7 @@ use std::path::Path;
 
 use super::{report, root, sources};
 
-/// The files that have the Rust samples of pages compiled.
+/// The files that list the pages whose Rust samples are compiled.
 const SAMPLE_LISTS: &[&str] = &[
     "src/manual.rs",
     "observer/src/manual.rs",

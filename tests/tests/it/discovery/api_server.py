@@ -1,6 +1,6 @@
-"""The API server of Kubernetes as kmock emulates it, over TLS.
+"""A Kubernetes API server, emulated by kmock and served over TLS.
 
-It prints its port. Then each line of its input is a pod and its address, or only a pod, which ends.
+It prints its port, and then reads commands from stdin: `NAME ADDRESS` creates a pod, and `NAME` alone deletes it.
 """
 
 import asyncio

@@ -29,8 +29,8 @@ pub(super) const SHORT_PLAN: [Fault; 5] = [
     Fault { kind: Kind::SilenceBoth, victim: Victim::Leader, time: BEYOND_WRITE_TIMEOUT },
 ];
 
-/// The further faults of a long run, without an end. First a follower loses two sessions in a row, each with writes
-/// that are committed without its knowledge, which chance would seldom bring about. The rest is random.
+/// The endless sequence of further faults in a long run. First a follower loses two sessions in a row, each with writes
+/// that are committed without its knowledge, which random faults would rarely cause. The rest is random.
 pub(super) fn long_plan(seed: u64) -> impl Iterator<Item = Fault> {
     let time = Duration::from_millis(BEYOND_SESSION_MS);
     let lost_session = Fault { kind: Kind::SilenceIncoming, victim: Victim::Follower, time };
@@ -52,7 +52,7 @@ enum Kind {
     Pause,
     /// SIGKILL, then a new start.
     Kill,
-    /// The same for all nodes at once.
+    /// SIGKILL for all nodes at once, then a new start.
     KillAll,
     /// A graceful shutdown, then a new start.
     Restart,

@@ -12,7 +12,7 @@ pub(super) struct Operation {
     pub(super) node: usize,
     /// The moment before the request was sent, which is also its number.
     pub(super) began: i64,
-    /// The moment after the answer arrived. Without one, the answer is `Unknown`.
+    /// The moment after the answer arrived. If none arrived, the answer is `Unknown`.
     pub(super) ended: Option<i64>,
     pub(super) ask: Ask,
     #[serde(flatten)]
@@ -25,7 +25,7 @@ pub(super) struct History(Mutex<Recorded>);
 #[derive(Default)]
 struct Recorded {
     clock: i64,
-    /// By number.
+    /// The operations by request number.
     operations: BTreeMap<i64, Operation>,
 }
 

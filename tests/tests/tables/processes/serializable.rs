@@ -106,5 +106,5 @@ fn lost_doubled_and_denied_writes_are_rejected() {
     assert_eq!(verdict(committed(), &[2]), adya::Valid::False, "overwritten");
     assert_eq!(verdict(committed(), &[1, 2, 2]), adya::Valid::False, "doubled");
     assert_eq!(verdict(committed(), &[2, 1]), adya::Valid::False, "reordered");
-    assert_eq!(verdict(refused(), &[1, 2]), adya::Valid::False, "denied");
+    assert_eq!(verdict(refused(), &[1, 2]), adya::Valid::False, "refused but applied");
 }

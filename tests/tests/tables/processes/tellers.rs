@@ -174,7 +174,11 @@ impl Tellers {
             if !matches!(answer, Answer::Refused(_) | Answer::Unknown) {
                 return answer;
             }
-            assert!(Instant::now() < deadline, "{} answers {ask:?} with {answer:?}", TELLERS[node]);
+            assert!(
+                Instant::now() < deadline,
+                "{} answered {ask:?} with {answer:?}",
+                TELLERS[node]
+            );
             sleep(Duration::from_millis(50)).await;
         }
     }
