@@ -150,7 +150,7 @@ fn the_next_in_rank_starts_when_a_start_fails() {
             all.sort_unstable();
             all
         };
-        // Two candidates have lowered their rank after a failed start, one is a ready standby, and one owns the name.
+        // Two candidates are `Unfit` (10) after a failed start, one is `Ready` (20), and one is the `Holder` (30).
         on_all(&nodes, |node| standings(node) == [10, 10, 20, 30]).await;
         assert_eq!(log.count("init"), 4);
     });

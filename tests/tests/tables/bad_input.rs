@@ -120,11 +120,7 @@ async fn a_closure_that_panics_writes_nothing_and_stops_nothing() {
     let node = alone().await;
     let (there, table) = (node.clone(), numbers(&node).await);
     let panics = tokio::spawn(async move {
-        there
-            .transaction::<()>(|tx| {
-                tx.put(&table, &1, &1).map(|()| panic!("a panic requested by the test"))
-            })
-            .await
+        there.transaction::<()>(|tx| tx.put(&table, &1, &1).map(|()| panic!("on purpose"))).await
     });
     assert!(panics.await.is_err());
     put(&node, 2, 2).await;

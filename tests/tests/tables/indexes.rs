@@ -129,9 +129,9 @@ fn a_build_begins_again_if_its_index_was_removed_and_begun_meanwhile() {
         let [other, index] = tables.map(|table| table.index("all", |value: &i64| *value).unwrap());
         fix_delay(&world, 2 * MILLISECOND);
         let mut build = Box::pin(index.build());
-        tokio::select! { biased; _ = &mut build => panic!("the first build finished before it could be paused"), () = entries(&follower, 4) => {} }
+        tokio::select! { biased; _ = &mut build => panic!("finished too early"), () = entries(&follower, 4) => {} }
         other.remove().await.unwrap();
-        tokio::select! { biased; _ = other.build() => panic!("the second build finished before it could be interrupted"), () = entries(&leader, 1) => {} }
+        tokio::select! { biased; _ = other.build() => panic!("finished too early"), () = entries(&leader, 1) => {} }
         numbers(&follower).await.fresh().await.unwrap();
         build.await.unwrap();
         assert_eq!(index.get(&1).unwrap().len(), 1000);

@@ -190,9 +190,7 @@ pub(crate) async fn make(node: &Node, there: &NodeId, tie: TieId) -> Option<Tied
     let is_settled = match maker.settle(other.any().clone()).timeout(SETTLED_WITHIN).await.unwrap()
     {
         Ok(there) => there,
-        Err(CallError::NoProc) => {
-            panic!("the maker's partner was spawned and never killed, so it must exist")
-        }
+        Err(CallError::NoProc) => panic!("the partner must still be alive"),
         Err(_) => false,
     };
     let _ = other.speak(maker.any().clone(), 0, WORDS, matches!(fate, Fate::Ends));
